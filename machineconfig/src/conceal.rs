@@ -48,7 +48,7 @@ impl Concealed {
     /// credentials, and texts that look like credentials stay hidden.
     pub fn reveal(&mut self, patch: &Patch) {
         for value in patch.values() {
-            self.add_known(value);
+            self.reveal_value(value);
         }
     }
 
@@ -74,15 +74,16 @@ impl Concealed {
         secret::is_credential(name)
     }
 
-    fn add_known(&mut self, value: &Value) {
+    /// Like [`Self::reveal`], for a part of another object.
+    pub fn reveal_value(&mut self, value: &Value) {
         match value {
             Value::String(text) if !secret::is_private(text) => {
                 self.known.insert(text.clone());
             }
             // A number or a boolean of a JSON patch may become a text.
             Value::Number(_) | Value::Bool(_) => drop(self.known.insert(value.to_string())),
-            Value::Array(items) => items.iter().for_each(|item| self.add_known(item)),
-            Value::Object(fields) => fields.values().for_each(|field| self.add_known(field)),
+            Value::Array(items) => items.iter().for_each(|item| self.reveal_value(item)),
+            Value::Object(fields) => fields.values().for_each(|field| self.reveal_value(field)),
             Value::String(_) | Value::Null => {}
         }
     }

@@ -43,6 +43,10 @@ impl<'a> Commit<'a> {
             machine.spec.role == Some(MachineRole::ControlPlane) && has_joined(machine)
         });
         let patches = old.patches.iter().chain(&new.patches);
+        let mut concealed = concealed_from_reader(patches.map(|patch| &patch.spec));
+        for machine in &new.machines {
+            concealed.reveal_value(&serde_json::json!(machine.spec.network));
+        }
         Self {
             old,
             new,
@@ -51,7 +55,7 @@ impl<'a> Commit<'a> {
             machines,
             fleet: Fleet::new(&new.cluster, &new.machines, &new.patches, &new.storages),
             secrets: Secrets::placeholders("sample"),
-            origins: Origins::new(concealed_from_reader(patches.map(|patch| &patch.spec))),
+            origins: Origins::new(concealed),
             upgrades: Upgrades::new(old, new),
         }
     }

@@ -5,6 +5,7 @@ use crate::cluster::skew::{Product, Running};
 use crate::config::image::{self, Source};
 use crate::operations::policy::{self, Decision};
 use crate::operations::preflight;
+use crate::support::version::is_older;
 use ichor_crds::{OperationKind, TalosCluster, TalosMachine};
 use ichor_machineconfig::Concealed;
 
@@ -71,16 +72,16 @@ impl<'a> Upgrades<'a> {
             .upcoming
             .iter()
             .any(|operation| operation.kind == kind);
+        let runs = Running::of(machine).version(product).unwrap_or_default();
         Upgrade {
             product: product.name(),
-            old: Running::of(machine)
-                .version(product)
-                .unwrap_or_default()
-                .to_owned(),
+            old: runs.to_owned(),
             new: version.to_owned(),
             image: Vec::new(),
             automatic: (starts || follows) && !machine.has_upgrade_hold(),
-            reboots: product == Product::Talos,
+            reboots: product == Product::Talos
+                && !machine.has_upgrade_hold()
+                && !is_older(version, runs),
         }
     }
 
@@ -124,6 +125,10 @@ impl<'a> Upgrades<'a> {
             change.accept.extend(entries);
         }
         if exchange.old.is_none() {
+            let parts = exchange.new.iter().flat_map(image::Schematic::parts);
+            upgrade.image = parts
+                .map(|part| format!("the new image has {}", public(part)))
+                .collect();
             return Err(
                 "what the new image lacks, because OLD has no schematic. A loss holds the upgrade"
                     .to_owned(),

@@ -59,6 +59,7 @@ pub(crate) fn names_credential(word: &str) -> bool {
         "key",
         "keys",
         "psk",
+        "pw",
         "pwd",
     ];
     has_word(word) || lower.contains("pass") || endings.iter().any(|ending| lower.ends_with(ending))
@@ -75,6 +76,9 @@ pub(crate) fn is_private(text: &str) -> bool {
         .filter_map(|part| part.strip_suffix('='));
     is_text(text)
         || text.to_ascii_lowercase().starts_with("basic ")
+        || text
+            .split_once('@')
+            .is_some_and(|(user, host)| user.contains(':') && !host.starts_with("sha256:"))
         || names.any(|name| names_credential(name.trim_end()))
         || text
             .rsplit_once(": ")

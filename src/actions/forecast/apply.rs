@@ -9,6 +9,9 @@ use ichor_webhook::{DryRun, Settings};
 use serde::Deserialize as _;
 use serde_json::Value;
 
+const PRUNED: &str = "objects that NEW lacks count as pruned, so NEW must be the whole folder. To take a machine out of Git, first commit the annotation \
+    kustomize.toolkit.fluxcd.io/prune: disabled, or Prune=false for Argo CD";
+
 /// Returns the objects that are stored afterwards, and reports what admission says.
 pub(super) async fn apply(
     old: &State,
@@ -79,6 +82,7 @@ pub(super) async fn apply(
     for stored in pruned {
         if let Err(mistakes) = admission.admit(stored, &mut Value::Null).await {
             refuse(report, stored, &mistakes);
+            report.notes.insert(PRUNED.to_owned());
         }
     }
     applied

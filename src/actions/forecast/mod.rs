@@ -83,7 +83,7 @@ pub async fn forecast(
             let name = file.rsplit('/').next().unwrap_or(file);
             report
                 .unknown
-                .insert(format!("what the edit of {name} does; see the notes"));
+                .insert(format!("the effect of {name}; see the notes"));
         }
     }
     for request in &new.requests {

@@ -5,7 +5,7 @@ use super::apply::has_tool;
 use super::state::{CLUSTER, MACHINE, Objects, PATCH, STORAGE, State, cluster_of, key};
 use crate::actions::bundle::merge_string_data;
 use crate::actions::object::of_kind;
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, ensure};
 use ichor_core::forecast::{Side, forecast, running_status};
 use ichor_core::support::text::{hash, listed};
 use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosMachine};
@@ -156,6 +156,20 @@ fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeS
                 continue;
             };
             let state = holder(is_new, &reference.name);
+            // SOPS leaves the names of the keys readable.
+            if let Some(sealed) = state
+                .sealed
+                .get(&reference.name)
+                .filter(|sealed| is_new && sealed["kind"] == "Secret")
+            {
+                let has_key = ["data", "stringData"]
+                    .iter()
+                    .any(|map| sealed[map].get(&reference.key).is_some());
+                ensure!(
+                    has_key,
+                    ichor_webhook::PatchSecretError::NoKey(reference.clone())
+                );
+            }
             if unread.contains(&reference.name) {
                 side.sealed.insert(
                     patch.name_any(),

@@ -46,6 +46,14 @@ impl State {
     /// Reads the files that a tool would apply.
     pub fn of_files(sources: &[Source], schemas: &mut Schemas, namespace: &str) -> Result<Self> {
         let loaded = load_objects(schemas, sources, namespace)?;
+        for object in &loaded.objects {
+            let own = &object["metadata"]["namespace"];
+            ensure!(
+                own == namespace,
+                "{} is in namespace {own}, but Ichor reads only {namespace}; correct the object, or name Ichor's namespace with -n",
+                called(object)
+            );
+        }
         let mut state = Self {
             objects: loaded
                 .objects

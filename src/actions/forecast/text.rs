@@ -135,8 +135,8 @@ fn verdict(cluster: &Forecast, report: &Report) -> String {
         ),
         counted(
             count(|change| change.error.is_some()),
-            "machine has no configuration",
-            "machines have no configuration",
+            "machine cannot be compared",
+            "machines cannot be compared",
         ),
         is_unknown.then(|| "some effects are unknown".to_owned()),
     ];
@@ -169,7 +169,12 @@ fn machines(report: &Report) -> Vec<String> {
                 heading(group, cluster)
             ));
             lines.extend(change.error.iter().map(|why| format!("  error: {why}")));
-            lines.extend(change.upgrades.iter().flat_map(|one| upgrade(one, cluster)));
+            lines.extend(
+                change
+                    .upgrades
+                    .iter()
+                    .flat_map(|one| upgrade(one, change, cluster)),
+            );
             lines.extend(change.settings.iter().map(setting));
             lines.extend(change.waits.iter().map(|why| format!("  held: {why}")));
             lines.extend(
@@ -205,7 +210,7 @@ fn heading(group: &Group, cluster: &Forecast) -> String {
         _ if change.error.is_some() => Some("no configuration".to_owned()),
         Reboot::Automatic => Some(format!("reboot{order}{}", window(cluster))),
         Reboot::Manual => Some("needs a reboot, which you must start".to_owned()),
-        Reboot::Reinstall => Some("needs a wipe and a new installation".to_owned()),
+        Reboot::Reinstall => Some("takes effect only after a wipe".to_owned()),
         Reboot::None if change.reboots() => Some(format!("reboot for the upgrade{order}")),
         Reboot::None if !change.unknown.is_empty() => Some("may change or reboot".to_owned()),
         Reboot::None => membership.is_none().then(|| "no reboot".to_owned()),
@@ -226,12 +231,14 @@ fn window(cluster: &Forecast) -> String {
     }
 }
 
-fn upgrade(upgrade: &Upgrade, cluster: &Forecast) -> Vec<String> {
+fn upgrade(upgrade: &Upgrade, change: &Change, cluster: &Forecast) -> Vec<String> {
     let Upgrade {
         product, old, new, ..
     } = upgrade;
     let start = if upgrade.automatic {
         format!("starts by itself{}", window(cluster))
+    } else if !change.waits.is_empty() {
+        "does not start".to_owned()
     } else {
         format!(
             "does not start by itself: ichor upgrade {}",
@@ -281,11 +288,11 @@ fn missing(cluster: &Forecast) -> BTreeSet<String> {
     let entries = changes
         .clone()
         .flat_map(|change| &change.accept)
-        .map(|entry| format!("    - {entry}"));
+        .map(|entry| format!("  - {entry}"));
     let later = changes.flat_map(|change| &change.accept_later);
     entries
         .chain(later.map(|setting| {
-            format!("    # {setting}: after the merge, ichor cluster accept shows this entry")
+            format!("  # {setting}: after the merge, ichor cluster accept shows this entry")
         }))
         .collect()
 }

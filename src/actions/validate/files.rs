@@ -1,6 +1,7 @@
 //! Finds and reads the files to check.
 
 use super::kustomization::Selection;
+use super::paths::{canonical, has_objects, is_hidden};
 use super::report::{Problem, Severity};
 use super::skipped;
 use crate::runtime::file::{input_bytes, is_standard_input, name};
@@ -221,24 +222,4 @@ fn inspect_other(path: &Path, checked: &HashSet<PathBuf>) -> Option<Source> {
     let object = || skipped::find_object(&text).filter(|_| !is_documentation);
     let problem = skipped::find_secret(&text).or_else(object)?;
     Some(source(path, Err(problem)))
-}
-
-pub(super) fn canonical(path: &Path) -> PathBuf {
-    path.canonicalize().unwrap_or_else(|_| path.to_owned())
-}
-
-pub(super) fn has_objects(path: &Path) -> bool {
-    has_extension(path) && !is_hidden(path) && path.is_file()
-}
-
-fn has_extension(path: &Path) -> bool {
-    let extension = path.extension().unwrap_or_default();
-    ["yaml", "yml", "json"]
-        .iter()
-        .any(|it| extension.eq_ignore_ascii_case(it))
-}
-
-pub(super) fn is_hidden(path: &Path) -> bool {
-    let name = path.file_name().unwrap_or_default();
-    name.as_encoded_bytes().starts_with(b".")
 }

@@ -1,7 +1,7 @@
 //! Finds the files of a folder that Flux applies. Only a plain list of local `resources` is followed, because all else needs kustomize itself.
 
 use super::document;
-use super::files::{canonical, has_objects, is_hidden};
+use super::paths::{canonical, has_extension, has_objects, is_hidden};
 use crate::runtime::file::{self, name};
 use ichor_crds::GROUP;
 use serde_json::Value;
@@ -72,7 +72,7 @@ impl Selection {
                         .any(|file| file.starts_with(path) && mentions(file, GROUP))
                 {
                     let note = format!(
-                        "this kustomization {why}, so the folder is read without it. To read what Flux applies, pipe kubectl kustomize {} to the command, with the path -",
+                        "this kustomization {why}. The folder is read without it. To read what Flux applies, pipe kubectl kustomize {} to the command, with the path -",
                         name(path)
                     );
                     self.notes.push((kustomization, note));
@@ -123,19 +123,24 @@ fn resources(folder: &Path, kustomization: &Path) -> Result<Vec<PathBuf>, String
         Some(Value::Null) => &[],
         Some(_) | None => return Err("has no list of resources".to_owned()),
     };
-    // An entry is not quoted, because the URL of a repository may have a token.
-    let resolve =
-        |(index, entry): (usize, &Value)| match entry.as_str().map(|entry| folder.join(entry)) {
-            Some(path) if path.is_file() && mentions(&path, FLUX_KUSTOMIZATION) => {
-                Err("lists a Kustomization of Flux".to_owned())
-            }
-            Some(path) if path.is_file() || find(&path).is_some() => Ok(path),
-            Some(_) | None => Err(format!(
-                "has a resource (number {}) that is no local file or kustomization",
-                index + 1
-            )),
-        };
-    entries.iter().enumerate().map(resolve).collect()
+    let mut seen = HashSet::new();
+    let resolve = |entry: &Value| {
+        let entry = entry.as_str().ok_or("has a resource that is no path")?;
+        let path = folder.join(entry);
+        if path.is_file() && mentions(&path, FLUX_KUSTOMIZATION) {
+            Err("lists a Kustomization of Flux".to_owned())
+        } else if path.is_file() || find(&path).is_some() {
+            seen.insert(canonical(&path))
+                .then_some(path)
+                .ok_or_else(|| format!("does not build, because it lists {entry} twice"))
+        } else if has_extension(&path) && !entry.contains(':') {
+            Err(format!("does not build, because {entry} is missing"))
+        } else {
+            // The URL of a repository may have a token.
+            Err("has a resource that is no local file or kustomization".to_owned())
+        }
+    };
+    entries.iter().map(resolve).collect()
 }
 
 fn mentions(path: &Path, words: &str) -> bool {

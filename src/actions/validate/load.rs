@@ -12,6 +12,9 @@ use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap, HashSet};
 
+/// Maximum number of mistakes in one error.
+const ERRORS_MAX: usize = 8;
+
 /// The fields that name a Secret with keys or a patch.
 const SECRET_NAMES: [&str; 6] = [
     "/spec/secretRef/name",
@@ -80,10 +83,13 @@ pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) 
         }
         loaded.objects.push(value);
     }
-    let mut findings = found.findings.iter().chain(&checked.findings);
-    if let Some(error) = findings.find(|it| it.severity == Severity::Error) {
-        anyhow::bail!("{}:{}: {}", error.file, error.line, error.text);
-    }
+    let findings = found.findings.iter().chain(&checked.findings);
+    let errors = findings.filter(|finding| finding.severity == Severity::Error);
+    let errors: Vec<String> = errors
+        .take(ERRORS_MAX)
+        .map(|error| format!("{}:{}: {}", error.file, error.line, error.text))
+        .collect();
+    ensure!(errors.is_empty(), errors.join("\n"));
     let unread = found
         .findings
         .iter()

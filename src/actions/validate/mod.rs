@@ -6,6 +6,7 @@ mod files;
 mod kustomization;
 mod load;
 mod machines;
+mod paths;
 mod report;
 mod secrecy;
 mod single;

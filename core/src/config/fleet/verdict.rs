@@ -1,7 +1,6 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
 use super::{Fleet, claims, is_control_plane, kubernetes_version, skew};
-use crate::cluster::skew::Running;
 use crate::config::patch_text::{concealed, contract_of, is_unread, typo_warning};
 use crate::support::version::Minor;
 use ichor_crds::TalosMachine;
@@ -69,6 +68,10 @@ fn add(all: &mut Vec<String>, text: String) {
     }
 }
 
+fn talos_version(machine: &TalosMachine) -> Option<&str> {
+    machine.status.as_ref()?.talos_version.as_deref()
+}
+
 impl Fleet<'_> {
     /// Judges a change of the configuration of a machine. New findings are refused from the weight `refused` on.
     pub fn judge(
@@ -132,8 +135,7 @@ impl Fleet<'_> {
     /// Names the added settings that the machine's Talos does not know. It rejects the whole configuration because of them.
     fn too_new(&self, machine: &TalosMachine, before: &Config, after: &Config) -> Vec<String> {
         let spec = &self.cluster.spec;
-        let Some(runs) = Minor::of(Running::of(machine).talos.unwrap_or(&spec.talos_version))
-        else {
+        let Some(runs) = Minor::of(talos_version(machine).unwrap_or(&spec.talos_version)) else {
             return Vec::new();
         };
         // Another rule reports a contract that is too new.
@@ -208,7 +210,7 @@ impl Fleet<'_> {
             let group = (
                 is_control_plane(machine),
                 version,
-                Running::of(machine).talos,
+                talos_version(machine),
                 routes,
                 patches,
                 storages,

@@ -34,7 +34,9 @@ fn a_plain_list_is_followed() {
         ("outside", vec![(TOP, "namespace: ichor-system\nresources: [prod.yaml, ../base.yaml]")], true, "is left out"),
         ("of another project", vec![(TOP, "resources: []")], true, ""),
         ("patches", vec![(TOP, "resources: [prod.yaml]\npatches: [{}]")], true, "kubectl kustomize"),
-        ("remote", vec![(TOP, "resources: [prod.yaml, 'https://example.com/a']")], true, "(number 2)"),
+        ("remote", vec![(TOP, "resources: [prod.yaml, 'https://example.com/a']")], true, "no local file"),
+        ("missing", vec![(TOP, "resources: [prod.yaml, gone.yaml]")], true, "gone.yaml is missing"),
+        ("twice", vec![(TOP, "resources: [prod.yaml, ./prod.yaml]")], true, "prod.yaml twice"),
         ("through Flux", vec![(TOP, "resources: [ks.yaml]"), ("ks.yaml", "apiVersion: kustomize.toolkit.fluxcd.io/v1")], true, "of Flux"),
     ];
     for (name, files, has_patch, note) in rows {
