@@ -1,6 +1,6 @@
 # An image that contains only the static program, which runs as user 65532: docker build -t ichor:v0.5.0 .
 # `make dist` builds the same image without a container engine.
-FROM node:22-alpine AS page
+FROM --platform=$BUILDPLATFORM node:22-alpine AS page
 WORKDIR /src/web
 COPY web .
 RUN npm ci --ignore-scripts && npm run build

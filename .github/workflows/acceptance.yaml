@@ -15,13 +15,11 @@ jobs:
       ACCEPTANCE_TALOS: v1.13.9
       ACCEPTANCE_KUBERNETES: v1.36.1
       ACCEPTANCE_TALOSCONFIG: ${{ github.workspace }}/lab.talosconfig
-      # talosctl numbers the control planes from 10.5.0.2, and then the workers.
-      ACCEPTANCE_SPARE: 10.5.0.6
+      # talosctl numbers the control planes from 10.5.0.2, and then the workers. Only workers get the second disk, and the spare must have one disk.
+      ACCEPTANCE_SPARE: 10.5.0.5
     steps:
     - uses: actions/checkout@v4
-    - uses: actions/setup-go@v5
-      with:
-        go-version: "1.26"
+    - uses: ./.github/actions/prepare
     - uses: mamba-org/setup-micromamba@v2
     - name: Install QEMU and talosctl
       run: |
@@ -31,14 +29,15 @@ jobs:
         sudo chmod +x /usr/local/bin/talosctl
     - name: Create the cluster
       run: |
-        sudo -E talosctl cluster create qemu --name lab --controlplanes 3 --workers 2 --talos-version "$FIRST_TALOS" \
-          --kubernetes-version "$FIRST_KUBERNETES" --disks virtio:12GiB --talosconfig-destination "$ACCEPTANCE_TALOSCONFIG"
+        sudo -E talosctl cluster create qemu --name lab --controlplanes 4 --workers 1 --talos-version "$FIRST_TALOS" \
+          --kubernetes-version "$FIRST_KUBERNETES" --disks virtio:12GiB,virtio:4GiB --talosconfig-destination "$ACCEPTANCE_TALOSCONFIG"
         sudo chown -R "$USER" "$ACCEPTANCE_TALOSCONFIG" ~/.kube
-    - name: Turn the second worker into a spare machine
+    - name: Turn the fourth control plane into a spare machine
       run: |
+        talosctl --talosconfig "$ACCEPTANCE_TALOSCONFIG" config endpoint 10.5.0.2 10.5.0.3 10.5.0.4
         talosctl --talosconfig "$ACCEPTANCE_TALOSCONFIG" --nodes "$ACCEPTANCE_SPARE" reset --reboot \
           --system-labels-to-wipe STATE,EPHEMERAL
-        kubectl delete node lab-worker-2
+        kubectl delete node lab-controlplane-4
     - name: Run the suite
       run: echo lab | make acceptance
     - name: Show the report

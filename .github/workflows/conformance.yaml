@@ -19,9 +19,7 @@ jobs:
       CONFORMANCE_IMAGE: ichor:conformance
     steps:
     - uses: actions/checkout@v4
-    - uses: actions/setup-go@v5
-      with:
-        go-version: "1.26"
+    - uses: ./.github/actions/prepare
     - name: Create a cluster with Kubernetes ${{ matrix.kubernetes }}
       run: |
         go install sigs.k8s.io/kind@v0.33.0

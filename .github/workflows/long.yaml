@@ -17,7 +17,5 @@ jobs:
       COMPILE_KUBERNETES: "1"
     steps:
     - uses: actions/checkout@v4
-    - uses: actions/setup-go@v5
-      with:
-        go-version: "1.26"
+    - uses: ./.github/actions/prepare
     - run: make --keep-going ${{ matrix.target }}

@@ -1,16 +1,20 @@
 # Publishes a tag such as v0.5.0: the files as a GitHub release, and the image and the chart in the repository's registry.
+# A run that is started by hand is a rehearsal: it publishes nothing, and keeps the files as an artifact.
 name: release
 on:
   push: {tags: ["v*"]}
+  workflow_dispatch:
 permissions: {contents: read}
 jobs:
+  test:
+    uses: ./.github/workflows/test.yaml
   build:
     strategy:
       matrix:
         include:
         - {platform: linux-amd64, runner: ubuntu-24.04, target: x86_64-unknown-linux-musl}
         - {platform: linux-arm64, runner: ubuntu-24.04-arm, target: aarch64-unknown-linux-musl}
-        - {platform: darwin-amd64, runner: macos-15, target: x86_64-apple-darwin}
+        - {platform: darwin-amd64, runner: macos-15-intel, target: x86_64-apple-darwin}
         - {platform: darwin-arm64, runner: macos-15, target: aarch64-apple-darwin}
     runs-on: ${{ matrix.runner }}
     timeout-minutes: 60
@@ -18,13 +22,14 @@ jobs:
     - uses: actions/checkout@v4
       with: {persist-credentials: false}
     - name: Compare the tag with the version
+      if: github.event_name == 'push'
       run: |
         grep -Fx "appVersion: $GITHUB_REF_NAME" manifests/chart/Chart.yaml
     - uses: actions/setup-node@v4
       with: {node-version: 22}
     - if: runner.os == 'Linux'
       run: sudo apt-get update && sudo apt-get install --yes musl-tools
-    - name: Build the page and the program
+    - name: Build the page and the program, and start it
       env:
         TARGET: ${{ matrix.target }}
       run: |
@@ -32,16 +37,17 @@ jobs:
         npm --prefix web run build
         rustup target add "$TARGET"
         cargo build --locked --release -p ichor --target "$TARGET"
+        "target/$TARGET/release/ichor" config validate manifests/examples
     - uses: actions/upload-artifact@v4
       with:
         name: ${{ matrix.platform }}
         path: target/${{ matrix.target }}/release/ichor
         if-no-files-found: error
   publish:
-    needs: build
+    needs: [test, build]
     runs-on: ubuntu-24.04
     timeout-minutes: 30
-    permissions: {contents: write, packages: write}
+    permissions: {contents: write, packages: write, id-token: write, attestations: write}
     steps:
     - uses: actions/checkout@v4
       with: {persist-credentials: false}
@@ -58,7 +64,13 @@ jobs:
         IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}" scripts/dist \
           linux-amd64=programs/linux-amd64/ichor linux-arm64=programs/linux-arm64/ichor \
           darwin-amd64=programs/darwin-amd64/ichor darwin-arm64=programs/darwin-arm64/ichor
+    - uses: actions/upload-artifact@v4
+      with: {name: release, path: target/dist}
+    - uses: actions/attest-build-provenance@v3
+      if: github.event_name == 'push'
+      with: {subject-checksums: target/dist/SHA256SUMS}
     - name: Publish it
+      if: github.event_name == 'push'
       env:
         GH_TOKEN: ${{ github.token }}
       run: |

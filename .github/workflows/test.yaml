@@ -3,9 +3,10 @@ name: test
 on:
   push: {branches: [main]}
   pull_request:
+  workflow_call:
 permissions: {contents: read}
 concurrency:
-  group: test-${{ github.ref }}
+  group: test-${{ github.workflow }}-${{ github.ref }}
   cancel-in-progress: true
 jobs:
   make:
@@ -20,9 +21,8 @@ jobs:
       DEMO_ONCE: "1"
     steps:
     - uses: actions/checkout@v4
-    - uses: actions/setup-go@v5
+    - uses: ./.github/actions/prepare
       with:
-        go-version: "1.26"
         cache: ${{ matrix.target != 'demo' }}
     # The demo must work without anything that an earlier run has built.
     - if: matrix.target != 'demo'
