@@ -624,7 +624,7 @@ fn errors_name_the_field_and_the_remedy() {
         objects
     };
     let mut twice = volume("v1.14", "1GiB");
-    twice.volumes.push(twice.volumes[0].clone());
+    twice.volumes.extend(volume("v1.14", "2GiB").volumes);
     let mut patched = worker("v1.14");
     patched.patches = vec![(
         0,

@@ -38,10 +38,20 @@ pub(crate) fn note(
     };
     // Only this record keeps a reverted try of the API server from being repeated.
     let needs_record = state == ChangeState::Trying && risks_only_api_server(facts, update);
-    let failure = judge(facts, settings).failure();
-    let is_broken = (is_broken(facts) || failure.is_some()) && !needs_record;
+    let verdict = judge(facts, settings);
+    let failure = verdict.failure();
+    // A machine that works again keeps its verdict until it has stayed healthy. An edit in that time may break it anew, and needs a record. A
+    // staged edit gets one when the verdict has ended.
+    let is_recovering = matches!(failure, Some(Failure::Lost | Failure::Unhealthy))
+        && !is_unwell(facts)
+        && state != ChangeState::Staged;
+    let is_broken = (is_broken(facts) || failure.is_some()) && !needs_record && !is_recovering;
     let runs_it = failure == Some(Failure::Unhealthy) || !earlier.comes_with(update);
     if is_broken && earlier.is_in(&update.rendered) && runs_it {
+        // If the process is killed now, the next one would wait for the trial of this edit before it judges.
+        if failure.is_some() {
+            show(&mut announced, facts, verdict);
+        }
         return announced;
     }
     let sum = earlier.followed_by(update);
@@ -70,8 +80,10 @@ pub(crate) fn note(
     record.replaces =
         revision(facts).filter(|_| state == ChangeState::Unanswered && content.comes_with(update));
     announced.unproven_change = Some(Box::new(record));
-    for status in [accepted, &mut announced] {
-        set_condition(status, facts, CHANGE_FAILED, is_broken.then_some(RETRYING));
+    if needs_record || !is_recovering {
+        for status in [accepted, &mut announced] {
+            set_condition(status, facts, CHANGE_FAILED, is_broken.then_some(RETRYING));
+        }
     }
     announced
 }

@@ -167,8 +167,9 @@ pub(crate) fn is_blamed(facts: &Facts) -> bool {
 /// Whether a change of Ichor keeps the machine from working. It then gets every edit, because any of them may be its repair.
 pub(crate) fn is_broken(facts: &Facts) -> bool {
     let was_undone = ChangeState::of(&facts.machine) == ChangeState::Failed(Failure::Undone);
-    // Early in a trial, its kubelet may only be restarting.
-    let is_suspect = !matches!(facts.trial, Trial::Watched(_))
+    // Early in a trial, its kubelet may only be restarting. A staged change has no trial of its own.
+    let was_staged = unproven(&facts.machine).is_some_and(|record| record.staged_on.is_some());
+    let is_suspect = (was_staged || !matches!(facts.trial, Trial::Watched(_)))
         && arrival(facts) != Arrival::Pending
         && is_blamed(facts);
     is_unwell(facts) && !was_undone && (has_verdict(facts) || is_suspect)

@@ -212,6 +212,10 @@ impl World {
         }
         if self.fault(30) {
             self.log.push("killed after the call".to_owned());
+            // A revert ends the record only with its answer. If the change returns at once, the revert looks like a repair by hand.
+            let is_revert = plan.report.status.unproven_change.is_none();
+            self.machines[index].is_disturbed |= is_revert;
+            self.machines[index].has_lost_call |= is_revert;
             return self.restart();
         }
         self.write(index, plan.report.status);

@@ -121,8 +121,9 @@ fn the_reboot_policy_stays_with_its_failed_machine() {
 
 #[test]
 fn rare_schedules_pass() {
-    // One consent for two failures, and a lost call during a trial.
-    for seed in [425, 1615] {
+    // One consent for two failures, a lost call during a trial, a bad edit during a recovery, a revert without an answer, and a kill
+    // before the first verdict.
+    for seed in [425, 1615, 5210, 5447, 9283] {
         play(seed);
     }
 }
