@@ -171,7 +171,12 @@ async fn volume_names_are_unique_on_a_machine() -> Result<()> {
         .to_string()
     };
     accepted(&admin.pipe(&["create", "-f", "-"], &storage("one")).await?)?;
-    let output = admin.pipe(&["create", "-f", "-"], &storage("two")).await?;
+    let output = admin
+        .pipe(
+            &["create", "-f", "-"],
+            &storage("two").replace("1GiB", "2GiB"),
+        )
+        .await?;
     refused(&output, "spec.volumes[0].name")
 }
 

@@ -44,7 +44,7 @@ fn patches() -> Vec<Row> {
             "the patch may contain only fields of Talos",
             as_is(),
             text("machine:\n  sysctl: {}\n"),
-            "is not a field of Talos that this version of Ichor knows; check its spelling and its parent",
+            "is not a field of Talos that this version of Ichor knows (did you mean \"sysctls\"?); check its spelling and its parent",
         ),
         row(
             kind,
