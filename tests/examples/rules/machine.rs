@@ -81,7 +81,7 @@ fn shape() -> Vec<Case> {
         ),
         rule(
             WORKER,
-            "exactly one of disk and diskSelector is required",
+            "exactly one of disk and diskSelector is required; after a new approval, copy spec.install from the stored TalosMachine into your file",
             json!({"install": {"disk": "/dev/sda"}}),
             json!({"install": {"disk": "/dev/sda", "diskSelector": null}}),
         ),
