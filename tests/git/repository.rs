@@ -39,7 +39,7 @@ impl Repository {
         static WORLD: SharedWorld = SharedWorld::new();
         // On a busy machine, the tool needs seconds between two objects.
         let flags = [
-            ("--machine-quiet-time", "8s"),
+            ("--machine-quiet-time", "15s"),
             ("--machine-watch-interval", "1s"),
         ];
         let world = WORLD
