@@ -197,7 +197,7 @@ fn the_report_has_no_secrets() {
         assert!(!format!("{report:?}").contains("hunter2"), "{report:?}");
     }
     let (_, report) = moved(&[file("a.yaml", BEFORE)], &options(&[]));
-    for line in ["+kind: KubeletConfig", "+    maxPods: (hidden) # "] {
+    for line in ["+kind: KubeletConfig", "+    maxPods: (hidden) # not more"] {
         assert!(report.diff.contains(line), "{}", report.diff);
     }
 }
