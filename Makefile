@@ -22,7 +22,7 @@ GO := env GOGC=400 GOFLAGS="$(GO_FLAGS) '-gcflags=all=-l -dwarf=false' -gcflags=
 
 .PHONY: help
 help: ## List the targets
-	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-12s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
 demo: ## Adopt a cluster and back it up, create one, change and upgrade it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
@@ -153,9 +153,13 @@ fuzz: ## Fuzz all parsers of untrusted input, ten minutes each (FUZZ_SECONDS, FU
 	@scripts/tools cargo cc c++
 	@scripts/fuzz
 
-.PHONY: conformance
+.PHONY: conformance simulator-image
+simulator-image: programs ## Pack the simulator for `make conformance` on a cluster with kubelets
+	@scripts/simulator-image
 conformance: programs ## Install the chart and test every rule, on the cluster in CONFORMANCE_KUBECONFIG, or on a control plane for tests
-	@$(INTEGRATION) conformance:: -- --nocapture
+	@mkdir -p $(LOGS)
+	@$(INTEGRATION) conformance:: -- --nocapture | tee $(LOGS)/conformance.log
+	@grep -o 'skipped on this cluster: .*' $(LOGS)/conformance.log | sort -u || echo "No step was skipped."
 
 .PHONY: acceptance acceptance-simulated
 acceptance: ## Adopt, patch, reboot, upgrade and restore the disposable cluster in ACCEPTANCE_TALOSCONFIG, or a simulated one

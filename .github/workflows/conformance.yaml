@@ -17,6 +17,7 @@ jobs:
       CARGO_INCREMENTAL: "0"
       CONFORMANCE_KUBECONFIG: ${{ github.workspace }}/kind.kubeconfig
       CONFORMANCE_IMAGE: ichor:conformance
+      CONFORMANCE_SIMULATOR_IMAGE: localhost/ichor-simulator:conformance
     steps:
     - uses: actions/checkout@v4
     - uses: ./.github/actions/prepare
@@ -25,10 +26,12 @@ jobs:
         go install sigs.k8s.io/kind@v0.33.0
         kind build node-image ${{ matrix.kubernetes }} --image ichor-node
         kind create cluster --image ichor-node --kubeconfig "$CONFORMANCE_KUBECONFIG" --wait 120s
-    - name: Build the image
+    - name: Build the images
       run: |
         docker build -t "$CONFORMANCE_IMAGE" .
         kind load docker-image "$CONFORMANCE_IMAGE"
+        make simulator-image
+        kind load image-archive target/simulator-image.tar
     - name: Run the tests
       run: make conformance
     - name: Export the logs

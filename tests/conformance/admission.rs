@@ -8,9 +8,8 @@ use anyhow::{Result, ensure};
 use ichor_ground::control_plane::requester;
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::{ControlPlane, eventually};
-use serde_json::{Value, json};
+use serde_json::json;
 
-const ACCOUNT: &str = "system:serviceaccount:ichor-system:ichor-controller";
 const INVALID: &str = ": Invalid value: ";
 const KIND: &str = "MachineReclaim";
 
@@ -106,29 +105,4 @@ pub async fn annotated(plane: &ControlPlane, user: &str, wanted: &[(&str, &str)]
         Ok(found.then_some(()))
     })
     .await
-}
-
-/// Checks that no request of the controller was forbidden, so the roles of the chart are sufficient.
-pub fn roles(ichor: &Release<'_>) -> Result<()> {
-    let Some(ground) = &ichor.cluster.ground else {
-        report_unchecked(
-            "whether the controller's roles are sufficient",
-            "its audit log cannot be read",
-        );
-        return Ok(());
-    };
-    let events = ground.plane.audit_events()?;
-    let own: Vec<&Value> = events
-        .iter()
-        .skip(ichor.earlier_events)
-        .filter(|event| event["user"]["username"] == ACCOUNT)
-        .collect();
-    ensure!(own.len() > 50, "only {} requests of {ACCOUNT}", own.len());
-    let forbidden: Vec<_> = own
-        .iter()
-        .filter(|event| event["annotations"]["authorization.k8s.io/decision"] == "forbid")
-        .map(|event| format!("{} {}", event["verb"], event["requestURI"]))
-        .collect();
-    ensure!(forbidden.is_empty(), "forbidden: {forbidden:?}");
-    Ok(())
 }

@@ -3,7 +3,7 @@
 
 use crate::conformance::egress::Egress;
 use crate::conformance::removal;
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::pki::KubernetesCa;
 use ichor_ground::{ControlPlane, Kubectl, paths};
@@ -101,12 +101,17 @@ impl Cluster {
     }
 }
 
-/// Prints a check that is not possible on this cluster.
+/// Prints a check that is not possible on this cluster. `make conformance` repeats these lines at its end.
 pub fn report_unchecked(what: &str, why: &str) {
-    println!("NOT SHOWN ON THIS CLUSTER: {what}: {why}");
+    println!("skipped on this cluster: {what}: {why}");
+}
+
+/// Returns the image that a variable names.
+pub fn image(variable: &str) -> Result<String> {
+    environment_variable(variable).with_context(|| format!("{variable} is not set: it must be the NAME:TAG of an image that the nodes have or can pull (docs/development.md)"))
 }
 
 /// Returns a variable of the environment that is not empty.
-pub fn environment_variable(variable: &str) -> Option<String> {
+fn environment_variable(variable: &str) -> Option<String> {
     std::env::var(variable).ok().filter(|text| !text.is_empty())
 }

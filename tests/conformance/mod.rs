@@ -9,11 +9,13 @@ mod cluster;
 mod crds;
 mod down;
 pub mod egress;
+mod orphan;
 mod pods;
 mod policies;
 mod reclaim;
 mod release;
 mod removal;
+mod roles;
 mod rotation;
 mod serving;
 mod upgrade;
@@ -39,15 +41,15 @@ async fn a_release_is_installed_used_upgraded_and_uninstalled() -> Result<()> {
     step("TLS and caBundle", serving::check_certificates(&ichor)).await?;
     step("every rule", admission::every_rule(&ichor)).await?;
     step("audit annotations", admission::audited(&ichor)).await?;
-    step("reclaim", reclaim::reclaim_orphan(&ichor)).await?;
     step("upgrade the release", rotation::upgrade(&mut ichor)).await?;
+    step("reclaim", reclaim::reclaim_orphan(&ichor)).await?;
     step("rotation", rotation::rotate(&ichor)).await?;
     step(
         "the webhook down and up again",
         down::refuse_and_recover(&mut ichor),
     )
     .await?;
-    step("roles of the chart", async { admission::roles(&ichor) }).await?;
+    step("roles of the chart", roles::check(&ichor)).await?;
     step("uninstall", removal::uninstall(ichor)).await
 }
 

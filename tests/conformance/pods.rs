@@ -43,6 +43,10 @@ impl Pods {
         })
     }
 
+    pub fn count(&self) -> usize {
+        self.running.len()
+    }
+
     /// Applies the current Deployment and Service, as Kubernetes would, and waits until the replicas are ready.
     pub async fn apply_deployment(&mut self, ground: &Ground) -> Result<()> {
         let client = ground.plane.client().await?;

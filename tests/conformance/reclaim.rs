@@ -1,46 +1,66 @@
 //! Tests the reclaim of an orphan by an operator (record 0136), with the program and the roles that the chart installs.
 
+use crate::admission::rules::fixtures;
+use crate::admission::rules::users::{CAROL, EDITOR, accepted, refused};
+use crate::cli::terminal::{kubectl, plugins};
 use crate::conformance::admission::annotated;
 use crate::conformance::cluster::report_unchecked;
+use crate::conformance::orphan::{CLUSTER, Orphan, UUID};
 use crate::conformance::release::Release;
-use anyhow::{Result, ensure};
+use anyhow::{Context as _, Result, ensure};
+use ichor_crds::ReclaimPhase;
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::world::operator;
-use ichor_ground::{ClusterSetup, GroundCluster, Request, eventually};
+use ichor_ground::{Request, eventually};
+use serde_json::json;
 
 pub async fn reclaim_orphan(ichor: &Release<'_>) -> Result<()> {
     wait_for_status(ichor, "running").await?;
+    let admin = ichor.kubectl();
+    let orphan = Orphan::start(ichor.cluster).await?;
+    admin
+        .apply(&fixtures::talos_cluster(CLUSTER, &orphan.bundle().await?))
+        .await?;
+
+    let path = plugins(admin)?;
+    let create = [
+        "create",
+        "machinereclaim",
+        &orphan.address,
+        "--cluster",
+        CLUSTER,
+    ];
+    let without_verb = kubectl(admin, &path, &[&create, EDITOR].concat(), "").await?;
+    refused(&without_verb, "verb \"reclaim\"")?;
+    let created = kubectl(admin, &path, &[&create, CAROL].concat(), "").await?;
+    accepted(&created)?;
+    let name = created.out.split(['/', ' ']).nth(1).context("a name")?;
+    let request = Request::named(admin, name);
+    let seen = request.inspected().await?;
+    ensure!(
+        orphan.resets().await? == json!([]),
+        "a machine was wiped before the consent: {seen:?}"
+    );
+
+    let consent = json!({"spec": {"confirmUUID": UUID}});
+    accepted(&admin.merge("machinereclaim", name, &consent, CAROL).await?)?;
+    let status = request.reaches(ReclaimPhase::Done).await?;
+    let resets = orphan.resets().await?;
+    ensure!(resets == json!([["os:admin"]]), "resets: {resets}");
+    println!("    {name} of {}: {:?}", orphan.address, status.phase);
+
     let Some(ground) = &ichor.cluster.ground else {
         report_unchecked(
-            "the reclaim of a machine",
-            "simulated nodes listen on loopback addresses, which its Pods cannot reach",
+            "the audit trail of the reclaim",
+            "its audit log cannot be read",
+        );
+        report_unchecked(
+            "the deletion of the orphan's Node",
+            "the simulated cluster lacks the key of this cluster's CA",
         );
         return Ok(());
     };
-    let plane = &ground.plane;
-    let setup = ClusterSetup::new("conformance");
-    let cluster = GroundCluster::start(plane, plane, &setup).await?;
-    let orphan = cluster.node("orphan-1")?;
-    let alice = operator(plane, "alice").await?;
-    let request = Request::create(&alice, orphan.address(), "conformance").await?;
-    let seen = request.inspected().await?;
-    ensure!(
-        cluster.resets() == 0,
-        "a machine was wiped before the consent: {seen:?}"
-    );
-    request.confirm_and_finish(orphan.uuid()).await?;
-    ensure!(
-        cluster.resets() == 1,
-        "{} resets were sent",
-        cluster.resets()
-    );
-    let confirmed = orphan.uuid().to_lowercase();
-    annotated(
-        plane,
-        "alice",
-        &[("confirmed-uuid", &confirmed), ("decision", "allowed")],
-    )
-    .await
+    let annotations = [("confirmed-uuid", UUID), ("decision", "allowed")];
+    annotated(&ground.plane, "carol", &annotations).await
 }
 
 /// Waits until a reconciler has reported that the bundle of the request's cluster is missing.

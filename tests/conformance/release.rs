@@ -2,20 +2,26 @@
 
 use crate::admission::rules::fixtures;
 use crate::admission::rules::users::create_users;
-use crate::conformance::cluster::{Cluster, environment_variable};
-use crate::conformance::pods::{DEPLOYMENT, Pods, SERVICE};
+use crate::conformance::cluster::{Cluster, image};
+use crate::conformance::pods::{DEPLOYMENT, Pods};
 use anyhow::{Context, Result, bail, ensure};
+use ichor_ground::control_plane::client;
 use ichor_ground::controller::NAMESPACE;
+use ichor_ground::forward::Forward;
 use ichor_ground::{Kubectl, eventually, paths};
 use serde_json::{Value, json};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::process::Stdio;
-use tokio::io::{AsyncBufReadExt, BufReader};
-use tokio::process::{Child, Command};
 
 /// Time limit for starting or stopping Pods.
-const ROLLOUT: &str = "--timeout=3m";
+pub const ROLLOUT: &str = "--timeout=3m";
+const REPLICAS: &str = "app.kubernetes.io/component=controller";
+/// Flags that shorten intervals.
+const QUICK: [&str; 3] = [
+    "--recheck-interval=1s",
+    "--reclaim-overdue=20s",
+    "--reclaim-watch-interval=200ms",
+];
 
 /// An installed release.
 pub struct Release<'a> {
@@ -28,13 +34,15 @@ pub struct Release<'a> {
 /// An address of the webhook's Service that can be reached from outside the cluster.
 pub struct ServiceAddress {
     pub address: SocketAddr,
-    _forward: Option<Child>,
+    /// Each connection reaches the next of them.
+    pub replicas: usize,
+    _forward: Option<Forward>,
 }
 
 impl<'a> Release<'a> {
     /// Installs the chart as docs/guides/install.md describes, and waits until the webhook responds.
     pub async fn install(cluster: &'a Cluster) -> Result<Self> {
-        let mut ichor = Self::without_pods(cluster, &chart()).await?;
+        let mut ichor = Self::without_pods(cluster, &chart(), &flags(cluster)).await?;
         create_users(ichor.kubectl()).await?;
         ichor.wait_until_settled().await?;
         ichor.wait_until_ready().await?;
@@ -42,7 +50,7 @@ impl<'a> Release<'a> {
     }
 
     /// Installs a chart. On a control plane of the tests, no replica runs before [`Self::wait_until_settled`].
-    pub async fn without_pods(cluster: &'a Cluster, chart: &Path) -> Result<Self> {
+    pub async fn without_pods(cluster: &'a Cluster, chart: &Path, flags: &[&str]) -> Result<Self> {
         let (pods, earlier_events) = match &cluster.ground {
             Some(ground) => (Some(Pods::new()?), ground.plane.audit_events()?.len()),
             None => (None, 0),
@@ -55,7 +63,9 @@ impl<'a> Release<'a> {
         let namespace = paths::workspace().join("manifests/base/namespace.yaml");
         let namespace = namespace.to_str().context("a path that is UTF-8")?;
         ichor.kubectl().run(&["apply", "-f", namespace]).await?;
-        ichor.helm("install", chart, &[], &ichor.values()?).await?;
+        ichor
+            .helm("install", chart, &[], &ichor.values(flags)?)
+            .await?;
         ichor.kubectl().established().await?;
         Ok(ichor)
     }
@@ -88,19 +98,6 @@ impl<'a> Release<'a> {
         &self.cluster.kubectl
     }
 
-    /// Returns flags that allow simulated nodes on loopback and shorten intervals.
-    pub fn flags(&self) -> Vec<&'static str> {
-        match self.pods {
-            Some(_) => vec![
-                "--allow-local-addresses",
-                "--recheck-interval=1s",
-                "--reclaim-watch-interval=200ms",
-                "--shutdown-delay=1s",
-            ],
-            None => Vec::new(),
-        }
-    }
-
     pub async fn helm(
         &self,
         verb: &str,
@@ -117,19 +114,19 @@ impl<'a> Release<'a> {
             .map(drop)
     }
 
-    fn values(&self) -> Result<Value> {
+    fn values(&self, flags: &[&str]) -> Result<Value> {
         let mut values = json!({
             "log": {"format": "text", "filter": "info,ichor=debug,ichor_webhook=debug"},
             "monitoring": {"dashboard": {"enabled": true}},
-            "extraArgs": self.flags(),
+            "extraArgs": flags,
         });
         if self.pods.is_none() {
-            let image = environment_variable("CONFORMANCE_IMAGE");
-            let image = image.as_deref().and_then(|image| image.rsplit_once(':'));
-            let (repository, tag) = image.context(
-                "CONFORMANCE_IMAGE is not set: it must be the NAME:TAG of an image that the nodes of the cluster have",
-            )?;
-            values["image"] = json!({"repository": repository, "tag": tag, "pullPolicy": "Never"});
+            let image = image("CONFORMANCE_IMAGE")?;
+            let (repository, tag) = image
+                .rsplit_once(':')
+                .context("CONFORMANCE_IMAGE has no tag")?;
+            values["image"] =
+                json!({"repository": repository, "tag": tag, "pullPolicy": "IfNotPresent"});
         }
         Ok(values)
     }
@@ -158,34 +155,42 @@ impl<'a> Release<'a> {
         .await
     }
 
-    /// Returns an address of the Service. If the cluster runs Pods, kubectl forwards a port.
+    /// Returns an address of the Service. If the cluster runs Pods, their port is forwarded.
     pub async fn service_address(&self) -> Result<ServiceAddress> {
         if let Some(pods) = &self.pods {
             return Ok(ServiceAddress {
                 address: pods.service,
+                replicas: pods.count(),
                 _forward: None,
             });
         }
-        let mut forward = Command::new(self.kubectl().bin().join("kubectl"))
-            .args(["port-forward", "-n", NAMESPACE, "--address=127.0.0.1"])
-            .args([&format!("service/{SERVICE}"), ":443"])
-            .env("KUBECONFIG", self.kubectl().kubeconfig())
-            .stdout(Stdio::piped())
-            .kill_on_drop(true)
-            .spawn()?;
-        let out = forward.stdout.take().context("no standard output")?;
-        let line = BufReader::new(out).lines().next_line().await?;
-        let line = line.context("kubectl port-forward printed nothing")?;
-        let address = line
-            .strip_prefix("Forwarding from ")
-            .and_then(|rest| rest.split(' ').next())
-            .with_context(|| format!("kubectl port-forward printed {line:?}"))?
-            .parse()?;
+        let client = client(self.kubectl().kubeconfig()).await?;
+        let forward = Forward::start(client, REPLICAS, 9443).await?;
         Ok(ServiceAddress {
-            address,
+            address: forward.address,
+            replicas: forward.pods,
             _forward: Some(forward),
         })
     }
+}
+
+/// Returns the flags of an installation. Admission has the same rules on every cluster.
+fn flags(cluster: &Cluster) -> Vec<&'static str> {
+    let mut flags = QUICK.to_vec();
+    if cluster.ground.is_some() {
+        // No kube-proxy has to learn that a replica stops.
+        flags.push("--shutdown-delay=1s");
+    }
+    flags
+}
+
+/// Returns the flags with which Ichor reaches simulated machines. Without kubelets, these listen on loopback.
+pub fn flags_for_machines(cluster: &Cluster) -> Vec<&'static str> {
+    let mut flags = flags(cluster);
+    if cluster.ground.is_some() {
+        flags.push("--allow-local-addresses");
+    }
+    flags
 }
 
 pub fn chart() -> PathBuf {
@@ -209,8 +214,10 @@ async fn rolled_out(kubectl: &Kubectl) -> Result<()> {
             ROLLOUT,
             "-l",
         ];
-        let of = "app.kubernetes.io/component=controller";
-        return kubectl.run(&[&pods[..], &[of]].concat()).await.map(drop);
+        return kubectl
+            .run(&[&pods[..], &[REPLICAS]].concat())
+            .await
+            .map(drop);
     }
     let output = kubectl
         .try_run(&["rollout", "status", &deployment, "-n", NAMESPACE, ROLLOUT])

@@ -1,7 +1,7 @@
 //! Tests an upgrade and certificate rotations under constant load [rotate-without-loss] [trust-before-serving].
 
 use crate::admission::rules::fixtures;
-use crate::conformance::release::Release;
+use crate::conformance::release::{Release, flags_for_machines};
 use crate::conformance::serving::{bundles, check_certificates, connect};
 use anyhow::{Context, Result, ensure};
 use ichor_certs::keys;
@@ -73,7 +73,7 @@ impl RequestLoop {
 pub async fn upgrade(ichor: &mut Release<'_>) -> Result<()> {
     let requests = RequestLoop::start(ichor).await?;
     let quick = FAST_ROTATION.map(|(flag, value)| format!("{flag}={value}"));
-    let mut flags: Vec<&str> = ichor.flags();
+    let mut flags: Vec<&str> = flags_for_machines(ichor.cluster);
     flags.extend(quick.iter().map(String::as_str));
     ichor
         .upgrade(&json!({"replicas": 3, "extraArgs": flags}))

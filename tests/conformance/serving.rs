@@ -66,8 +66,7 @@ pub async fn check_certificates(ichor: &Release<'_>) -> Result<()> {
     let reached = ichor.service_address().await?;
     let bundles = bundles(ichor).await?;
     for (webhook, bundle) in &bundles {
-        // Each connection reaches the next replica.
-        for _ in 0..2 {
+        for _ in 0..reached.replicas {
             connect(reached.address, bundle, false)
                 .await
                 .with_context(|| {

@@ -1,7 +1,7 @@
 //! An upgrade from a released chart, and a removal while the controller runs. Neither may change a machine.
 
 use super::cluster::{Cluster, report_unchecked};
-use super::release::{Release, chart};
+use super::release::{Release, chart, flags_for_machines};
 use super::removal::remaining;
 use crate::released::{data, stored};
 use anyhow::{Result, ensure};
@@ -35,12 +35,13 @@ async fn upgrade_and_remove(version: &str, release: &str) -> Result<()> {
     let Some(ground) = &cluster.ground else {
         report_unchecked(
             "an upgrade from a release",
-            "Ichor cannot reach simulated machines",
+            "its recorded machines have loopback addresses, which Pods cannot reach",
         );
         return Ok(());
     };
     let released = data(&format!("charts/ichor-{version}.tgz"));
-    let mut ichor = Release::without_pods(&cluster, &released).await?;
+    let mut ichor =
+        Release::without_pods(&cluster, &released, &flags_for_machines(&cluster)).await?;
     let recording = data(&format!("stored/{release}/converged.jsonl"));
     let machines = Box::pin(stored::Cluster::restore(&ground.plane, &recording)).await?;
     // With the first flag, the new chart gets none of its new values.

@@ -379,15 +379,15 @@ pub fn clusters() -> Vec<Row> {
         row(
             kind,
             "setting or changing powerCut requires verb approve",
-            Attempt::Patch("prod", ups("rack@127.0.0.1:1")),
-            by_editor(Attempt::Patch("prod", ups("rack@127.0.0.1:1"))),
+            Attempt::Patch("prod", ups("rack@nas.example")),
+            by_editor(Attempt::Patch("prod", ups("rack@nas.example"))),
             "user \"editor\" cannot let a UPS shut clusters down in namespace ichor-system: requires verb \"approve\" on talosclusters.ichor.maesh.dev (granted by role ichor-admin)",
         ),
         row(
             kind,
             "a UPS is NAME@HOST with an optional port (loopback and link-local addresses require --allow-local-addresses)",
-            Attempt::Patch("prod", ups("rack@[::1]:1")),
-            Attempt::Patch("prod", ups("127.0.0.1:1")),
+            Attempt::Patch("prod", ups("rack@[2001:db8::9]:3493")),
+            Attempt::Patch("prod", ups("nas.example:3493")),
             "spec.powerCut.ups: Forbidden: must be NAME@HOST or NAME@HOST:PORT, such as rack@nas.example:3493",
         ),
         row(

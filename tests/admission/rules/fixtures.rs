@@ -182,13 +182,13 @@ pub async fn set_up(admin: &Kubectl) -> Result<()> {
 
 /// Creates a TalosCluster and deletes its secrets bundle, which only admission needs.
 pub async fn add_cluster(admin: &Kubectl, name: &str) -> Result<()> {
-    admin.apply(&talos_cluster(name)?).await?;
+    let bundle = Bundle::generate()?.yaml()?;
+    admin.apply(&talos_cluster(name, &bundle)).await?;
     admin.delete_bundle(name).await
 }
 
 /// Returns a TalosCluster and its Secret.
-fn talos_cluster(name: &str) -> Result<String> {
-    let bundle = Bundle::generate()?.yaml()?;
+pub fn talos_cluster(name: &str, bundle: &str) -> String {
     let secret = json!({
         "apiVersion": "v1", "kind": "Secret", "metadata": {"name": format!("{name}-bundle"), "namespace": NAMESPACE},
         "stringData": {"bundle": bundle},
@@ -201,7 +201,7 @@ fn talos_cluster(name: &str) -> Result<String> {
             "secretsBundleRef": {"name": format!("{name}-bundle")}, "kubernetesAccess": "self",
         },
     });
-    Ok(json!({"apiVersion": "v1", "kind": "List", "items": [secret, cluster]}).to_string())
+    json!({"apiVersion": "v1", "kind": "List", "items": [secret, cluster]}).to_string()
 }
 
 /// Writes a status as the controller would.

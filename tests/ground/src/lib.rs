@@ -12,6 +12,7 @@ pub mod controller;
 pub mod etcd;
 mod exclusive;
 pub mod existing;
+pub mod forward;
 pub mod handshake;
 pub mod interceptor;
 pub mod kubectl;

@@ -77,6 +77,8 @@ pub struct NodeSpec {
     pub name: String,
     /// Address the API listens on (127.0.0.0/8 or ::1).
     pub address: IpAddr,
+    /// Whether `address` may be outside loopback, as that of a Pod is.
+    pub routable: bool,
     /// Hostname.
     pub hostname: Option<String>,
     /// SMBIOS UUID. By default, it is derived from the name.
@@ -130,6 +132,7 @@ impl Default for NodeSpec {
         Self {
             name: String::new(),
             address: IpAddr::from([127, 0, 0, 1]),
+            routable: false,
             hostname: None,
             uuid: None,
             serial: None,

@@ -23,7 +23,7 @@ impl Node {
         self.api_down();
         self.renew_tls()?;
         let address = SocketAddr::new(self.read(|state| state.address), self.machine.port);
-        if !address.ip().is_loopback() {
+        if !address.ip().is_loopback() && address.ip() != self.machine.spec.address {
             // The API runs in a network that no caller can reach.
             self.change(|state| state.serving = true);
             return Ok(());

@@ -443,7 +443,10 @@ impl State {
 impl Machine {
     pub(crate) fn new(spec: NodeSpec, port: u16) -> Result<Self> {
         let address = spec.address;
-        anyhow::ensure!(address.is_loopback(), "{address} is not a loopback address");
+        anyhow::ensure!(
+            address.is_loopback() || spec.routable,
+            "{address} is not a loopback address"
+        );
         let digest = Sha256::digest(spec.name.as_bytes());
         let uuid = spec.uuid.clone().unwrap_or_else(|| uuid_from(&digest));
         let macs = match &spec.macs {
