@@ -16,5 +16,5 @@ const compress: Plugin = {
 export default defineConfig({
   plugins: [react(), compress],
   // The content security policy allows no data URLs.
-  build: { outDir, assetsInlineLimit: 0, chunkSizeWarningLimit: 800 },
+  build: { outDir, assetsInlineLimit: 0, chunkSizeWarningLimit: 800, license: { fileName: "licenses.md" } },
 });

@@ -35,6 +35,8 @@ jobs:
       run: |
         npm --prefix web ci --ignore-scripts
         npm --prefix web run build
+        ICHOR_RELEASE_IMAGE=$(IMAGE="ghcr.io/$(tr '[:upper:]' '[:lower:]' <<<"$GITHUB_REPOSITORY")" scripts/image-name)
+        export ICHOR_RELEASE_IMAGE
         rustup target add "$TARGET"
         cargo build --locked --release -p ichor --target "$TARGET"
         "target/$TARGET/release/ichor" config validate manifests/examples
@@ -55,13 +57,24 @@ jobs:
       with:
         go-version: "1.26"
         cache: false
+    - uses: actions/setup-node@v4
+      with: {node-version: 22}
     - uses: actions/download-artifact@v4
       with: {path: programs}
+    - name: Name the addresses
+      run: |
+        {
+          echo "IMAGE=ghcr.io/${GITHUB_REPOSITORY,,}"
+          echo "CHARTS=ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
+          echo "SOURCE=$GITHUB_SERVER_URL/$GITHUB_REPOSITORY"
+        } >>"$GITHUB_ENV"
     - name: Pack the release
       run: |
         chmod +x programs/*/ichor
         scripts/go-build kubectl helm
-        IMAGE="ghcr.io/${GITHUB_REPOSITORY,,}" scripts/dist \
+        make page
+        scripts/release-notes | tee notes.md >>"$GITHUB_STEP_SUMMARY"
+        scripts/dist \
           linux-amd64=programs/linux-amd64/ichor linux-arm64=programs/linux-arm64/ichor \
           darwin-amd64=programs/darwin-amd64/ichor darwin-arm64=programs/darwin-arm64/ichor
     - uses: actions/upload-artifact@v4
@@ -74,11 +87,7 @@ jobs:
       env:
         GH_TOKEN: ${{ github.token }}
       run: |
-        version=${GITHUB_REF_NAME#v}
         skopeo login --username "$GITHUB_ACTOR" --password-stdin ghcr.io <<<"$GH_TOKEN"
-        skopeo copy --all --preserve-digests "oci-archive:target/dist/ichor-$version-image.tar" "docker://ghcr.io/${GITHUB_REPOSITORY,,}:v$version"
         target/go/helm registry login --username "$GITHUB_ACTOR" --password-stdin ghcr.io <<<"$GH_TOKEN"
-        target/go/helm push "target/dist/ichor-$version.tgz" "oci://ghcr.io/${GITHUB_REPOSITORY_OWNER,,}/charts"
-        awk -v version="$version" '/^## / { is_own = $2 == version; next } is_own' CHANGELOG.md |
-          sed -E "s#\]\((docs|manifests)/#]($GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME/\1/#g" >notes.md
-        gh release create "$GITHUB_REF_NAME" target/dist/* --verify-tag --title "Ichor $version" --notes-file notes.md
+        scripts/push
+        gh release create "$GITHUB_REF_NAME" target/dist/* --verify-tag --title "Ichor ${GITHUB_REF_NAME#v}" --notes-file notes.md

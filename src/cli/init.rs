@@ -32,6 +32,9 @@ Steps:
 
 Nothing is changed before step 2. If the command stops, run it again with the same flags, and it continues.";
 
+/// The image of the release to which this program belongs. Other builds have none.
+const OWN_IMAGE: Option<&str> = option_env!("ICHOR_RELEASE_IMAGE");
+
 /// A value for the machine at an address.
 pub type Assigned = (NodeAddress, String);
 
@@ -39,10 +42,10 @@ pub type Assigned = (NodeAddress, String);
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "Examples:
   # One machine
-  ichor init lab --control-planes 10.5.0.11 --image registry.internal/ichor:v0.5.0
+  ichor init lab --control-planes 10.5.0.11
 
-  # Three control planes behind a load balancer
-  ichor init prod --control-planes 10.5.0.2,10.5.0.3,10.5.0.4 --endpoint https://10.5.0.9:6443 --image IMAGE
+  # Three control planes behind a load balancer, with the image from your own registry
+  ichor init prod --control-planes 10.5.0.2,10.5.0.3,10.5.0.4 --endpoint https://10.5.0.9:6443 --image registry.internal/ichor:v0.5.0
 
 Exit codes: 0 the cluster manages itself, 1 refused or failed, 2 wrong usage, 3 you have to act, 4 --timeout passed.")]
 pub struct InitArgs {
@@ -60,8 +63,8 @@ pub struct InitArgs {
     /// Addresses of the workers.
     #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
     workers: Vec<NodeAddress>,
-    /// Image of Ichor, which the machines must be able to pull.
-    #[arg(long, value_name = "IMAGE", value_parser = image)]
+    /// Image of Ichor, which the machines must be able to pull. The program of a release knows its own.
+    #[arg(long, value_name = "IMAGE", value_parser = image, default_value = OWN_IMAGE, required = OWN_IMAGE.is_none())]
     image: String,
     /// URL of the cluster's Kubernetes API: a load balancer, or a virtual IP address from a patch. Required with several control planes
     /// [default: port 6443 of the control plane].
