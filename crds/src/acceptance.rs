@@ -8,7 +8,7 @@ use std::fmt;
 /// A setting with the new value that Ichor may send to machines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
 pub struct Acceptance {
-    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "withoutVIP", "tryAgain", "nextBoot", "untestedTalos", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode" or "closedBudget".
+    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "closedToPods", "outsideSubnets", "withoutVIP", "tryAgain", "nextBoot", "untestedTalos", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode" or "closedBudget".
     #[schemars(length(min = 1, max = 512))]
     pub setting: String,
     /// Its new value, such as https://10.5.0.3:6443.
@@ -33,6 +33,10 @@ impl Acceptance {
     pub const HOSTNAME: &str = "hostname";
     /// API servers no longer have to answer at this port, or at this endpoint.
     pub const CLOSED_PORT: &str = "closedPort";
+    /// The firewall closes the Talos API to this pod network, in which Ichor runs.
+    pub const CLOSED_TO_PODS: &str = "closedToPods";
+    /// A machine has no address left in these subnets of etcd or the kubelet, such as `validSubnets=10.5.0.0/24`.
+    pub const OUTSIDE_SUBNETS: &str = "outsideSubnets";
     /// Control planes may lack this virtual IP address of the endpoint.
     pub const WITHOUT_VIP: &str = "withoutVIP";
     /// The change that was sent at this time, and has failed, is sent once more.

@@ -42,6 +42,10 @@ pub const CILIUM: &str = "Cilium";
 pub const MANIFESTS_DIFFER: &str = "ManifestsDiffer";
 /// The UPS of a TalosCluster answers, and is on mains. Only present with `spec.powerCut`.
 pub const MAINS_POWER: &str = "MainsPower";
+/// The UPS of a TalosCluster, or its setup, would fail in an outage. Only present while it is true.
+pub const UPS_WARNING: &str = "UPSWarning";
+/// The leader runs on a TalosMachine, and cannot reach it. Only present while it is true.
+pub const LOCKED_OUT: &str = "LockedOut";
 /// The Bootstrap of a TalosCluster was recorded, but etcd did not start. Only present while it is true.
 pub const BOOTSTRAP_LOST: &str = "BootstrapLost";
 /// The last change of a TalosMachine has failed, and reaches no other machine. It is false from the end of that hold until the machine is healthy.
@@ -299,6 +303,16 @@ pub mod cluster {
     pub const POWER_CUT: &str = "PowerCut";
     /// The UPS cannot be read.
     pub const UPS_SILENT: &str = "UPSSilent";
+    /// On mains, the runtime is already below the limit for a shutdown.
+    pub const RUNTIME_TOO_SHORT: &str = "RuntimeTooShort";
+    /// On mains, the runtime is 0.
+    pub const RUNTIME_UNKNOWN: &str = "RuntimeUnknown";
+    /// NUT would act on a low battery before the deadline of the shutdown.
+    pub const LOW_BATTERY_TOO_EARLY: &str = "LowBatteryTooEarly";
+    /// The UPS reports mains, while its battery is low and discharges.
+    pub const DISCHARGING_ON_MAINS: &str = "DischargingOnMains";
+    /// Other flags of the UPS contradict each other.
+    pub const CONTRADICTORY_FLAGS: &str = "ContradictoryFlags";
 }
 
 /// Reasons of the conditions of a TalosMachine: causes that resolve with time, causes that require a person (record

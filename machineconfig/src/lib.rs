@@ -16,6 +16,7 @@ mod derive;
 mod diff;
 mod effects;
 mod error;
+pub mod firewall;
 mod inventory;
 mod keys;
 mod leaf;

@@ -3,7 +3,7 @@
 use super::kubernetes::endpoint::{self, LocalHost};
 use futures::FutureExt as _;
 use futures::future::select_ok;
-use ichor_core::cluster::ups::{RUNTIME, STATUS, UpsError, UpsReading, request};
+use ichor_core::cluster::ups::{LOW_RUNTIME, RUNTIME, STATUS, UpsError, UpsReading, request};
 use ichor_crds::UpsAddress;
 use std::io;
 use std::time::Duration;
@@ -36,10 +36,15 @@ pub async fn read(ups: &UpsAddress, allow_local_addresses: bool) -> Result<UpsRe
         let mut stream = BufReader::new(stream);
         let status = ask(&mut stream, ups, STATUS).await?;
         let runtime = ask(&mut stream, ups, RUNTIME).await;
-        io::Result::Ok((status, runtime.unwrap_or_default()))
+        let low = ask(&mut stream, ups, LOW_RUNTIME).await;
+        io::Result::Ok(UpsReading::parse(
+            &status,
+            &runtime.unwrap_or_default(),
+            &low.unwrap_or_default(),
+        ))
     };
     match timeout(TIMEOUT, conversation).await {
-        Ok(Ok((status, runtime))) => UpsReading::parse(&status, &runtime),
+        Ok(Ok(reading)) => reading,
         Ok(Err(_)) | Err(_) => Err(UpsError::Unreachable),
     }
 }

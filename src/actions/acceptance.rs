@@ -113,6 +113,12 @@ pub fn describe(change: &RiskyChange) -> String {
         Acceptance::CLOSED_PORT => format!(
             "{setting}: Ichor gets no answer at {value}, and continues without this check. A change that takes the API down may then reach all control planes"
         ),
+        Acceptance::CLOSED_TO_PODS => format!(
+            "{setting}: the firewall closes port 50000 to Pods, so Ichor cannot reach the machine on which it runs. Add {value} to the rule instead"
+        ),
+        Acceptance::OUTSIDE_SUBNETS => format!(
+            "{setting}: the machine has no address in {value}, so etcd or the kubelet may not start. Change the subnets together with the addresses"
+        ),
         Acceptance::WITHOUT_VIP => format!(
             "{setting}: new control planes cannot hold {value}, so the endpoint is down when the others are"
         ),

@@ -2,11 +2,13 @@
 
 use crate::kit::digest::{Digest, digest};
 use crate::kit::memory::Memory;
-use crate::kit::{Manager, Store, spec_changed};
+use crate::kit::{Kind, Manager, Store, Waker, spec_changed};
 use crate::runtime::clock;
 use ichor_core::git::quiet::Burst;
 use ichor_core::git::tools::Tool;
-use ichor_crds::{ALLOW_UNKNOWN, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
+use ichor_crds::{
+    ALLOW_UNKNOWN, LocalReference, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
+};
 use kube::ResourceExt as _;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -109,4 +111,22 @@ pub fn owned_by_git(
         .chain(storages)
         .filter(|(own, meta)| own.name == cluster && Tool::of(meta).is_some())
         .count()
+}
+
+/// Wakes the objects of a cluster when that arrives, or when Ichor begins to manage it. Until then, they report that they have no effect.
+pub fn wake_on_adoption<K: Kind>(
+    manager: &mut Manager,
+    waker: &Waker,
+    objects: Store<K>,
+    cluster_of: fn(&K) -> &LocalReference,
+) {
+    manager.wake_on::<TalosCluster>(
+        waker,
+        |before, now| before.is_managed() != now.is_managed(),
+        move |cluster| {
+            let mut own = objects.all();
+            own.retain(|object| cluster_of(object).name == cluster.name_any());
+            own.iter().map(|object| object.name_any()).collect()
+        },
+    );
 }

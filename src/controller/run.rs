@@ -6,7 +6,7 @@ use crate::controller::serving::{self, Certificates, Webhook};
 use crate::controller::{ControllerArgs, WebhookArgs};
 use crate::kit::{Stores, WATCH_SECONDS, Watched as _};
 use crate::runtime::admin::{self, Admin};
-use crate::runtime::api_server::Roots;
+use crate::runtime::api_server::{Connections, Roots};
 use crate::runtime::dedicated::DedicatedRuntime;
 use crate::runtime::elector::Holder;
 use crate::runtime::listen::listen;
@@ -31,7 +31,7 @@ use tower::util::MapErrLayer;
 
 /// User agent in the audit log. The API server derives the field manager `ichor-controller` from it.
 const PROGRAM: &str = concat!("ichor-controller/", env!("CARGO_PKG_VERSION"));
-/// The read timeout is longer than a watch by this time, so that only a dead connection reaches it.
+/// The read timeout is longer than a watch by this time, so that only a server that hangs reaches it.
 const READ_TIMEOUT_MARGIN: Duration = Duration::from_secs(15);
 
 /// Runs the webhook, and with `controller` also the reconcilers, until the process receives a stop signal.
@@ -52,7 +52,7 @@ pub async fn run(
     // Reconcilers, certificates and leases have their own retries. Those of kube would repeat a request for minutes without a log line.
     let mut once = config.clone();
     once.default_retry = false;
-    let client = client(once.clone(), &roots, &metrics)?;
+    let client = client(once.clone(), Connections::Probed, &roots, &metrics)?;
     let webhook_metrics = ichor_webhook::Metrics::register(&mut registry);
     let mut supervisor = Supervisor::default();
     let stop = supervisor.stop();
@@ -78,7 +78,12 @@ pub async fn run(
             listener,
             {
                 let (roots, metrics) = (roots.clone(), metrics.clone());
-                move || self::client(config, &roots, &metrics)
+                move || {
+                    let usual =
+                        self::client(config.clone(), Connections::Probed, &roots, &metrics)?;
+                    let fresh = self::client(config, Connections::Fresh, &roots, &metrics)?;
+                    Ok(api_server::repeating(usual, fresh))
+                }
             },
             Webhook {
                 args: args.clone(),
@@ -108,7 +113,7 @@ pub async fn run(
             .context("the thread for the lease cannot be started")?;
         let leases = {
             let _entered = runtime.enter();
-            self::client(once, &roots, &metrics)?
+            self::client(once, Connections::Probed, &roots, &metrics)?
         };
         let leases = Api::namespaced(leases, &args.namespace);
         let holder = Holder::new(leases, LEADER_LEASE.to_owned(), process.clone(), lease)
@@ -150,10 +155,16 @@ async fn config(args: &WebhookArgs) -> anyhow::Result<Config> {
 }
 
 /// Builds a client whose requests are counted. Build it on the runtime that uses it, because that runtime drives its connections.
-fn client(config: Config, roots: &Roots, metrics: &Metrics) -> anyhow::Result<Client> {
+fn client(
+    config: Config,
+    connections: Connections,
+    roots: &Roots,
+    metrics: &Metrics,
+) -> anyhow::Result<Client> {
     let metrics = metrics.clone();
     roots.client(config, move |config| {
-        let builder = api_server::builder(config).map_err(api_server::explain_client)?;
+        let builder =
+            api_server::builder_with(config, connections).map_err(api_server::explain_client)?;
         let logged = builder.with_layer(&MapErrLayer::new(api_server::without_credentials));
         Ok(logged.with_layer(&metrics.requests()).build())
     })

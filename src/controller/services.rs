@@ -5,9 +5,9 @@ use super::snapshots::Snapshots;
 use crate::access::{Clusters, KubernetesAccess, Machines};
 use crate::controller::lock::DisruptionLocks;
 use crate::controller::registrations::Registrations;
-use crate::kit::Manager;
 use crate::kit::first_seen::FirstSeen;
 use crate::kit::memory::Memory;
+use crate::kit::{Manager, Waker};
 use crate::runtime::api_server::Roots;
 use crate::runtime::fence::Fence;
 use ichor_core::machines::patches::Verified;
@@ -16,7 +16,7 @@ use ichor_core::operations::steps::Wait;
 use ichor_crds::{TalosCluster, TalosMachine};
 use kube::Api;
 use std::path::PathBuf;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 /// Services that all reconcilers share.
@@ -48,6 +48,12 @@ pub struct Services {
     pub power: Memory<Watch>,
     /// Name of the Kubernetes Node on which this process runs.
     pub own_node: Option<String>,
+    /// Name of its Pod.
+    pub own_pod: Option<String>,
+    /// The lease of the leader.
+    pub leader: Fence,
+    /// The queue of the reconciler of operations.
+    pub operation_queue: OnceLock<Waker>,
     /// Time between two attempts when time can fix a failure (record 0060).
     pub recheck: Duration,
     /// Time for which a machine is watched after a change, before others follow.
@@ -72,6 +78,13 @@ pub struct Settings {
 }
 
 impl Services {
+    /// Begins an operation that this process has created. The watch that would report it may be on a dead API server.
+    pub fn begin(&self, operation: String) {
+        if let Some(queue) = self.operation_queue.get() {
+            queue.wake(operation);
+        }
+    }
+
     /// Creates the services for the reconcilers of `manager`.
     pub fn new(
         manager: &mut Manager,
@@ -91,7 +104,7 @@ impl Services {
             kubernetes,
             manager.store(),
             allow_local_addresses,
-            settings.leader,
+            settings.leader.clone(),
             manager.metrics.clone(),
         );
         Self {
@@ -113,6 +126,9 @@ impl Services {
             failed_checks: Memory::default(),
             power: Memory::default(),
             own_node: own_node.filter(|name| !name.is_empty()),
+            own_pod: std::env::var("POD_NAME").ok(),
+            leader: settings.leader,
+            operation_queue: OnceLock::new(),
             recheck: settings.recheck,
             settle,
             allow_local_addresses,

@@ -1,14 +1,18 @@
 //! Connects to the API server of a kubeconfig like kubectl. Only this connection may use a proxy. Machines are dialled directly, and so is
 //! the API server of a Pod with a service account, because it is in the same cluster.
 
+mod connection;
 mod kubeconfig;
 mod login;
 mod oidc;
 mod proxy;
+mod repeat;
 mod roots;
 mod warnings;
 
-pub use login::builder;
+pub use connection::{Connections, probe};
+pub use login::{builder, builder_with};
+pub use repeat::repeating;
 pub use roots::Roots;
 pub use warnings::warnings;
 

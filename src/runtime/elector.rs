@@ -192,6 +192,15 @@ impl Holder {
                     self.name
                 );
             }
+            if !held || !matches!(outcome, Ok(Ok(_))) {
+                self.fence.note_interruption();
+            }
+            // A request that hung has used up the pause, and the next one has another connection.
+            let pause = if outcome.is_err() {
+                Duration::ZERO
+            } else {
+                self.settings.retry
+            };
             match outcome {
                 Ok(Ok(Attempt::Held)) => {
                     if !held {
@@ -216,7 +225,7 @@ impl Holder {
             }
             tokio::select! {
                 () = stop.cancelled() => break,
-                () = tokio::time::sleep(self.settings.retry) => {}
+                () = tokio::time::sleep(pause) => {}
             }
         }
         leading.send_replace(false);

@@ -19,6 +19,8 @@ pub struct Fence {
     start: Instant,
     /// Nanoseconds after `start`; zero while the lease is not held.
     until: Arc<AtomicU64>,
+    /// Seconds after `start`.
+    interrupted: Arc<AtomicU64>,
 }
 
 impl Default for Fence {
@@ -33,6 +35,7 @@ impl Fence {
         Self {
             start: clock::monotonic(),
             until: Arc::new(AtomicU64::new(0)),
+            interrupted: Arc::default(),
         }
     }
 
@@ -46,6 +49,18 @@ impl Fence {
     /// Closes the fence after the lease was lost or released.
     pub fn close(&self) {
         self.until.store(0, Ordering::SeqCst);
+    }
+
+    /// Notes that this process has not held the lease until now, or could not reach the API server.
+    pub fn note_interruption(&self) {
+        let age = clock::monotonic().saturating_duration_since(self.start);
+        self.interrupted.store(age.as_secs(), Ordering::SeqCst);
+    }
+
+    /// Returns the time since the last interruption.
+    pub fn steady_for(&self) -> Duration {
+        let since = self.start + Duration::from_secs(self.interrupted.load(Ordering::SeqCst));
+        clock::monotonic().saturating_duration_since(since)
     }
 
     /// Waits for the next renewal, at most until the deadline.

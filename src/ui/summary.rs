@@ -208,7 +208,11 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         hostname: text(it.hostname.as_ref()),
         phase: named(it.phase),
         step: text(it.step.as_ref()),
-        step_title: visible(current_step(operation, it)),
+        step_title: visible(if Request::of(&operation.spec).is_shutdown() {
+            operation::machine_state(operation, it)
+        } else {
+            current_step(operation, it)
+        }),
         message: text(it.message.as_ref()),
         start_time: time(it.started_at.as_ref()),
         end_time: time(it.completed_at.as_ref().or(it.stopped_at.as_ref())),

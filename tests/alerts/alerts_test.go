@@ -99,6 +99,14 @@ var cases = map[string]struct{ fires, quiet []string }{
 			`ichor_ups_state{job="ichor", taloscluster="prod", state="PowerCut"} 0x20 1x60`},
 		quiet: []string{`ichor_ups_state{job="ichor", taloscluster="prod", state="OnMains"} 1x60`},
 	},
+	"IchorUPSDischarging": {
+		fires: []string{`ichor_ups_warning{job="ichor", taloscluster="prod", reason="DischargingOnMains"} 1x60`},
+		quiet: []string{`ichor_ups_state{job="ichor", taloscluster="prod", state="OnMains"} 1x60`},
+	},
+	"IchorUPSSetup": {
+		fires: []string{`ichor_ups_warning{job="ichor", taloscluster="prod", reason="RuntimeTooShort"} 1x90`},
+		quiet: []string{`ichor_ups_warning{job="ichor", taloscluster="prod", reason="RuntimeTooShort"} 1x10`}, // the battery has charged
+	},
 	"IchorUPSSilent": {
 		fires: []string{`ichor_ups_state{job="ichor", taloscluster="prod", state="UPSSilent"} 1x60`},
 		quiet: []string{`ichor_ups_state{job="ichor", taloscluster="prod", state="UPSSilent"} 0x20 1x3 0x60`}, // its server has restarted

@@ -54,6 +54,7 @@ var later = map[string]string{
 	"ichor_etcd_size_bytes":                              "exists only while the process is the leader",
 	"ichor_etcd_used_bytes":                              "exists only while the process is the leader",
 	"ichor_etcd_quota_bytes":                             "exists only while the process is the leader",
+	"ichor_ups_warning":                                  "exists only while the process is the leader",
 	"ichor_ups_state":                                    "exists only while the process is the leader",
 	"ichor_backup_ready":                                 "exists only while the process is the leader",
 	"ichor_backup_stale":                                 "exists only while the process is the leader",

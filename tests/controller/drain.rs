@@ -202,6 +202,62 @@ async fn a_drain_names_the_budget_that_allows_no_disruption_and_continues_when_i
     Ok(())
 }
 
+#[tokio::test]
+async fn the_leader_leaves_a_tainted_node_after_the_other_pods() -> Result<()> {
+    let ground = Ground::start("drain-leader", "5a0e8d7c-1111-4222-8333-0000000000e1").await?;
+    let elsewhere = "drain-leader-other";
+    ground
+        .kubectl
+        .create_node(elsewhere, "5a0e8d7c-1111-4222-8333-0000000000e2")
+        .await?;
+    ground.pod("web", ground.owned().await?).await?;
+    for (name, node) in [("leader", ground.name), ("standby", elsewhere)] {
+        let labels = "--labels=app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
+        let place = json!({"spec": {"nodeName": node}}).to_string();
+        ground
+            .run(&[
+                "run",
+                name,
+                "--image=example.com/ichor",
+                labels,
+                "--overrides",
+                &place,
+            ])
+            .await?;
+        ground.report(name, "Running").await?;
+    }
+    let settings = DrainSettings {
+        own_namespace: Some(ground.name.to_owned()),
+        own_pod: Some("leader".to_owned()),
+        ..DrainSettings::default()
+    };
+    ground.cordon().await?;
+    let taint = json!({"key": "ichor.maesh.dev/draining", "effect": "PreferNoSchedule"});
+    ensure!(
+        ground.object().await?["spec"]["taints"]
+            .as_array()
+            .context("no taints")?
+            .contains(&taint)
+    );
+    ensure_eq!(
+        waits(ground.drain(&settings, Duration::ZERO).await?)?,
+        "pods are being deleted: drain-leader/web"
+    );
+    ensure!(ground.remove("leader").await.is_err());
+    ground.remove("web").await?;
+    ensure!(waits(ground.drain(&settings, Duration::ZERO).await?)?.contains("hands over"));
+    ground.remove("leader").await?;
+    ground.uncordon().await?;
+    ensure!(
+        !ground
+            .object()
+            .await?
+            .to_string()
+            .contains("ichor.maesh.dev/draining")
+    );
+    Ok(())
+}
+
 /// Operators for virtual machines deny evictions in this way.
 #[tokio::test]
 async fn a_denied_eviction_has_the_reason_of_the_api_server() -> Result<()> {

@@ -9,7 +9,9 @@ use ichor_core::cluster::mains_power;
 use ichor_crds::conditions::{COMPLETE, WAITING};
 use ichor_crds::{OperationPhase, TalosCluster, TalosOperation};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ClusterSetup, Controller, GroundCluster, World, ensure_eq, eventually};
+use ichor_ground::{
+    ClusterSetup, ControlPlane, Controller, GroundCluster, World, ensure_eq, eventually,
+};
 use ichor_simulator::{Action, Fault, NodeHandle};
 use kube::api::ListParams;
 use kube::{Api, ResourceExt as _};
@@ -76,6 +78,60 @@ async fn a_deadline_holds_against_a_budget_a_hanging_worker_and_an_upgrade() -> 
     Ok(())
 }
 
+/// [notice-dead-api-servers]
+#[cfg(target_os = "linux")]
+#[tokio::test]
+async fn every_living_machine_is_asked_although_the_api_server_dies_with_the_mains() -> Result<()> {
+    let (plane, options) = World::exclusive(common::ichor()).await?;
+    let servers = ichor_ground::dead_server::ApiServers::start(plane.url()).await?;
+    let mut options = options.with("--ups-interval", "200ms");
+    options
+        .flags
+        .retain(|flag| !flag.starts_with("--lease-") && !flag.starts_with("--lock-"));
+    options.server = Some(servers.url.clone());
+    let controller = Controller::start(&plane, &options).await?;
+    let setup = ClusterSetup {
+        control_planes: 3,
+        workers: 1,
+        orphans: 0,
+        ..ClusterSetup::new("rack")
+    };
+    let rack = Rack::start(&plane, &setup).await?;
+    let [dead, first, second, worker] = rack.target.cluster.fleet.nodes() else {
+        bail!("not four machines");
+    };
+    rack.ups.play("mains")?;
+    rack.set(json!({"ups": rack.ups.address, "within": "1m"}))
+        .await?;
+    rack.only_reports("OnMains").await?;
+
+    dead.fault(Fault::always(Action::Hang));
+    servers.kill_one()?;
+    rack.ups.play("low battery")?;
+    // The webhook has only dead connections for its reads.
+    rack.set(json!({"warnOnly": false})).await?;
+    let stopped = are_off(&[first, second, worker]).await;
+    stopped.map_err(|error| controller.explain(&error))?;
+    ensure_eq!(rack.calls(), [0, 1, 1, 1]);
+    // A shutdown sends nothing after its deadline, so a single one was in time.
+    let [name] = &rack.new_shutdowns().await?[..] else {
+        bail!("not one shutdown");
+    };
+    let shown = run(
+        rack.target.cluster.kubectl(),
+        &["operation", "show", name],
+        "",
+    )
+    .await?;
+    check_output(
+        &shown,
+        0,
+        &["not asked, and perhaps still running: rack-cp-1"],
+    )?;
+    ensure_eq!(controller.get("/readyz").await?.0, 200);
+    Ok(())
+}
+
 /// A cluster with a UPS.
 struct Rack {
     target: Target,
@@ -86,6 +142,23 @@ struct Rack {
 }
 
 impl Rack {
+    async fn start(plane: &ControlPlane, setup: &ClusterSetup) -> Result<Self> {
+        let cluster = GroundCluster::start(plane, plane, setup).await?;
+        cluster.settled().await?;
+        let client = plane.client().await?;
+        Ok(Self {
+            target: Target {
+                cluster,
+                operations: Api::namespaced(client.clone(), NAMESPACE),
+                machines: Api::namespaced(client.clone(), NAMESPACE),
+                nodes: Api::all(client.clone()),
+            },
+            ups: Upsd::start().await?,
+            clusters: Api::namespaced(client, NAMESPACE),
+            shutdowns: Vec::new(),
+        })
+    }
+
     async fn set(&self, power_cut: Value) -> Result<()> {
         let change = json!({"spec": {"powerCut": power_cut}});
         let kubectl = self.target.cluster.kubectl();
@@ -153,23 +226,10 @@ async fn a_ups_shuts_its_cluster_down_once_for_each_outage_and_never_after_a_boo
         orphans: 0,
         ..ClusterSetup::new("rack")
     };
-    let cluster = GroundCluster::start(&plane, &plane, &setup).await?;
-    cluster.settled().await?;
-    let client = plane.client().await?;
-    let nodes = cluster.fleet.nodes().to_vec();
+    let mut rack = Rack::start(&plane, &setup).await?;
+    let nodes = rack.target.cluster.fleet.nodes().to_vec();
     let [control_plane, worker, spare] = &nodes[..] else {
         bail!("not three machines");
-    };
-    let mut rack = Rack {
-        target: Target {
-            cluster,
-            operations: Api::namespaced(client.clone(), NAMESPACE),
-            machines: Api::namespaced(client.clone(), NAMESPACE),
-            nodes: Api::all(client.clone()),
-        },
-        ups: Upsd::start().await?,
-        clusters: Api::namespaced(client, NAMESPACE),
-        shutdowns: Vec::new(),
     };
     Box::pin(warn_and_withdraw(&mut rack, &controller, worker)).await?;
 

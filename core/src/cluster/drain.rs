@@ -1,6 +1,7 @@
 //! Decides which pods of a Node are evicted before its machine reboots, by the rules of `kubectl drain`.
 
 use super::budgets::Budget;
+use super::handover;
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::time::parse_duration;
 use ichor_crds::TalosCluster;
@@ -19,6 +20,8 @@ pub struct DrainSettings {
     pub force: bool,
     /// The namespace of Ichor, if this process runs on the Node.
     pub own_namespace: Option<String>,
+    /// The name of the Pod of this process. If it is not known, all Pods of Ichor on its Node stay.
+    pub own_pod: Option<String>,
     /// Set if the machine reboots, and no other Node could take its pods: the claims that CSI drivers mount. Only their pods leave then, so that
     /// the volumes are unmounted while their drivers run.
     pub only_claims: Option<BTreeSet<String>>,
@@ -36,6 +39,7 @@ impl Default for DrainSettings {
             delete_empty_dir_data: false,
             force: false,
             own_namespace: None,
+            own_pod: None,
             only_claims: None,
             keeps_instance_managers: false,
         }
@@ -149,6 +153,8 @@ pub enum PodController {
 pub struct DrainPlan<'a> {
     /// The pods to evict now. If a setting forbids the eviction of any pod, no other pod is evicted either.
     pub evict: Vec<&'a PodFacts>,
+    /// The Pod of this process, which may leave after all others.
+    pub leader: Option<&'a PodFacts>,
     terminating: Vec<&'a PodFacts>,
     bare: Vec<&'a PodFacts>,
     with_data: Vec<&'a PodFacts>,
@@ -176,8 +182,10 @@ pub fn plan<'a>(
 ) -> DrainPlan<'a> {
     let mut plan = DrainPlan::default();
     for pod in pods {
-        // Ichor must keep running to finish the drain. So its own budget never blocks it either.
         let is_own = pod.is_ichor && settings.own_namespace.as_ref() == Some(&pod.namespace);
+        let is_leader = is_own && settings.own_pod.as_ref() == Some(&pod.name);
+        // Ichor tolerates the taints of control planes. So if the leader runs elsewhere, there is a place for its other Pods, too.
+        let ichor_stays = is_own && (settings.own_pod.is_none() || settings.only_claims.is_some());
         // Ichor's other replicas have only temporary files in their emptyDir.
         let loses_data = pod.has_empty_dir && !pod.is_ichor;
         let is_forbidden = (loses_data && !settings.delete_empty_dir_data)
@@ -188,10 +196,17 @@ pub fn plan<'a>(
         match pod.controller {
             PodController::DaemonSet | PodController::Kubelet => plan.keeps_claims |= pod.has_claim,
             _ if settings.keeps_instance_managers && pod.owner_kind == "InstanceManager" => {}
-            _ if stays_for_reboot => plan.keeps_claims |= pod.has_claim,
+            // A newcomer stays, so a leader that has come back is not evicted again.
+            _ if is_leader && !pod.is_newcomer && !pod.is_terminating => {
+                plan.leader = Some(pod);
+                plan.keeps_claims |= pod.has_claim;
+            }
+            _ if stays_for_reboot && (is_forbidden || !pod.is_ichor) => {
+                plan.keeps_claims |= pod.has_claim;
+            }
             _ if pod.is_terminating && is_unreachable => {}
             _ if pod.is_terminating => plan.terminating.push(pod),
-            _ if pod.is_newcomer || is_own => plan.keeps_claims |= pod.has_claim,
+            _ if pod.is_newcomer || ichor_stays => plan.keeps_claims |= pod.has_claim,
             _ if loses_data && !settings.delete_empty_dir_data => plan.with_data.push(pod),
             PodController::None if !settings.force => plan.bare.push(pod),
             _ => plan.evict.push(pod),
@@ -205,10 +220,13 @@ pub fn plan<'a>(
         .evict
         .iter()
         .chain(&plan.terminating)
-        .any(|pod| pod.has_claim)
+        .any(|pod| pod.has_claim && !pod.is_ichor)
     {
         plan.evict.retain(|pod| pod.has_claim);
     }
+    // The first refusal is reported, and that of Ichor's Pod holds nothing up.
+    plan.evict.sort_by_key(|pod| pod.is_ichor);
+    plan.keeps_claims |= plan.evict.iter().any(|pod| pod.is_ichor && pod.has_claim);
     plan
 }
 
@@ -231,12 +249,17 @@ impl DrainPlan<'_> {
         if let Some(missing) = self.missing_settings() {
             return Drain::Blocked(missing);
         }
-        let ending: Vec<_> = self
+        // Ichor's own budget is closed while a replica is down, and the drain may be a part of its repair.
+        let counts_until = |limit: Duration| {
+            move |pod: &&&PodFacts| !pod.is_ichor || waited < limit.min(settings.timeout)
+        };
+        let terminating = self
             .terminating
             .iter()
-            .chain(&self.evict)
-            .copied()
-            .collect();
+            .filter(counts_until(settings.timeout));
+        let evicted = self.evict.iter().filter(counts_until(handover::PATIENCE));
+        let refusal = refusal.filter(|_| evicted.clone().next().is_some());
+        let ending: Vec<_> = terminating.chain(evicted).copied().collect();
         let wait = refusal.or_else(|| {
             let waits = !ending.is_empty();
             waits.then(|| format!("pods are being deleted: {}", names(&ending)))

@@ -338,3 +338,56 @@ fn an_instance_manager_stays_only_with_a_last_replica() {
         );
     }
 }
+
+fn ichor(name: &str, node: &str) -> PodFacts {
+    PodFacts {
+        is_ichor: true,
+        node: node.to_owned(),
+        ..pod(name, PodController::Other)
+    }
+}
+
+#[test]
+fn the_leader_leaves_last_and_once_and_no_pod_of_ichor_blocks_a_drain() {
+    let settings = DrainSettings {
+        own_namespace: Some("default".to_owned()),
+        own_pod: Some("leader".to_owned()),
+        ..DrainSettings::default()
+    };
+    let pods = [ichor("leader", "a"), ichor("standby", "a"), web()];
+    assert_eq!(step(&pods, &settings, false).0, ["web", "standby"]);
+    let only_ichor = plan(&pods[..2], &settings, false);
+    assert_eq!(only_ichor.leader, Some(&pods[0]));
+    let refused = |waited| only_ichor.state(Some("a budget".to_owned()), waited, &settings);
+    assert_eq!(
+        refused(Duration::ZERO),
+        Drain::Waiting("a budget".to_owned())
+    );
+    assert_eq!(refused(handover::PATIENCE), Drain::Done);
+    let returned = [PodFacts {
+        is_newcomer: true,
+        ..ichor("leader", "a")
+    }];
+    assert_eq!(plan(&returned, &settings, false).leader, None);
+    assert_eq!(step(&returned, &settings, false), (Vec::new(), Drain::Done));
+}
+
+#[test]
+fn the_leader_leaves_only_for_a_ready_replica_on_another_node() {
+    use handover::Handover::{Leave, Stay, Wait};
+    let leader = ichor("leader", "a");
+    for (case, other, is_ready, waited, want) in [
+        ("ready", ichor("other", "b"), true, 0, Leave),
+        ("starting", ichor("other", "b"), false, 59, Wait),
+        ("never ready", ichor("other", "b"), false, 60, Stay),
+        ("on the same Node", ichor("other", "a"), true, 0, Stay),
+        ("ending", terminating(ichor("other", "b")), true, 0, Stay),
+    ] {
+        let replicas = [(leader.clone(), true), (other, is_ready)];
+        assert_eq!(
+            handover::decide(&leader, &replicas, Duration::from_secs(waited)),
+            want,
+            "{case}"
+        );
+    }
+}

@@ -63,6 +63,8 @@ pub struct Etcd {
     pub omitted: Option<String>,
     /// Another control plane that may be joining, so that its member has no name yet. The caller sets it.
     pub joining: Option<String>,
+    /// The control plane on which the leader runs, if the leader cannot reach it. The caller sets it.
+    pub locked_out: Option<String>,
 }
 
 impl Etcd {
@@ -74,7 +76,10 @@ impl Etcd {
         let mut others = self.members.iter();
         let ill = others.find(|it| !it.learner && !it.healthy && Some(&it.id) != self.own.as_ref());
         ill.map(|it| {
-            let name = Some(it.hostname.as_str()).filter(|name| !name.is_empty());
+if let Some(own) = &self.locked_out {
+return format!("the health of etcd is not known, because Ichor cannot reach its own machine: ichor machine show {own}{}", namespace_flag(namespace));
+}
+let name = Some(it.hostname.as_str()).filter(|name| !name.is_empty());
             format!(
                 "etcd member {} ({}) is not healthy, or its health is not known. If its machine is gone: ichor node remove {} --unreachable{}",
                 it.id,

@@ -8,6 +8,7 @@ pub mod disruption;
 pub mod downgrade;
 pub mod drain;
 pub mod etcd;
+pub mod handover;
 mod health;
 pub mod lease;
 pub mod manifests;
@@ -25,7 +26,7 @@ pub use versions::{add_versions, versions};
 
 use crate::Notice;
 use ichor_crds::conditions::{
-    BOOTSTRAP_LOST, ETCD_WIPED, MAINS_POWER, PAUSED, READY, cluster as reason,
+    BOOTSTRAP_LOST, ETCD_WIPED, MAINS_POWER, PAUSED, READY, UPS_WARNING, cluster as reason,
 };
 use ichor_crds::{AccessMode, TalosCluster, TalosClusterStatus, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -123,6 +124,12 @@ pub fn notices(old: Option<&TalosClusterStatus>, new: &TalosClusterStatus) -> Ve
 pub fn mains_power(status: &TalosClusterStatus) -> Option<&Condition> {
     let mut conditions = status.conditions.iter();
     conditions.find(|one| one.type_ == MAINS_POWER)
+}
+
+/// Returns the condition that says why its UPS would fail.
+pub fn ups_warning(status: &TalosClusterStatus) -> Option<&Condition> {
+    let mut conditions = status.conditions.iter();
+    conditions.find(|one| one.type_ == UPS_WARNING)
 }
 
 fn bootstrap_lost(status: &TalosClusterStatus) -> Option<&Condition> {

@@ -7,6 +7,9 @@ pub const STATUS: &str = "ups.status";
 /// The variable with the seconds that the battery lasts. Not every UPS has it.
 pub const RUNTIME: &str = "battery.runtime";
 
+/// The variable with the runtime at which the battery counts as low, so that NUT begins its own shutdown.
+pub const LOW_RUNTIME: &str = "battery.runtime.low";
+
 /// The state of a UPS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UpsReading {
@@ -14,6 +17,25 @@ pub struct UpsReading {
     pub supply: Supply,
     /// The time that the battery lasts, if the UPS reports it.
     pub runtime: Option<Duration>,
+    /// The runtime at which the battery counts as low, if the UPS reports it.
+    pub low_runtime: Option<Duration>,
+    /// Whether its flags agree.
+    pub flags: Flags,
+}
+
+/// What the flags of a UPS say beyond its supply.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Flags {
+    /// They agree.
+    Plain,
+    /// `CAL`: the UPS empties its battery on purpose.
+    Calibrating,
+    /// `OL DISCHRG LB`, which some models report in an outage, and others in a calibration.
+    EmptyOnMains,
+    /// `FSD OL`
+    ForcedOnMains,
+    /// `OL OB`
+    BothSupplies,
 }
 
 /// Where the power comes from.
@@ -59,8 +81,8 @@ pub fn request(ups: &str, variable: &str) -> String {
 }
 
 impl UpsReading {
-    /// Reads the answers for [`STATUS`] and [`RUNTIME`]. Only the first one must have a value.
-    pub fn parse(status: &str, runtime: &str) -> Result<Self, UpsError> {
+    /// Reads the answers for [`STATUS`], [`RUNTIME`] and [`LOW_RUNTIME`]. Only the first one must have a value.
+    pub fn parse(status: &str, runtime: &str, low_runtime: &str) -> Result<Self, UpsError> {
         let flags: Vec<_> = value(status, STATUS)?.split_whitespace().collect();
         let has = |flag: &str| flags.contains(&flag);
         // A calibration empties the battery while the mains are there.
@@ -75,11 +97,29 @@ impl UpsReading {
         } else {
             return Err(UpsError::NoSupply);
         };
-        let seconds = value(runtime, RUNTIME).ok();
-        let seconds = seconds.and_then(|text| text.trim().parse().ok());
-        let runtime = seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
-        Ok(Self { supply, runtime })
+        let flags = if has("CAL") {
+            Flags::Calibrating
+        } else if has("OL") && has("OB") {
+            Flags::BothSupplies
+        } else if has("OL") && has("DISCHRG") && has("LB") {
+            Flags::EmptyOnMains
+        } else if has("OL") && has("FSD") {
+            Flags::ForcedOnMains
+        } else {
+            Flags::Plain
+        };
+        Ok(Self {
+            supply,
+            runtime: seconds(runtime, RUNTIME),
+            low_runtime: seconds(low_runtime, LOW_RUNTIME),
+            flags,
+        })
     }
+}
+
+fn seconds(line: &str, variable: &str) -> Option<Duration> {
+    let number = value(line, variable).ok()?.trim().parse().ok()?;
+    Duration::try_from_secs_f64(number).ok()
 }
 
 /// Returns the value in `VAR rack ups.status "OB LB"`.
@@ -122,7 +162,7 @@ mod tests {
             ("", Err(UpsError::NoSupply)),
         ] {
             let line = format!("VAR rack ups.status \"{flags}\"\r\n");
-            let supply = UpsReading::parse(&line, NONE).map(|reading| reading.supply);
+            let supply = UpsReading::parse(&line, NONE, NONE).map(|reading| reading.supply);
             assert_eq!(supply, want, "{flags}");
         }
     }
@@ -139,7 +179,7 @@ mod tests {
             ("HTTP/1.1 400 Bad Request\r\n", UpsError::NotNut),
             ("", UpsError::NotNut),
         ] {
-            assert_eq!(UpsReading::parse(line, NONE), Err(want), "{line}");
+            assert_eq!(UpsReading::parse(line, NONE, NONE), Err(want), "{line}");
         }
     }
 
@@ -154,7 +194,7 @@ mod tests {
             ("", None),
         ] {
             let line = format!("VAR rack battery.runtime \"{text}\"\n");
-            let reading = UpsReading::parse("VAR rack ups.status \"OB\"\n", &line);
+            let reading = UpsReading::parse("VAR rack ups.status \"OB\"\n", &line, NONE);
             let runtime = reading.expect("a reading").runtime;
             assert_eq!(runtime, want.map(Duration::from_secs), "{text}");
         }

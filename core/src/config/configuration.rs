@@ -233,7 +233,14 @@ impl Objects {
         // An acceptance of a hidden value must not cover another one [accept-risky-changes].
         let keyed = concealed.clone().with_digests(secrets);
         let differences = keyed.diff(current, &config);
-        let mut risks = Risks::of(&self.machine, current, &config, &differences, &keyed);
+        let mut risks = Risks::of(
+            &self.cluster,
+            &self.machine,
+            current,
+            &config,
+            &differences,
+            &keyed,
+        );
         let rotated = rotation::replaceable(&self.cluster, current);
         risks.keys.retain(|it| !rotated.contains(it));
         let mut rendered = Rendered::new(&config, concealed);

@@ -10,6 +10,7 @@ pub mod install_settings;
 pub mod lifetime;
 pub mod migrate;
 pub mod patch_text;
+mod reach;
 pub mod recipe;
 pub mod repeats;
 pub mod risks;

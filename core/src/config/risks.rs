@@ -1,8 +1,10 @@
 //! Finds the parts of a change that could cut off a machine or its cluster [accept-risky-changes] [try-network-changes].
 
+use super::reach::{closed_to_pods, left_subnets};
+use crate::cluster::runs_ichor;
 use crate::support::text::hash;
 use ichor_crds::text::bounded;
-use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine, node_name};
+use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosCluster, TalosMachine, node_name};
 use ichor_machineconfig::network::{self, Link};
 use ichor_machineconfig::{Concealed, Config, DIFFERENCES_MAX, Difference, Effect, Keys};
 use serde_json::{Value, json};
@@ -76,12 +78,15 @@ pub struct Risks {
     pub unknown: Vec<RiskyChange>,
     /// The address that replaces the one that Ichor dials.
     pub moves_to: Option<IpAddr>,
+    /// Whether the firewall opens the Talos API to Pods again.
+    pub opens_to_pods: bool,
 }
 
 impl Risks {
     /// Compares the configuration that a machine runs with the rendered one. Values from Secrets are hidden, as in the `differences`. The
     /// endpoint stays, because the status of each control plane shows it.
     pub fn of(
+        cluster: &TalosCluster,
         machine: &TalosMachine,
         current: &Config,
         rendered: &Config,
@@ -110,6 +115,19 @@ impl Risks {
         let guarded = replaced.chain(removed);
         let guarded = guarded.chain(renaming(machine, current, rendered));
         let guarded = guarded.chain(kube_prism(current, rendered, concealed));
+        let [was_closed, closed] =
+            [current, rendered].map(|config| closed_to_pods(config, dialled));
+        let locks_out = closed.filter(|_| was_closed.is_none() && runs_ichor(cluster));
+        let locks_out =
+            locks_out.map(|pods| Acceptance::new(Acceptance::CLOSED_TO_PODS, pods.to_string()));
+        let cut_off = left_subnets(current, rendered, [dialled, moves_to.or(dialled)]);
+        let guarded = guarded.chain(cut_off.into_iter().chain(locks_out).map(|entry| {
+            let mut value = entry.value;
+            if value.split(['=', ',']).any(|part| concealed.contains(part)) {
+                value = concealed.mask(&entry.setting, &value);
+            }
+            change(&entry.setting, &value, None)
+        }));
         let network = network_hash(rendered);
         let mut network_changes = network_changes(rendered, differences, concealed);
         if differences.len() >= DIFFERENCES_MAX && network != network_hash(current) {
@@ -123,6 +141,7 @@ impl Risks {
             api_server: api_server_changes(differences),
             unknown: unknown_changes(Some(current), rendered, concealed),
             moves_to,
+            opens_to_pods: was_closed.is_some() && closed.is_none(),
         }
     }
 

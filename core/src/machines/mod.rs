@@ -7,6 +7,7 @@ pub mod change;
 mod facts;
 mod health;
 mod hold;
+mod inside;
 mod joining;
 pub mod patches;
 mod plan;
@@ -18,7 +19,7 @@ mod tests;
 mod upkeep;
 
 pub use crate::node::address::{addresses, is_spec_endpoint};
-pub use crate::node::membership::{condition_of, health, is_running, node_of};
+pub use crate::node::membership::{condition_of, health, is_locked_out, is_running, node_of};
 pub use change::reboot::reboot_since;
 pub use change::settings::first_settings_record;
 pub use change::tries::{
@@ -37,6 +38,7 @@ pub use facts::{
 pub use health::api_server::record_answers;
 pub use health::readiness::{NO_POD_NETWORK, needs_node};
 pub(crate) use hold::Hold;
+pub use inside::Leader;
 pub use joining::bootstrap::needs_evidence;
 pub use joining::installation::{INSTALLER_HAS_RUN, describe_failed_installation};
 pub use joining::order::{affects_others, is_new, is_waiting, may_be_joining};

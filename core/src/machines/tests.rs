@@ -7,6 +7,7 @@ mod bootstraps;
 mod commits;
 mod gate;
 mod health;
+mod inside;
 mod installations;
 mod joining;
 mod messages;

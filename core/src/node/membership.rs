@@ -1,6 +1,6 @@
 //! Reads from the status of a machine whether it is part of its cluster.
 
-use ichor_crds::conditions::{HEALTHY, READY, machine as reason, reclaim};
+use ichor_crds::conditions::{HEALTHY, LOCKED_OUT, READY, machine as reason, reclaim};
 use ichor_crds::{TalosMachine, node_name};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -84,6 +84,11 @@ pub(crate) fn is_silent(machine: &TalosMachine) -> bool {
         reason::IDENTITY_MISMATCH,
     ];
     ready(machine).is_some_and(|it| reasons.contains(&it.reason.as_str()))
+}
+
+/// Whether the leader runs on the machine, and cannot reach it.
+pub fn is_locked_out(machine: &TalosMachine) -> bool {
+    condition_of(machine, LOCKED_OUT).is_some()
 }
 
 /// Returns the condition `Ready`. A machine without one was never reconciled, or its status was lost.

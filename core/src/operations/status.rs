@@ -18,6 +18,12 @@ use k8s_openapi::jiff::Timestamp;
 /// Maximum length of the failure reason in the CRD.
 const FAILURE_MAX: usize = 2048;
 
+/// Whether the shutdown of a cluster has passed over a machine that did not answer. Its stored phase is `Stopped` (record 0067).
+pub fn was_not_asked(entry: &MachineOperationStatus) -> bool {
+    entry.phase == MachineOperationPhase::Stopped
+        && (entry.recorded_at.is_none() || entry.boot_id.is_none())
+}
+
 /// A new status, built step by step.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
@@ -244,9 +250,24 @@ impl Draft {
 
     /// Reports that every machine of the cluster was asked to shut down. `late` names those that keep running.
     pub(super) fn shut_down(self, late: Option<&str>) -> Self {
-        let message = late.unwrap_or(
-            "every machine was shut down; the operation completes when all are powered on again",
-        );
+        let silent = self
+            .status
+            .machines
+            .iter()
+            .filter(|entry| was_not_asked(entry));
+        let silent: Vec<_> = silent
+            .map(|entry| entry.hostname.as_ref().unwrap_or(&entry.name).clone())
+            .collect();
+        let done = if silent.is_empty() {
+            "every machine was shut down".to_owned()
+        } else {
+            format!(
+                "not asked, and perhaps still running: {}. The other machines were shut down",
+                listed(&silent)
+            )
+        };
+        let summary = format!("{done}; the operation completes when all are powered on again");
+        let message = late.unwrap_or(&summary);
         let mut draft = self.running(reason::SHUT_DOWN, message);
         draft.status.phase = OperationPhase::ShutDown;
         draft.set(

@@ -7,8 +7,8 @@ use crate::cluster::database::{is_nearly_full, percent_of_quota};
 use crate::cluster::defragment::CORRUPT;
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::conditions::{
-    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, READY, VERSIONS_DIFFER,
-    cluster as reason,
+    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, READY, UPS_WARNING,
+    VERSIONS_DIFFER, cluster as reason,
 };
 use ichor_crds::{EXTERNAL_BACKUP, EtcdAlarm, TalosCluster, YES};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -41,7 +41,7 @@ pub struct ClusterDigest {
     first_end: Option<(Timestamp, String)>,
     /// Its conditions that only an operation or an edit ends, and an etcd that is nearly full.
     differences: Vec<Assessment>,
-    /// The state of its UPS, unless that is on mains.
+    /// The state of its UPS, unless that is on mains and has no warning.
     power: Option<Assessment>,
     /// The flag of commands for its namespace.
     flag: String,
@@ -93,6 +93,7 @@ impl ClusterDigest {
                 .collect(),
             power: find(MAINS_POWER)
                 .filter(|power| power.status != "True")
+                .or(find(UPS_WARNING))
                 .map(|power| {
                     let is_cut = power.reason == reason::POWER_CUT;
                     let level = if is_cut {

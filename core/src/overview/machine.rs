@@ -10,8 +10,8 @@ use crate::node::membership::{
 };
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
-    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, READY, STALLED, VERSIONS_DIFFER,
-    health::UNHEALTHY, machine as reason,
+    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, LOCKED_OUT, READY, STALLED,
+    VERSIONS_DIFFER, health::UNHEALTHY, machine as reason,
 };
 use ichor_crds::{Approval, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -154,7 +154,7 @@ impl MachineDigest {
         now: Timestamp,
     ) -> Assessment {
         let mut own = self.own.clone();
-        let is_silent = own.reason == UNREACHABLE;
+        let is_silent = own.reason == UNREACHABLE || own.reason == LOCKED_OUT;
         let is_down = is_silent || own.reason == reason::TALOS_CONNECT_FAILED;
         let is_slow = SLOW.contains(&own.reason.as_str());
         let (mut explanation, mut deadline) = (None, self.deadline);
@@ -234,6 +234,11 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         return Assessment::new(Level::Broken, reason::UNHEALTHY, &fault.message);
     }
     let level = match ready.reason.as_str() {
+        reason::CURRENT_CONFIG_UNAVAILABLE
+            if let Some(cause) = condition_of(machine, LOCKED_OUT) =>
+        {
+            return Assessment::new(Level::Broken, LOCKED_OUT, &cause.message);
+        }
         reason::CURRENT_CONFIG_UNAVAILABLE => return unreachable(ready),
         why if DECISIONS.contains(&why) => Level::Waiting,
         reason::CLUSTER_TRANSITIONING

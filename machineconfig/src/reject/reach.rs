@@ -2,14 +2,11 @@
 
 use super::{Finding, Weight, shown};
 use crate::config::Config;
+use crate::firewall::{API_PORT, admits_nobody};
 use crate::leaf::host;
-use crate::network::{self, Link, is_link_local, items};
+use crate::network::{self, Link, is_link_local};
 use ipnet::IpNet;
-use serde_json::Value;
 use std::net::IpAddr;
-
-/// The port of the Talos API.
-const API_PORT: u64 = 50_000;
 
 pub(super) fn check(config: &Config, is_worker: bool, found: &mut Vec<Finding>) {
     let links = network::links(config);
@@ -80,38 +77,12 @@ fn gateways(links: &[Link], found: &mut Vec<Finding>) {
 
 /// Whether a rule admits the address of Ichor is not known here. Only a port that is closed for everybody is found.
 fn firewall(config: &Config, found: &mut Vec<Finding>) {
-    let of = |kind: &'static str| {
-        let documents = config.documents().iter();
-        documents
-            .filter(move |it| it.kind() == kind)
-            .map(crate::Document::value)
-    };
-    let mut rules = of("NetworkRuleConfig").filter(|rule| {
-        let selector = &rule["portSelector"];
-        selector["protocol"] == "tcp" && items(&selector["ports"]).iter().any(has_api_port)
-    });
-    let admits_nobody = |rule: &Value| items(&rule["ingress"]).is_empty();
-    let is_closed = if of("NetworkDefaultActionConfig").any(|it| it["ingress"] == "block") {
-        rules.all(admits_nobody)
-    } else {
-        rules.any(admits_nobody)
-    };
-    found.extend(is_closed.then(|| Finding {
+    found.extend(admits_nobody(config).then(|| Finding {
         text: format!(
             "the firewall closes port {API_PORT}, at which Ichor dials the machine; add a NetworkRuleConfig that opens this TCP port for Ichor and the other machines"
         ),
         weight: Weight::Advice,
     }));
-}
-
-/// Whether a port or a range such as `1000-2000` has the port of the Talos API.
-fn has_api_port(ports: &Value) -> bool {
-    let Some(text) = ports.as_str() else {
-        return ports.as_u64() == Some(API_PORT);
-    };
-    let (low, high) = text.split_once('-').unwrap_or((text, text));
-    let [low, high] = [low, high].map(|it| it.trim().parse().unwrap_or_default());
-    (low..=high).contains(&API_PORT)
 }
 
 /// The link of the spec has the same name in every contract, so a machine keeps its findings if the contract changes.

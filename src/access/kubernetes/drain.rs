@@ -6,11 +6,13 @@ pub(super) mod objects;
 use self::objects::{Answer, Labelled, Pod, Refused};
 use super::object::NAME_MAX;
 use super::own::{CORDON, Cordon};
+use super::taints::DRAINING;
 use super::{AccessRefused, Nodes, OwnNode};
 use crate::runtime::clock;
 use http::StatusCode;
 use ichor_core::cluster::budgets::Budget;
 use ichor_core::cluster::drain::{self, Drain, DrainSettings, PodFacts};
+use ichor_core::cluster::handover::{self, Handover};
 use ichor_crds::text::bounded;
 use jiff::Timestamp;
 use kube::api::{ListParams, PostParams};
@@ -24,12 +26,19 @@ const EVICTIONS: Duration = Duration::from_mins(1);
 pub(super) const PODS_MAX: usize = 4096;
 /// Selects the pods that have not finished.
 pub(super) const UNFINISHED: &str = "status.phase!=Succeeded,status.phase!=Failed";
+/// Selects the Pods of Ichor's controller.
+const REPLICAS: &str = "app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
 /// Maximum number of budgets that are named.
 const BUDGETS_MAX: usize = 8;
 
 impl Nodes {
     /// Cordons a Node. Returns whether Ichor must uncordon it, which is false if another client cordoned it before.
     pub async fn cordon(&self, node: &OwnNode) -> Result<bool, AccessRefused> {
+        if !node.is_draining
+            && let Err(error) = self.add_taint(node, DRAINING).await
+        {
+            tracing::info!(node = node.name, %error, "the Node is drained without its taint");
+        }
         if node.cordon != Cordon::None {
             return Ok(node.cordon == Cordon::Own);
         }
@@ -39,12 +48,17 @@ impl Nodes {
         Ok(true)
     }
 
-    /// Takes back Ichor's cordon. The cordon of another client stays (SUC#341).
+    /// Takes back Ichor's cordon and its taint. The cordon of another client stays (SUC#341).
     pub async fn uncordon(&self, node: &OwnNode) -> Result<(), AccessRefused> {
-        if node.cordon != Cordon::Own {
-            return Ok(());
+        let untainted = if node.is_draining {
+            self.remove_taint(&node.name, &node.uid, DRAINING).await
+        } else {
+            Ok(())
+        };
+        if node.cordon == Cordon::Own {
+            self.apply(CORDON, node, json!({})).await?;
         }
-        self.apply(CORDON, node, json!({})).await
+        untainted
     }
 
     /// Evicts the pods of a Node that may be evicted now, and returns the state of the drain. `waited` is the time since its start.
@@ -73,7 +87,29 @@ impl Nodes {
         }
         let evictions = tokio::time::timeout(EVICTIONS, self.evict_all(&plan.evict)).await;
         let refusal = evictions.map_err(|_| self.unavailable("the evictions take too long"))??;
-        Ok(plan.state(refusal, waited, settings))
+        match (plan.state(refusal, waited, settings), plan.leader) {
+            (Drain::Done, Some(leader)) => self.hand_over(leader, waited).await,
+            (state, _) => Ok(state),
+        }
+    }
+
+    /// Evicts the Pod of this process if another replica can finish the drain.
+    async fn hand_over(&self, leader: &PodFacts, waited: Duration) -> Result<Drain, AccessRefused> {
+        let which = ListParams::default().labels(REPLICAS).fields(UNFINISHED);
+        let keep = |pod: Pod| Some((pod.facts(Timestamp::MAX), pod.is_ready()));
+        let replicas = self
+            .list_all(&pods_of(&leader.namespace), which, PODS_MAX, keep)
+            .await?;
+        let mut next = handover::decide(leader, &replicas, waited);
+        if next == Handover::Leave && self.evict(leader).await?.is_some() {
+            next = handover::after_refusal(waited);
+        }
+        Ok(match next {
+            Handover::Leave | Handover::Wait => {
+                Drain::Waiting("Ichor hands over to its replica on another Node".to_owned())
+            }
+            Handover::Stay => Drain::Done,
+        })
     }
 
     /// Returns the pods of a Node that have not finished.

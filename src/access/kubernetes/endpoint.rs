@@ -2,6 +2,7 @@
 //! network link. Resolved addresses are therefore checked when the connection is made. The API server is not trusted either: the size of
 //! its headers and bodies is limited.
 
+use crate::runtime::api_server;
 use http::HeaderValue;
 use http::header::USER_AGENT;
 use http_body_util::{LengthLimitError, Limited};
@@ -40,6 +41,7 @@ pub const TIMED_OUT: &str = "the request timed out";
 pub fn client(config: &Config, allow_local: bool, idle: usize) -> Result<Client, kube::Error> {
     let mut http = HttpConnector::new_with_resolver(RemoteResolver { allow_local });
     http.enforce_http(false);
+    api_server::probe(&mut http);
     http.set_connect_timeout(config.connect_timeout);
     let https = config.rustls_https_connector_with_connector(http)?;
     let https: HttpsClient<_, Body> = HttpsClient::builder(TokioExecutor::new())

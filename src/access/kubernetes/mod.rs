@@ -17,6 +17,7 @@ mod request;
 mod restore;
 mod rotation;
 mod settings;
+mod taints;
 mod twins;
 mod volumes;
 

@@ -55,6 +55,13 @@ pub(super) struct Annotations {
 #[serde(default)]
 pub(super) struct Spec {
     pub unschedulable: bool,
+    pub taints: Vec<TaintKey>,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+pub(super) struct TaintKey {
+    pub key: String,
 }
 
 #[derive(Default, Deserialize)]

@@ -2,6 +2,7 @@
 
 use super::object::NAME_MAX;
 use super::object::{ManagedFields, Node};
+use super::taints::DRAINING;
 use super::twins::Freshness;
 use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
@@ -25,6 +26,7 @@ const NAMES_MAX: usize = 256;
 /// The Kubernetes Node of a machine: it has the machine's name, and its system UUID unless that is a placeholder. A Node is only changed
 /// through this type.
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct OwnNode {
     pub(super) name: String,
     pub(super) uid: String,
@@ -34,6 +36,8 @@ pub struct OwnNode {
     boot_id: String,
     addresses: Vec<NodeAddress>,
     pub(super) cordon: Cordon,
+    /// Whether it has the taint of a drain.
+    pub(super) is_draining: bool,
     /// When it was cordoned, by the clock of the API server.
     pub(super) cordoned_at: Option<Timestamp>,
     /// The volumes that are attached, and those that the kubelet uses.
@@ -124,6 +128,7 @@ impl Nodes {
             boot_id: bounded(&info.boot_id, NAME_MAX),
             addresses: addresses.take(ADDRESSES_MAX).collect(),
             cordon: cordon(&node),
+            is_draining: node.spec.taints.iter().any(|taint| taint.key == DRAINING),
             cordoned_at: cordons(&node)
                 .filter_map(|it| Some(it.time.as_ref()?.0))
                 .min(),

@@ -11,6 +11,7 @@ use futures::StreamExt as _;
 use ichor_certs::Role;
 use ichor_core::cluster::etcd::{Candidate, Etcd, Member, Replies, conclude, hex};
 use ichor_core::machines::may_be_joining;
+use ichor_core::machines::is_locked_out;
 use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
 use ichor_talos::{Connection, Kind};
 use kube::ResourceExt;
@@ -50,7 +51,19 @@ impl Machines {
             conclude(&own, &others, &addresses, candidate).map_err(ReadError::Machine)?;
         etcd.alone = managed.is_some() && addresses.is_empty();
         etcd.joining = managed.and_then(|cluster| self.joining(&cluster.name, &addresses));
+        etcd.locked_out = managed.and_then(|cluster| self.locked_out(&cluster.name));
         Ok(etcd)
+    }
+
+    /// Names the control plane of a cluster on which this process runs, if it cannot be reached.
+    pub(super) fn locked_out(&self, cluster: &str) -> Option<String> {
+        let control_planes = self.store.find(&Key::ControlPlane(cluster.to_owned()));
+        Some(
+            control_planes
+                .iter()
+                .find(|machine| is_locked_out(machine))?
+                .label(),
+        )
     }
 
     /// Whether the other control planes of a cluster no longer list the `member` at `address`. Returns false if this is unknown.

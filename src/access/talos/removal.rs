@@ -47,6 +47,7 @@ impl Machines {
         let etcd = conclude(&Replies::default(), &others, &addresses, candidate);
         let mut etcd = etcd.map_err(ReadError::Machine)?;
         etcd.alone = addresses.is_empty();
+        etcd.locked_out = self.locked_out(&cluster.name);
         etcd.joining = self.joining(&cluster.name, &addresses);
         Ok(etcd)
     }

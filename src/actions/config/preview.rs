@@ -244,7 +244,14 @@ fn compare(
     // Entries for spec.accept must be those of the controller, which reveals nothing.
     let concealed = concealed(specs);
     let differences = concealed.diff(&old, &new);
-    let risks = Risks::of(&after.machine, &old, &new, &differences, &concealed);
+    let risks = Risks::of(
+        &after.cluster,
+        &after.machine,
+        &old,
+        &new,
+        &differences,
+        &concealed,
+    );
     // The entry for a hidden value has a digest, which requires the cluster's secrets.
     let entries = risks.to_accept(effect(&differences)).map(|it| match it.value.as_str() {
         Concealed::HIDDEN => format!(

@@ -14,7 +14,7 @@ mod state;
 pub use change::{CANCELLING, confirm, delete, deletion_warning, pause, resume, resume_now};
 pub use planned::planned_machines;
 pub use preview::{MachineUpgrade, Preview, preview};
-pub use progress::{about, headline, kind_title, progress, stages, steps, title};
+pub use progress::{about, headline, kind_title, machine_state, progress, stages, steps, title};
 pub use readings::{VOLUMES, in_time};
 pub use request::{ClusterRequest, NodeRequest, new_operation, new_restore, refusal};
 pub use state::{State, failure, message, unconfirmed_findings, word};

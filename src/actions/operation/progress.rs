@@ -5,8 +5,8 @@ use super::state::{phase, word};
 use crate::actions::rows::visible;
 use crate::actions::text::{clock, columns, words};
 use crate::runtime::clock::elapsed;
-use ichor_core::operations::step_label;
 use ichor_core::operations::{Kind, Request, stage_titles};
+use ichor_core::operations::{step_label, was_not_asked};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, OperationKind, OperationPhase, TalosOperation,
 };
@@ -163,7 +163,7 @@ pub fn steps(operation: &TalosOperation, now: Timestamp) -> Vec<Step> {
     let prefix = stage.map_or_else(String::new, |title| format!("{}: ", visible(&title)));
     let failure = super::state::failure(operation);
     let step = |machine: &MachineOperationStatus| {
-        let (name, doing) = (name(machine), visible(state(operation, machine)));
+        let (name, doing) = (name(machine), visible(machine_state(operation, machine)));
         // The failure of the operation is shown by itself.
         let is_repeated = |text: &&str| {
             machine.failed == Some(true) && failure.is_some_and(|all| all.contains(text))
@@ -188,8 +188,15 @@ fn stage_title(operation: &TalosOperation) -> Option<String> {
     Some(known.map_or_else(|| stored.to_owned(), |(_, title)| title))
 }
 
-fn state<'a>(operation: &TalosOperation, machine: &'a MachineOperationStatus) -> &'a str {
+/// Returns in a word or two what an operation does to a machine, or has done.
+pub fn machine_state<'a>(
+    operation: &TalosOperation,
+    machine: &'a MachineOperationStatus,
+) -> &'a str {
+    let is_shutdown = Request::of(&operation.spec).is_shutdown();
     match machine.phase {
+        MachineOperationPhase::Stopped if is_shutdown && was_not_asked(machine) => "not asked",
+        MachineOperationPhase::InProgress if is_shutdown => "asked to stop",
         MachineOperationPhase::Pending => "waiting",
         MachineOperationPhase::InProgress => machine
             .step

@@ -9,11 +9,12 @@ use crate::actions::rows::{self, list, row, visible};
 use crate::actions::text::{ichor_command, machine_words};
 use ichor_core::config::image::Schematic;
 use ichor_core::machines::change::{ChangeState, Failure};
+use ichor_core::machines::is_locked_out;
 use ichor_core::operations::steps::IF_IT_HANGS;
 use ichor_core::overview::{Assessment, Level};
 use ichor_crds::conditions::operation::STEP_FAILED;
-use ichor_crds::conditions::{VERSIONS_DIFFER, machine as reasons};
-use ichor_crds::{Approval, BootImage, TalosMachine};
+use ichor_crds::conditions::{HEALTHY, VERSIONS_DIFFER, machine as reasons};
+use ichor_crds::{Approval, BootImage, MachineRole, TalosMachine};
 use kube::ResourceExt as _;
 
 /// Creates the view of a machine in this state.
@@ -38,12 +39,21 @@ pub fn machine_view(machine: &TalosMachine, assessment: &Assessment) -> View {
 
 /// Replaces the rows of a view with those that were read from the machine. Its logs can then be read, too, so the next step may name them.
 pub fn with_vitals(view: View, vitals: View, machine: &TalosMachine) -> View {
+    let is_healthy = machine
+        .status
+        .iter()
+        .any(|status| if_true(&status.conditions, HEALTHY).is_some());
     let next = if !vitals.next.is_empty() {
         vitals.next
-    } else if view.next == TRYING {
+    } else if view.next == TRYING && !is_healthy {
         let logs = format!("machine logs {} --tail 50", visible(&machine.label()));
         let command = ichor_command(&logs, &machine.namespace().unwrap_or_default());
-        format!("{TRYING} To see what the machine logs: {command}")
+        let api_server = if machine.spec.role == Some(MachineRole::ControlPlane) {
+            " The log of its API server needs talosctl (docs/guides/own-cluster-down.md)."
+        } else {
+            ""
+        };
+        format!("{TRYING}{api_server} To see what the machine logs: {command}")
     } else {
         view.next
     };
@@ -170,6 +180,7 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
             "Ichor does nothing with this machine. To approve it after all: {}",
             approve("--role worker")
         ),
+_ if is_locked_out(machine) => "Follow the message. If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md).".to_owned(),
         State::Unknown => unreported(&namespace),
         State::Ready if has_other_image(machine) => {
             let version = status.and_then(|it| it.talos_version.as_deref());

@@ -348,7 +348,10 @@ impl ClusterReconciler {
             .create(&PostParams::default(), operation)
             .await
         {
-            Ok(_) => Ok(Ok(())),
+            Ok(created) => {
+                self.services.begin(created.name_any());
+                Ok(Ok(()))
+            }
             Err(kube::Error::Api(status)) if status.code == 409 => Ok(Ok(())),
             Err(kube::Error::Api(status)) if status.code < 500 => {
                 // The name differs in each attempt [steady-state-writes-nothing].

@@ -19,6 +19,9 @@ pub struct MachineArgs {
     /// Time for which the objects of a cluster must be unchanged before a change begins, so that a commit arrives whole.
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = duration::parse)]
     pub machine_quiet_time: Duration,
+    /// Time after the leader's start, or an outage of its API server, in which it corrects no drift on the control planes of its own cluster.
+    #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
+    pub machine_repair_time: Duration,
     /// Time for which a machine must remain ready after a change before others follow.
     #[arg(long, value_name = "DURATION", default_value = "1m", value_parser = duration::parse)]
     pub machine_settle_time: Duration,

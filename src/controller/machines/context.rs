@@ -55,6 +55,8 @@ pub struct Context {
     pub events: Events,
     /// The durations.
     pub settings: Settings,
+    /// Time for which a leader that has returned corrects no drift on its own control planes.
+    pub repair_time: Duration,
 }
 
 impl Context {
@@ -73,6 +75,7 @@ impl Context {
             rollouts: Mutex::default(),
             epoch: Arc::new(AtomicU32::new(1)),
             wake: OnceLock::new(),
+            repair_time: args.machine_repair_time,
             events: manager.events.clone(),
             settings: Settings {
                 recheck: services.recheck,

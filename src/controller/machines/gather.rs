@@ -10,9 +10,9 @@ use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
 use ichor_core::machines::{
-    Connection, Evidence, Facts, Reading, Running, Stored, Trace, Trial, Waiting, is_new, is_same,
-    is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence, needs_node,
-    needs_render, reboot_since, tried_address, tries_api_server,
+    Connection, Evidence, Facts, Leader, Reading, Running, Stored, Trace, Trial, Waiting, is_new,
+    is_same, is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence,
+    needs_node, needs_render, reboot_since, tried_address, tries_api_server,
 };
 use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::operations::acting::{awaits, rebooted_on, replaces, request};
@@ -52,6 +52,16 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
         }
     };
     facts.cluster = Ok((**cluster.object).clone());
+    if machines.runs_in(&cluster) {
+        let services = &context.services;
+        facts.leader = Leader {
+            node: services.own_node.clone(),
+            pod: services.own_pod.clone(),
+            spares_repairs_for: context
+                .repair_time
+                .saturating_sub(services.leader.steady_for()),
+        };
+    }
     facts.bootstrap_for = bootstrap_age(context, &cluster.object);
     // A change that moves the machine is confirmed only at the new address [try-network-changes].
     let tried = tried_address(machine);
@@ -189,6 +199,7 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         keys: None,
         moved_to: None,
         evidence: None,
+        leader: Leader::default(),
         machine: machine.clone(),
     }
 }

@@ -63,6 +63,7 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
     let history = history.keep(manager.stop());
     manager.spawn("operation history", history);
     let waker = manager.add(Arc::new(Operations(context)), args.operation_concurrency);
+    services.operation_queue.get_or_init(|| waker.clone());
     // An upgrade may wait for a snapshot.
     let (upgrades, taken) = (all.clone(), |it: &TalosEtcdBackup| {
         it.status

@@ -7,6 +7,7 @@ mod secret;
 
 pub use secret::read_secret;
 
+use crate::controller::commits::wake_on_adoption;
 use crate::controller::services::Services;
 use crate::kit::events::Events;
 use crate::kit::status::{self, Reported};
@@ -53,7 +54,9 @@ pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services
         machines: manager.store(),
         services: Arc::clone(services),
     };
-    manager.add(Arc::new(reconciler), 1);
+    let patches = reconciler.patches.clone();
+    let waker = manager.add(Arc::new(reconciler), 1);
+    wake_on_adoption(manager, &waker, patches, |object| &object.spec.cluster_ref);
 }
 
 struct PatchReconciler {

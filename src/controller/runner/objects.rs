@@ -23,6 +23,7 @@ impl Runner<'_> {
         let mut settings = DrainSettings::of(cluster.as_ref().map(|cluster| &***cluster));
         if self.services.own_node.as_deref() == Some(name) {
             settings.own_namespace = task.machine.namespace();
+            settings.own_pod.clone_from(&self.services.own_pod);
         }
         let mut checks = task.entry.volumes.iter();
         settings.keeps_instance_managers = checks.any(|check| check.has_last_replica == Some(true));

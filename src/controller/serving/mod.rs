@@ -34,8 +34,8 @@ const MAX_PAUSE: Duration = Duration::from_secs(5);
 const MIN_PAUSE: Duration = Duration::from_millis(200);
 /// Time between two checks while the process is not ready.
 const PAUSE_UNREADY: Duration = Duration::from_secs(1);
-/// Time limit for one check, so that a slow API server is reported.
-const TIMEOUT: Duration = Duration::from_secs(30);
+/// Time limit for one check, so that a slow API server is reported. Two checks may hang before the last reading is too old for readiness.
+const TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of immediate retries after a conflict with another replica.
 const TRIES: usize = 8;
 
@@ -145,7 +145,7 @@ impl Certificates {
             }
             let ready = self.report(failed.as_deref());
             last_error = failed;
-            let pause = if ready {
+            let pause = if ready && last_error.is_none() {
                 self.pause
             } else {
                 self.pause.min(PAUSE_UNREADY)

@@ -2,6 +2,7 @@
 //! configurations.
 
 use crate::access::{Managed, ReadError};
+use crate::controller::commits::wake_on_adoption;
 use crate::controller::services::Services;
 use crate::kit::events::Events;
 use crate::kit::status::{self, Reported};
@@ -62,7 +63,9 @@ pub fn add(args: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Servi
         interval: args.storage_interval,
         stop: manager.stop(),
     };
-    manager.add(Arc::new(reconciler), WORKERS);
+    let storages = reconciler.storages.clone();
+    let waker = manager.add(Arc::new(reconciler), WORKERS);
+    wake_on_adoption(manager, &waker, storages, |object| &object.spec.cluster_ref);
 }
 
 struct StorageReconciler {

@@ -1,7 +1,7 @@
-//! The metric of the UPS of each cluster.
+//! The metrics of the UPS of each cluster.
 
 use crate::kit::Stored;
-use ichor_core::cluster::mains_power;
+use ichor_core::cluster::{mains_power, ups_warning};
 use ichor_crds::TalosCluster;
 use ichor_crds::conditions::cluster::{ON_BATTERY, ON_MAINS, POWER_CUT, UPS_SILENT};
 use kube::ResourceExt as _;
@@ -18,14 +18,21 @@ struct StateLabels {
     state: &'static str,
 }
 
+#[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
+struct WarningLabels {
+    taloscluster: String,
+    reason: String,
+}
+
 /// The metrics of the reconciler. Clones share them.
 #[derive(Clone, Debug, Default)]
 pub struct UpsMetrics {
     states: Family<StateLabels, Gauge>,
+    warnings: Family<WarningLabels, Gauge>,
 }
 
 impl UpsMetrics {
-    /// Registers the family in `registry`.
+    /// Registers the families in `registry`.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
         registry.register(
@@ -33,14 +40,27 @@ impl UpsMetrics {
             "Whether the UPS of a TalosCluster is in this state; reported by the leader",
             metrics.states.clone(),
         );
+        registry.register(
+            "ichor_ups_warning",
+            "Why the UPS of a TalosCluster would fail in an outage; reported by the leader",
+            metrics.warnings.clone(),
+        );
         metrics
     }
 
     /// Reports each cluster with `spec.powerCut`. A UPS without a condition is silent.
     pub(super) fn report(&self, clusters: &[Stored<TalosCluster>]) {
         self.states.clear();
+        self.warnings.clear();
         let watched = clusters.iter();
         for cluster in watched.filter(|cluster| cluster.spec.power_cut.is_some()) {
+            if let Some(warning) = cluster.status.as_ref().and_then(ups_warning) {
+                let labels = WarningLabels {
+                    taloscluster: cluster.name_any(),
+                    reason: warning.reason.clone(),
+                };
+                self.warnings.get_or_create(&labels).set(1);
+            }
             let power = cluster.status.as_ref().and_then(mains_power);
             let current = power.map_or(UPS_SILENT, |power| &power.reason);
             for state in STATES {

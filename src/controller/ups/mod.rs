@@ -132,6 +132,7 @@ impl UpsReconciler {
                 "shutting down for a power cut"
             );
             if refusal.is_none() {
+                self.services.begin(operation.clone());
                 watch.started(operation);
             }
         }
@@ -150,7 +151,7 @@ impl UpsReconciler {
         match result {
             Ok(reading) => {
                 self.answers.set(cluster.to_owned(), (address.clone(), now));
-                watch.answered(reading);
+                watch.answered(reading, now);
             }
             Err(error) => watch.failed(error, answered_at.map_or(Duration::ZERO, |at| now - at)),
         }

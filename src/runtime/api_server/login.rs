@@ -1,7 +1,7 @@
 //! Gets the credentials of a client from a plugin, an OIDC issuer or a token file, and renews them like kubectl: when they expire, and when the API server
 //! rejects them. The client library would run a plugin three times, keep its certificate forever, and send the line break of a token file.
 
-use super::oidc;
+use super::{Connections, oidc};
 use crate::runtime::{clock, file};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::{HeaderValue, Request, Response, StatusCode};
@@ -25,21 +25,30 @@ const REREAD: SignedDuration = SignedDuration::from_mins(1);
 /// The start of an error about an OIDC token.
 pub(super) const NOT_RENEWED: &str = "the OIDC token of the kubeconfig could not be renewed";
 
-type Service = BoxService<Request<Body>, Response<Box<DynBody>>, BoxError>;
+pub(super) type Service = BoxService<Request<Body>, Response<Box<DynBody>>, BoxError>;
 
 /// Starts to build a client. A plugin runs now and not during the first request, because a login may take longer than a request may.
-pub fn builder(mut config: Config) -> kube::Result<ClientBuilder<Service>> {
+pub fn builder(config: Config) -> kube::Result<ClientBuilder<Service>> {
+    builder_with(config, Connections::Patient)
+}
+
+/// Does the same with other connections.
+pub fn builder_with(
+    mut config: Config,
+    connections: Connections,
+) -> kube::Result<ClientBuilder<Service>> {
     // Only the service account of a Pod has this file. The client library renews its token.
     let is_kubeconfig = config.root_cert_file.is_none();
     let Some(source) = is_kubeconfig
         .then(|| Source::take(&mut config.auth_info))
         .flatten()
     else {
-        return ClientBuilder::try_from(config);
+        return connections.builder(config);
     };
     let namespace = config.default_namespace.clone();
     let session = Arc::new(Session {
-        client: Mutex::new(Arc::new(source.log_in(&config)?)),
+        client: Mutex::new(Arc::new(source.log_in(&config, connections)?)),
+        connections,
         source,
         config,
     });
@@ -50,6 +59,7 @@ pub fn builder(mut config: Config) -> kube::Result<ClientBuilder<Service>> {
 /// A client that is replaced together with its credentials, because a certificate belongs to its connections.
 struct Session {
     source: Source,
+    connections: Connections,
     config: Config,
     client: Mutex<Arc<Client>>,
 }
@@ -81,7 +91,7 @@ impl Session {
             let mut client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
             let is_expired = client.valid_until().is_some_and(|end| end <= clock::now());
             if is_expired || rejected.is_some_and(|it| Arc::ptr_eq(&it, &client)) {
-                let renewed = self.source.log_in(&self.config);
+                let renewed = self.source.log_in(&self.config, self.connections);
                 *client = Arc::new(renewed.map_err(|error| match error {
                     kube::Error::Auth(auth) => BoxError::from(auth),
                     other => other.into(),
@@ -132,7 +142,7 @@ impl Source {
             .map(Self::Plugin)
     }
 
-    fn log_in(&self, config: &Config) -> kube::Result<Client> {
+    fn log_in(&self, config: &Config, connections: Connections) -> kube::Result<Client> {
         let credentials = self.credentials().map_err(kube::Error::Auth)?;
         let given = |text: Option<String>| text.filter(|text| !text.is_empty());
         let mut config = config.clone();
@@ -149,7 +159,10 @@ impl Source {
             user.client_certificate_data = Some(BASE64_STANDARD.encode(certificate));
             user.client_key_data = Some(BASE64_STANDARD.encode(key).into());
         }
-        Ok(Client::try_from(config)?.with_valid_until(credentials.expiration_timestamp))
+        Ok(connections
+            .builder(config)?
+            .build()
+            .with_valid_until(credentials.expiration_timestamp))
     }
 
     fn credentials(&self) -> Result<Credentials, AuthError> {

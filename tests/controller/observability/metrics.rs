@@ -30,6 +30,7 @@ fn documented() -> Result<BTreeMap<String, Metric>> {
 /// Metrics that a successful reclaim does not expose. `tests/backups` checks those of backups, and `tests/operations` that of a UPS.
 const ELSEWHERE: [&str; 5] = [
     "ichor_ups_state",
+    "ichor_ups_warning",
     "workqueue_retries_total",
     "ichor_backup_last_success_timestamp_seconds",
     "ichor_backup_ready",

@@ -55,6 +55,7 @@ impl ControllerOptions {
             "--reclaim-overdue=20s",
             "--machine-probe-interval=1h",
             "--machine-quiet-time=0s",
+            "--machine-repair-time=0s",
             "--machine-settle-time=1s",
             "--shutdown-delay=100ms",
             "--log-format=text",

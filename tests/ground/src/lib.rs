@@ -9,6 +9,8 @@ pub mod clock;
 pub mod cluster;
 pub mod control_plane;
 pub mod controller;
+#[cfg(target_os = "linux")]
+pub mod dead_server;
 pub mod etcd;
 mod exclusive;
 pub mod existing;

@@ -26,7 +26,7 @@ export function newestFirst(operations: Operation[]): Operation[] {
 export function stepOf(machine: OperationMachine, operation: Operation): [Tone, string] {
   if (machine.failed && operation.failureReason) return ["failed", "Failed"];
   if (machine.phase === "InProgress") return [operation.failureReason ? "waiting" : "working", words(machine.stepTitle || "Started")];
-  if (machine.phase === "Stopped" && operation.phase === "ShutDown") return ["waiting", "Stopped"];
+  if (machine.phase === "Stopped" && operation.kind === "shutdown") return ["waiting", words(machine.stepTitle)];
   if (machine.phase === "Held") return ["inactive", "Held"];
   return machine.phase === "Pending" ? ["inactive", "Queued"] : ["good", "Done"];
 }

@@ -28,7 +28,7 @@ fn has_record(facts: &Facts) -> bool {
 }
 
 /// Whether the machine had the rendered configuration before, and somebody has changed it.
-fn is_drift(facts: &Facts, update: &Update) -> bool {
+pub(crate) fn is_drift(facts: &Facts, update: &Update) -> bool {
     let status = facts.machine.status.as_ref();
     let applied = status.and_then(|status| status.applied_hash.as_deref());
     has_record(facts) && applied == Some(update.rendered.hash())

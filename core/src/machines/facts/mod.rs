@@ -9,6 +9,7 @@ pub(super) mod pod_network;
 use crate::Parsed;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::install_settings::InstallSettings;
+use crate::machines::Leader;
 use crate::machines::facts::comparison::Upkeep;
 use crate::node::calls::ReadFailure;
 use crate::node::disks::Disk;
@@ -83,6 +84,8 @@ pub struct Facts {
     pub moved_to: Option<NodeAddress>,
     /// Evidence of etcd in the cluster. It is gathered only before a Bootstrap.
     pub evidence: Option<Evidence>,
+    /// The leader, if it runs in the cluster of the machine.
+    pub leader: Leader,
 }
 
 /// The result of the last change to a machine. The change may be a new configuration or a reboot.
@@ -305,6 +308,7 @@ impl Facts {
             keys: None,
             moved_to: None,
             evidence: None,
+            leader: Leader::default(),
         }
     }
 

@@ -6,7 +6,7 @@ use crate::config::image::{
 };
 use crate::machines::facts::{Facts, configures_machines};
 use crate::machines::joining::order::is_new;
-use crate::node::membership::{is_in_maintenance, is_running, is_silent, ready};
+use crate::node::membership::{is_in_maintenance, is_locked_out, is_running, is_silent, ready};
 use ichor_crds::{Hardware, MachineRole, TalosCluster, TalosMachine};
 
 /// Returns the lowest Kubernetes version that the other approved control planes of the cluster run. If none of them runs, this is the version in
@@ -28,7 +28,7 @@ pub fn kubernetes_version<'a>(
         let mut text = format!(
             "control plane {name} must be read first, because the machine gets the Kubernetes version that the cluster runs"
         );
-        if is_silent(unread) {
+        if is_silent(unread) && !is_locked_out(unread) {
             text = format!(
                 "{text}. If {name} is gone: ichor node remove {name} --unreachable -n {namespace}"
             );

@@ -14,6 +14,7 @@ use crate::machines::facts::{Facts, Reading, configures_machines};
 use crate::machines::health::api_server::{record_answers, with_unchecked};
 use crate::machines::health::readiness::{NO_POD_NETWORK, show_health, show_leader};
 use crate::machines::hold::{Hold, set_condition, set_ready};
+use crate::machines::inside::show_lockout;
 use crate::machines::joining::installation::show_failure;
 use crate::machines::rules::pending;
 use crate::node::address::record_address;
@@ -93,6 +94,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
     show_health(&mut status, facts);
     show_pause(&mut status, facts);
+    show_lockout(&mut status, facts);
     show_failure(&mut status, facts);
     show_leader(&mut status, facts, runs);
     let awaited = lacks_cni.then_some((true, AWAITING_POD_NETWORK, NO_POD_NETWORK));

@@ -111,8 +111,32 @@ fn encrypt(objects: &mut Objects, key: &str) {
     patch(objects, &text);
 }
 
+/// Gives the machine a static address, and etcd and the kubelet a subnet.
+fn number(objects: &mut Objects, address: &str, subnet: &str) {
+    set_address(objects, address);
+    let kubelet = format!("machine: {{kubelet: {{nodeIP: {{validSubnets: [{subnet}]}}}}}}");
+    patch(
+        objects,
+        &format!("{kubelet}\ncluster: {{etcd: {{advertisedSubnets: [{subnet}]}}}}"),
+    );
+}
+
 /// Edits of patches, and the acceptances that they need with contract v1.13.
-const OF_PATCHES: [(Edit, Edit, &[&str]); 11] = [
+const OF_PATCHES: [(Edit, Edit, &[&str]); 13] = [
+    (
+        |objects| number(objects, "10.5.0.1/24", "10.5.0.0/24"),
+        |objects| number(objects, "10.6.0.1/24", "10.5.0.0/24"),
+        &[
+            "removeAddress=10.5.0.1",
+            "outsideSubnets=advertisedSubnets=10.5.0.0/24",
+            "outsideSubnets=validSubnets=10.5.0.0/24",
+        ],
+    ),
+    (
+        |objects| number(objects, "10.5.0.1/24", "10.0.0.0/8"),
+        |objects| number(objects, "10.6.0.1/24", "10.0.0.0/8"),
+        &["removeAddress=10.5.0.1"],
+    ),
     (
         |it| patch(it, VIP_DOCUMENT),
         |it| patch(it, &VIP_DOCUMENT.replace("eth0", "eht0")),

@@ -8,10 +8,10 @@ use crate::machines::change::verdict::{self, Arrival};
 use crate::machines::change::{ChangeState, acceptance, commit, gate, tries};
 use crate::machines::hold::Hold;
 use crate::machines::{
-    Comparison, Facts, Settings, Stored, Trial, Upkeep, configures_machines, rules,
+    Comparison, Facts, Settings, Stored, Trial, Upkeep, configures_machines, inside, rules,
 };
 use crate::node::health::Etcd;
-use crate::node::membership::{is_configured, is_running, is_silent, ready};
+use crate::node::membership::{is_configured, is_locked_out, is_running, is_silent, ready};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
@@ -116,7 +116,7 @@ fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Up
 /// Returns the hold for a machine whose configuration differs; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Upkeep, &Settings) -> Option<Hold>;
 
-pub(super) const RULES: [Rule; 14] = [
+pub(super) const RULES: [Rule; 15] = [
     drift_policy,
     paused,
     one_actor,
@@ -127,13 +127,14 @@ pub(super) const RULES: [Rule; 14] = [
     acceptance::keys,
     acceptance::acceptance,
     |facts, _, settings| gate::of_update(facts, settings),
+    repair_by_hand,
     dry_run,
     unread_boot,
     own_trial,
     control_planes,
 ];
 /// Number of rules before [`dry_run`].
-const BEFORE_DRY_RUN: usize = 10;
+const BEFORE_DRY_RUN: usize = 11;
 
 fn obstacle(rules: &[Rule], facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     rules.iter().find_map(|rule| rule(facts, upkeep, settings))
@@ -202,7 +203,7 @@ fn waits_for_boot(facts: &Facts, rendered: &Rendered) -> bool {
 /// Whether Ichor may replace the configuration for the next boot. If Ichor has not sent it, this corrects drift.
 fn may_replace_staged(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> bool {
     let is_own = recorded(facts).is_some();
-    (is_own || drift_policy(facts, upkeep, settings).is_none())
+    (is_own || obstacle(&[drift_policy, repair_by_hand], facts, upkeep, settings).is_none())
         && !may_have_staged_repair(facts, upkeep)
         && obstacle(&[paused, one_actor], facts, upkeep, settings).is_none()
 }
@@ -225,6 +226,14 @@ fn drift_policy(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<H
     );
     let hold = Hold::person(reason::NODE_DRIFTED, text).with_recheck(settings.probe);
     (policy == Some(DriftPolicy::WarnOnly)).then_some(hold)
+}
+
+/// A change that Ichor has recorded, but not delivered, looks like drift, too.
+fn repair_by_hand(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let is_settled =
+        ChangeState::of(&facts.machine) == ChangeState::Settled && recorded(facts).is_none();
+    let is_drift = is_settled && acceptance::is_drift(facts, upkeep.update()?);
+    inside::spared_repair(facts, settings.recheck).filter(|_| is_drift)
 }
 
 /// A pause also ends the drain of the reboot policy.
@@ -327,7 +336,7 @@ fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold
     let name = stopped.name_any();
     let mut text = format!("control plane {name} must be running first");
     // One that answers, or is being installed, must not be removed.
-    if is_silent(stopped) {
+    if is_silent(stopped) && !is_locked_out(stopped) {
         text = format!("{text}. {}", if_gone(facts, &name));
     }
     let hold = Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck);
@@ -339,7 +348,12 @@ pub(super) fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
     let mut others = facts.control_planes.iter();
     // After a restore, nothing is known about it.
     let may_run = |other: &TalosMachine| is_configured(other) || ready(other).is_none();
-    let stopped = others.find(|other| may_run(other) && !is_running(other));
+    // If all control planes lock the leader out, it could otherwise repair none of them, wherever it runs.
+    let opens = facts
+        .update()
+        .is_some_and(|update| update.risks.opens_to_pods);
+    let stopped = others
+        .find(|other| may_run(other) && !is_running(other) && !(opens && is_locked_out(other)));
     stopped.filter(|_| facts.is_control_plane())
 }
 

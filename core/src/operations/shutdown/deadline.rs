@@ -13,11 +13,16 @@ use std::time::Duration;
 pub const SHORTEST_AND_LONGEST: RangeInclusive<Duration> =
     Duration::from_secs(30)..=Duration::from_mins(15);
 
+/// The start of the name of a shutdown that follows another one in the same outage.
+pub(in crate::operations) const AGAIN_PREFIX: &str = "power-cut-again-";
+
 /// The deadline of a shutdown. It counts from the creation of the operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Deadline {
     created: Timestamp,
     within: Duration,
+    /// An earlier shutdown has used the time for the workers.
+    is_again: bool,
 }
 
 /// What the UPS calls for, as far as a shutdown that has sent nothing yet is concerned.
@@ -41,6 +46,8 @@ impl Deadline {
         Some(Self {
             created: created.map_or(Timestamp::UNIX_EPOCH, |time| time.0),
             within: parse_duration(&block.within).unwrap_or(Duration::ZERO),
+            is_again: is_for_power_cut(operation)
+                && operation.metadata.generate_name.as_deref() == Some(AGAIN_PREFIX),
         })
     }
 
@@ -60,8 +67,8 @@ impl Deadline {
     }
 
     /// Whether the last stage is due, whoever still answers and whoever holds the disruption lock.
-    pub fn is_half_over(self, now: Timestamp) -> bool {
-        self.age(now) >= self.within / 2
+    pub fn is_last_stage_due(self, now: Timestamp) -> bool {
+        self.is_again || self.age(now) >= self.within / 2
     }
 
     /// Returns the time since the creation.

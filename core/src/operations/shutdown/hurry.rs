@@ -100,7 +100,7 @@ impl Round {
             let text = "this controller has not read the UPS yet, so it does not know whether the power has returned";
             return Self::Waiting(Halt::wait(reason::AWAITING_UPS, text));
         }
-        if deadline.is_half_over(facts.now) {
+        if deadline.is_last_stage_due(facts.now) {
             return Self::Last;
         }
         if let Err(failure) = locked {

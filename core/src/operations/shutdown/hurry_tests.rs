@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::node::calls::{Answer, Cause, NotCarriedOut};
-use crate::operations::shutdown::{is_incomplete, is_superseded};
+use crate::operations::shutdown::{AGAIN_PREFIX, is_incomplete, is_superseded};
 use crate::operations::tests::{SETTINGS, at, machine, snapshot};
 use crate::operations::{Entry, answered, entry, waits_for, was_withdrawn};
 use ichor_crds::{
@@ -162,6 +162,17 @@ fn a_machine_that_cannot_be_read_delays_no_other_and_is_asked_if_it_answers_late
     assert_eq!(case.round(111, &silent), "cp-1");
     assert_eq!(case.phase(), OperationPhase::ShutDown);
     assert!(case.says("it was not asked: it hangs"));
+    assert!(case.says("not asked, and perhaps still running: cp-2."));
+    assert!(!case.says("every machine was shut down"));
+}
+
+#[test]
+fn a_second_shutdown_of_an_outage_begins_with_the_last_stage() {
+    let mut case = Case::for_power_cut(Need::Shutdown);
+    case.is_locked_out = true;
+    case.facts.operation.metadata.generate_name = Some(AGAIN_PREFIX.to_owned());
+    assert_eq!(case.round(100, &[("w-2", Silent)]), "w-1 cp-2 cp-1");
+    assert_eq!(case.phase(), OperationPhase::ShutDown);
 }
 
 #[test]

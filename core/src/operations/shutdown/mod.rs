@@ -9,7 +9,7 @@ mod stage;
 mod watch;
 
 pub use ask::{Burst, BurstPlan, FirstLook};
-pub(super) use deadline::is_for_power_cut;
+pub(super) use deadline::{AGAIN_PREFIX, is_for_power_cut};
 pub use deadline::{Deadline, Need, SHORTEST_AND_LONGEST, is_incomplete};
 pub use hurry::{Answering, Look, Patience, Round, Survey, TICK, hurry};
 pub use plan::{Plan, Reading, decide, withheld};

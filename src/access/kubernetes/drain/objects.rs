@@ -1,7 +1,7 @@
 //! The fields of pods, budgets and answers that a drain reads. Everything else is skipped, because another cluster's API server could send
 //! data that needs many times its size in memory.
 
-use super::NAME_MAX;
+use crate::access::kubernetes::object::{Condition, NAME_MAX};
 use http::StatusCode;
 use ichor_core::cluster::drain::{PodController, PodFacts};
 use ichor_core::cluster::volumes::objects::qualified;
@@ -62,6 +62,13 @@ impl Answer {
 pub(in crate::access::kubernetes) struct Pod {
     metadata: PodMetadata,
     spec: PodSpec,
+    status: PodStatus,
+}
+
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct PodStatus {
+    conditions: Vec<Condition>,
 }
 
 #[derive(Default, Deserialize)]
@@ -145,6 +152,11 @@ impl Pod {
         let created = self.metadata.creation_timestamp.as_ref();
         let after = created.map(|it| cordoned_at.duration_until(it.0).as_secs_f64());
         after.is_some_and(|after| after >= if tolerates { 0.0 } else { 10.0 })
+    }
+
+    pub fn is_ready(&self) -> bool {
+        let mut conditions = self.status.conditions.iter();
+        conditions.any(|one| one.kind == "Ready" && one.status == "True")
     }
 
     pub fn labels(&self) -> &BTreeMap<String, String> {

@@ -79,7 +79,7 @@ async fn lock(
     deadline: Deadline,
 ) -> Result<Option<Fence>, ReadFailure> {
     let is_first = is_first_try(context, &facts.operation);
-    if deadline.is_half_over(facts.now) && !is_first {
+    if deadline.is_last_stage_due(facts.now) && !is_first {
         return Ok(None);
     }
     let lock = context.runner(&facts.operation).lock().await;

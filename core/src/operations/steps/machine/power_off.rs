@@ -20,6 +20,7 @@ use std::time::Duration;
 
 pub(in crate::operations::steps) struct PowerOff;
 
+#[expect(clippy::large_enum_variant, reason = "there is one, for a moment")]
 pub(in crate::operations::steps) enum Facts<F> {
     Silent {
         failure: ReadFailure,

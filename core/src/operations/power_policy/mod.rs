@@ -1,26 +1,29 @@
-//! Decides when `spec.powerCut` shuts a cluster down: once for each outage [shutdown-fits-a-battery].
+//! Decides when `spec.powerCut` shuts a cluster down: once for each outage, and again if that leaves machines running [shutdown-fits-a-battery].
 //!
 //! The policy acts only on what this process has read from the UPS, never on a stored status. After a boot, the status may still say "on battery",
 //! and the server of the UPS may still be starting.
 
-use super::is_over;
-use super::shutdown::{Deadline, Need, is_for_power_cut};
+mod warning;
+
+use super::shutdown::{AGAIN_PREFIX, Deadline, Need, is_for_power_cut};
+use super::{automatic, is_over, was_withdrawn};
 use crate::cluster::ups::{Supply, UpsError, UpsReading};
-use crate::support::text::hash;
 use crate::support::time::{format_duration, in_words, parse_duration};
-use ichor_crds::conditions::{MAINS_POWER, cluster as reason};
+use ichor_crds::conditions::{MAINS_POWER, UPS_WARNING, cluster as reason};
 use ichor_crds::{
-    AUTOMATIC, ClusterShutdown, MachineOperationPhase, OperationKind, OperationPhase, PowerCut,
-    TalosCluster, TalosClusterStatus, TalosOperation, TalosOperationSpec, UpsAddress, YES,
-    condition,
+    ClusterShutdown, MachineOperationPhase, OperationKind, OperationPhase, PowerCut, TalosCluster,
+    TalosClusterStatus, TalosOperation, TalosOperationSpec, UpsAddress, condition,
 };
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 const PREFIX: &str = "power-cut-";
 /// Time that the battery must have left beyond the deadline, for the machines to finish stopping.
 const MARGIN: Duration = Duration::from_mins(1);
+
+/// Time on battery before the runtime counts. After a flicker, the UPS never cuts its outlets, so nothing would power the machines on again.
+const FLICKER: Duration = Duration::from_secs(20);
 
 /// The settings of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -38,7 +41,11 @@ pub struct Watch {
     last: Option<UpsReading>,
     /// The error of the last attempt, and the time since the last answer.
     silence: Option<(UpsError, Duration)>,
-    /// The shutdown for the present outage.
+    /// The times of the first and the last answer in the present outage.
+    outage: Option<(Instant, Instant)>,
+    /// Whether the runtime was 0 on mains. Such a UPS has no figure.
+    lacks_runtime: bool,
+    /// The last shutdown for the present outage.
     shutdown: Option<String>,
     /// Whether the last answer may no longer start a shutdown. It has had its effect, or is too old, and the mains may be back.
     is_spent: bool,
@@ -89,13 +96,20 @@ impl Policy {
 
 impl Watch {
     /// Notes an answer. The mains end an outage.
-    pub fn answered(&mut self, reading: UpsReading) {
+    pub fn answered(&mut self, mut reading: UpsReading, at: Instant) {
+        let is_zero = reading.runtime == Some(Duration::ZERO);
+        if reading.supply == Supply::Mains {
+            self.shutdown = None;
+            self.outage = None;
+            self.lacks_runtime = is_zero;
+        } else {
+            self.outage = Some((self.outage.map_or(at, |(first, _)| first), at));
+            self.lacks_runtime &= is_zero;
+        }
+        reading.runtime = reading.runtime.filter(|_| !self.lacks_runtime);
         self.last = Some(reading);
         self.silence = None;
         self.is_spent = false;
-        if reading.supply == Supply::Mains {
-            self.shutdown = None;
-        }
     }
 
     /// Notes that the UPS could not be read. `silent_for` is the time since its last answer.
@@ -103,9 +117,10 @@ impl Watch {
         self.silence = Some((error, silent_for));
     }
 
-    /// Notes that the shutdown with this name exists, so that the present outage gets no other.
+    /// Notes that the shutdown with this name exists.
     pub fn started(&mut self, shutdown: String) {
         self.shutdown = Some(shutdown);
+        self.is_spent = true;
     }
 
     /// Returns what the UPS calls for, under the present spec of its cluster.
@@ -126,24 +141,30 @@ impl Watch {
         let reading = self.last?;
         let least = facts.policy.within + MARGIN;
         let is_lost = self.silence.is_some_and(|(_, time)| time >= facts.patience);
+        let has_lasted = self
+            .outage
+            .is_some_and(|(first, last)| last - first >= FLICKER);
         match reading.supply {
             Supply::Battery | Supply::LowBattery if is_lost => {
                 Some("was on battery, and no longer answers")
             }
             Supply::LowBattery => Some("is on battery, and is low or in NUT's forced shutdown"),
-            Supply::Battery if reading.runtime.is_some_and(|left| left < least) => {
+            Supply::Battery if has_lasted && reading.runtime.is_some_and(|left| left < least) => {
                 Some("is on battery, and has little time left")
             }
             Supply::Battery | Supply::Mains => None,
         }
     }
 
-    /// Returns the name of the shutdown for the present outage. An earlier leader may have created it.
+    /// Returns the name of the shutdown for the present outage, unless another must follow. An earlier leader may have created it.
     fn shutdown(&self, facts: &Facts<'_>) -> Option<String> {
+        let own = self
+            .shutdown
+            .clone()
+            .filter(|name| !has_fallen_short(name, facts));
         let mut operations = facts.operations.iter();
         let running = operations.find(|operation| takes_care(operation, facts.now));
-        let running = running.map(|operation| operation.name_any());
-        self.shutdown.clone().or(running)
+        own.or(running.map(|operation| operation.name_any()))
     }
 }
 
@@ -152,8 +173,15 @@ pub fn decide(facts: &Facts<'_>, watch: &mut Watch) -> Option<TalosOperation> {
     watch.emergency(facts)?;
     let longest = facts.patience + facts.policy.within;
     let is_old = watch.silence.is_some_and(|(_, time)| time >= longest);
-    watch.is_spent |= is_old || facts.policy.warns_only || watch.shutdown(facts).is_some();
-    (!watch.is_spent).then(|| operation(facts))
+    watch.is_spent |= is_old || facts.policy.warns_only;
+    if let Some(name) = watch.shutdown(facts) {
+        watch.started(name);
+    }
+    let is_again = facts
+        .operations
+        .iter()
+        .any(|earlier| earlier.metadata.name == watch.shutdown && !was_withdrawn(earlier));
+    (!watch.is_spent).then(|| operation(facts, if is_again { AGAIN_PREFIX } else { PREFIX }))
 }
 
 /// Returns the status of the cluster with the state of its UPS. `refusal` says why the shutdown could not be created.
@@ -203,7 +231,9 @@ pub fn report(facts: &Facts<'_>, watch: &Watch, refusal: Option<&str>) -> TalosC
         (None, None, None) => (reason::UPS_SILENT, "was not read yet".to_owned()),
     };
     let message = format!("UPS {} {text}", policy.ups);
-    with_condition(facts.cluster, reason, &message, facts.now)
+    let mut status = with_condition(facts.cluster, reason, &message, facts.now);
+    warning::report(&mut status, facts, watch);
+    status
 }
 
 /// Returns the status of a cluster whose settings are absent, or cannot be read for this reason.
@@ -217,7 +247,9 @@ pub fn report_unwatched(
         return with_condition(cluster, reason::UPS_SILENT, &message, now);
     }
     let mut status = cluster.status.clone().unwrap_or_default();
-    status.conditions.retain(|one| one.type_ != MAINS_POWER);
+    status
+        .conditions
+        .retain(|one| one.type_ != MAINS_POWER && one.type_ != UPS_WARNING);
     status
 }
 
@@ -247,31 +279,51 @@ fn takes_care(operation: &TalosOperation, now: Timestamp) -> bool {
         return false;
     };
     let status = operation.status.clone().unwrap_or_default();
-    let phases = || status.machines.iter().map(|entry| entry.phase);
-    let is_any_back = phases().any(|phase| phase == MachineOperationPhase::Completed);
-    let are_all_off = status.phase == OperationPhase::ShutDown
-        && phases().all(|phase| phase == MachineOperationPhase::Stopped);
+    let mut phases = status.machines.iter().map(|entry| entry.phase);
+    let is_any_back = phases.any(|phase| phase == MachineOperationPhase::Completed);
+
     is_for_power_cut(operation)
         && !is_over(operation)
         && !is_any_back
-        && (are_all_off || !deadline.has_passed(now))
+        && (are_all_off(operation) || !deadline.has_passed(now))
 }
 
-fn operation(facts: &Facts<'_>) -> TalosOperation {
+/// Whether a shutdown of this outage has ended or passed its deadline, and machines may still run.
+///
+/// If it is missing, a person has cancelled it, or the watch has not delivered it yet. No other may follow in either case, nor after a pause.
+fn has_fallen_short(name: &str, facts: &Facts<'_>) -> bool {
+    let mut operations = facts.operations.iter().copied();
+    let Some(own) = operations
+        .clone()
+        .find(|operation| operation.name_any() == name)
+    else {
+        return false;
+    };
+    let is_cancelled = own.spec.paused == Some(true) || own.metadata.deletion_timestamp.is_some();
+    let is_late = Deadline::of(own).is_some_and(|deadline| deadline.has_passed(facts.now));
+    (is_over(own) || is_late) && !is_cancelled && !operations.any(are_all_off)
+}
+
+fn are_all_off(operation: &TalosOperation) -> bool {
+    operation.status.as_ref().is_some_and(|status| {
+        let mut entries = status.machines.iter();
+        status.phase == OperationPhase::ShutDown
+            && entries.all(|entry| entry.phase == MachineOperationPhase::Stopped)
+    })
+}
+
+fn operation(facts: &Facts<'_>, prefix: &str) -> TalosOperation {
     let cluster = facts.cluster;
-    let id = hash(&format!("{:?} {}", cluster.metadata.uid, facts.now));
     let mut spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::Shutdown);
     spec.shutdown = Some(ClusterShutdown {
         within: format_duration(facts.policy.within),
     });
-    let mut operation = TalosOperation::new(&format!("{PREFIX}{id:.8}"), spec);
-    // Only then is it deleted after `--operation-history`.
-    operation.metadata.generate_name = Some(PREFIX.to_owned());
-    let labels = operation.labels_mut();
-    labels.insert(AUTOMATIC.to_owned(), YES.to_owned());
-    operation
+    automatic(
+        prefix,
+        &format!("{:?} {}", cluster.metadata.uid, facts.now),
+        spec,
+    )
 }
 
 #[cfg(test)]
-#[path = "power_policy_tests.rs"]
 mod tests;

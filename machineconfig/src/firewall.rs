@@ -1,0 +1,72 @@
+//! Who reaches the Talos API through the ingress firewall (`nftables_chain_config.go` in `internal/app/machined/pkg/controllers/network`).
+
+use crate::config::{Config, Document};
+use crate::network::items;
+use ipnet::IpNet;
+use serde_json::Value;
+
+/// The port of the Talos API.
+pub(crate) const API_PORT: u64 = 50_000;
+
+/// Whether every address of a network reaches the Talos API at the machine's own address. Talos makes no exception for Pods there.
+pub fn admits(config: &Config, source: IpNet) -> bool {
+    if blocks_by_default(config) {
+        covers(rules(config), source)
+    } else {
+        // Each rule then drops what it does not list.
+        rules(config).all(|rule| covers([rule].into_iter(), source))
+    }
+}
+
+/// Whether the port is closed for everybody.
+pub(crate) fn admits_nobody(config: &Config) -> bool {
+    let is_empty = |rule: &Value| items(&rule["ingress"]).is_empty();
+    if blocks_by_default(config) {
+        rules(config).all(is_empty)
+    } else {
+        rules(config).any(is_empty)
+    }
+}
+
+fn covers<'a>(rules: impl Iterator<Item = &'a Value>, source: IpNet) -> bool {
+    let networks = |rule: &'a Value, field: &'static str| {
+        items(&rule["ingress"])
+            .iter()
+            .filter_map(move |entry| entry[field].as_str()?.parse::<IpNet>().ok())
+    };
+    let overlaps = |other: IpNet| other.contains(&source) || source.contains(&other);
+    let whole = rules.filter(|rule| !networks(rule, "except").any(overlaps));
+    let listed = whole.flat_map(|rule| networks(rule, "subnet")).collect();
+    IpNet::aggregate(&listed)
+        .iter()
+        .any(|network| network.contains(&source))
+}
+
+fn blocks_by_default(config: &Config) -> bool {
+    of_kind(config, "NetworkDefaultActionConfig").any(|action| action["ingress"] == "block")
+}
+
+/// The rules for the port of the Talos API.
+fn rules(config: &Config) -> impl Iterator<Item = &Value> {
+    of_kind(config, "NetworkRuleConfig").filter(|rule| {
+        let selector = &rule["portSelector"];
+        selector["protocol"] == "tcp" && items(&selector["ports"]).iter().any(has_api_port)
+    })
+}
+
+fn of_kind<'a>(config: &'a Config, kind: &'a str) -> impl Iterator<Item = &'a Value> {
+    let documents = config.documents().iter();
+    documents
+        .filter(move |document| document.kind() == kind)
+        .map(Document::value)
+}
+
+/// Whether a port or a range such as `1000-2000` has the port of the Talos API.
+fn has_api_port(ports: &Value) -> bool {
+    let Some(text) = ports.as_str() else {
+        return ports.as_u64() == Some(API_PORT);
+    };
+    let (low, high) = text.split_once('-').unwrap_or((text, text));
+    let [low, high] = [low, high].map(|it| it.trim().parse().unwrap_or_default());
+    (low..=high).contains(&API_PORT)
+}
