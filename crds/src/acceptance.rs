@@ -8,7 +8,7 @@ use std::fmt;
 /// A setting with the new value that Ichor may send to machines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
 pub struct Acceptance {
-    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "closedToPods", "outsideSubnets", "withoutVIP", "tryAgain", "nextBoot", "untestedTalos", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode" or "closedBudget".
+    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "closedToPods", "outsideSubnets", "withoutVIP", "tryAgain", "nextBoot", "untestedTalos", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode", "closedBudget", "lastReplica", "blockingPod" or "cephWarning".
     #[schemars(length(min = 1, max = 512))]
     pub setting: String,
     /// Its new value, such as https://10.5.0.3:6443.
@@ -57,6 +57,12 @@ impl Acceptance {
     pub const LAST_HEALTHY_NODE: &str = "lastHealthyNode";
     /// A drain begins although this `PodDisruptionBudget` allows no eviction.
     pub const CLOSED_BUDGET: &str = "closedBudget";
+    /// A drain begins although its Node has the last replica of this claim of Longhorn.
+    pub const LAST_REPLICA: &str = "lastReplica";
+    /// The drain of a policy begins although `spec.drain` forbids the eviction of this Pod. It is still not evicted.
+    pub const BLOCKING_POD: &str = "blockingPod";
+    /// A rollout does not wait for this health code of Ceph.
+    pub const CEPH_WARNING: &str = "cephWarning";
 
     /// Whether it confirms a finding of an operation, and not a change of a configuration.
     pub fn is_for_operations(&self) -> bool {
@@ -65,6 +71,9 @@ impl Acceptance {
             Self::REMOVE_FROM_IMAGE,
             Self::LAST_HEALTHY_NODE,
             Self::CLOSED_BUDGET,
+            Self::LAST_REPLICA,
+            Self::BLOCKING_POD,
+            Self::CEPH_WARNING,
         ];
         settings.contains(&self.setting.as_str())
     }

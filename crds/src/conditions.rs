@@ -149,6 +149,8 @@ pub mod operation {
     pub const PAUSED: &str = "Paused";
     /// An older rollout that has waited for the maintenance window goes first.
     pub const QUEUED: &str = "Queued";
+    /// A registry or an Image Factory is not available. Ichor tries again.
+    pub const PULL_FAILED: &str = "PullFailed";
     /// The operation has started.
     pub const IN_PROGRESS: &str = "InProgress";
     /// Ichor looks which volumes a wipe destroys, or moves their replicas.

@@ -53,8 +53,8 @@ pub use node::NodeChanges;
 pub use patch::Patch;
 pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
 pub use reject::{
-    Finding, Rejection, Weight, findings, is_label_key, is_label_value, size_in_bytes,
-    size_problem, subnet_problems,
+    Finding, Rejection, Weight, findings, findings_allowing, is_label_key, is_label_value,
+    size_in_bytes, size_problem, subnet_problems,
 };
 pub use render::{
     Input, RankedPatch, RenderError, Running, Skipped, disk_expression, kubernetes_version, render,

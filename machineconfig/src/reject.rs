@@ -20,7 +20,7 @@ pub use volumes::{size_in_bytes, size_problem};
 
 use crate::config::{Config, Document};
 use crate::network::items;
-use crate::normalize;
+use crate::{Allowed, normalize};
 use ichor_crds::text::quoted;
 use serde_json::Value;
 use std::cell::OnceCell;
@@ -59,6 +59,11 @@ impl Finding {
 
 /// Returns the problems of a configuration. It covers common mistakes, not everything that Talos validates.
 pub fn findings(config: &Config) -> Vec<Finding> {
+    findings_allowing(config, &Allowed::default())
+}
+
+/// Does the same, without the rules that a newer Talos drops for the `allowed` fields.
+pub fn findings_allowing(config: &Config, allowed: &Allowed) -> Vec<Finding> {
     let parts = Parts::of(config);
     let rejections = parts.rejections(&parts).into_iter();
     let rejections = rejections.map(|rejection| Finding {
@@ -75,7 +80,7 @@ pub fn findings(config: &Config) -> Vec<Finding> {
         labels::check(document, &mut found);
         machine::check(document, is_worker, &mut found);
         subnets::check(document, &mut found);
-        volumes::check(document, &mut found);
+        volumes::check(document, allowed, &mut found);
         addresses::check(document, is_worker, &mut found);
     }
     reach::check(config, is_worker, &mut found);

@@ -64,7 +64,7 @@ impl Factory {
     pub fn new(url: &str, allow_local_addresses: bool) -> Result<Self, FactoryError> {
         let url = url.to_owned();
         let client = if endpoint::may_dial(host_of(&url), allow_local_addresses) {
-            let client = http::client(http::public_roots(), allow_local_addresses, TIMEOUT);
+            let client = http::client(None, allow_local_addresses, TIMEOUT);
             client.map_err(|why| format!("cannot be dialled: {why}"))
         } else {
             Err("has a local address, which requires --allow-local-addresses".to_owned())

@@ -2,22 +2,18 @@
 //! [no-local-addresses].
 
 use super::kubernetes::endpoint;
+use super::trust::Trust;
 use reqwest::dns::{Addrs, Name, Resolve, Resolving};
-use rustls::RootCertStore;
+use rustls::pki_types::CertificateDer;
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Time limit for a connection.
 const CONNECT: Duration = Duration::from_secs(10);
 
-/// Returns the CAs that browsers trust.
-pub(super) fn public_roots() -> RootCertStore {
-    webpki_roots::TLS_SERVER_ROOTS.iter().cloned().collect()
-}
-
 /// Creates a client. `read` is the time limit for the next bytes of an answer.
 pub(super) fn client(
-    roots: RootCertStore,
+    own_cas: Option<Vec<CertificateDer<'static>>>,
     allow_local_addresses: bool,
     read: Duration,
 ) -> Result<reqwest::Client, String> {
@@ -26,7 +22,11 @@ pub(super) fn client(
         .with_safe_default_protocol_versions()
         .map_err(|it| it.to_string())?;
     reqwest::Client::builder()
-        .tls_backend_preconfigured(tls.with_root_certificates(roots).with_no_client_auth())
+        .tls_backend_preconfigured(
+            tls.dangerous()
+                .with_custom_certificate_verifier(Arc::new(Trust::new(own_cas)?))
+                .with_no_client_auth(),
+        )
         .dns_resolver(Resolver(allow_local_addresses))
         .redirect(reqwest::redirect::Policy::none())
         .user_agent(concat!("ichor/", env!("CARGO_PKG_VERSION")))

@@ -6,6 +6,7 @@ mod http;
 mod kubernetes;
 pub mod store;
 mod talos;
+mod trust;
 pub(crate) mod ups;
 
 pub use clusters::keychain;

@@ -40,7 +40,6 @@ pub mod plan;
 pub mod reclaim;
 pub mod refusal;
 pub mod register;
-pub mod releases;
 pub mod rotation;
 pub mod rows;
 pub mod stored_secret;

@@ -28,7 +28,7 @@ pub struct OfflineArgs {
     /// Name of the snapshot [default: the newest].
     #[arg(long, value_name = "NAME", requires = "from", help_heading = HEADING)]
     snapshot: Option<String>,
-    /// Region of the bucket in --from [default: us-east-1].
+    /// Region of the bucket in --from [default: `$AWS_REGION`, or us-east-1].
     #[arg(long, value_name = "REGION", requires = "from", help_heading = HEADING)]
     region: Option<String>,
     /// File with the CA of the service in --from [default: the public CAs].

@@ -6,12 +6,24 @@ use crate::runtime::file;
 use anyhow::{Context as _, Result};
 use std::path::Path;
 
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|value| !value.is_empty())
+}
+
+/// Returns the region from its flag, or else from the variables of Amazon's tools.
+pub fn region(flag: Option<&str>) -> Option<String> {
+    flag.map(str::to_owned).or_else(|| {
+        ["AWS_REGION", "AWS_DEFAULT_REGION"]
+            .into_iter()
+            .find_map(variable)
+    })
+}
+
 /// Returns the location that flags and the environment describe.
 pub fn location(from: &str, region: Option<&str>, ca_file: Option<&Path>) -> Result<Location> {
-    let variable = |name: &str| std::env::var(name).ok().filter(|it| !it.is_empty());
     Ok(Location {
         from: from.to_owned(),
-        region: region.map(str::to_owned),
+        region: self::region(region),
         ca: ca_file.map(|path| file::input(path, "CA")).transpose()?,
         keys: ["AWS_ACCESS_KEY_ID", "AWS_SECRET_ACCESS_KEY"].map(variable),
         token: variable("AWS_SESSION_TOKEN"),

@@ -1,14 +1,15 @@
 //! `ichor upgrade`.
 
-use crate::actions::cluster::find_cluster;
+use crate::actions::cluster::{approved_machines, find_cluster};
 use crate::actions::images::talos_versions;
 use crate::actions::operation::ClusterRequest;
 use crate::actions::plan::{Plan, obsolete, version};
-use crate::actions::releases::{Release, kubernetes_releases};
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat};
 use crate::runtime::names;
+use anyhow::Context as _;
+use ichor_core::cluster::skew::{Release, kubernetes_releases};
 use ichor_crds::{OperationKind, TalosCluster};
 use kube::{Client, ResourceExt as _};
 
@@ -171,7 +172,8 @@ async fn list_releases(
     cluster: &TalosCluster,
     args: &CommonArgs,
 ) -> anyhow::Result<Outcome> {
-    let releases = kubernetes_releases(client, cluster).await?;
+    let releases = kubernetes_releases(&approved_machines(client, cluster).await?)
+        .context("no machine of the cluster reports a version of Kubernetes yet")?;
     if let Some(format @ (OutputFormat::Json | OutputFormat::Yaml)) = args.start.watch.end.output {
         let all = releases.iter();
         let fitting = all.filter(|release| release.refusals.is_empty());

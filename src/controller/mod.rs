@@ -23,6 +23,7 @@ mod serving;
 mod snapshots;
 mod sources;
 mod storages;
+mod taints;
 mod ups;
 
 pub use args::{ControllerArgs, LogFormat, WebhookArgs};

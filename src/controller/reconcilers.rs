@@ -2,7 +2,8 @@
 
 use crate::controller::services::{Services, Settings};
 use crate::controller::{
-    access, backups, cluster, discovery, machines, operations, patches, reclaim, storages, ups,
+    access, backups, cluster, discovery, machines, operations, patches, reclaim, storages, taints,
+    ups,
 };
 use crate::kit::events::Events;
 use crate::kit::{Manager, Stores};
@@ -68,6 +69,7 @@ reconcilers! {
     patches,
     reclaim,
     storages,
+    taints,
     ups,
 }
 

@@ -13,7 +13,7 @@ use ichor_ground::controller::NAMESPACE;
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::proxy::{Gate, Proxy, Verdict, When};
 use ichor_ground::{ExistingCluster, ExistingMachine, Kubectl, Sentinels, ensure_eq, eventually};
-use ichor_simulator::{NodeHandle, NodeSpec, Subnet};
+use ichor_simulator::{Action, Fault, NodeHandle, NodeSpec, Subnet};
 use kube::Api;
 use serde_json::{Value, json};
 use std::os::unix::fs::PermissionsExt as _;
@@ -479,6 +479,74 @@ async fn mistakes_after_an_adoption_are_explained() -> Result<()> {
         let command = command.replace("FILE", file.to_str().context("UTF-8")?);
         let output = run(&admin, &command.split(' ').collect::<Vec<_>>(), "").await?;
         check_output(&output, code, &[want])?;
+    }
+    Ok(())
+}
+
+#[tokio::test]
+async fn the_advice_for_a_new_card_or_board_changes_no_machine() -> Result<()> {
+    let cluster = pair("repaired", "v1.13", "v1.13.9").await?;
+    check_output(&adopt(&cluster, &["--yes"], "").await?, 0, &[])?;
+    unchanged(&cluster).await?;
+    let worker = &cluster.fleet.nodes()[1];
+    let kubectl = admin().await?;
+    let old = worker.uuid().to_lowercase();
+    for (uuid, mac) in [
+        (old.as_str(), "02:00:00:77:00:01"),
+        ("5a0e8d7c-7777-4222-8333-000000000002", "02:00:00:77:00:02"),
+    ] {
+        let serial = (uuid != old).then(|| "new-board".to_owned());
+        worker.clear_faults();
+        worker.fault(Fault::always(Action::AnswerAs {
+            uuid: Some(uuid.to_owned()),
+            serial,
+            macs: Some(vec![mac.to_owned()]),
+        }));
+        // Any edit lets the controller read the machine.
+        kubectl
+            .merge(
+                "talosmachine",
+                &old,
+                &json!({"spec": {"upgradeHold": mac}}),
+                &[],
+            )
+            .await?;
+        let message = r#"jsonpath={.status.conditions[?(@.type=="Ready")].message}"#;
+        let advice = eventually("the advice", async || {
+            let text = kubectl
+                .run(&["get", "talosmachine", &old, "-n", NAMESPACE, "-o", message])
+                .await?;
+            Ok(Some(
+                text.split_once("keeps its data: ")
+                    .context(text.clone())?
+                    .1
+                    .to_owned(),
+            ))
+        })
+        .await?;
+        for command in advice.split(" && ") {
+            match command.split(' ').collect::<Vec<_>>()[..] {
+                ["kubectl", ref arguments @ ..] => drop(kubectl.run(arguments).await?),
+                ["ichor", "adopt", "--cluster", "repaired"] => {
+                    check_output(&adopt(&cluster, &["--yes"], "").await?, 0, &[])?
+                }
+                _ => anyhow::bail!("{command}"),
+            }
+        }
+        kubectl
+            .run(&[
+                "wait",
+                "talosmachine",
+                uuid,
+                "-n",
+                NAMESPACE,
+                "--for=jsonpath={.status.matchedAt}",
+                "--timeout=60s",
+            ])
+            .await?;
+    }
+    for method in ["Reset", "Reboot", "ApplyConfiguration"] {
+        ensure!(worker.calls_of(method).is_empty(), "{method}");
     }
     Ok(())
 }

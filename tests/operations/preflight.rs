@@ -8,6 +8,9 @@ use ichor_crds::conditions::operation::{DATA_LOSS_UNCONFIRMED, FINDING_UNCONFIRM
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::pki::KubernetesCa;
 use ichor_ground::{ClusterSetup, ControlPlane, Kubectl, ensure_eq, eventually};
+use ichor_simulator::{Action, Fault};
+use kube::ResourceExt;
+use kube::api::ListParams;
 use serde_json::{Value, json};
 
 async fn start(name: &str, workers: u8) -> Result<(Target, ControlPlane)> {
@@ -196,5 +199,98 @@ async fn the_only_node_upgrades_by_policy_and_stays_schedulable_after_a_failed_d
         })
         .await?;
     ensure!(!target.is_cordoned(&worker).await?, "no Node takes Pods");
+    Ok(())
+}
+
+/// [a-failed-pull-waits] [pods-move-once]
+#[tokio::test]
+async fn an_automatic_upgrade_goes_on_when_its_obstacles_are_gone() -> Result<()> {
+    let (target, kubernetes) = start("self-help", 2).await?;
+    let kubectl = kubernetes.kubectl();
+    let storage = Storage::install(kubernetes.kubectl()).await?;
+    let first = target.cluster.node("cp-1")?;
+    let bare = [
+        "run",
+        "bare",
+        "-n",
+        "default",
+        "--image=example.com/app",
+        r#"--overrides={"spec":{"nodeName":"self-help-cp-1"}}"#,
+    ];
+    tokio::try_join!(
+        storage.volume("healthy"),
+        storage.replica(1, "self-help-cp-1"),
+        storage.database(1, "bare"),
+        kubectl.run(&bare)
+    )?;
+    let unavailable = || Action::Refuse {
+        code: 2,
+        message: "503 Service Unavailable".to_owned(),
+    };
+    first.fault(Fault::on("Pull", unavailable()));
+    target
+        .cluster
+        .node("worker-1")?
+        .fault(Fault::on("Pull", Action::Hold).times(1));
+    target
+        .set(json!({"upgradePolicy": "automatic", "talosVersion": "v1.14.3"}))
+        .await?;
+    let own = ListParams::default().fields("spec.clusterRef.name=self-help");
+    let name = &eventually("the operation", async || {
+        Ok(target.operations.list(&own).await?.items.pop())
+    })
+    .await?
+    .name_any();
+    for object in [
+        "default/bare",
+        "default/db-primary",
+        "last replica of shop/db",
+    ] {
+        target.says(name, object).await?;
+    }
+    storage.replica(2, "self-help-worker-2").await?;
+    kubectl
+        .run(&["delete", "pod", "bare", "-n", "default", "--force"])
+        .await?;
+    target.waits(name, "PullFailed", "503").await?;
+    ensure!(!target.is_cordoned(&first).await?, "it was cordoned");
+    check_output(
+        &ichor(&target, "machine reboot self-help-cp-1 --yes --watch").await?,
+        0,
+        &["has rebooted"],
+    )?;
+
+    first.clear_faults();
+    let has_taints = async |want: &str| {
+        eventually("the taints", async || {
+            let nodes = target.nodes.list(&ListParams::default()).await?;
+            let tainted = nodes.iter().filter(|node| {
+                json!(node.spec)
+                    .to_string()
+                    .contains("ichor.maesh.dev/upcoming")
+            });
+            ensure_eq!(
+                tainted
+                    .map(ResourceExt::name_any)
+                    .collect::<Vec<_>>()
+                    .join(" "),
+                want
+            );
+            Ok(Some(()))
+        })
+        .await
+    };
+    has_taints("self-help-worker-1 self-help-worker-2").await?;
+    eventually("the upgrade", async || {
+        Ok((first.talos_version() == "v1.14.3").then_some(()))
+    })
+    .await?;
+    check_output(
+        &ichor(&target, &format!("operation cancel {name} --yes")).await?,
+        0,
+        &[],
+    )?;
+    has_taints("").await?;
+    target.cluster.node("worker-1")?.clear_faults();
     Ok(())
 }

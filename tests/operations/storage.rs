@@ -5,6 +5,7 @@ use ichor_ground::Kubectl;
 use serde_json::{Value, json};
 
 const LONGHORN: &str = "longhorn.io/v1beta2";
+const POSTGRES: &str = "postgresql.cnpg.io/v1";
 const CEPH: &str = "ceph.rook.io/v1";
 
 /// The storage of one cluster. Its objects are in the namespace `default`.
@@ -18,6 +19,7 @@ impl Storage {
             (LONGHORN, "Replica"),
             (LONGHORN, "Node"),
             (CEPH, "CephCluster"),
+            (POSTGRES, "Cluster"),
         ];
         let definitions = kinds.map(|(api, kind)| {
             let (group, version) = api.split_once('/').unwrap_or_default();
@@ -78,6 +80,19 @@ impl Storage {
             (LONGHORN, "Replica"),
             &format!("pvc-1-r-{number}"),
             json!({"spec": spec}),
+        )
+        .await
+    }
+
+    /// Sets the number of instances of the database `db`, whose primary is this Pod.
+    pub async fn database(&self, instances: u8, pod: &str) -> Result<()> {
+        let budget = json!({"spec": {"minAvailable": 1, "selector": {"matchLabels": {"cnpg.io/cluster": "db"}}}});
+        self.put(("policy/v1", "PodDisruptionBudget"), "db-primary", budget)
+            .await?;
+        self.put(
+            (POSTGRES, "Cluster"),
+            "db",
+            json!({"spec": {"instances": instances}, "status": {"currentPrimary": pod}}),
         )
         .await
     }

@@ -125,8 +125,10 @@ fn require_ichor_namespace<K: AdmissionKind>(facts: &Facts<K>) -> Result<(), Den
         return Ok(());
     }
     let (kind, here) = (K::KIND, &facts.ichor_namespace);
-    let why =
-        format!("Ichor reads {kind}s in namespace {here} only: create it there, with -n {here}");
+    let plural = if kind.ends_with("ch") { "es" } else { "s" };
+    let why = format!(
+        "Ichor reads {kind}{plural} in namespace {here} only: create it there, with -n {here}"
+    );
     let error = FieldError::invalid("metadata.namespace", &facts.namespace, why);
     Err(Denial::Invalid(vec![error]))
 }

@@ -2,11 +2,12 @@
 
 use super::plan::{REPLACES_PROXY, handover_refusal, other_network};
 use super::{ControlPlane, Found, Owner, handover, settings, values_hash};
-use crate::support::text::{LINE_MAX, hash, namespace_flag, shorten};
+use crate::operations::automatic;
+use crate::support::text::{LINE_MAX, namespace_flag, shorten};
 use ichor_crds::conditions::{CILIUM, cluster as reason};
 use ichor_crds::{
-    AUTOMATIC, CiliumSettings, CiliumUpgrade, CniHandover, CniHandoverPhase, OperationKind,
-    TalosCluster, TalosClusterStatus, TalosOperation, TalosOperationSpec, YES, condition,
+    CiliumSettings, CiliumUpgrade, CniHandover, CniHandoverPhase, OperationKind, TalosCluster,
+    TalosClusterStatus, TalosOperation, TalosOperationSpec, condition,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -225,17 +226,11 @@ fn operation(cluster: &TalosCluster, owner: Owner, version: String) -> TalosOper
     } else {
         "cilium-install-"
     };
-    let id = hash(&format!(
+    let occasion = format!(
         "{:?} {:?}",
         cluster.metadata.uid, cluster.metadata.generation
-    ));
+    );
     let mut spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::CiliumUpgrade);
     spec.cilium_upgrade = Some(CiliumUpgrade { version });
-    let mut operation = TalosOperation::new(&format!("{prefix}{id:.8}"), spec);
-    // Only then is it deleted after `--operation-history`.
-    operation.metadata.generate_name = Some(prefix.to_owned());
-    operation
-        .labels_mut()
-        .insert(AUTOMATIC.to_owned(), YES.to_owned());
-    operation
+    automatic(prefix, &occasion, spec)
 }

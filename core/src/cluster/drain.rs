@@ -283,7 +283,12 @@ impl DrainPlan<'_> {
         }
     }
 
-    /// Names the pods that the settings do not allow to evict.
+    /// Returns the pods that the settings do not allow to evict.
+    pub fn forbidden(&self) -> impl Iterator<Item = &PodFacts> {
+        self.bare.iter().chain(&self.with_data).copied()
+    }
+
+    /// Names these pods, with the settings.
     pub fn missing_settings(&self) -> Option<String> {
         let forbidden = [
             (

@@ -179,16 +179,31 @@ pub fn talos_choices(machines: &[Running<'_>], mut offered: Vec<String>) -> Vec<
     offered
 }
 
-/// Returns the minor release of Kubernetes after the oldest that these machines run, if all of them can run it.
-pub fn next_kubernetes(machines: &[Running<'_>]) -> Option<Minor> {
-    let product = Product::Kubernetes;
-    let minors = machines.iter().map(|machine| machine.minor(product));
-    let next = minors.min()??.next();
-    let is_supported = |machine: &Running<'_>| {
-        let talos = machine.minor(Product::Talos);
-        talos.is_some_and(|talos| talos.is_known_talos() && talos.runs(next))
-    };
-    machines.iter().all(is_supported).then_some(next)
+/// A minor release of Kubernetes.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Release {
+    /// Its numbers.
+    pub minor: Minor,
+    /// Why the cluster cannot be upgraded to it; empty if it fits.
+    pub refusals: Vec<String>,
+}
+
+/// Returns the next minor release of Kubernetes, and the one that the oldest kubelet runs. No other can fit [no-skipped-minors].
+pub fn kubernetes_releases<'a>(
+    machines: impl IntoIterator<Item = &'a TalosMachine>,
+) -> Option<[Release; 2]> {
+    let free = machines
+        .into_iter()
+        .filter(|machine| !machine.has_upgrade_hold());
+    let running: Vec<_> = free.filter_map(Running::joined).collect();
+    let oldest = running
+        .iter()
+        .filter_map(|machine| machine.minor(Product::Kubernetes))
+        .min()?;
+    Some([oldest.next(), oldest].map(|minor| Release {
+        minor,
+        refusals: refusals(Product::Kubernetes, &running, minor),
+    }))
 }
 
 #[cfg(test)]
@@ -198,18 +213,21 @@ mod tests {
     #[test]
     fn the_next_kubernetes_must_fit_the_talos_of_every_machine() {
         for (talos, kubernetes, want) in [
-            (Some("v1.14.3"), Some("v1.36.1"), Some(Minor::new(1, 37))),
-            (Some("v1.14.3"), Some("v1.35.1"), Some(Minor::new(1, 36))),
-            (Some("v1.13.9"), Some("v1.36.1"), None),
-            (None, Some("v1.36.1"), None),
-            (Some("v1.14.3"), None, None),
+            ("v1.14.3", "v1.36.1", "v1.37 v1.36"),
+            ("v1.14.3", "v1.35.1", "v1.36 v1.35"),
+            ("v1.13.9", "v1.36.1", "v1.36"),
         ] {
-            let machine = |talos, kubernetes| Running { talos, kubernetes };
-            let machines = [
-                machine(Some("v1.14.3"), Some("v1.36.1")),
-                machine(talos, kubernetes),
-            ];
-            assert_eq!(next_kubernetes(&machines), want, "{talos:?} {kubernetes:?}");
+            let machines = [("v1.14.3", "v1.36.1"), (talos, kubernetes)].map(|(talos, kubernetes)| {
+let status = serde_json::json!({"nodeName": "a", "talosVersion": talos, "kubernetesVersion": kubernetes});
+let machine = serde_json::json!({"metadata": {}, "spec": {"identity": {"uuid": "a"}}, "status": status});
+serde_json::from_value(machine).expect("a machine")
+});
+            let all = kubernetes_releases(&machines).into_iter().flatten();
+            let fitting: Vec<_> = all
+                .filter(|release| release.refusals.is_empty())
+                .map(|release| release.minor.to_string())
+                .collect();
+            assert_eq!(fitting.join(" "), want, "{talos} {kubernetes}");
         }
     }
 

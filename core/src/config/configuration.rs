@@ -10,7 +10,7 @@ use crate::config::rotation;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
     Circumstances, Concealed, Config, Difference, Input, Inventory, Part, Patch, RankedPatch,
-    RenderError, Running, Secrets, Weight, findings,
+    RenderError, Running, Secrets, Weight, findings, findings_allowing,
 };
 use kube::ResourceExt;
 use serde_json::Value;
@@ -326,7 +326,8 @@ impl Objects {
     ) -> Result<(), ConfigurationError> {
         let known = current.into_iter().flat_map(findings);
         let known: HashSet<_> = known.map(|it| it.text).collect();
-        let mut found = findings(config).into_iter();
+        let mut found =
+            findings_allowing(config, &patch_text::allowed_by(&self.patches)).into_iter();
         let new = found.find(|it| counts(it.weight) && !known.contains(&it.text));
         let error = new.map(|it| self.conceal(self.blame(it.text, current, secrets)));
         error.map_or(Ok(()), Err)

@@ -1,5 +1,6 @@
 //! The configuration of a machine: how it is rendered, which patches it gets, what a change risks, and its image.
 
+pub mod breaking;
 pub mod claims;
 pub mod configuration;
 pub mod content;

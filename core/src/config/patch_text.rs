@@ -3,7 +3,7 @@
 
 pub use ichor_machineconfig::contract_of;
 
-use ichor_crds::{ALLOW_UNKNOWN, TalosClusterSpec, TalosConfigPatchSpec};
+use ichor_crds::{ALLOW_UNKNOWN, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
 use ichor_machineconfig::{Allowed, Concealed, Config, Patch, Typos};
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -20,6 +20,21 @@ pub fn is_unread(spec: &TalosConfigPatchSpec) -> bool {
 pub fn allowed(annotations: &BTreeMap<String, String>) -> Allowed {
     let list = annotations.get(ALLOW_UNKNOWN);
     list.map(|list| Allowed::named(list)).unwrap_or_default()
+}
+
+/// Returns those that any of these patches may have.
+pub fn allowed_by<'a>(patches: impl IntoIterator<Item = &'a TalosConfigPatch>) -> Allowed {
+    let lists = patches.into_iter().filter_map(|patch| {
+        Some(
+            patch
+                .metadata
+                .annotations
+                .as_ref()?
+                .get(ALLOW_UNKNOWN)?
+                .as_str(),
+        )
+    });
+    Allowed::named(&lists.collect::<Vec<_>>().join(","))
 }
 
 /// Parses a patch. The error repeats nothing from a Secret.

@@ -77,7 +77,7 @@ impl<'a> Commit<'a> {
             change.error = self.update(&mut change, was, machine).err();
             change.settings.extend(node_settings(was, machine));
         }
-        self.upgrades.add(&mut change, was, machine);
+        self.upgrades.add(&mut change, was, machine, &self.secrets);
         change
     }
 

@@ -110,6 +110,10 @@ pub struct Upgrade {
     pub new: String,
     /// The parts that the image gains (`+`) and loses (`-`).
     pub image: Vec<String>,
+    /// What the new release breaks on this machine.
+    pub warnings: Vec<String>,
+    /// The address of the notes of a new minor release of Talos.
+    pub notes: Option<String>,
     /// Whether the upgrade policy starts it.
     pub automatic: bool,
     /// Whether it reboots the machine.

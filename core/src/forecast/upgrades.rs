@@ -2,17 +2,19 @@
 
 use super::{Change, Side, Upgrade};
 use crate::cluster::skew::{Product, Running};
+use crate::config::breaking;
 use crate::config::image::{self, Source};
 use crate::operations::policy::{self, Decision};
 use crate::operations::preflight;
 use crate::support::version::is_older;
 use ichor_crds::{OperationKind, TalosCluster, TalosMachine};
-use ichor_machineconfig::Concealed;
+use ichor_machineconfig::{Concealed, Secrets};
 
 /// What the upgrade policy makes of a commit.
 pub(super) struct Upgrades<'a> {
     old: &'a TalosCluster,
     new: &'a TalosCluster,
+    side: &'a Side,
     decision: Decision,
 }
 
@@ -22,17 +24,35 @@ impl<'a> Upgrades<'a> {
         Self {
             old: &old.cluster,
             new: &new.cluster,
+            side: new,
             decision: policy::decide(&new.cluster, &machines, &[]),
         }
     }
 
     /// Adds the upgrades that the commit asks of a machine.
-    pub(super) fn add(&self, change: &mut Change, was: &TalosMachine, machine: &TalosMachine) {
+    pub(super) fn add(
+        &self,
+        change: &mut Change,
+        was: &TalosMachine,
+        machine: &TalosMachine,
+        secrets: &Secrets,
+    ) {
         let old = &self.old.spec;
         let new = &self.new.spec;
         let has_other_image = Source::of(&was.spec, old) != Source::of(&machine.spec, new);
         if has_other_image || old.talos_version != new.talos_version {
             let mut upgrade = self.upgrade(Product::Talos, machine, &new.talos_version);
+            if let Some(release) = breaking::new_release(machine, &new.talos_version) {
+                upgrade.notes = Some(breaking::release_notes(release));
+                if self.new.is_managed() && breaking::has_rows(release) {
+                    match self.side.objects(machine).render(None, secrets) {
+                        Ok(config) => upgrade.warnings = breaking::warnings(release, &config),
+                        Err(_) => change
+                            .unknown
+                            .push("which settings the new Talos breaks".to_owned()),
+                    }
+                }
+            }
             let is_needed = !policy::has_talos(self.new, machine, &new.talos_version);
             if let Err(why) = self.compare_images(change, &mut upgrade, machine, is_needed) {
                 change.unknown.push(why);
@@ -78,6 +98,8 @@ impl<'a> Upgrades<'a> {
             old: runs.to_owned(),
             new: version.to_owned(),
             image: Vec::new(),
+            warnings: Vec::new(),
+            notes: None,
             automatic: (starts || follows) && !machine.has_upgrade_hold(),
             reboots: product == Product::Talos
                 && !machine.has_upgrade_hold()

@@ -5,7 +5,7 @@ use crate::config::rotation::is_switching;
 use crate::machines::change::reboot::is_rebooting;
 use crate::machines::change::{acceptance, commit, gate, tries};
 use crate::machines::facts::Trial;
-use crate::machines::facts::identity::{compare, describe_new_uuid, has_new_uuid};
+use crate::machines::facts::identity::{compare, describe_new_hardware, has_new_uuid};
 use crate::machines::facts::{Facts, Reading, Stored, configures_machines};
 use crate::machines::health::readiness;
 use crate::machines::health::readiness::pace;
@@ -252,18 +252,8 @@ fn connection(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// Another machine may have taken over the address [match-whole-identity].
 fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.identity()?;
-    if facts.running().is_some()
-        && let Some(text) = describe_new_uuid(&facts.machine, seen)
-    {
-        return Some(Hold::person(reason::IDENTITY_MISMATCH, text).with_recheck(settings.probe));
-    }
     let (reason, text) = match compare(&facts.machine.spec.identity, seen) {
         IdentityMatch::Same => return None,
-        IdentityMatch::Conflict if facts.running().is_some() => (
-            reason::CONFLICT,
-            "the machine at this address has the same UUID, but a different serial number or different MAC addresses. It keeps running, and Ichor \
-             changes nothing on it. If it is another machine, correct spec.endpoint",
-        ),
         IdentityMatch::Conflict => (
             reason::CONFLICT,
             "the machine at this address has the same UUID, but a different serial number or different MAC addresses. If parts were replaced, \
@@ -279,6 +269,10 @@ fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
             "another machine answers at this address. Correct spec.endpoint",
         ),
     };
+    let advice = facts
+        .running()
+        .and_then(|_| describe_new_hardware(&facts.machine, seen));
+    let text = advice.unwrap_or_else(|| text.to_owned());
     Some(Hold::person(reason, text).with_recheck(settings.probe))
 }
 

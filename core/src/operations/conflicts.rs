@@ -4,7 +4,7 @@ use super::kinds::{Class, Holds, Kind, Request, Scope};
 use super::preflight::is_held;
 use super::reboot_policy::is_policy_reboot;
 use crate::Parsed;
-use crate::operations::steps::Step;
+use crate::operations::steps::{Step, pull};
 use ichor_crds::{
     MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationSpec, is_copied,
 };
@@ -118,7 +118,7 @@ fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
         .iter()
         .all(|it| Request::of(it).rotation().is_some());
     let mut passed = Kind::of(&other.spec);
-    if is_held(other) {
+    if is_held(other) || pull::is_awaited(other) {
         passed.passed_by = &[Class::Direct, Class::Restore];
     }
     is_paused && !are_rotations && (is_policy_reboot(other) || Kind::of(new).passes(passed))

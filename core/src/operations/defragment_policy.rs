@@ -1,15 +1,15 @@
 //! Decides when `defragmentPolicy: automatic` starts an operation.
 
+use super::automatic;
 use super::conflicts::is_over;
 use super::kinds::Request;
 use super::steps::window;
 use crate::cluster::database::{DEFAULT_QUOTA, unused};
 use crate::node::membership::is_running;
-use crate::support::text::hash;
 use crate::support::time::elapsed;
 use ichor_crds::{
     AUTOMATIC, DefragmentPolicy, EtcdAlarm, EtcdDatabase, OperationKind, TalosCluster,
-    TalosClusterStatus, TalosMachine, TalosOperation, TalosOperationSpec, YES,
+    TalosClusterStatus, TalosMachine, TalosOperation, TalosOperationSpec,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -94,14 +94,12 @@ fn completion(operation: &TalosOperation) -> Option<&Time> {
 /// Its name follows from the time of the `last` one, so that two processes cannot create two.
 fn operation(cluster: &TalosCluster, last: Option<&Time>) -> TalosOperation {
     let last = last.map(|it| it.0.as_second());
-    let id = hash(&format!("{:?} {last:?}", cluster.metadata.uid));
     let spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::EtcdDefragment);
-    let mut operation = TalosOperation::new(&format!("{PREFIX}{id:.8}"), spec);
-    // Only then is it deleted after `--operation-history`.
-    operation.metadata.generate_name = Some(PREFIX.to_owned());
-    let labels = operation.labels_mut();
-    labels.insert(AUTOMATIC.to_owned(), YES.to_owned());
-    operation
+    automatic(
+        PREFIX,
+        &format!("{:?} {last:?}", cluster.metadata.uid),
+        spec,
+    )
 }
 
 #[cfg(test)]

@@ -33,6 +33,7 @@ pub mod steps;
 #[cfg(test)]
 pub(crate) mod tests;
 mod transition;
+pub mod upcoming;
 #[cfg(test)]
 mod vip_tests;
 mod withdrawal;
@@ -201,6 +202,7 @@ fn has_limit(reason: &str, is_rollout: bool) -> bool {
         operation::COPIED,
         operation::PAUSED,
         operation::QUEUED,
+        operation::PULL_FAILED,
         machine::CLUSTER_SHUTTING_DOWN,
         machine::CLUSTER_TRANSITIONING,
         machine::CLUSTER_LOCK_HELD,

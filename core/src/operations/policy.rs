@@ -5,7 +5,7 @@
 
 use super::kinds::{Kind, Request, hold};
 use super::reboot_policy::is_policy_reboot;
-use super::withdrawal::{CATCH_UP, is_automatic, is_corrected};
+use super::withdrawal::{CATCH_UP, automatic, is_automatic, is_corrected};
 use crate::cluster::skew::{self, Product, Running};
 use crate::config::image::{Installer, Source, Upgrade};
 use crate::operations::is_over;
@@ -13,9 +13,9 @@ use crate::support::text::{hash, namespace_flag};
 use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::{
-    AUTOMATIC, AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, OperationKind,
-    TalosCluster, TalosMachine, TalosOperation, TalosOperationSpec, TalosUpgrade,
-    UpcomingOperation, UpgradePolicy, YES,
+    AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, OperationKind, TalosCluster,
+    TalosMachine, TalosOperation, TalosOperationSpec, TalosUpgrade, UpcomingOperation,
+    UpgradePolicy,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -379,17 +379,11 @@ fn operation(
         .flatten()
         .map(|it| (&it.metadata.name, it.metadata.generation))
         .collect();
-    let id = short_hash(&format!(
+    let occasion = format!(
         "{:?} {:?} {:?} {handled:?} {left:?}",
         cluster.metadata.uid, cluster.metadata.generation, wish.step
-    ));
-    let mut operation = TalosOperation::new(&format!("{prefix}{id}"), wish.spec(cluster));
-    // Only then is it deleted after `--operation-history`.
-    operation.metadata.generate_name = Some(prefix);
-    operation
-        .labels_mut()
-        .insert(AUTOMATIC.to_owned(), YES.to_owned());
-    operation
+    );
+    automatic(&prefix, &occasion, wish.spec(cluster))
 }
 
 fn talos_goals<'a>(

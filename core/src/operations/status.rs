@@ -3,7 +3,7 @@
 use super::kinds::{Kind, Request, all_steps};
 use super::{Halt, Report, Settings, Wait, has_limit};
 use crate::Next;
-use crate::operations::steps::{Purpose, Step};
+use crate::operations::steps::{Purpose, Step, pull};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::machine::DRAIN_BLOCKED;
 use ichor_crds::conditions::operation as reason;
@@ -182,6 +182,7 @@ impl Draft {
                 // It may have rebooted before the person resumed the operation.
                 MachineOperationPhase::Pending => {
                     machine.boot_id = None;
+                    pull::forget(machine);
                     continue;
                 }
                 _ => continue,

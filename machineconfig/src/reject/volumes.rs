@@ -2,6 +2,7 @@
 //! `v1alpha1_validation.go`).
 
 use super::{Finding, Weight, at};
+use crate::Allowed;
 use crate::config::Document;
 use crate::leaf::{bytes, is_percentage};
 use crate::network::items;
@@ -32,7 +33,7 @@ const PROVISIONING: [&str; 4] = [
     "provisioning.grow",
 ];
 
-pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
+pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Finding>) {
     let mut volume = Volume { document, found };
     match document.kind() {
         MAIN => {
@@ -40,7 +41,7 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
             volume.keys("machine.systemDiskEncryption.ephemeral");
         }
         "VolumeConfig" => volume.system(),
-        "UserVolumeConfig" | "RawVolumeConfig" | "SwapVolumeConfig" => volume.named(),
+        "UserVolumeConfig" | "RawVolumeConfig" | "SwapVolumeConfig" => volume.named(allowed),
         _ => {}
     }
 }
@@ -87,21 +88,25 @@ impl<'a> Volume<'a> {
         self.encryption();
     }
 
-    fn named(&mut self) {
+    fn named(&mut self, allowed: &Allowed) {
         let name = self.text("name");
         let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || sign == '-';
         if !(1..=NAME_MAX).contains(&name.len()) || !name.chars().all(is_allowed) {
             let problem = format!("must be 1 to {NAME_MAX} letters, digits and dashes");
             self.invalid("name", &problem);
         }
-        let [selector, limits @ ..] = PROVISIONING;
+        let [selector, limits @ .., grow] = PROVISIONING;
         match self.text("volumeType") {
             "directory" => {
                 self.forbid(&PROVISIONING, "for a directory");
                 self.forbid(&["encryption.provider"], "for a directory");
                 return;
             }
-            "disk" => self.forbid(&limits, "for a whole disk"),
+            "tmpfs" => return self.newer("volumeType", "to be tmpfs", allowed),
+            "disk" => {
+                self.forbid(&limits, "for a whole disk");
+                self.newer(grow, "for a whole disk", allowed);
+            }
             _ if !self.has(MIN_SIZE) && !self.has(MAX_SIZE) => {
                 self.missing("provisioning", "requires minSize, maxSize or both");
             }
@@ -114,6 +119,18 @@ impl<'a> Volume<'a> {
             );
         }
         self.encryption();
+    }
+
+    /// Refuses what only a newer Talos may accept, unless the patch asks for it [name-unknown-settings].
+    fn newer(&mut self, field: &str, case: &str, allowed: &Allowed) {
+        let name = format!("{}.{field}", self.document.kind());
+        if self.has(field) && !allowed.has(&name) {
+            let problem = format!(
+                "is not allowed {case} before Talos 1.15; remove it, or add {name} to the annotation {}",
+                ichor_crds::ALLOW_UNKNOWN
+            );
+            self.invalid(field, &problem);
+        }
     }
 
     fn sizes(&mut self) {

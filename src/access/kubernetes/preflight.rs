@@ -8,6 +8,8 @@ use futures::future::try_join_all;
 use ichor_core::cluster::budgets::Budget;
 use ichor_core::cluster::drain::{DrainSettings, Obstacle};
 use ichor_core::cluster::nodes::{Capacity, KubernetesNode};
+use ichor_core::cluster::volumes::guards::{Database, Guard, Guarded, last_replicas};
+use ichor_core::cluster::volumes::objects::{Metadata, qualified};
 use ichor_core::operations::preflight::{Facts, Reading};
 use ichor_crds::text::bounded;
 use jiff::Timestamp;
@@ -40,6 +42,40 @@ impl Nodes {
             capacity.map_err(|refused| refused.to_string()),
             obstacles.map_err(|refused| refused.to_string()),
         )
+    }
+
+    /// Reads what Longhorn and CloudNativePG guard against the drains of a plan. Only an administrator may read their objects.
+    pub async fn guards(&self, facts: &Facts<'_>) -> Result<Vec<Guard>, AccessRefused> {
+        let batches: Vec<_> = facts.drains().into_iter().map(|(_, nodes)| nodes).collect();
+        let is_drained = |node: &str| batches.iter().flatten().any(|drained| drained == node);
+        let (inventory, databases) = tokio::try_join!(
+            self.replicas(is_drained),
+            self.custom::<Database>("/apis/postgresql.cnpg.io/v1", "Cluster")
+        )?;
+        let mut guards = last_replicas(&inventory, &batches);
+        for database in &databases {
+            guards.extend(self.guard_of(database).await?);
+        }
+        Ok(guards)
+    }
+
+    async fn guard_of(&self, database: &Database) -> Result<Option<Guard>, AccessRefused> {
+        let Some(pod) = database.only_pod() else {
+            return Ok(None);
+        };
+        let Metadata {
+            namespace, name, ..
+        } = &database.metadata;
+        let budget = format!(
+            "/apis/policy/v1/namespaces/{namespace}/poddisruptionbudgets/{}",
+            Database::budget(name)
+        );
+        let pod = format!("/api/v1/namespaces/{namespace}/pods/{pod}");
+        let (budget, pod) = tokio::try_join!(self.at::<Budget>(&budget), self.at::<Pod>(&pod))?;
+        Ok(budget.and(pod).map(|pod| Guard {
+            node: pod.facts(Timestamp::MAX).node,
+            object: Guarded::Database(qualified(namespace, name)),
+        }))
     }
 
     /// Lists the schedulable Nodes, until more than `drained` healthy ones are known. So the cost does not grow with the cluster.

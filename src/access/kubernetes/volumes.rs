@@ -38,7 +38,7 @@ impl Nodes {
         );
         let daemons = ListParams::default().labels(CephDaemon::LABELS);
         let ceph = self.list_all("/apis/apps/v1/deployments", daemons, OBJECTS_MAX, Some);
-        let replicas = async { Ok(self.replicas(wipe).await) };
+        let replicas = async { Ok(self.replicas(|node| wipe.has_node(node)).await) };
         let (claims, ceph, replicas) = tokio::try_join!(claims, ceph, replicas)?;
         // Kubernetes has answered, so a fault of Longhorn must not make the whole loss unknown. Claims without replicas may be lost.
         let mut inventory = replicas.unwrap_or_else(|error| {
@@ -66,13 +66,20 @@ impl Nodes {
         Ok(claims.await?.into_iter().collect())
     }
 
-    /// Reads the part of the inventory that Longhorn has.
-    async fn replicas(&self, wipe: &Wipe) -> Result<Inventory, AccessRefused> {
+    /// Reads the part of the inventory that Longhorn has. If no replica is on a Node that `matters`, the replicas are enough.
+    pub(super) async fn replicas(
+        &self,
+        matters: impl Fn(&str) -> bool,
+    ) -> Result<Inventory, AccessRefused> {
         let mut inventory = Inventory {
             replicas: self.longhorn("Replica").await?,
             ..Inventory::default()
         };
-        if inventory.replicas.iter().any(|it| wipe.has_node(it.node())) {
+        if inventory
+            .replicas
+            .iter()
+            .any(|replica| matters(replica.node()))
+        {
             (inventory.volumes, inventory.nodes, inventory.settings) = tokio::try_join!(
                 self.longhorn("Volume"),
                 self.longhorn("Node"),
@@ -82,19 +89,22 @@ impl Nodes {
         Ok(inventory)
     }
 
-    /// Lists the objects of a kind of Longhorn, if that is installed.
     async fn longhorn<T: DeserializeOwned>(&self, kind: &str) -> Result<Vec<T>, AccessRefused> {
-        let Some(resource) = self.resource(LONGHORN, kind).await? else {
+        self.custom(LONGHORN, kind).await
+    }
+
+    /// Lists the objects of a kind, if that is installed.
+    pub(super) async fn custom<T: DeserializeOwned>(
+        &self,
+        api: &str,
+        kind: &str,
+    ) -> Result<Vec<T>, AccessRefused> {
+        let Some(resource) = self.resource(api, kind).await? else {
             return Ok(Vec::new());
         };
         let all = ListParams::default().limit(PAGE);
-        self.list_all(
-            &format!("{LONGHORN}/{}", resource.name),
-            all,
-            OBJECTS_MAX,
-            Some,
-        )
-        .await
+        self.list_all(&format!("{api}/{}", resource.name), all, OBJECTS_MAX, Some)
+            .await
     }
 
     /// Finds the node of Longhorn for a Kubernetes Node.

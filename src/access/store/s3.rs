@@ -136,18 +136,11 @@ impl Bucket {
     }
 
     fn http(&self) -> Result<reqwest::Client, StoreError> {
-        let mut roots = rustls::RootCertStore::empty();
-        match &self.ca {
-            Some(pem) => drop(roots.add_parsable_certificates(
-                CertificateDer::pem_slice_iter(pem.as_bytes()).flatten(),
-            )),
-            None => roots = crate::access::http::public_roots(),
-        }
-        if roots.is_empty() {
-            return Err(StoreError::new(
-                "the CA of the store has no certificate in PEM",
-            ));
-        }
+        let roots = self.ca.as_ref().map(|pem| {
+            CertificateDer::pem_slice_iter(pem.as_bytes())
+                .flatten()
+                .collect()
+        });
         crate::access::http::client(roots, self.allow_local_addresses, READ)
             .map_err(StoreError::new)
     }
@@ -194,38 +187,50 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
         it.downcast_ref::<HttpError>()
             .is_some_and(|it| is_http && it.kind() != HttpErrorKind::Connect)
     });
-    let (text, is_unreachable) =
-        match word("<Code>").or_else(|| Some(format!("HTTP status {}", word("status code: ")?))) {
-            Some(code) => (
-                format!("{place} answered with {code}{}", remedy(&code)),
-                false,
-            ),
-            None if root.contains("certificate") => (
-                format!("{place}: {root}. A private store needs its CA: caBundle, or --ca-file"),
-                false,
-            ),
-            None if root.contains("lookup") => (
-                format!("{place}: {root}. Check the name; many services also need pathStyle: true"),
-                false,
-            ),
-            None if text.contains("redirect") => (
-                format!("{place} answered with a redirect; check the endpoint and the region"),
-                false,
-            ),
-            None if has_broken && !is_unreachable => (
-                format!("the connection to {place} broke: {root}. Check the store and the network"),
-                false,
-            ),
-            None if causes().any(<dyn Error>::is::<std::io::Error>) || is_unreachable => {
-                (format!("{place}: {root}"), is_unreachable)
-            }
-            None => (
+    let (text, is_unreachable) = match word("<Code>")
+        .or_else(|| Some(format!("HTTP status {}", word("status code: ")?)))
+    {
+        Some(code) => (
+            format!("{place} answered with {code}{}", remedy(&code)),
+            false,
+        ),
+        None if root.contains("not valid for name")
+            || root.contains("NotValid")
+            || root.to_lowercase().contains("expired") =>
+        {
+            (
                 format!(
-                    "{place} gave no usable answer; check that it is the endpoint of an S3 service"
+                    "{place}: {root}. The store needs a current certificate with its address as a subjectAltName"
                 ),
                 false,
+            )
+        }
+        None if root.contains("certificate") => (
+            format!("{place}: {root}. A private store needs its CA: caBundle, or --ca-file"),
+            false,
+        ),
+        None if root.contains("lookup") => (
+            format!("{place}: {root}. Check the name; many services also need pathStyle: true"),
+            false,
+        ),
+        None if text.contains("redirect") => (
+            format!("{place} answered with a redirect; check the endpoint and the region"),
+            false,
+        ),
+        None if has_broken && !is_unreachable => (
+            format!("the connection to {place} broke: {root}. Check the store and the network"),
+            false,
+        ),
+        None if causes().any(<dyn Error>::is::<std::io::Error>) || is_unreachable => {
+            (format!("{place}: {root}"), is_unreachable)
+        }
+        None => (
+            format!(
+                "{place} gave no usable answer; check that it is the endpoint of an S3 service"
             ),
-        };
+            false,
+        ),
+    };
     StoreError {
         text: ichor_crds::text::bounded(&text, 900),
         is_unreachable,
@@ -242,10 +247,12 @@ fn remedy(code: &str) -> &'static str {
             "; renew the temporary credentials, or remove a session token that belongs to others"
         }
         "AccessDenied" | "HTTP status 403" => {
-            "; the credentials must allow to list, read, write and delete"
+            "; check the access key and its secret, and that the credentials allow to list, read, write and delete"
         }
         "NoSuchBucket" => "; create the bucket, or correct its name",
-        "AuthorizationHeaderMalformed" | "PermanentRedirect" => "; check the region",
+        "AuthorizationHeaderMalformed" | "PermanentRedirect" => {
+            "; check the region. That of Garage is usually \"garage\""
+        }
         _ => "",
     }
 }

@@ -2,15 +2,14 @@
 
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
-use super::orders::Fresh;
+use super::orders::{Fresh, failed_pull};
 use crate::access::clusters::Managed;
 use crate::access::kubernetes::{AccessRefused, Nodes};
 use crate::runtime::fence::Fence;
 use ichor_core::cilium::ControlPlane;
 use ichor_core::config::configuration::Rendered;
 use ichor_core::node::calls::Cause;
-use ichor_core::operations::steps::{Components, Kubelet};
-use ichor_core::support::text::remote;
+use ichor_core::operations::steps::{Components, Halt, Kubelet};
 use ichor_crds::MachineRole;
 use ichor_machineconfig::{Component, image_version};
 use ichor_talos::{Connection, Kind, UpgradeApi};
@@ -91,11 +90,8 @@ impl Machine {
 }
 
 impl Fresh {
-    /// Pulls images of Kubernetes. The error is the image, and the answer of Talos.
-    pub async fn pull_components(
-        self,
-        images: Vec<(Component, String)>,
-    ) -> Result<(), (String, String)> {
+    /// Pulls images of Kubernetes.
+    pub async fn pull_components(self, images: Vec<(Component, String)>) -> Result<(), Halt> {
         for (component, image) in images {
             let pulled = match component {
                 Component::Kubelet => self
@@ -107,7 +103,7 @@ impl Fresh {
             };
             match pulled {
                 Err(error) if error.kind() != Kind::Unsupported => {
-                    return Err((image, error.describe(remote)));
+                    return Err(failed_pull(&image, &error));
                 }
                 _ => {}
             }

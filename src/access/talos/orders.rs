@@ -9,8 +9,10 @@ use crate::runtime::fence::Fence;
 use ichor_core::Recorded;
 use ichor_core::config::install_settings::InstallSettings;
 use ichor_core::node::calls::{Answer, Cause, InstallCall, NotCarriedOut, Order, Power};
+use ichor_core::operations::Halt;
 use ichor_core::support::text::remote;
 use ichor_crds::BootImage;
+use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_talos::{ApplyMode, Class, Connection, ResetRequest, UpgradeApi};
 use std::time::{Duration, Instant};
 
@@ -67,6 +69,18 @@ impl Machine {
     }
 }
 
+/// Talos has a code for a missing image, and for one that fails its verification. All other faults of a registry look the same.
+pub(super) fn failed_pull(image: &str, error: &ichor_talos::TalosError) -> Halt {
+    let text = format!(
+        "the machine could not pull {image}: {}",
+        error.describe(remote)
+    );
+    match error.class() {
+        Class::Gone | Class::Invalid | Class::Refused => Halt::Fail(text),
+        Class::Unreachable | Class::NotReady | Class::Busy => Halt::wait(NOT_READY, text),
+    }
+}
+
 impl Fresh {
     pub(super) fn new(connection: Connection, lock: Option<Fence>) -> Self {
         Self {
@@ -76,15 +90,15 @@ impl Fresh {
         }
     }
 
-    /// Pulls an installer image, which may be repeated. The error is the answer of Talos.
-    pub async fn pull(self, image: &str, has_lifecycle: bool) -> Result<(), String> {
+    /// Pulls an installer image, which may be repeated.
+    pub async fn pull(self, image: &str, has_lifecycle: bool) -> Result<(), Halt> {
         let api = if has_lifecycle {
             UpgradeApi::Lifecycle
         } else {
             UpgradeApi::Machine
         };
         let pulled = self.connection.pull_image(api, image).await;
-        pulled.map(drop).map_err(|error| error.describe(remote))
+        pulled.map(drop).map_err(|error| failed_pull(image, &error))
     }
 
     /// Lets another member lead etcd. A failure only costs an election, so it does not stop the order.

@@ -2,7 +2,7 @@
 
 use super::error::ConfigError;
 use crate::access::machine_identity;
-use ichor_core::machines::describe_new_uuid;
+use ichor_core::machines::{describe_new_hardware, has_other_parts};
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_talos::{Connection, Credential, Dialer};
@@ -21,13 +21,12 @@ pub async fn connect(
     let address = address.ip();
     let connection = dialer.connect(address, credential).await?;
     let identity = machine_identity(&connection.identity().await?);
-    if let Some(text) = describe_new_uuid(machine, &identity) {
-        return Err(ConfigError::NewUuid(text));
-    }
     let found = identity.system_uuid();
     let uuids = found.zip(machine.spec.identity.system_uuid());
     if !uuids.is_some_and(|(found, own)| found.same_board(own)) {
-        return Err(ConfigError::OtherMachine(address));
+        let advice = describe_new_hardware(machine, &identity)
+            .filter(|_| has_other_parts(machine, &identity));
+        return Err(advice.map_or(ConfigError::OtherMachine(address), ConfigError::NewUuid));
     }
     Ok(connection)
 }

@@ -1,6 +1,7 @@
 //! The README of an export, with the commands of talosctl.
 
 use ichor_core::config::configuration::Objects;
+use ichor_core::config::image::Upgrade;
 use ichor_core::config::patch_text::contract_of;
 use ichor_core::config::recipe::{DISK, Recipe};
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster};
@@ -59,8 +60,28 @@ pub(super) fn section(name: &str, objects: &Objects, recipe: Option<&Recipe<'_>>
         ),
     };
     format!(
-        "\n## {name}\n\n{remark}```sh\n{generate}talosctl apply-config --nodes {address} --file machines/{name}.yaml --dry-run\n```\n"
+        "\n## {name}\n\n{remark}```sh\n{generate}talosctl apply-config --nodes {address} --file machines/{name}.yaml --dry-run\n```\n\n{}\n",
+        installer(objects)
     )
+}
+
+/// Without `--image`, talosctl installs a Talos without extensions.
+fn installer(objects: &Objects) -> String {
+    let status = objects.machine.status.as_ref();
+    let image = status.and_then(|status| {
+        let upgrade = Upgrade::new(
+            status.talos_version.as_deref()?,
+            None,
+            &objects.machine,
+            &objects.cluster.spec,
+        )
+        .ok()?;
+        Some(upgrade.choose(status.running_image.as_deref()?).ok()?.image)
+    });
+    match image {
+Some(image) => format!("Its installer is `{}`. Pass it with a newer tag to `talosctl upgrade --image`, or the machine loses its extensions.", quoted(&image)),
+None => "Its installer is not known. Before `talosctl upgrade`, find its schematic with `talosctl get extensions`.".to_owned(),
+}
 }
 
 fn generate(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {

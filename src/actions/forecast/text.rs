@@ -259,6 +259,13 @@ fn upgrade(upgrade: &Upgrade, change: &Change, cluster: &Forecast) -> Vec<String
         });
     std::iter::once(format!("  ~ {product}: {versions}   ({start})"))
         .chain(parts)
+        .chain(upgrade.warnings.iter().map(|text| format!("  ! {text}")))
+        .chain(
+            upgrade
+                .notes
+                .iter()
+                .map(|url| format!("    release notes: {url}")),
+        )
         .collect()
 }
 

@@ -4,6 +4,7 @@ use super::{planned, readings};
 use crate::actions::rows::visible;
 use crate::runtime::clock;
 use ichor_core::cluster::skew::Running;
+use ichor_core::config::breaking::release_notes;
 use ichor_core::operations::preflight::{self, Facts, Hold};
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::{Batch, Kind, Procedure, Request};
@@ -25,6 +26,8 @@ pub struct Preview {
     pub images: BTreeMap<Option<String>, Vec<String>>,
     /// What each machine gets in an upgrade of Talos.
     pub upgrades: Vec<MachineUpgrade>,
+    /// The address of the notes of a new minor release of Talos.
+    release_notes: Option<String>,
     /// The names of the machines that reboot through their firmware.
     pub power_cycled: Vec<String>,
     /// What would stop the operation or delay it, and what it risks.
@@ -89,6 +92,11 @@ impl Preview {
             )
         });
         images
+            .chain(
+                self.release_notes
+                    .iter()
+                    .map(|url| format!("release notes: {url}")),
+            )
             .chain(cycles)
             .chain(objects)
             .map(|it| visible(&it))
@@ -126,6 +134,10 @@ pub async fn preview(
         plan: &plan,
         now: clock::now(),
     };
+    preview.release_notes = facts
+        .new_releases()
+        .first()
+        .map(|(_, release)| release_notes(*release));
     let readings = Box::pin(readings::read(client, &facts, allow_local_addresses)).await;
     let findings = preflight::findings(&facts, &readings);
     let texts = preflight::texts(&findings);

@@ -4,6 +4,7 @@ use super::access::{PODS, as_administrator};
 use crate::access::{Factory, Nodes};
 use crate::actions::config::{read_cluster, render};
 use futures::future::join_all;
+use ichor_core::config::breaking;
 use ichor_core::config::image::{Installer, Origin, factory_url};
 use ichor_core::operations::preflight::{Components, Facts, Reading, Readings};
 use ichor_core::operations::steps::check;
@@ -34,12 +35,15 @@ pub(super) async fn read(
             return;
         }
         let own = Nodes::new(client.clone(), &cluster.name_any(), Vec::new());
+        readings.guards = in_time(PODS, async { Ok(access()?.guards(facts).await?) }).await;
         let read = in_time(PODS, async {
-            let nodes = match cluster.spec.kubernetes_access {
-                AccessMode::OwnCluster => &own,
-                AccessMode::Bundle => access()?,
-            };
-            Ok(nodes.for_drains(facts).await)
+            // No role of Ichor reads Nodes or Pods, but an admin may read the bundle.
+            if cluster.spec.kubernetes_access == AccessMode::OwnCluster
+                && let both @ (Ok(_), Ok(_)) = own.for_drains(facts).await
+            {
+                return Ok(both);
+            }
+            Ok(access()?.for_drains(facts).await)
         });
         (readings.capacity, readings.obstacles) = match read.await {
             Ok(both) => both,
@@ -78,7 +82,8 @@ pub(super) async fn read(
         missing.extend(Box::pin(missing_version(facts, allow_local_addresses)).await);
         readings.factory = Ok(missing);
     };
-    tokio::join!(drains, gates, storage, impact, kubernetes, factory);
+    let talos = async { readings.breaks = Box::pin(breaks(client, facts)).await };
+    tokio::join!(drains, gates, storage, impact, kubernetes, factory, talos);
     readings
 }
 
@@ -124,6 +129,40 @@ async fn snapshots(client: &Client, facts: &Facts<'_>) -> Vec<Snapshot> {
     let read = async { Ok(backups.get(&restore.backup_ref.name).await?) };
     let status = in_time(PODS, read).await.map(|backup| backup.status);
     status.ok().flatten().unwrap_or_default().snapshots
+}
+
+/// Finds what the new release of Talos breaks in the configurations, without the patches in Secrets.
+async fn breaks(client: &Client, facts: &Facts<'_>) -> Reading<Vec<(String, String)>> {
+    let mut found = Vec::new();
+    let upgraded = facts.new_releases();
+    if !facts.cluster.is_managed()
+        || !upgraded
+            .iter()
+            .any(|(_, release)| breaking::has_rows(*release))
+    {
+        return Ok(found);
+    }
+    let mut objects = read_cluster(client, facts.cluster.clone())
+        .await
+        .map_err(|error| error.to_string())?;
+    objects
+        .patches
+        .retain(|patch| patch.spec.secret_ref.is_none());
+    for (machine, release) in upgraded {
+        let config = render(&objects.objects(machine), None, None);
+        let config = config.map_err(|_| {
+            format!(
+                "the configuration of {} cannot be rendered",
+                machine.label()
+            )
+        })?;
+        found.extend(
+            breaking::warnings(release, &config)
+                .into_iter()
+                .map(|text| (machine.label(), text)),
+        );
+    }
+    Ok(found)
 }
 
 /// Renders the configurations, without the patches in Secrets.

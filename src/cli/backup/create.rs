@@ -40,7 +40,7 @@ pub struct CreateArgs {
     /// Secret with the keys accessKeyID and secretAccessKey.
     #[arg(long, value_name = "NAME", value_parser = names::object, conflicts_with = "claim")]
     credentials_secret: Option<String>,
-    /// Region of the bucket [default: us-east-1].
+    /// Region of the bucket [default: `$AWS_REGION`, or us-east-1].
     #[arg(long, value_name = "REGION", conflicts_with = "claim")]
     region: Option<String>,
     /// File with the CA of the service [default: the public CAs].
@@ -117,7 +117,7 @@ impl CreateArgs {
         let wanted = NewBackup {
             cluster: cluster.to_owned(),
             bucket: self.to.clone().zip(self.credentials_secret.clone()),
-            region: self.region.clone(),
+            region: crate::cli::snapshot_flags::region(self.region.as_deref()),
             ca_bundle,
             claim: self.claim.clone(),
             recipients: (!self.no_encryption).then(|| self.recipient.clone()),

@@ -20,7 +20,7 @@ pub struct SourceArgs {
     #[arg(long, value_name = "URL|PATH")]
     #[allow(rustdoc::bare_urls, reason = "it is a help text")]
     pub from: Option<String>,
-    /// Region of the bucket in --from [default: us-east-1].
+    /// Region of the bucket in --from [default: `$AWS_REGION`, or us-east-1].
     #[arg(long, value_name = "REGION", requires = "from")]
     region: Option<String>,
     /// File with the CA of the service in --from [default: the public CAs].

@@ -6,6 +6,7 @@ use crate::runtime::metrics::gauge;
 use ichor_core::operations::is_over;
 use ichor_core::operations::preflight::{unaccepted, unconfirmed_claims};
 use ichor_core::operations::queue::is_scheduled;
+use ichor_core::operations::steps::pull;
 use ichor_crds::conditions::WAITING;
 use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationStatus};
 use k8s_openapi::jiff::Timestamp;
@@ -112,7 +113,8 @@ impl OperationMetrics {
         });
         self.unconfirmed.set(gauge(unconfirmed.count()));
         let delayed = operations.iter().filter(|one| {
-            one.status.as_ref().and_then(paused_since).is_some() && !is_scheduled(one)
+            one.status.as_ref().and_then(paused_since).is_some()
+                && (!is_scheduled(one) || pull::is_awaited(one))
         });
         self.delayed.set(gauge(delayed.count()));
         let longest = |since: fn(&TalosOperationStatus) -> Option<Timestamp>| {

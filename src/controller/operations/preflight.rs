@@ -8,6 +8,10 @@ use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halt
 use ichor_crds::TalosMachine;
 use kube::ResourceExt as _;
 use std::borrow::Cow;
+use std::time::Duration;
+
+/// Time limit for the objects of operators, without which a drain may begin.
+const GUARDS: Duration = Duration::from_secs(10);
 
 /// Returns what the operation does instead of starting these tasks. It reads only for the checks that can hold it.
 pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
@@ -42,6 +46,22 @@ pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task])
             Ok(nodes) => Box::pin(nodes.for_drains(&facts)).await,
             Err(refused) => (Err(refused.to_string()), Err(refused.to_string())),
         };
+        let guards = async {
+            machines
+                .administrator(name, None)
+                .await?
+                .guards(&facts)
+                .await
+        };
+        if let Ok(read) = tokio::time::timeout(GUARDS, Box::pin(guards)).await {
+            readings.guards = read.map_err(|refused| refused.to_string());
+        }
+        if let Err(why) = &readings.guards {
+            tracing::warn!(
+                why,
+                "not checked whether Longhorn or CloudNativePG would block the drain"
+            );
+        }
     }
     // A shutdown or another request may have taken the API down. A rollout waits for that without a limit.
     if readings.capacity.is_err()

@@ -5,6 +5,7 @@ use super::execute::{request, write_machine};
 use super::preflight;
 use crate::access::Fresh;
 use crate::controller::runner::send;
+use crate::controller::taints;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
@@ -14,7 +15,7 @@ use ichor_core::Parsed;
 use ichor_core::cluster::disruption::Transition as _;
 use ichor_core::operations::preflight::needs_preflight;
 use ichor_core::operations::queue::older_rollout;
-use ichor_core::operations::steps::{Lock, Progress, State, StepError, Task, Wait};
+use ichor_core::operations::steps::{Lock, Progress, State, StepError, Task, Wait, pull};
 use ichor_core::operations::{
     Halt, Kind, OperationFacts, Plan, Report, Request, Start, Turn, conclude, halted, may_act_on,
     moved, next, without_removal, worked_on,
@@ -52,6 +53,7 @@ pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Resu
         Ok(lock) => Ok(lock),
         Err(error) => Err(error.into_halt()?),
     };
+    taints::await_first_attempt(&context.services, facts, &tasks).await;
     let progress = steps(context, &facts.operation, tasks, &lock).await?;
     facts.now = clock::now();
     let plan = match conclude(facts, progress, settings) {
@@ -86,6 +88,10 @@ async fn before_batch(
         && let Some(wait) = gate(context, facts, tasks).await
     {
         return Ok(Some(halted(facts, Halt::Wait(wait), &context.settings)));
+    }
+    // The other checks follow when the pull has worked. A snapshot for each attempt would push the older ones out of the store.
+    if !tasks.is_empty() && tasks.iter().all(|task| pull::is_repeated(&task.entry)) {
+        return Ok(None);
     }
     if let Some(report) = super::storage::await_storage(context, facts, tasks).await {
         return Ok(Some(report));

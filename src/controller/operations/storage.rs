@@ -2,6 +2,7 @@
 
 use super::context::Context;
 use ichor_core::Next;
+use ichor_core::operations::preflight::accepted;
 use ichor_core::operations::steps::{Task, storage};
 use ichor_core::operations::{Halt, OperationFacts, Report, halted};
 use std::time::Duration;
@@ -24,7 +25,7 @@ pub async fn await_storage(
         Some(baseline) => {
             if is_on {
                 let found = runner.storage_problems(storage::returned_at(&status)).await;
-                if let Some(wait) = storage::worse(baseline, found) {
+                if let Some(wait) = storage::worse(baseline, found, &accepted(snapshot)) {
                     return Some(waits(wait));
                 }
             }
@@ -34,7 +35,7 @@ pub async fn await_storage(
             match runner.storage_problems(None).await {
                 Ok(problems) => status.storage_baseline = Some(problems),
                 Err(why) if tasks.iter().any(Task::needs_kubernetes) => {
-                    return storage::worse(&[], Err(why)).map(waits);
+                    return storage::worse(&[], Err(why), &accepted(snapshot)).map(waits);
                 }
                 // A reboot without a drain may be what repairs the Kubernetes API.
                 Err(_) => return None,

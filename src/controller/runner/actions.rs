@@ -54,7 +54,7 @@ impl Runner<'_> {
                 then(task, Box::pin(self.delete_machine(machine)).await?)
             }
             Action::PullInstaller(pull, then) => {
-                later(task, then, Box::pin(self.pull(*pull)).await?)
+                later(task, then, Box::pin(self.pull(*pull)).await)
             }
             Action::PullComponents {
                 fresh,
@@ -109,23 +109,22 @@ impl Runner<'_> {
     }
 
     /// Checks that the extensions of an upgrade exist for its version, sends a new schematic to its Image Factory, and pulls the image.
-    async fn pull(&self, pull: Pull<Fresh>) -> Result<Done, StepError> {
+    async fn pull(&self, pull: Pull<Fresh>) -> Result<(), Halt> {
+        let halt = |error: FactoryError| match error {
+            FactoryError::Unavailable { .. } => Halt::wait(NOT_READY, error.to_string()),
+            FactoryError::Refused { .. } => Halt::Fail(error.to_string()),
+        };
         let allow_local = self.services.allow_local_addresses;
         let checks = pull
             .checked
             .iter()
             .map(|schematic| Factory::look_ahead(schematic, &pull.version, allow_local));
-        try_join_all(checks)
-            .await
-            .map_err(|error| StepError::Fail(error.to_string()))?;
+        try_join_all(checks).await.map_err(halt)?;
         if let Some(registration) = &pull.registration {
             let prepared = Factory::prepare(registration, &pull.version, allow_local).await;
-            prepared.map_err(|error| match error {
-                FactoryError::Unavailable { .. } => StepError::wait(NOT_READY, error.to_string()),
-                FactoryError::Refused { .. } => StepError::Fail(error.to_string()),
-            })?;
+            prepared.map_err(halt)?;
         }
-        Ok(pull.fresh.pull(&pull.image, pull.has_lifecycle).await)
+        pull.fresh.pull(&pull.image, pull.has_lifecycle).await
     }
 
     /// Returns what has changed.

@@ -6,12 +6,11 @@ use crate::runtime::fence::Fence;
 use futures::future::join_all;
 use ichor_core::cluster::etcd::Etcd;
 use ichor_core::machines::{
-    describe_new_uuid, has_other_parts, is_same, other_addresses, recognise,
+    describe_new_hardware, has_other_parts, is_same, other_addresses, recognise,
 };
 use ichor_core::node::calls::Cause;
 use ichor_core::operations::steps::Presence;
-use ichor_core::support::text::namespace_flag;
-use ichor_crds::{ABANDON, MachineRole, NodeAddress, TalosMachine};
+use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use std::net::IpAddr;
@@ -44,18 +43,9 @@ impl Runner<'_> {
         if is_same(machine, identity) {
             return Ok(seen);
         }
-        if let Some(text) = describe_new_uuid(machine, identity) {
-            return Err(ReadError::new(Cause::InvalidAddress, text));
-        }
-        if has_other_parts(machine, identity) {
-            // Only a person can know whether it is the same machine.
-            let text = format!(
-                "the machine at {address} has only a part of the identity of TalosMachine {name}. If it is another machine, correct spec.endpoint. If its \
-             board or a network card was replaced, set the annotation {ABANDON}=true on the TalosMachine and delete that object. Then you can wipe \
-             the machine: ichor machine reclaim {address} --cluster {}{}",
-                cluster.name,
-                namespace_flag(machine.metadata.namespace.as_deref())
-            );
+        if has_other_parts(machine, identity)
+            && let Some(text) = describe_new_hardware(machine, identity)
+        {
             return Err(ReadError::new(Cause::InvalidAddress, text));
         }
         let text = format!("{address} is not the address of machine {name}, but of another one");

@@ -5,7 +5,7 @@ use crate::actions::rows::visible;
 use crate::ui::summary::{text, time};
 use ichor_api as api;
 use ichor_core::Parsed;
-use ichor_core::cluster::skew::{Running, next_kubernetes};
+use ichor_core::cluster::skew::kubernetes_releases;
 use ichor_core::config::image::{Schematic, shared_schematic};
 use ichor_core::config::patch_text::contract_of;
 use ichor_core::overview::Appointment;
@@ -24,11 +24,6 @@ pub fn cluster(
     let spec = &cluster.spec;
     let approved = machines.iter().map(|machine| &**machine);
     let approved: Vec<_> = approved.filter(|machine| machine.is_approved()).collect();
-    let running: Vec<_> = approved
-        .iter()
-        .copied()
-        .filter_map(Running::joined)
-        .collect();
     let schematic = shared_schematic(spec, &approved);
     let ends = cluster.status.iter().flat_map(|status| &status.ca_expiry);
     let authorities = ends.map(|(name, end)| api::Authority {
@@ -41,8 +36,8 @@ pub fn cluster(
         policies: policies(spec).into(),
         extensions: texts(schematic.iter().flat_map(Schematic::extensions)),
         extensions_refusal: text(schematic.as_ref().err()),
-        next_kubernetes: next_kubernetes(&running)
-            .map(|minor| minor.to_string())
+        next_kubernetes: kubernetes_releases(approved.iter().copied())
+            .and_then(|[next, _]| next.refusals.is_empty().then(|| next.minor.to_string()))
             .unwrap_or_default(),
         version_contract: visible(contract_of(spec)),
         secret: spec.secrets_bundle_ref.name.clone(),

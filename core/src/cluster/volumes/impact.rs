@@ -180,8 +180,9 @@ impl Impact {
             let mut nodes = inventory.kubernetes_nodes.iter();
             nodes.any(|node| node.is_called(name) && node.is_ready())
         };
-        let survives =
-            |monitor: &&CephDaemon| !is_wiped(monitor) && monitor.node().is_none_or(is_ready);
+        let survives = |monitor: &&CephDaemon| {
+            !is_wiped(monitor) && monitor.is_ready() && monitor.node().is_none_or(is_ready)
+        };
         let mut without_quorum = BTreeSet::new();
         for daemon in inventory.ceph.iter().filter(|daemon| is_wiped(daemon)) {
             self.ceph.push(daemon.name());

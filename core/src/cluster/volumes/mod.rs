@@ -3,6 +3,7 @@
 //! A claim is safe only on evidence: storage outside the machines, a disk that is not wiped, or a copy on a ready Node.
 
 mod claims;
+pub mod guards;
 mod impact;
 pub mod objects;
 #[cfg(test)]

@@ -111,6 +111,10 @@ impl LonghornVolume {
         }
     }
 
+    pub(super) fn follows_its_pod(&self) -> bool {
+        self.spec.data_locality == "best-effort"
+    }
+
     /// Whether a disk has room for a replica, by the two limits of Longhorn's scheduler.
     fn has_room(&self, (disk, status): (&NodeSpec, &NodeStatus), settings: &[Setting]) -> bool {
         let percent = |name: &str, default: i128| {
@@ -193,8 +197,8 @@ impl LonghornNode {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Setting {
-    metadata: Metadata,
-    value: String,
+    pub(super) metadata: Metadata,
+    pub(super) value: String,
 }
 
 /// The spec of a node or of one of its disks.
@@ -227,6 +231,13 @@ struct NodeStatus {
 pub struct CephDaemon {
     pub(super) metadata: Metadata,
     spec: Pod,
+    status: DaemonStatus,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default, rename_all = "camelCase")]
+struct DaemonStatus {
+    ready_replicas: u32,
 }
 
 /// The spec of a Deployment, its template, or the spec of that.
@@ -244,6 +255,11 @@ impl CephDaemon {
 
     pub(super) fn name(&self) -> String {
         qualified(&self.metadata.namespace, &self.metadata.name)
+    }
+
+    /// A monitor whose Node was wiped and has joined again has no data, and never becomes ready.
+    pub(super) fn is_ready(&self) -> bool {
+        self.status.ready_replicas > 0
     }
 
     pub(super) fn is_monitor(&self) -> bool {

@@ -266,16 +266,18 @@ fn a_drain_does_not_wait_for_the_instance_manager_of_a_last_replica() {
 
 #[test]
 fn ceph_needs_a_quorum_of_monitors_on_ready_nodes() {
-    let daemon = |(name, node): (&str, &str)| {
+    let daemon = |(name, node): (&str, &str), is_ready: bool| {
         let pod = json!({"nodeSelector": {"kubernetes.io/hostname": node}});
         object(
-            json!({"metadata": {"namespace": "rook", "name": format!("rook-ceph-{name}")}, "spec": {"template": {"spec": pod}}}),
+            json!({"metadata": {"namespace": "rook", "name": format!("rook-ceph-{name}")}, "spec": {"template": {"spec": pod}}, "status": {"readyReplicas": u8::from(is_ready)}}),
         )
     };
     let block = json!({"csi": {"driver": "rook.rbd.csi.ceph.com", "volumeAttributes": {"clusterID": "rook"}}});
     for (existing, wiped, lost, uncertain) in [
         ("a b c", &["b"][..], "", ""),
         ("a! b c", &["b"], "", "mon-b shop/db"),
+        // The Node is ready, and its monitor is not.
+        ("a? b c", &["b"], "", "mon-b shop/db"),
         ("b c", &["b", "c"], "", "mon-b mon-c shop/db"),
         ("a b c", &["b", "c"], "", "mon-b mon-c shop/db"),
         ("a b c", &["a", "b", "c"], "mon-a mon-b mon-c", "shop/db"),
@@ -288,9 +290,11 @@ fn ceph_needs_a_quorum_of_monitors_on_ready_nodes() {
             ("osd-0", "d"),
         ];
         let inventory = Inventory {
-            ceph: daemons.map(daemon).into(),
+            ceph: daemons
+                .map(|one| daemon(one, !existing.contains(&format!("{}?", one.1))))
+                .into(),
             claims: claims(&block, ""),
-            kubernetes_nodes: nodes(existing),
+            kubernetes_nodes: nodes(&existing.replace('?', "")),
             ..Inventory::default()
         };
         let impact = Impact::of(&wipe(wiped, Fate::Abrupt), &inventory);
@@ -316,4 +320,85 @@ fn many_claims_fit_into_a_spec_and_a_record() {
     let record = impact.for_record();
     assert!(json!(record).to_string().len() < 8 << 10);
     assert_eq!(record.last().map(String::as_str), Some("and 9971 more"));
+}
+
+#[test]
+fn only_a_last_replica_that_longhorn_keeps_in_place_guards_its_node() {
+    let healthy = |node| json!({"volumeName": "v", "nodeID": node, "healthyAt": "x"});
+    let new = |node| json!({"volumeName": "v", "nodeID": node});
+    let blocks = "block-if-contains-last-replica";
+    for (case, replicas, locality, policy, want) in [
+        ("one replica", vec![healthy("a")], "disabled", blocks, 1),
+        (
+            "the second has no place",
+            vec![healthy("a"), new("")],
+            "disabled",
+            blocks,
+            1,
+        ),
+        (
+            "both are in one batch",
+            vec![healthy("b"), healthy("c")],
+            "disabled",
+            blocks,
+            1,
+        ),
+        (
+            "two replicas",
+            vec![healthy("a"), healthy("b")],
+            "disabled",
+            blocks,
+            0,
+        ),
+        (
+            "the second is rebuilt",
+            vec![healthy("a"), new("b")],
+            "disabled",
+            blocks,
+            0,
+        ),
+        ("never used", vec![new("a")], "disabled", blocks, 0),
+        ("not drained", vec![healthy("d")], "disabled", blocks, 0),
+        (
+            "it follows its Pod",
+            vec![healthy("a")],
+            "best-effort",
+            blocks,
+            0,
+        ),
+        (
+            "allowed",
+            vec![healthy("a")],
+            "strict-local",
+            "allow-if-replica-is-stopped",
+            0,
+        ),
+        (
+            "moved",
+            vec![healthy("a")],
+            "disabled",
+            "block-for-eviction-if-contains-last-replica",
+            0,
+        ),
+    ] {
+        let inventory = Inventory {
+            replicas: replicas
+                .iter()
+                .map(|spec| object(json!({"spec": spec})))
+                .collect(),
+            volumes: vec![object(
+                json!({"metadata": {"name": "v"}, "spec": {"dataLocality": locality}}),
+            )],
+            settings: vec![object(
+                json!({"metadata": {"name": "node-drain-policy"}, "value": policy}),
+            )],
+            ..Inventory::default()
+        };
+        let batches: Vec<Vec<String>> = object(json!([["a"], ["b", "c"]]));
+        assert_eq!(
+            guards::last_replicas(&inventory, &batches).len(),
+            want,
+            "{case}"
+        );
+    }
 }

@@ -1,11 +1,11 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
 use super::{Fleet, claims, is_control_plane, kubernetes_version, skew};
-use crate::config::patch_text::{concealed, contract_of, is_unread, typo_warning};
+use crate::config::patch_text::{allowed_by, concealed, contract_of, is_unread, typo_warning};
 use crate::support::version::Minor;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
-use ichor_machineconfig::{Concealed, Config, Skipped, Weight, findings};
+use ichor_machineconfig::{Concealed, Config, Skipped, Weight, findings, findings_allowing};
 use std::collections::HashSet;
 
 /// Maximum number of messages of each sort.
@@ -88,7 +88,8 @@ impl Fleet<'_> {
             .any(|it| is_unread(&it.object.spec));
         let refused = if is_partial { Weight::Invalid } else { refused };
         let known: HashSet<_> = findings(before).into_iter().map(|it| it.text).collect();
-        for finding in findings(after) {
+        let allowed = allowed_by(self.patches_of(machine).map(|patch| patch.object));
+        for finding in findings_allowing(after, &allowed) {
             let is_known = known.contains(&finding.text);
             let text = concealed.message(&finding.text);
             verdict.note(text, is_known, finding.weight >= refused);

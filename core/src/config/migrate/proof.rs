@@ -137,7 +137,7 @@ impl Prover {
     ) -> Result<BTreeSet<String>, String> {
         let [before, after] = self.both(machine, pairs)?;
         if let Some(problem) = new_problem(&before, &after) {
-            return Err(format!("under contract {CONTRACT}, {problem}"));
+            return Err(format!("under contract {CONTRACT}, {problem}. {BY_HAND}"));
         }
         let [old, new] = [&before, &after].map(settings);
         let changed = differing(&old, &new);
@@ -217,6 +217,10 @@ fn cause(error: &RenderError) -> String {
         other => other.to_string(),
     }
 }
+
+/// The remedy of a problem may name a field that the old format lacks.
+const BY_HAND: &str = "To set a field of a new document, move these settings by hand into a patch of their own in the new format, and migrate the \
+                       files again. Commit both changes together";
 
 /// Returns why Talos would reject the new configuration. A wrong value that has only moved is no new problem.
 fn new_problem(before: &Config, after: &Config) -> Option<String> {

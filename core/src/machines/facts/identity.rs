@@ -44,15 +44,18 @@ pub(crate) fn has_new_uuid(machine: &TalosMachine, seen: &MachineIdentity) -> bo
     has_card && own.serial == seen.serial && compare(own, seen) == IdentityMatch::Different
 }
 
-/// Says what to do if a machine runs with the CA of its cluster, and only its UUID differs. Only a person can decide that it is the same
-/// machine [match-whole-identity].
-pub fn describe_new_uuid(machine: &TalosMachine, seen: &MachineIdentity) -> Option<String> {
-    if !has_new_uuid(machine, seen) {
-        return None;
-    }
+/// Says what to do if a machine runs with the CA of its cluster, and has another identity. Only a person can decide that it is the same machine
+/// [match-whole-identity]. A new board has nothing in common with the old one, so the advice is given for any identity. It changes no machine.
+pub fn describe_new_hardware(machine: &TalosMachine, seen: &MachineIdentity) -> Option<String> {
+    let difference = match compare(&machine.spec.identity, seen) {
+        IdentityMatch::Same => return None,
+        IdentityMatch::Conflict => {
+            "has the same UUID, but a different serial number or different MAC addresses".to_owned()
+        }
+        IdentityMatch::Different => format!("has another UUID, {}", bounded(&seen.uuid, 64)),
+    };
     let cluster = &machine.spec.cluster_ref.as_ref()?.name;
     let address = machine.dial_endpoint()?;
-    let uuid = bounded(&seen.uuid, 64);
     let namespace = machine.metadata.namespace.as_deref();
     let object = format!(
         "talosmachine {} -n {}",
@@ -60,9 +63,9 @@ pub fn describe_new_uuid(machine: &TalosMachine, seen: &MachineIdentity) -> Opti
         namespace.unwrap_or("ichor-system")
     );
     Some(format!(
-        "the UUID of the machine at {address} has changed to {uuid}; its serial number, a MAC address and its CA are the same. If it is the same \
-         machine, delete its unfinished operation, if it has one. Then replace its TalosMachine: kubectl annotate {object} {ABANDON}=true && \
-         kubectl delete {object} && ichor adopt --cluster {cluster} --add-machine {address}{}",
+        "the machine at {address} {difference}. If it is another machine, correct spec.endpoint. If it has a new board, network card or firmware, \
+         cancel its unfinished operation, and adopt it again, which keeps its data: kubectl annotate {object} {ABANDON}=true && \
+         kubectl delete {object} && ichor adopt --cluster {cluster}{}",
         namespace_flag(namespace)
     ))
 }

@@ -80,9 +80,9 @@ fn a_firewall_that_closes_the_talos_api_to_pods_needs_an_acceptance() {
                 serde_json::from_value(json!({"mode": mode})).expect("an access");
             objects
         });
-        let guarded = between(&runs, &wanted).risks.guarded;
-        let entries: Vec<_> = guarded
-            .iter()
+        let risks = between(&runs, &wanted).risks;
+        let entries: Vec<_> = risks
+            .to_accept(ichor_machineconfig::Effect::Immediate)
             .map(|change| format!("{}={}", change.setting, change.value))
             .collect();
         assert_eq!(

@@ -360,13 +360,13 @@ fn a_changed_uuid_is_named_with_its_remedy() {
     let (_, found, message) = ready(&report.status);
     assert_eq!(found, reason::IDENTITY_MISMATCH);
     for part in [
-        format!("has changed to {}", uuid(2)),
+        format!("has another UUID, {}", uuid(2)),
         format!("kubectl delete talosmachine {} -n ichor-system", uuid(1)),
-        "ichor adopt --cluster prod --add-machine 10.5.0.1".to_owned(),
+        "ichor adopt --cluster prod".to_owned(),
     ] {
         assert!(message.contains(&part), "{message}");
     }
-    assert!(!message.contains("spec.endpoint"), "{message}");
+    assert!(!message.contains("reclaim"), "{message}");
 }
 
 #[test]
@@ -387,7 +387,11 @@ fn the_identity_of_a_running_machine_is_compared() {
         let report = reported(&facts);
         let (_, reason, message) = ready(&report.status);
         assert_eq!(reason, want, "{uuid} {serial}");
-        assert!(!message.contains("delete"), "{message}");
+        assert_eq!(
+            message.contains("keeps its data"),
+            want != reason::APPLIED,
+            "{message}"
+        );
     }
 }
 

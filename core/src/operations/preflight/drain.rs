@@ -2,14 +2,16 @@
 
 use super::{Facts, Finding, Hold, Readings, Verdict, by_machine, judge};
 use crate::cluster::drain::{self, DrainSettings, Obstacle};
+use crate::cluster::volumes::guards::{Database, Guarded};
 use crate::node::membership::is_running;
 use crate::operations::kinds::{Batch, Request};
 use crate::operations::steps::always_drains;
+use crate::operations::withdrawal::is_automatic;
 use crate::support::text::listed;
 use ichor_crds::Acceptance;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Pods that the drain settings protect stop the drain, which then names them.
+/// Pods that the drain settings protect stop the drain, which then names them. Nobody would resume the operation of a policy, so it is held.
 pub(super) fn forbidden_pods(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let emptied = emptied_nodes(facts, readings);
     if emptied.is_empty() {
@@ -23,9 +25,19 @@ pub(super) fn forbidden_pods(facts: &Facts<'_>, readings: &Readings) -> Vec<Find
             .cloned()
             .collect();
         let settings = DrainSettings::of(Some(facts.cluster));
-        let missing = drain::plan(&pods, &settings, false).missing_settings();
+        let plan = drain::plan(&pods, &settings, false);
+        let entries = plan
+            .forbidden()
+            .map(|pod| Acceptance::new(Acceptance::BLOCKING_POD, pod.to_string()));
+        let hold = if is_automatic(facts.operation) {
+            Hold::UntilAccepted(entries.collect())
+        } else {
+            Hold::Warning
+        };
         Vec::from_iter(
-            missing.map(|why| Finding::warning(format!("a drain would be blocked: {why}"))),
+            plan.missing_settings().map(|why| {
+                Finding::warning(format!("a drain would be blocked: {why}")).holding(hold)
+            }),
         )
     })
 }
@@ -120,6 +132,34 @@ fn closed(budget: &str, pods: &[String]) -> Finding {
     );
     let entry = Acceptance::new(Acceptance::CLOSED_BUDGET, budget);
     Finding::warning(text).holding(Hold::UntilAccepted(vec![entry]))
+}
+
+/// The same for the budgets of operators. A failed read only warns, because a drain may work without the certificate that it needs.
+pub(super) fn guarded(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let emptied = emptied_nodes(facts, readings);
+    if emptied.is_empty() {
+        return Vec::new();
+    }
+    judge(
+        &readings.guards,
+        "whether Longhorn or CloudNativePG would block a drain",
+        |guards| {
+            let guards = guards.iter().filter(|guard| emptied.contains(&guard.node));
+            let found = guards.filter_map(|guard| {
+let node = &guard.node;
+let (entry, text) = match &guard.object {
+Guarded::Database(name) => (Acceptance::new(Acceptance::CLOSED_BUDGET, Database::budget(name)),
+format!("database {name} of CloudNativePG has its only instance on {node}, and never allows its eviction. Add an instance, or set enablePDB: false in its spec")),
+// A wipe moves the replica, or asks about its data.
+Guarded::LastReplica(_) if facts.kind().wipes() => return None,
+Guarded::LastReplica(claim) => (Acceptance::new(Acceptance::LAST_REPLICA, claim),
+format!("{node} has the last replica of {claim}, so Longhorn blocks its drain. Add a replica, or set Longhorn's node-drain-policy to allow-if-replica-is-stopped")),
+};
+Some(Finding::warning(text).holding(Hold::UntilAccepted(vec![entry])))
+});
+            found.collect()
+        },
+    )
 }
 
 /// Returns the Nodes from which all Pods are evicted. If the other Nodes are not known, these are all that are drained.

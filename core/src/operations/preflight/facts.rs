@@ -3,9 +3,12 @@
 use super::Components;
 use crate::cluster::drain::Obstacle;
 use crate::cluster::nodes::Capacity;
+use crate::cluster::volumes::guards::Guard;
 use crate::cluster::volumes::{Impact, Wipe};
+use crate::config::breaking;
 use crate::node::membership::node_of;
 use crate::operations::kinds::{Batch, Kind, Procedure, Request};
+use crate::support::version::Minor;
 use ichor_crds::{Snapshot, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 
@@ -34,6 +37,10 @@ pub struct Readings {
     pub capacity: Reading<Capacity>,
     /// The Pods that would block a drain.
     pub obstacles: Reading<Vec<Obstacle>>,
+    /// What operators guard against a drain.
+    pub guards: Reading<Vec<Guard>>,
+    /// What the new release of Talos breaks: the name of a machine, and a warning.
+    pub breaks: Reading<Vec<(String, String)>>,
     /// What the wipe does to the volumes.
     pub impact: Reading<Impact>,
     /// The snapshots of the backup that is restored. Their records replace a missing impact.
@@ -55,6 +62,8 @@ impl Default for Readings {
         Self {
             capacity: unread(),
             obstacles: unread(),
+            guards: unread(),
+            breaks: unread(),
             impact: unread(),
             snapshots: Vec::new(),
             storage: unread(),
@@ -88,6 +97,16 @@ impl<'a> Facts<'a> {
             (batch.drains() && !nodes.is_empty()).then_some((batch, nodes))
         };
         self.plan.batches.iter().filter_map(nodes).collect()
+    }
+
+    /// Returns the machines that get a newer minor release of Talos, each with this release.
+    pub fn new_releases(&self) -> Vec<(&'a TalosMachine, Minor)> {
+        let upgrades = self.plan.upgrades.iter();
+        upgrades
+            .filter_map(|(machine, upgrade)| {
+                Some((*machine, breaking::new_release(machine, &upgrade.version)?))
+            })
+            .collect()
     }
 
     /// Whether the plan reboots, powers off or wipes a machine.

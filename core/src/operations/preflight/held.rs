@@ -80,13 +80,17 @@ pub fn hold(facts: &OperationFacts, findings: &[Finding], settings: &Settings) -
     Some(draft.report_halt(halt, settings))
 }
 
-/// An entry in the TalosCluster speaks only for its policies. Any other operation has somebody who has asked for it.
-fn open_findings(facts: &OperationFacts, findings: &[Finding]) -> Vec<PreflightFinding> {
+/// Returns what is accepted for an operation. An entry in the TalosCluster speaks only for its policies. Any other operation has somebody who has
+/// asked for it.
+pub fn accepted(facts: &OperationFacts) -> BTreeSet<&Acceptance> {
     let cluster = facts.cluster.iter();
     let for_policies = cluster.filter(|_| is_automatic(&facts.operation));
     let for_policies = for_policies.flat_map(|cluster| &cluster.spec.accept);
-    let mut known: BTreeSet<&Acceptance> =
-        for_policies.chain(&facts.operation.spec.accept).collect();
+    for_policies.chain(&facts.operation.spec.accept).collect()
+}
+
+fn open_findings(facts: &OperationFacts, findings: &[Finding]) -> Vec<PreflightFinding> {
+    let mut known = accepted(facts);
     let mut open = Vec::new();
     for finding in findings {
         let Hold::UntilAccepted(entries) = &finding.hold else {

@@ -20,7 +20,7 @@ mod tests;
 pub use components::Components;
 pub use data::{as_recorded, losses, of_impact};
 pub use facts::{Facts, Reading, Readings};
-pub use held::{hold, is_held, needs_preflight, unaccepted, unconfirmed_claims};
+pub use held::{accepted, hold, is_held, needs_preflight, unaccepted, unconfirmed_claims};
 pub(crate) use images::of_exchange;
 pub use images::overlay_change;
 
@@ -30,10 +30,11 @@ use ichor_crds::Acceptance;
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order of a plan. The data comes last, next to the question.
-const CHECKS: [Check; 18] = [
+const CHECKS: [Check; 20] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
+    request::breaking_changes,
     request::etcd,
     request::surprises,
     gates::window,
@@ -48,6 +49,7 @@ const CHECKS: [Check; 18] = [
     staged::failed_changes,
     drain::last_healthy_node,
     drain::closed_budgets,
+    drain::guarded,
     data::lost_claims,
 ];
 

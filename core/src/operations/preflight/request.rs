@@ -1,9 +1,10 @@
 //! Checks the request itself for what a person may have overlooked.
 
 use super::facts::has_run;
-use super::{Facts, Finding, Hold, Readings};
+use super::{Facts, Finding, Hold, Readings, by_machine, judge};
 use crate::cluster::downgrade::Downgrade;
 use crate::cluster::versions;
+use crate::config::breaking;
 use crate::operations::kinds::{Request, Scope, is_control_plane};
 use crate::support::text::listed;
 use crate::support::version::is_older;
@@ -32,6 +33,28 @@ pub(super) fn downgrade(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     refusals
         .map(|why| refused(why).holding(Hold::Refused))
         .collect()
+}
+
+/// These are only warnings, because a release may differ from its notes.
+pub(super) fn breaking_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    if !facts
+        .new_releases()
+        .iter()
+        .any(|(_, release)| breaking::has_rows(*release))
+    {
+        return Vec::new();
+    }
+    judge(
+        &readings.breaks,
+        "which settings the new Talos breaks",
+        |found| {
+            by_machine(
+                found
+                    .iter()
+                    .map(|(machine, text)| (machine.clone(), Finding::warning(text))),
+            )
+        },
+    )
 }
 
 pub(super) fn etcd(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {

@@ -3,6 +3,7 @@ use crate::cluster::budgets::Budget;
 use crate::cluster::drain::{DrainSettings, Obstacle, PodController, PodFacts};
 use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::Impact;
+use crate::cluster::volumes::guards::{Guard, Guarded};
 use crate::config::image::Schematic;
 use crate::operations::steps::Task;
 use crate::operations::tests::{SETTINGS, at, machine, snapshot};
@@ -65,6 +66,8 @@ impl Case {
                 sick: Vec::new(),
             }),
             obstacles: Ok(Vec::new()),
+            guards: Ok(Vec::new()),
+            breaks: Ok(Vec::new()),
             impact: Ok(Impact::default()),
             snapshots: Vec::new(),
             storage: Ok(None),
@@ -127,7 +130,11 @@ impl Case {
             name: "db-0".to_owned(),
             node: "a".to_owned(),
             uid: String::new(),
-            controller: PodController::Other,
+            controller: if owner_kind.is_empty() {
+                PodController::None
+            } else {
+                PodController::Other
+            },
             owner_kind: owner_kind.to_owned(),
             has_empty_dir: false,
             is_terminating: false,
@@ -223,7 +230,16 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         case.facts.machines[0].spec.role = Some(ichor_crds::MachineRole::ControlPlane);
         case
     };
+    let database: fn(&mut Case) = |case| case.readings.guards = Ok(vec![Guard { node: "a".to_owned(), object: Guarded::Database("shop/db".to_owned()) }]);
+    let replica: fn(&mut Case) = |case| case.readings.guards = Ok(vec![Guard { node: "a".to_owned(), object: Guarded::LastReplica("shop/data".to_owned()) }]);
     vec![
+        (with(by_policy(), database), "closedBudget=shop/db-primary", "enablePDB: false"),
+        (with(by_policy(), replica), "lastReplica=shop/data", "node-drain-policy"),
+        (with(by_policy().nodes("a", ""), database), "", ""),
+        (with(Case::new(on_a("reset")), replica), "", ""),
+        (with(by_policy(), |case| case.readings.guards = Err("403".to_owned())), "", "CloudNativePG"),
+        (by_policy().guarded("", json!({})), "blockingPod=shop/db-0", "spec.drain.force"),
+        (by_hand().guarded("", json!({})), "", "spec.drain.force"),
         (reboot(), "", ""),
         (reboot().nodes("a", "b"), "lastHealthyNode=a", "because these are not ready: b"),
         (reboot().nodes("a c", "b"), "", ""),
@@ -462,4 +478,54 @@ fn a_downgrade_pauses_if_a_machine_cannot_go_back_any_more() {
     let status = report.and_then(|report| report.status).expect("held");
     assert_eq!(status.phase, OperationPhase::Paused);
     assert!(format!("{status:?}").contains("the downgrade is refused"));
+}
+
+/// [a-failed-pull-waits]
+#[test]
+fn a_failed_pull_frees_the_cluster_and_only_a_policy_repeats_it_without_end() {
+    use crate::operations::steps::{Lock, pull};
+    use crate::operations::{Halt, Plan, conclude};
+    let timeout = || Halt::wait("NotReady", "it timed out");
+    for (what, is_policy, error, second, fails) in [
+        (
+            "a missing image",
+            true,
+            Halt::Fail("not found".to_owned()),
+            0,
+            true,
+        ),
+        ("a policy, after a day", true, timeout(), 86_400, false),
+        ("a person, in time", false, timeout(), 299, false),
+        ("a person, after five minutes", false, timeout(), 300, true),
+    ] {
+        let mut case = Case::new(upgrade());
+        if is_policy {
+            case = case.by_policy();
+        }
+        case.cluster().talos_version = "v1.14.3".to_owned();
+        case.facts.known = std::time::Duration::MAX;
+        for (second, error) in [(0, timeout()), (second, error)] {
+            case.facts.now = at(second);
+            let task = case.tasks().remove(0);
+            let progress =
+                pull::given_up::<()>(&task).unwrap_or_else(|| pull::failed(&task, error));
+            let Plan::Report(report) = conclude(&case.facts, vec![progress], &SETTINGS) else {
+                panic!("a request")
+            };
+            case.facts.operation.status = report.status;
+        }
+        assert_eq!(
+            case.facts.status().failure_reason.is_some(),
+            fails,
+            "{what}"
+        );
+        let operation = case.facts.operation.clone();
+        assert!(
+            !needs_lock(&operation) && !waits_for(&spec(on_a("reboot")), &operation),
+            "{what}"
+        );
+        assert!(!may_act_on(&Parsed::from(operation), "a"), "{what}");
+        let is_gated = matches!(next(&case.facts, &SETTINGS), Turn::Start(tasks) if tasks[0].lock() == Lock::Unneeded);
+        assert_eq!(is_gated, !fails, "{what}");
+    }
 }

@@ -1,10 +1,10 @@
 //! Decides when the reboot policy starts an operation.
 
 use super::{PREFIX, due, is_policy_reboot, is_rolling, staged_change};
-use crate::support::text::hash;
+use crate::operations::automatic;
 use ichor_crds::{
-    AUTOMATIC, AutomaticReboot, OperationKind, OperationPhase, RollingReboot, TalosCluster,
-    TalosMachine, TalosOperation, TalosOperationSpec, YES, is_copied,
+    AutomaticReboot, OperationKind, OperationPhase, RollingReboot, TalosCluster, TalosMachine,
+    TalosOperation, TalosOperationSpec, is_copied,
 };
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
@@ -110,14 +110,6 @@ fn requested_boots<'a>(operations: &[&'a TalosOperation]) -> BTreeSet<&'a String
 
 /// Its name follows from that of the `last` one, so that two processes cannot create two.
 fn operation(cluster: &TalosCluster, last: String, existing: &[&TalosOperation]) -> TalosOperation {
-    let mut name = last;
-    loop {
-        let id = hash(&format!("{:?} {name}", cluster.metadata.uid));
-        name = format!("{PREFIX}{id:.8}");
-        if existing.iter().all(|it| it.name_any() != name) {
-            break;
-        }
-    }
     let spec = TalosOperationSpec {
         rolling_reboot: Some(RollingReboot {
             only_required: Some(true),
@@ -125,11 +117,16 @@ fn operation(cluster: &TalosCluster, last: String, existing: &[&TalosOperation])
         }),
         ..TalosOperationSpec::new(&cluster.name_any(), OperationKind::Reboot)
     };
-    let mut operation = TalosOperation::new(&name, spec);
-    // Only then is it deleted after `--operation-history`.
-    operation.metadata.generate_name = Some(PREFIX.to_owned());
-    operation
-        .labels_mut()
-        .insert(AUTOMATIC.to_owned(), YES.to_owned());
-    operation
+    let mut name = last;
+    loop {
+        let operation = automatic(
+            PREFIX,
+            &format!("{:?} {name}", cluster.metadata.uid),
+            spec.clone(),
+        );
+        name = operation.name_any();
+        if existing.iter().all(|other| other.name_any() != name) {
+            return operation;
+        }
+    }
 }

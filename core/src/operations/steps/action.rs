@@ -42,13 +42,13 @@ pub enum Action<F> {
     DeleteNode(Then<NodeDeletion, F>),
     /// Delete the TalosMachine.
     DeleteMachine(Then<Change, F>),
-    /// Pull an installer image. The error is the answer of Talos.
-    PullInstaller(Box<Pull<F>>, Then<Result<(), String>, F>),
-    /// Pull images of Kubernetes. The error is the image, and the answer of Talos.
+    /// Pull an installer image.
+    PullInstaller(Box<Pull<F>>, Then<Result<(), Halt>, F>),
+    /// Pull images of Kubernetes.
     PullComponents {
         fresh: F,
         images: Vec<(Component, String)>,
-        then: Then<Result<(), (String, String)>, F>,
+        then: Then<Result<(), Halt>, F>,
     },
     /// Apply bootstrap manifests, and delete the obsolete objects in `prune`. Without `prune`, only update objects that exist. The text says
     /// what has changed.

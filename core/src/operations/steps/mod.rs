@@ -14,6 +14,7 @@ mod error;
 mod etcd;
 mod kubernetes;
 mod machine;
+pub mod pull;
 mod reader;
 pub mod removed;
 mod restore;

@@ -6,12 +6,23 @@ use crate::node::halt::Wait;
 use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;
 use ichor_crds::text::bounded;
-use ichor_crds::{HealthCheck, MachineOperationPhase, TalosOperationStatus};
+use ichor_crds::{Acceptance, HealthCheck, MachineOperationPhase, TalosOperationStatus};
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
+use std::collections::BTreeSet;
 
 /// Maximum number of problems that are kept.
 pub const PROBLEMS_MAX: usize = 1024;
+
+/// Warnings that stay for a day or longer after their cause, which may be the last reboot.
+const ABOUT_THE_PAST: [&str; 6] = [
+    "BLUESTORE_SLOW_OP_ALERT",
+    "BLOCK_DEVICE_STALLED_READ_ALERT",
+    "DB_DEVICE_STALLED_READ_ALERT",
+    "WAL_DEVICE_STALLED_READ_ALERT",
+    "RECENT_CRASH",
+    "RECENT_MGR_MODULE_CRASH",
+];
 
 const LONGHORN: (&str, &str) = ("longhorn.io/v1beta2", "Volume");
 const CEPH: (&str, &str) = ("ceph.rook.io/v1", "CephCluster");
@@ -176,24 +187,46 @@ pub fn returned_at(status: &TalosOperationStatus) -> Option<Timestamp> {
 }
 
 /// Returns what a rollout waits for. `found` has the problems now, or why they are not known.
-pub fn worse(baseline: &[String], found: Result<Vec<String>, String>) -> Option<Wait> {
-    let why = match found {
+pub fn worse(
+    baseline: &[String],
+    found: Result<Vec<String>, String>,
+    accepted: &BTreeSet<&Acceptance>,
+) -> Option<Wait> {
+    let entry = |code: &str| Acceptance::new(Acceptance::CEPH_WARNING, code);
+    let is_excused = |code: &str| ABOUT_THE_PAST.contains(&code) || accepted.contains(&entry(code));
+    let (why, first) = match found {
         Ok(mut problems) => {
-            problems.retain(|problem| !is_known(baseline, problem));
-            (!problems.is_empty()).then(|| {
+            problems.retain(|problem| {
+                !is_known(baseline, problem) && !code(problem).is_some_and(is_excused)
+            });
+            let first = code(problems.first()?).map(entry);
+            (
                 format!(
                     "storage is worse than before the rollout: {}",
                     listed(&problems)
-                )
-            })?
+                ),
+                first,
+            )
         }
-        Err(why) => format!("the state of the storage is not known: {why}"),
+        Err(why) => (
+            format!("the state of the storage is not known: {why}"),
+            None,
+        ),
+    };
+    let remedy = match first {
+        Some(entry) => format!("add {entry} to spec.accept of this operation"),
+        None => "set spec.waitForStorage of the TalosCluster to false".to_owned(),
     };
     let text = format!(
-        "{}. To go on anyway, set spec.waitForStorage of the TalosCluster to false",
-        shorten(&why, LINE_MAX - 80)
+        "{}. To go on anyway, {remedy}",
+        shorten(&why, LINE_MAX - 160)
     );
-    Some(Wait::new(HEALTH_CHECK_FAILED, text))
+    Some(Wait::new(HEALTH_CHECK_FAILED, shorten(&text, LINE_MAX)))
+}
+
+/// Returns the health code of Ceph in a problem.
+fn code(problem: &str) -> Option<&str> {
+    Some(counted(problem).0.rsplit_once(" reports ")?.1)
 }
 
 #[cfg(test)]
@@ -249,7 +282,7 @@ mod tests {
             (without_count, "4 osds down", false),
         ] {
             assert_eq!(
-                worse(&baseline, Ok(down(now))).is_some(),
+                worse(&baseline, Ok(down(now)), &BTreeSet::new()).is_some(),
                 waits,
                 "{baseline:?} {now}"
             );
@@ -276,6 +309,26 @@ mod tests {
                 ),
                 Some("CephCluster ns/x reports OSD_DOWN. To go on"),
             ),
+            (
+                ceph(
+                    "HEALTH_WARN",
+                    json!({"BLUESTORE_SLOW_OP_ALERT": {"message": "1 OSD(s)"}}),
+                    "11",
+                ),
+                None,
+            ),
+            (
+                ceph("HEALTH_WARN", json!({"POOL_NEARFULL": {}}), "11"),
+                None,
+            ),
+            (
+                ceph(
+                    "HEALTH_WARN",
+                    json!({"POOL_NEARFULL": {}, "SLOW_OPS": {}}),
+                    "11",
+                ),
+                Some(r#"value: "SLOW_OPS""#),
+            ),
             (ceph("HEALTH_ERR", old, "11"), Some("has an error")),
         ] {
             let wait = worse(
@@ -285,6 +338,7 @@ mod tests {
                     &status,
                     Some("2026-01-01T00:10:00Z"),
                 )),
+                &[&Acceptance::new("cephWarning", "POOL_NEARFULL")].into(),
             );
             assert_eq!(wait.is_some(), want.is_some(), "{status}");
             assert!(

@@ -55,7 +55,12 @@ impl Image {
             .and_then(|id| factory::build(host, id))
         {
             let built = built.map_err(|status| {
-                Status::unknown(format!("failed to pull image {reference:?}: {status}"))
+                let text = format!("failed to pull image {reference:?}: {status}");
+                if status == 404 {
+                    Status::not_found(text)
+                } else {
+                    Status::unknown(text)
+                }
             })?;
             release.built = Some((built, format!("http://{host}/")));
         }

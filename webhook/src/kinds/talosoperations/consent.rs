@@ -87,7 +87,7 @@ pub(super) fn claim_names(facts: &Facts) -> Vec<FieldError> {
 /// Refuses an entry of `spec.accept` that can match no finding.
 pub(super) fn accepted_settings(facts: &Facts) -> Vec<FieldError> {
     let mut entries = facts.spec().into_iter().flat_map(|spec| &spec.accept);
-    let why = "the setting must be overlay, removeFromImage, lastHealthyNode or closedBudget, as in status.findings. Claims belong in \
+    let why = "the setting must be overlay, removeFromImage, lastHealthyNode, closedBudget, lastReplica, blockingPod or cephWarning. Claims belong in \
                spec.confirmDataLoss";
     let wrong = entries.find(|entry| !entry.is_for_operations());
     Vec::from_iter(wrong.map(|entry| FieldError::invalid("spec.accept", &entry.setting, why)))

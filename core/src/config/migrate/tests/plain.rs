@@ -207,3 +207,32 @@ fn a_second_run_accepts_the_settings_of_host_dns() {
     let patch = "machine: {features: {hostDNS: {forwardKubeDNSToHost: false}}}\n";
     assert!(text_after(patch, &[]).contains("kind: ResolverConfig"));
 }
+
+#[test]
+fn a_pod_network_that_needs_a_new_field_is_moved_by_hand() {
+    let networks = "podSubnets: ['fd00:1::/96'], serviceSubnets: ['fd00:2::/108']";
+    let manager =
+        "cluster:\n  controllerManager:\n    extraArgs:\n      node-cidr-mask-size-ipv6: '112'\n";
+    let (_, report) = moved(
+        &[file(
+            "a.yaml",
+            &format!("{manager}  network: {{{networks}}}\n"),
+        )],
+        &options(&[]),
+    );
+    assert!(
+        report.refusals[0].contains("nodeCIDRMaskSizeIPv6. To set a field"),
+        "{:?}",
+        report.refusals
+    );
+    let by_hand = format!(
+        "apiVersion: v1alpha1\nkind: KubeNetworkConfig\n{}\nnodeCIDRMaskSizeIPv6: 112\n",
+        networks.replace(", ", "\n")
+    );
+    let (files, report) = moved(
+        &[file("a.yaml", manager), file("b.yaml", &by_hand)],
+        &options(&[]),
+    );
+    assert_eq!(report.refusals, [""; 0]);
+    assert_eq!(files[1].text, by_hand);
+}

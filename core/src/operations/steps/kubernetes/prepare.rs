@@ -3,8 +3,9 @@
 use super::images::Installed;
 use crate::node::halt::Halt;
 use crate::operations::steps::action::{Action, Decision};
-use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
 use crate::operations::steps::error::StepError;
+use crate::operations::steps::pull;
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, Task};
@@ -27,6 +28,10 @@ impl PlainStep for Prepare {
         Declaration::new("checking and pulling images", UPGRADING, Purpose::Prepare)
     }
 
+    fn lock(&self, task: &Task) -> Lock {
+        pull::lock(task)
+    }
+
     async fn read<F: Proof>(
         &self,
         task: &Task,
@@ -45,6 +50,9 @@ impl PlainStep for Prepare {
                         certificate is approved (kubectl get csr)";
             return Err(StepError::wait(NOT_READY, text));
         }
+        if let Some(progress) = pull::given_up(task) {
+            return Ok(progress.into());
+        }
         Ok(Action::PullComponents {
             fresh,
             images: installed.new_images(task, &self.version)?,
@@ -53,11 +61,9 @@ impl PlainStep for Prepare {
     }
 }
 
-fn pulled<F>(task: &Task, result: Result<(), (String, String)>) -> Progress<F> {
+fn pulled<F>(task: &Task, result: Result<(), Halt>) -> Progress<F> {
     match result {
         Ok(()) => task.finished(None),
-        Err((image, why)) => task.halted(Halt::Fail(format!(
-            "the machine could not pull {image}: {why}"
-        ))),
+        Err(halt) => pull::failed(task, halt),
     }
 }

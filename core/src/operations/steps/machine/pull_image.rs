@@ -4,14 +4,14 @@ use super::stop::require_stoppable;
 use super::upgrade::Software;
 use crate::cluster::etcd::Etcd;
 use crate::node::halt::Halt;
-use crate::operations::steps::Step;
 use crate::operations::steps::action::{Action, Decision, Pull};
 use crate::operations::steps::baseline::Baseline;
-use crate::operations::steps::declaration::{Declaration, Purpose};
+use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Proof, Reader, Report};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
+use crate::operations::steps::{Step, pull};
 use crate::support::version::{Minor, is_older};
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::UPGRADING;
@@ -35,6 +35,10 @@ impl PlainStep for PullImage {
         Declaration::new("pulling the image", UPGRADING, Purpose::Prepare)
     }
 
+    fn lock(&self, task: &Task) -> Lock {
+        pull::lock(task)
+    }
+
     async fn read<F: Proof>(
         &self,
         task: &Task,
@@ -56,6 +60,14 @@ impl PlainStep for PullImage {
             let note = software.lack();
             return Ok(task.after(Step::Verify.id(), note.as_deref()).into());
         }
+        if pull::is_repeated(&task.entry) {
+            return Ok(match software.installer() {
+                Ok(image) if task.entry.image.as_ref() == Some(&image) => {
+                    pull::given_up(task).map_or_else(|| action(task, facts, image), Action::from)
+                }
+                Ok(_) | Err(_) => anew(task).into(),
+            });
+        }
         require_stoppable(task, &facts.report, facts.etcd.as_ref())?;
         let image = software.installer().map_err(StepError::Fail)?;
         require_upgradable(task, software, &image)?;
@@ -69,17 +81,28 @@ impl PlainStep for PullImage {
             progress.entry.image = Some(image);
             return Ok(progress.into());
         }
-        let goal = task.terms.upgrade.iter();
-        let pull = Pull {
-            fresh: facts.fresh,
-            version: software.goal.version.clone(),
-            has_lifecycle: software.has_lifecycle(),
-            checked: goal.flat_map(|goal| goal.schematics.clone()).collect(),
-            registration: software.goal.registration(&image, &software.image).cloned(),
-            image,
-        };
-        Ok(Action::PullInstaller(Box::new(pull), Box::new(pulled)))
+        Ok(action(task, facts, image))
     }
+}
+
+fn anew<F>(task: &Task) -> Progress<F> {
+    let mut progress = task.unchanged(State::Advanced);
+    pull::forget(&mut progress.entry);
+    progress
+}
+
+fn action<F: Proof>(task: &Task, facts: Facts<F>, image: String) -> Action<F> {
+    let software = &facts.software;
+    let goal = task.terms.upgrade.iter();
+    let pull = Pull {
+        fresh: facts.fresh,
+        version: software.goal.version.clone(),
+        has_lifecycle: software.has_lifecycle(),
+        checked: goal.flat_map(|goal| goal.schematics.clone()).collect(),
+        registration: software.goal.registration(&image, &software.image).cloned(),
+        image,
+    };
+    Action::PullInstaller(Box::new(pull), Box::new(pulled))
 }
 
 /// The machine may have changed since the request was admitted.
@@ -115,12 +138,12 @@ fn require_upgradable(task: &Task, software: &Software, image: &str) -> Result<(
     Ok(())
 }
 
-fn pulled<F>(task: &Task, result: Result<(), String>) -> Progress<F> {
-    if let Err(why) = result {
-        let image = task.entry.image.as_deref().unwrap_or_default();
-        return task.halted(Halt::Fail(format!(
-            "the machine could not pull {image}: {why}"
-        )));
+fn pulled<F>(task: &Task, result: Result<(), Halt>) -> Progress<F> {
+    if let Err(halt) = result {
+        return pull::failed(task, halt);
+    }
+    if pull::is_repeated(&task.entry) {
+        return anew(task);
     }
     let mut progress = task.finished(None);
     // A slow registry takes no time from the drain.

@@ -62,10 +62,8 @@ pub(crate) fn succeeded<F>(task: &Task, action: Action<F>) -> Progress<F> {
                 left_in_longhorn: None,
             },
         ),
-        Action::PullInstaller(_, then)
-        | Action::RestartWorkloads { then, .. }
-        | Action::Restore(_, then) => then(task, Ok(())),
-        Action::PullComponents { then, .. } => then(task, Ok(())),
+        Action::RestartWorkloads { then, .. } | Action::Restore(_, then) => then(task, Ok(())),
+        Action::PullInstaller(_, then) | Action::PullComponents { then, .. } => then(task, Ok(())),
         Action::ApplyManifests { then, .. } => then(task, Ok(None)),
         Action::Helm(_, then) => then(task, Outcome::Done),
     }

@@ -1,0 +1,74 @@
+//! Repeats a pull that has failed before the cordon [a-failed-pull-waits].
+//!
+//! The machine goes back to `Pending`, and keeps the name of its step. So it is free for patches and repairs, and each attempt waits for a
+//! maintenance window like a new batch. An attempt needs no lock, because it changes nothing.
+
+use super::declaration::Lock;
+use super::task::{Progress, State, Task};
+use crate::node::halt::Halt;
+use crate::support::time::elapsed;
+use ichor_crds::conditions::{operation::PULL_FAILED, reclaim::NOT_READY};
+use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosOperation};
+use std::time::Duration;
+
+/// Time after which the operation of a person starts no attempt [consent-expires].
+const PATIENCE: Duration = Duration::from_mins(5);
+
+/// Whether a machine waits for another attempt.
+pub fn is_repeated(entry: &MachineOperationStatus) -> bool {
+    entry.phase == MachineOperationPhase::Pending && entry.step.is_some()
+}
+
+/// Whether a machine of the operation waits for another attempt, and none is in progress.
+pub fn is_awaited(operation: &TalosOperation) -> bool {
+    let entries = || operation.status.iter().flat_map(|status| &status.machines);
+    entries().any(is_repeated)
+        && entries().all(|entry| entry.phase != MachineOperationPhase::InProgress)
+}
+
+pub(super) fn lock(task: &Task) -> Lock {
+    if is_repeated(&task.entry) {
+        Lock::Unneeded
+    } else {
+        Lock::Required
+    }
+}
+
+/// Returns the failure that takes the place of the next attempt.
+pub(in crate::operations) fn given_up<F>(task: &Task) -> Option<Progress<F>> {
+    let first = task
+        .entry
+        .started_at
+        .as_ref()
+        .filter(|_| is_repeated(&task.entry) && !task.terms.is_unasked)?;
+    let why = task.entry.message.as_deref().unwrap_or_default();
+    let halt = Halt::Fail(format!("Ichor has tried for five minutes, but {why}"));
+    (elapsed(first.0, task.now) >= PATIENCE).then(|| task.in_progress(State::Halted(halt)))
+}
+
+/// Decides what follows a failed attempt.
+pub(in crate::operations) fn failed<F>(task: &Task, halt: Halt) -> Progress<F> {
+    let is_untouched = task.entry.cordoned.is_none() && task.entry.recorded_request.is_none();
+    match halt {
+        Halt::Fail(_) => task.in_progress(State::Halted(halt)),
+        Halt::Wait(wait) if is_untouched => {
+            let mut progress =
+                task.in_progress(State::Halted(Halt::wait(PULL_FAILED, wait.message)));
+            progress.entry.phase = MachineOperationPhase::Pending;
+            progress.entry.was_healthy = None;
+            progress
+        }
+        // A drained Node must not wait without a limit.
+        Halt::Wait(wait) => task.halted(Halt::wait(NOT_READY, wait.message)),
+    }
+}
+
+/// Lets a machine begin anew, with all checks, which may be days old.
+pub(in crate::operations) fn forget(entry: &mut MachineOperationStatus) {
+    if is_repeated(entry) {
+        entry.step = None;
+        entry.image = None;
+        entry.message = None;
+        entry.started_at = None;
+    }
+}

@@ -1,0 +1,115 @@
+//! Verifies the certificate of a service whose URL is in a spec.
+
+use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
+use rustls::client::{WebPkiServerVerifier, verify_server_name};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
+use rustls::server::ParsedCertificate;
+use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
+use std::sync::Arc;
+
+/// Accepts what the CAs have signed, and the CAs themselves. `openssl req -x509` makes a certificate that is both, and curl accepts it.
+#[derive(Debug)]
+pub(super) struct Trust {
+    own: Vec<CertificateDer<'static>>,
+    chains: Arc<WebPkiServerVerifier>,
+}
+
+impl Trust {
+    /// Trusts these CAs, or else those that browsers trust.
+    pub(super) fn new(own: Option<Vec<CertificateDer<'static>>>) -> Result<Self, String> {
+        let mut roots = RootCertStore::empty();
+        match &own {
+            Some(own) => drop(roots.add_parsable_certificates(own.iter().cloned())),
+            None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
+        }
+        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
+        Ok(Self {
+            own: own.unwrap_or_default(),
+            chains: chains.map_err(|_| "the CA of the store has no certificate in PEM")?,
+        })
+    }
+}
+
+impl ServerCertVerifier for Trust {
+    fn verify_server_cert(
+        &self,
+        leaf: &CertificateDer<'_>,
+        chain: &[CertificateDer<'_>],
+        name: &ServerName<'_>,
+        ocsp: &[u8],
+        now: UnixTime,
+    ) -> Result<ServerCertVerified, Error> {
+        if !self.own.iter().any(|own| own == leaf) {
+            return self.chains.verify_server_cert(leaf, chain, name, ocsp, now);
+        }
+        verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
+        let (_, parsed) =
+            x509_parser::parse_x509_certificate(leaf).map_err(|_| CertificateError::BadEncoding)?;
+        let now = i64::try_from(now.as_secs()).unwrap_or(i64::MAX);
+        if now < parsed.validity().not_before.timestamp() {
+            return Err(CertificateError::NotValidYet.into());
+        }
+        if now > parsed.validity().not_after.timestamp() {
+            return Err(CertificateError::Expired.into());
+        }
+        Ok(ServerCertVerified::assertion())
+    }
+
+    fn verify_tls12_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chains.verify_tls12_signature(message, leaf, signed)
+    }
+
+    fn verify_tls13_signature(
+        &self,
+        message: &[u8],
+        leaf: &CertificateDer<'_>,
+        signed: &DigitallySignedStruct,
+    ) -> Result<HandshakeSignatureValid, Error> {
+        self.chains.verify_tls13_signature(message, leaf, signed)
+    }
+
+    fn supported_verify_schemes(&self) -> Vec<SignatureScheme> {
+        self.chains.supported_verify_schemes()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use rcgen::{BasicConstraints, CertificateParams, IsCa, KeyPair, date_time_ymd};
+    use std::time::Duration;
+
+    #[test]
+    fn exactly_the_given_certificate_is_accepted_with_its_name_and_dates() {
+        let [given, other] = [(); 2].map(|()| {
+            let mut params = CertificateParams::new(["nas.example".to_owned()]).expect("a name");
+            params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
+            params.not_before = date_time_ymd(2020, 1, 1);
+            params.not_after = date_time_ymd(2030, 1, 1);
+            params
+                .self_signed(&KeyPair::generate().expect("a key"))
+                .expect("a certificate")
+                .der()
+                .clone()
+        });
+        let trust = Trust::new(Some(vec![given.clone()])).expect("a CA");
+        for (served, name, year, want) in [
+            (&given, "nas.example", 2026, true),
+            (&other, "nas.example", 2026, false),
+            (&given, "other.example", 2026, false),
+            (&given, "nas.example", 2019, false),
+            (&given, "nas.example", 2031, false),
+        ] {
+            let now = UnixTime::since_unix_epoch(Duration::from_hours((year - 1970) * 8766));
+            let verdict =
+                trust.verify_server_cert(served, &[], &name.try_into().expect("a name"), &[], now);
+            assert_eq!(verdict.is_ok(), want, "{name} {year}");
+        }
+    }
+}

@@ -1,0 +1,158 @@
+//! Keeps the taint of `ichor_core::operations::upcoming` on the Nodes of each TalosCluster.
+//!
+//! The reconciler is woken when the upcoming machines of an operation change. A new leader also looks at each cluster once, because an operation
+//! may have been deleted while nobody led. It has its own queue, so that no rollout waits for a taint that cannot be set.
+
+use crate::controller::services::Services;
+use crate::kit::memory::Memory;
+use crate::kit::{Manager, Next, Reconciler, Store, Stored};
+use crate::runtime::clock;
+use futures::future::join_all;
+use ichor_core::machines::node_of;
+use ichor_core::operations::OperationFacts;
+use ichor_core::operations::steps::{Step, Task};
+use ichor_core::operations::upcoming::{self, TAINT};
+use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
+use jiff::Timestamp;
+use kube::ResourceExt as _;
+use prometheus_client::registry::Registry;
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+/// Name of the controller in metrics.
+pub const NAME: &str = "taints";
+const WORKERS: u16 = 4;
+/// Longest time for which a drain lets the taints go first.
+const HEAD_START: Duration = Duration::from_secs(2);
+
+/// This reconciler has no flags.
+#[derive(Clone, Debug, clap::Args)]
+#[group(id = "taints")]
+pub struct Args;
+
+/// The metrics of this reconciler: only those that all reconcilers have.
+#[derive(Clone, Debug)]
+pub struct Metrics;
+
+impl Metrics {
+    /// Registers nothing.
+    pub fn register(_: &mut Registry) -> Self {
+        Self
+    }
+}
+
+/// Adds the reconciler.
+pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
+    let reconciler = Taints {
+        operations: manager.store(),
+        machines: manager.store(),
+        clean: Memory::default(),
+        started: clock::now(),
+        services: Arc::clone(services),
+    };
+    let waker = manager.add(Arc::new(reconciler), WORKERS);
+    manager.wake_on::<TalosOperation>(
+        &waker,
+        |before, now| upcoming::machines(before) != upcoming::machines(now),
+        |operation| vec![operation.spec.cluster_ref.name.clone()],
+    );
+}
+
+/// Lets the taints go before the cordon of these tasks, because the scheduler places an evicted Pod within milliseconds.
+pub async fn await_first_attempt(services: &Services, facts: &OperationFacts, tasks: &[Task]) {
+    let cordons = tasks
+        .iter()
+        .any(|task| task.step() == Some(&Step::Drain) && task.entry.cordoned.is_none());
+    let Some(cluster) = facts.cluster.as_ref().filter(|_| cordons) else {
+        return;
+    };
+    let wanted = upcoming::tainted(cluster, &facts.operation);
+    let end = clock::monotonic() + HEAD_START;
+    while !wanted.is_empty()
+        && services.has_tainted.get(&cluster.name_any()) != Some(true)
+        && clock::monotonic() < end
+    {
+        tokio::time::sleep(Duration::from_millis(20)).await;
+    }
+}
+
+struct Taints {
+    operations: Store<TalosOperation>,
+    machines: Store<TalosMachine>,
+    /// Whether each cluster is known to have no taint.
+    clean: Memory<bool>,
+    started: Timestamp,
+    services: Arc<Services>,
+}
+
+impl Reconciler for Taints {
+    type Kind = TalosCluster;
+    const NAME: &'static str = NAME;
+
+    async fn reconcile(&self, name: &str) -> anyhow::Result<Next> {
+        let Some(cluster) = self.services.clusters.named(name) else {
+            return Ok(Next::OnEvent);
+        };
+        let operations = self.operations.all();
+        let wanted: Vec<_> = operations
+            .iter()
+            .flat_map(|operation| upcoming::tainted(&cluster, operation))
+            .collect();
+        let is_done = self.attempt(cluster, &wanted).await;
+        self.clean
+            .set(name.to_owned(), is_done && wanted.is_empty());
+        self.services
+            .has_tainted
+            .set(name.to_owned(), !wanted.is_empty());
+        Ok(if is_done {
+            Next::OnEvent
+        } else {
+            Next::After(self.services.recheck)
+        })
+    }
+
+    async fn deleted(&self, cluster: &TalosCluster) {
+        self.attempt(Arc::new(cluster.clone().into()), &[]).await;
+        self.clean.forget(&cluster.name_any());
+        self.services.has_tainted.forget(&cluster.name_any());
+    }
+}
+
+impl Taints {
+    /// Returns whether exactly the Nodes of these machines have the taint now.
+    async fn attempt(&self, cluster: Stored<TalosCluster>, machines: &[String]) -> bool {
+        let name = cluster.name_any();
+        let is_new = cluster
+            .creation_timestamp()
+            .is_some_and(|created| created.0 > self.started);
+        if machines.is_empty() && self.clean.get(&name).unwrap_or(is_new) {
+            return true;
+        }
+        let result = Box::pin(self.set(cluster, machines)).await;
+        result.inspect_err(|error| tracing::debug!(cluster = name, %error, "the taints of a rollout are not up to date")).is_ok()
+    }
+
+    async fn set(&self, cluster: Stored<TalosCluster>, machines: &[String]) -> anyhow::Result<()> {
+        let nodes = &self
+            .services
+            .machines
+            .nodes(&self.services.clusters.managed(cluster).await?, None)?;
+        let machines = machines.iter().filter_map(|name| self.machines.get(name));
+        let wanted: BTreeMap<_, _> = machines
+            .filter_map(|machine| node_of(&machine).zip(machine.spec.identity.system_uuid()))
+            .collect();
+        let found = nodes.tainted(TAINT).await?;
+        let stale = found.iter().filter(|(name, _)| !wanted.contains_key(*name));
+        let removed = join_all(stale.map(|(name, uid)| nodes.remove_taint(name, uid, TAINT))).await;
+        let missing = wanted.iter().filter(|(name, _)| !found.contains_key(*name));
+        let added = join_all(missing.map(|(name, uuid)| async move {
+            nodes.add_taint(&nodes.own(name, *uuid).await?, TAINT).await
+        }))
+        .await;
+        Ok(removed
+            .into_iter()
+            .chain(added)
+            .collect::<Result<(), _>>()?)
+    }
+}
