@@ -44,6 +44,8 @@ pub const MANIFESTS_DIFFER: &str = "ManifestsDiffer";
 pub const MAINS_POWER: &str = "MainsPower";
 /// The UPS of a TalosCluster, or its setup, would fail in an outage. Only present while it is true.
 pub const UPS_WARNING: &str = "UPSWarning";
+/// A change of a TalosMachine needs a reboot. The message names its patch. Only present while it is true.
+pub const NEEDS_REBOOT: &str = "NeedsReboot";
 /// The leader runs on a TalosMachine, and cannot reach it. Only present while it is true.
 pub const LOCKED_OUT: &str = "LockedOut";
 /// The Bootstrap of a TalosCluster was recorded, but etcd did not start. Only present while it is true.

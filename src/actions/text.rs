@@ -1,9 +1,10 @@
 //! Formats texts for people. Long lines are wrapped, but commands are not, and hidden characters are escaped.
 
 use ichor_core::support::text::namespace_flag;
-use ichor_crds::TalosMachine;
-use ichor_crds::text::escape_lines;
+use ichor_crds::text::{escape, escape_lines};
+use ichor_crds::{AUTOMATIC, TalosMachine};
 use kube::ResourceExt as _;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Width of a line of text.
@@ -17,6 +18,18 @@ pub fn machine_words(machine: &TalosMachine) -> String {
     match machine.hostname().zip(machine.spec.cluster_ref.as_ref()) {
         Some((hostname, cluster)) => format!("{hostname} --cluster {}", cluster.name),
         None => machine.name_any(),
+    }
+}
+
+/// Says who has created an object with these labels. Anybody can copy the label of a policy, so a person's name counts first.
+pub fn requester(user: &str, labels: &BTreeMap<String, String>) -> String {
+    match user
+        .strip_prefix("system:serviceaccount:")
+        .and_then(|account| account.split_once(':'))
+    {
+        Some(_) if labels.contains_key(AUTOMATIC) => "the cluster's policy".to_owned(),
+        Some((_, name)) => format!("service account {}", escape(name)),
+        None => escape(user).into_owned(),
     }
 }
 
@@ -191,8 +204,8 @@ mod tests {
     #[test]
     fn short_texts_and_given_lines_stay_as_they_are() {
         assert_eq!(
-            lay_out("Use Remove node:  ichor node remove worker-3", 60),
-            ["Use Remove node:  ichor node remove worker-3"]
+            lay_out("Use Remove node:  ichor machine remove worker-3", 60),
+            ["Use Remove node:  ichor machine remove worker-3"]
         );
         assert_eq!(lay_out("one\n  two", 60), ["one", "  two"]);
         assert_eq!(lay_out("", 60), Vec::<String>::new());

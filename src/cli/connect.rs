@@ -2,12 +2,16 @@
 //! everything a command does.
 
 use super::warnings::Warnings;
-use crate::runtime::{api_server, names};
+use crate::runtime::{api_server, clock, names};
 use anyhow::Context as _;
+use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::HeaderValue;
 use http::header::USER_AGENT;
+use ichor_core::overview::minute;
 use ichor_talos::Dialer;
+use jiff::Timestamp;
 use kube::{Client, Config};
+use std::io::Write as _;
 use std::path::PathBuf;
 use std::sync::Arc;
 use tower::util::MapResponseLayer;
@@ -101,6 +105,15 @@ impl ConnectArgs {
     /// Creates a client that prints the warnings of admission, like kubectl.
     pub async fn warning_client(&self, context: Option<&str>) -> anyhow::Result<Client> {
         let config = self.impersonating(context).await?;
+        if let Some(end) = certificate_end(&config).filter(|end| *end < clock::now()) {
+            let text = "For a new one, run ichor talosconfig --objects FOLDER --file talosconfig, and then talosctl --talosconfig talosconfig --nodes ADDRESS kubeconfig";
+            writeln!(
+                std::io::stderr(),
+                "Warning: the certificate of the kubeconfig expired on {}. {text}",
+                minute(end)
+            )
+            .ok();
+        }
         let builder = api_server::builder(config).context("the kubeconfig cannot be used")?;
         let warnings = Arc::new(Warnings::default());
         let layer = MapResponseLayer::new(move |response| warnings.print(response));
@@ -122,6 +135,16 @@ impl ConnectArgs {
         }
         Ok(config)
     }
+}
+
+/// Returns when the client certificate of a kubeconfig expires. The API server then only says "Unauthorized".
+fn certificate_end(config: &Config) -> Option<Timestamp> {
+    let text = match &config.auth_info.client_certificate_data {
+        Some(data) => BASE64_STANDARD.decode(data).ok()?,
+        None => std::fs::read(config.auth_info.client_certificate.as_ref()?).ok()?,
+    };
+    let (_, block) = x509_parser::pem::parse_x509_pem(&text).ok()?;
+    Timestamp::from_second(block.parse_x509().ok()?.validity().not_after.timestamp()).ok()
 }
 
 #[cfg(test)]

@@ -81,3 +81,19 @@ async fn a_request_is_sent_once_with_a_user_agent() {
     assert!(head.contains(&program), "{head}");
     assert_eq!(seen.recv().await, None, "the request was sent again");
 }
+
+#[test]
+fn the_end_of_a_client_certificate_is_read() {
+    let mut params = rcgen::CertificateParams::default();
+    params.not_after = rcgen::date_time_ymd(2026, 1, 2);
+    let certificate = params
+        .self_signed(&rcgen::KeyPair::generate().expect("a key"))
+        .expect("a certificate");
+    let mut config = Config::new("https://192.0.2.1".parse().expect("a URL"));
+    assert_eq!(certificate_end(&config), None);
+    config.auth_info.client_certificate_data = Some(BASE64_STANDARD.encode(certificate.pem()));
+    assert_eq!(
+        certificate_end(&config).map(minute).as_deref(),
+        Some("2026-01-02 00:00 UTC")
+    );
+}

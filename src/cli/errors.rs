@@ -1,6 +1,6 @@
 //! Formats errors like kubectl, because people and scripts know its format. `ichor` puts the fields of a spec into words.
 
-use crate::actions::error::{explain_silent_webhook, failed_request};
+use crate::actions::error::{ActionError, explain_silent_webhook, failed_request};
 use crate::actions::refusal::in_plain_words;
 use crate::runtime::api_server::{describe_auth, describe_proxy};
 use ichor_crds::text::escape_lines;
@@ -11,6 +11,11 @@ use std::io::Write as _;
 
 /// A command makes up the names of these kinds, so the name of a refused one says nothing.
 const REQUESTS: [&str; 3] = ["TalosOperation", "MachineReclaim", "TalosAccessRequest"];
+
+const WITHOUT_API_SERVER: &str = "\
+If the cluster is down, see docs/guides/own-cluster-down.md. These commands need no API server:
+  ichor talosconfig --objects FOLDER --file talosconfig
+  ichor machine show ADDRESS --talosconfig talosconfig";
 
 /// How a refused field is named.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -30,6 +35,19 @@ pub fn render(error: &anyhow::Error) -> String {
 /// Prints an error on standard error. If that is closed, the error is lost.
 pub fn print(error: &anyhow::Error) {
     writeln!(std::io::stderr(), "{}", render(error)).ok();
+    let is_late = error
+        .chain()
+        .any(|cause| matches!(cause.downcast_ref(), Some(ActionError::Deadline(_))));
+    let has_no_login = error.chain().any(<dyn std::error::Error>::is::<AuthError>);
+    if is_late
+        || (!has_no_login
+            && matches!(
+                failed_request(error),
+                Some(kube::Error::Service(_) | kube::Error::HyperError(_))
+            ))
+    {
+        writeln!(std::io::stderr(), "{WITHOUT_API_SERVER}").ok();
+    }
 }
 
 /// Does the same for `kubectl create machinereclaim`, whose output is exactly that of `kubectl create`.

@@ -36,6 +36,7 @@ mod status;
 mod support;
 mod ui;
 mod upgrade;
+mod version;
 mod warnings;
 
 use crate::controller;
@@ -79,7 +80,7 @@ pub enum Command {
     #[command(subcommand)]
     Machine(Box<MachineCommand>),
     /// The same as "machine".
-    #[command(subcommand)]
+    #[command(subcommand, hide = true)]
     Node(Box<MachineCommand>),
     /// Upgrade Talos, Kubernetes, or the objects of the bootstrap manifests.
     #[command(subcommand)]
@@ -109,9 +110,13 @@ pub enum Command {
     /// Serve the web page and its API.
     Ui(Box<ui::UiArgs>),
     /// Run the reconcilers and the admission webhook.
+    #[command(hide = true)]
     Controller(Box<controller::ControllerArgs>),
     /// Run only the admission webhook.
+    #[command(hide = true)]
     Webhook(Box<controller::WebhookArgs>),
+    /// Print the versions of this program and of the controller.
+    Version(connect::KubeArgs),
     /// Print the completion script for a shell.
     Completion(completion::CompletionArgs),
 }
@@ -220,6 +225,7 @@ fn execute(command: Command) -> ExitCode {
         Command::Controller(args) => controller::main(&args),
         Command::Webhook(args) => controller::webhook(&args),
         Command::Completion(args) => completion::main(&args),
+        Command::Version(args) => exit_code(block_on(version::run(&args))),
         Command::Adopt(args) => exit_code(block_on(adopt::run(&args))),
         Command::Status(args) => exit_code(block_on(status::run(&args))),
         Command::Cluster(command) => exit_code(match *command {

@@ -53,7 +53,7 @@ fn section(text: &mut String, command: &mut Command, name: &str) {
     for subcommand in command.get_subcommands_mut() {
         // It has the subcommands of "ichor machine".
         let is_repeated = name == "ichor node";
-        if subcommand.get_name() != "help" && !subcommand.is_hide_set() && !is_repeated {
+        if subcommand.get_name() != "help" && !is_repeated {
             let name = format!("{name} {}", subcommand.get_name());
             section(text, subcommand, &name);
         }

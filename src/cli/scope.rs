@@ -4,7 +4,7 @@
 
 use crate::actions::cluster::find_cluster;
 use crate::runtime::names;
-use clap::error::ErrorKind;
+use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};
 use kube::{Client, ResourceExt as _};
 use std::ffi::OsString;
@@ -13,6 +13,7 @@ use std::ffi::OsString;
 pub const VARIABLE: &str = "ICHOR_CLUSTER";
 /// Describes the variable in the help of the program.
 pub const HELP: &str = "\
+A command without other arguments also takes its cluster as one: ichor status NAME.
 ICHOR_CLUSTER sets the default of --cluster. With --yes or --write, and in machine approve, name the cluster on the command line.";
 /// The ID of the group of [`ClusterName`]. `--yes` requires it.
 pub const NAMED: &str = "named_cluster";
@@ -63,6 +64,25 @@ pub fn parse(
     let takes_cluster = command
         .get_arguments()
         .any(|flag| flag.get_long() == Some("cluster"));
+    if takes_cluster
+        && command.get_positionals().next().is_none()
+        && let Some(matches) = with_name_as_flag(&program, &args, position)
+    {
+        return Ok(matches);
+    }
+    if let Some(meant) = args
+        .get(position)
+        .and_then(|word| near_miss(command.get_name(), word.to_str()?))
+    {
+        return program.try_get_matches_from(args).map_err(|mut error| {
+            error.remove(ContextKind::SuggestedSubcommand);
+            error.insert(
+                ContextKind::Suggested,
+                ContextValue::StyledStrs(vec![meant.into()]),
+            );
+            error
+        });
+    }
     let Some(default) = default.filter(|name| takes_cluster && !name.is_empty()) else {
         return program.try_get_matches_from(args);
     };
@@ -89,6 +109,39 @@ pub fn parse(
         )));
     }
     Ok(completed)
+}
+
+/// Parses a command line with one word too many, which is the name of the cluster.
+fn with_name_as_flag(program: &Command, args: &[OsString], position: usize) -> Option<ArgMatches> {
+    let error = program
+        .clone()
+        .try_get_matches_from(args)
+        .err()
+        .filter(|error| error.kind() == ErrorKind::UnknownArgument)?;
+    let name = error.get(ContextKind::InvalidArg)?.to_string();
+    // The same word may also be the value of a flag.
+    (position..args.len())
+        .filter(|at| args[*at] == *name)
+        .find_map(|at| {
+            let mut completed = args.to_vec();
+            completed[at] = format!("--cluster={name}").into();
+            program.clone().try_get_matches_from(completed).ok()
+        })
+}
+
+/// Returns the advice for a word that another group of commands has.
+fn near_miss(group: &str, word: &str) -> Option<&'static str> {
+    match (group, word) {
+        ("machine" | "node", "shutdown" | "stop") => {
+            Some("ichor machine power-off stops one machine, and ichor cluster shutdown stops all")
+        }
+        ("ichor" | "machine" | "node" | "config", "accept" | "confirm" | "resume")
+        | ("cluster", "confirm" | "resume")
+        | ("operation", "accept") => Some(
+            "ichor cluster accept is for a risky change, ichor operation confirm for a held operation, and ichor operation resume for a paused or failed one",
+        ),
+        _ => None,
+    }
 }
 
 /// Returns the subcommand that the first words name, and the position of the word after them.
@@ -215,5 +268,45 @@ mod tests {
         assert_eq!(twice, Err(ErrorKind::ArgumentConflict));
         let invalid = cluster("status", Some("a/secrets"));
         assert_eq!(invalid, Err(ErrorKind::ValueValidation));
+    }
+
+    #[test]
+    fn a_cluster_is_also_an_argument_and_a_near_miss_names_its_command() {
+        let parsed = |line: &str| {
+            let args = std::iter::once("ichor")
+                .chain(line.split(' '))
+                .map(OsString::from)
+                .collect();
+            parse(
+                <crate::cli::Cli as clap::CommandFactory>::command(),
+                args,
+                Some("other"),
+            )
+        };
+        for line in [
+            "status lab",
+            "status -n lab lab",
+            "etcd status lab",
+            "adopt lab --yes",
+            "access list lab",
+            "backup list --cluster lab",
+        ] {
+            let matches = parsed(line).expect(line);
+            let last = std::iter::successors(Some(&matches), |outer| Some(outer.subcommand()?.1))
+                .last()
+                .expect("a command");
+            assert_eq!(last.get_one::<String>("cluster").expect(line), "lab");
+        }
+        for (line, want) in [
+            ("status a b", "unexpected"),
+            ("status --typo", "unexpected"),
+            ("machine shutdown a", "power-off"),
+            ("operation accept a", "operation confirm"),
+        ] {
+            assert!(
+                parsed(line).expect_err(line).to_string().contains(want),
+                "{line}"
+            );
+        }
     }
 }

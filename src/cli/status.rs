@@ -10,7 +10,9 @@ use crate::actions::rows::visible;
 use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::actions::view::agenda_lines;
 use crate::runtime::{clock, names};
-use ichor_core::overview::{Assessment, Inventory, Item, Level};
+use ichor_core::overview::{Inventory, Item, Level, SCHEDULED, Standing, briefs};
+use ichor_core::support::text::listed;
+use jiff::Timestamp;
 use serde_json::json;
 use std::collections::BTreeMap;
 
@@ -74,24 +76,15 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
         output::print(&all, format)?;
     } else {
         let colours = Screen::new(false).has_colours();
-        let mut lines = lines(&items, &inventory, args.kube.namespace(), colours);
-        for (name, agenda) in upcoming.iter().filter(|(_, it)| !it.is_empty()) {
-            lines.push(visible(&format!("UPCOMING in cluster {name}")));
-            lines.extend(agenda_lines(agenda).iter().map(|line| format!("  {line}")));
-            lines.push(String::new());
-        }
-        lines.extend(clusters.iter().map(|(name, cluster)| {
-            label(cluster.level).paint(&summary(name, cluster, &items), colours)
-        }));
-        let is_known = items
-            .iter()
-            .all(|it| it.assessment.level != Level::NotKnown);
-        if clusters.is_empty() && is_known {
-            lines.push(format!(
-                "No cluster was found in namespace {}.",
-                args.kube.namespace()
-            ));
-        }
+        let names: Vec<_> = upcoming.into_keys().collect();
+        let lines = lines(
+            &inventory,
+            &names,
+            &items,
+            args.kube.namespace(),
+            now,
+            colours,
+        );
         output::write(&(lines.join("\n") + "\n"))?;
     }
     Ok(match level {
@@ -116,64 +109,85 @@ fn label(level: Level) -> Label {
     }
 }
 
-/// Returns the arguments that show the first machine of an item. Another cluster may have a machine with the same host name.
-fn show_machine(item: &Item, inventory: &Inventory) -> Option<String> {
-    let name = match item.names.as_slice() {
-        [] => return None,
-        [_] => item.subject.as_str(),
-        [first, ..] => inventory.node(first).unwrap_or(first),
-    };
-    Some(match item.cluster.as_str() {
-        "" => format!("machine show {name}"),
-        cluster => format!("machine show {name} --cluster {cluster}"),
-    })
-}
-
-/// Says how the machines of a cluster are. They may work while its backup, for example, needs a person.
-fn summary(name: &str, cluster: &Assessment, items: &[Item]) -> String {
-    let needs_person = |it: &Item| {
-        it.cluster == name && matches!(it.assessment.level, Level::Broken | Level::Waiting)
-    };
-    let but = if cluster.level == Level::Working && items.iter().any(needs_person) {
-        ", but needs you, as listed above"
-    } else {
-        ""
-    };
-    visible(&format!(
-        "Cluster {name} is {}{but}: {}",
-        cluster.in_words(),
-        cluster.message
-    ))
-}
-
-/// Returns a section for each state, with an empty line after it.
-fn lines(items: &[Item], inventory: &Inventory, namespace: &str, colours: bool) -> Vec<String> {
+/// Returns the answer for each cluster, a section for each state, and the coming work.
+pub(super) fn lines(
+    inventory: &Inventory,
+    clusters: &[&str],
+    items: &[Item],
+    namespace: &str,
+    now: Timestamp,
+    colours: bool,
+) -> Vec<String> {
     let mut lines = Vec::new();
-    for section in items.chunk_by(|one, other| one.assessment.word == other.assessment.word) {
-        let state = &section[0].assessment;
-        lines.push(label(state.level).paint(&state.in_words().to_uppercase(), colours));
-        for item in section {
-            let is_named = item.cluster.is_empty() || item.kind == "TalosCluster";
-            let cluster = if is_named {
-                String::new()
-            } else {
-                format!(" in cluster {}", item.cluster)
-            };
-            // The reason of an operation would be a second word for its state.
-            let cause = match item.kind {
-                "TalosOperation" => item.assessment.word,
-                _ => &item.assessment.reason,
-            };
-            lines.push(visible(&format!("  {}{cluster}: {cause}", item.subject)));
-            let message = lay_out(&item.assessment.message, WIDTH - 4);
-            lines.extend(message.iter().map(|line| format!("    {line}")));
-            let is_sick = item.kind == "TalosMachine" && item.assessment.level == Level::Broken;
-            if is_sick && let Some(show) = show_machine(item, inventory) {
-                let show = ichor_command(&show, namespace);
-                lines.push(visible(&format!("    To see why: {show}")));
-            }
+    for name in clusters {
+        let Standing { health, progress } = inventory.cluster_standing(name, now);
+        let own = items
+            .iter()
+            .filter(|item| item.cluster == *name)
+            .map(|item| item.assessment.level);
+        let level = own.fold(inventory.cluster(name, now).level, Level::min);
+        let facts = if health == progress {
+            health
+        } else {
+            format!("{health}, {progress}")
+        };
+        let call = if matches!(level, Level::Broken | Level::Waiting) {
+            ". It needs you"
+        } else {
+            ""
+        };
+        lines
+            .push(label(level).paint(&visible(&format!("Cluster {name}: {facts}{call}")), colours));
+    }
+    if clusters.is_empty()
+        && items
+            .iter()
+            .all(|item| item.assessment.level != Level::NotKnown)
+    {
+        lines.push(format!("No cluster was found in namespace {namespace}."));
+    }
+    for section in briefs(items, inventory).chunk_by(|one, other| one.heading == other.heading) {
+        lines.extend((!lines.is_empty()).then(String::new));
+        lines.push(label(section[0].level).paint(&section[0].heading.to_uppercase(), colours));
+        for brief in section {
+            lines.extend(
+                lay_out(&visible(&listed(&brief.subjects)), WIDTH - 2)
+                    .iter()
+                    .map(|line| format!("  {line}")),
+            );
+            let command = brief.command.as_ref().map(|(purpose, arguments)| {
+                visible(&format!(
+                    "{purpose}: {}",
+                    ichor_command(arguments, namespace)
+                ))
+            });
+            let texts = std::iter::once(&brief.cause).chain(&command);
+            lines.extend(
+                texts
+                    .flat_map(|text| lay_out(text, WIDTH - 4))
+                    .map(|line| format!("    {line}")),
+            );
         }
-        lines.push(String::new());
+    }
+    for name in clusters {
+        let mut agenda = inventory.agenda.of(name, now);
+        let is_above = |operation: &String| {
+            items.iter().any(|item| {
+                item.kind == "TalosOperation"
+                    && item.names.contains(operation)
+                    && item.assessment.word != SCHEDULED
+            })
+        };
+        agenda.retain(|entry| !entry.operation.as_ref().is_some_and(is_above));
+        if !agenda.is_empty() {
+            let place = if clusters.len() > 1 {
+                format!(" in cluster {name}")
+            } else {
+                String::new()
+            };
+            lines.extend([String::new(), format!("UPCOMING{place}")]);
+            lines.extend(agenda_lines(&agenda).iter().map(|line| format!("  {line}")));
+        }
     }
     lines
 }
@@ -181,6 +195,7 @@ fn lines(items: &[Item], inventory: &Inventory, namespace: &str, colours: bool) 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ichor_core::overview::Assessment;
 
     #[test]
     fn the_status_of_one_cluster_has_its_items_and_the_controller() {
@@ -202,47 +217,25 @@ mod tests {
     }
 
     #[test]
-    fn items_are_grouped_by_state_and_stay_text() {
-        let item = |kind, subject: &str, level, message: &str| Item {
-            kind,
-            names: vec!["4c4c4544".to_owned()],
-            cluster: "prod".to_owned(),
-            subject: subject.to_owned(),
-            assessment: Assessment::new(level, "Why", message),
-        };
-        let items = [
-            item(
-                "TalosMachine",
-                "cp-\u{1b}1",
-                Level::Broken,
-                "no \u{1b}route",
-            ),
-            item("TalosEtcdBackup", "Backup nightly", Level::Broken, ""),
-            item(
-                "TalosCluster",
-                "Cluster prod",
-                Level::Waiting,
-                "it has no backup",
-            ),
-        ];
+    fn equal_items_are_one_and_stay_text() {
+        let items = ["a", "b\u{1b}"].map(|name| Item {
+            kind: "TalosCluster",
+            names: vec![name.to_owned()],
+            cluster: name.to_owned(),
+            subject: format!("Cluster {name}"),
+            assessment: Assessment::new(Level::Broken, "NoBackup", "long")
+                .because("no \u{1b}backup"),
+        });
+        let inventory = Inventory::new(Assessment::new(Level::Working, "Ready", ""));
         let want = [
-            "BROKEN",
-            r"  cp-\u{1b}1 in cluster prod: Why",
-            r"    no \u{1b}route",
-            r"    To see why: ichor machine show cp-\u{1b}1 --cluster prod",
-            "  Backup nightly in cluster prod: Why",
-            "",
-            "WAITING FOR A PERSON",
-            "  Cluster prod: Why",
-            "    it has no backup",
-            "",
+            "\u{1b}[31mBROKEN\u{1b}[0m",
+            r"  Cluster a, Cluster b\u{1b}",
+            r"    no \u{1b}backup",
+            "    To create one: ichor backup create --help -n lab",
         ];
-        let working = Assessment::new(Level::Working, "Ready", "every machine is ready");
-        let inventory = Inventory::new(working.clone());
-        assert_eq!(lines(&items, &inventory, "ichor-system", false), want);
-        let coloured = lines(&items, &inventory, "ichor-system", true);
-        assert_eq!(coloured[0], "\u{1b}[31mBROKEN\u{1b}[0m");
-        assert!(summary("prod", &working, &items).contains("is working, but needs you"));
-        assert!(summary("lab", &working, &items).contains("is working: every"));
+        assert_eq!(
+            lines(&inventory, &[], &items, "lab", Timestamp::UNIX_EPOCH, true)[2..],
+            want
+        );
     }
 }

@@ -13,6 +13,20 @@ use std::time::Duration;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+/// The annotation with a version of Ichor, and the holder that has written it. An older release would leave it in place.
+const VERSION: &str = "ichor.maesh.dev/version";
+
+/// Returns the version of the holder of a Lease, if it has noted one.
+pub fn version_of(lease: &Lease) -> Option<&str> {
+    let (version, writer) = lease
+        .metadata
+        .annotations
+        .as_ref()?
+        .get(VERSION)?
+        .split_once(' ')?;
+    (lease::holder(lease) == Some(writer)).then_some(version)
+}
+
 /// The result of an attempt to acquire or renew the lease.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Attempt {
@@ -67,7 +81,7 @@ impl Holder {
         self
     }
 
-    /// Adds an annotation with the current time to a Lease that lacks it. Later holders keep it.
+    /// Adds an annotation with the current time to a Lease that lacks it. Later holders keep it. The holder also notes its version.
     #[must_use]
     pub fn noting_first_write(mut self, annotation: &'static str) -> Self {
         self.first_write = Some(annotation);
@@ -120,6 +134,10 @@ impl Holder {
             annotations
                 .entry(annotation.to_owned())
                 .or_insert_with(|| clock::now().to_string());
+            annotations.insert(
+                VERSION.to_owned(),
+                format!("{} {}", env!("CARGO_PKG_VERSION"), self.identity),
+            );
         }
         let written = if exists {
             self.api

@@ -13,7 +13,7 @@ use ichor_core::cluster::access;
 use ichor_core::cluster::database::format_rounded;
 use ichor_core::cluster::skew::Running;
 use ichor_core::operations::{Request, step_label};
-use ichor_core::overview::{Assessment, Inventory, Item, Level, awaits_approval};
+use ichor_core::overview::{Assessment, Inventory, Item, Level, Standing, awaits_approval};
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
     AUTOMATIC, CaRotation, MachineOperationPhase, MachineOperationStatus, MachineReclaim,
@@ -87,12 +87,39 @@ pub fn state(assessment: &Assessment) -> api::State {
         health: health.into(),
         reason: visible(&assessment.reason),
         word: assessment.word.to_owned(),
+        cause: if is_plain {
+            String::new()
+        } else {
+            escape_lines(assessment.cause()).into_owned()
+        },
         message: if is_plain {
             String::new()
         } else {
             escape_lines(&assessment.message).into_owned()
         },
         ..api::State::default()
+    }
+}
+
+pub fn machine_state(inventory: &Inventory, name: &str, now: Timestamp) -> api::State {
+    with_standing(
+        &inventory.machine(name, now),
+        &inventory.machine_standing(name, now),
+    )
+}
+
+pub fn cluster_state(inventory: &Inventory, name: &str, now: Timestamp) -> api::State {
+    with_standing(
+        &inventory.cluster(name, now),
+        &inventory.cluster_standing(name, now),
+    )
+}
+
+fn with_standing(assessment: &Assessment, standing: &Standing) -> api::State {
+    api::State {
+        health_text: visible(&standing.health),
+        progress_text: visible(&standing.progress),
+        ..state(assessment)
     }
 }
 

@@ -282,6 +282,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosCluster",
+        "misspelt_acceptance",
+        "an entry of accept with an unknown setting",
+        "spec.accept: no change has the setting …; did you mean …?",
+    ),
+    (
+        "TalosCluster",
         "patches",
         "a new cluster or versionContract with which stored patches are invalid",
         "TalosConfigPatch … is invalid with the new contract: …",

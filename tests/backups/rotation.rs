@@ -361,7 +361,7 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
     check_output(
         &home
             .desk
-            .sh("ichor node remove worker-2 --unreachable", "worker-2\n")
+            .sh("ichor machine remove worker-2 --unreachable", "worker-2\n")
             .await?,
         0,
         &[],

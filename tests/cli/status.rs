@@ -57,8 +57,12 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
         .granted("viewer", &[], "list", "talosclusters")
         .await?;
 
-    let output = status_with(&viewer, "Cluster prod is working").await?;
-    check_output(&output, 3, &["WAITING FOR A PERSON Cluster prod: NoBackup"])?;
+    let output = status_with(&viewer, "Cluster prod: healthy, up to date").await?;
+    check_output(
+        &output,
+        3,
+        &["WAITING FOR A PERSON Cluster prod etcd has no backup"],
+    )?;
     let external =
         json!({"metadata": {"annotations": {"ichor.maesh.dev/external-backup": "true"}}});
     ensure!(
@@ -75,6 +79,11 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     );
     ensure!(status["clusters"]["prod"]["state"] == "Working", "{status}");
 
+    check_output(
+        &ichor_as(&viewer, "version").await?,
+        0,
+        &[concat!("controller ", env!("CARGO_PKG_VERSION"))],
+    )?;
     let name = worker.hostname();
     check_output(
         &ichor_as(&admin, &format!("node power-off {name} --yes")).await?,
@@ -85,8 +94,8 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     check_order(
         &output,
         &[
+            "Cluster prod: 1 of 2 healthy, waits for power",
             "Powered off by",
-            "Cluster prod is partly powered off: 1 of 2 machines healthy",
         ],
     )?;
     let output = ichor_as(&viewer, "cluster list").await?;
@@ -100,12 +109,12 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     check_output(&output, 0, &["state powered off", "power it on"])?;
 
     worker.power_on();
-    status_with(&viewer, "Cluster prod is working").await?;
+    status_with(&viewer, "Cluster prod: healthy, up to date").await?;
     worker.power_off();
     let output = status_with(&viewer, &format!("BROKEN {name}")).await?;
     check_output(&output, 1, &["Unreachable, and not ready since"])?;
     let hint = format!("ichor machine show {name} --cluster prod");
-    let output = ichor_as(&viewer, "status --cluster prod").await?;
+    let output = ichor_as(&viewer, "status prod").await?;
     check_output(&output, 1, &[&hint])?;
 
     // The Lease is made older, so that the test does not wait for a minute.

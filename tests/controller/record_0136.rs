@@ -182,7 +182,7 @@ async fn reclaim_of_an_approved_machine_points_to_remove_node() -> Result<()> {
     let status = request.reaches(ReclaimPhase::Refused).await?;
     let text = status.result.clone().unwrap_or_default();
     ensure!(
-        text.contains("Use Remove node") && text.contains("ichor node remove approved-worker-1"),
+        text.contains("Use Remove node") && text.contains("ichor machine remove approved-worker-1"),
         "{text}"
     );
     ensure!(!format!("{status:?}").contains("adopt"), "{status:?}");

@@ -97,7 +97,17 @@ async fn work_from_kubectl_waits_until_a_finding_is_gone_or_confirmed() -> Resul
     target.request("held", reboot.clone()).await?;
     target.waits("held", FINDING_UNCONFIRMED, finding).await?;
     let shown = ichor(&target, "status").await?;
-    ensure!(shown.out.contains("Unconfirmed"), "{shown:?}");
+    ensure!(
+        shown
+            .out
+            .contains("To go on anyway: ichor operation confirm held"),
+        "{shown:?}"
+    );
+    check_output(
+        &ichor(&target, "cluster accept held").await?,
+        0,
+        &["ichor operation confirm held"],
+    )?;
     let repair = ichor(&target, "node reboot held-worker-2 --yes --watch").await?;
     check_output(&repair, 0, &["has rebooted"])?;
     ensure!(!target.is_cordoned(&healthy).await?, "it was cordoned");

@@ -95,10 +95,10 @@ async fn healthy_machines_wait_for_their_window_and_the_work_runs_as_listed() ->
     home.set(json!({"talosVersion": "v1.14.3", "kubernetesVersion": "v1.33.1"}))
         .await?;
     let listed = [
-        "UPCOMING in cluster home",
+        "UPCOMING",
         "-02-29 00:00 UTC Reboot",
-        "-02-29 00:00 UTC Talos upgrade v1.14.3",
-        "-02-29 00:00 UTC Kubernetes upgrade v1.33.1",
+        "Talos upgrade v1.14.3",
+        "Kubernetes upgrade v1.33.1",
     ];
     home.prints("status", &listed).await?;
     home.prints("cluster show", &listed[1..]).await?;

@@ -339,7 +339,7 @@ test("HTML from a machine or an Event stays text, also on a phone", async ({ ali
   await expect(page.getByText("Conditions")).toBeVisible();
   await inspect(page, "node");
   await page.setViewportSize({ width: 360, height: 740 });
-  for (const section of ["Machines", "Add machine", "Operations", "Patches", "Access requests", "Cluster"]) {
+  for (const section of ["Machines", "Add machine", "Operations", "Patches", "Cluster"]) {
     await follow(page, section);
     expect(await page.evaluate(() => document.documentElement.scrollWidth), section).toBeLessThanOrEqual(360);
   }

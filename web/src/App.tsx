@@ -125,25 +125,27 @@ function Side(): JSX.Element {
         <img src={logo} alt="" width={26} height={26} /> Ichor
       </div>
       <nav aria-label="Sections">
-        {SECTIONS.map(([href, label, Icon]) => (
-          <Fragment key={href}>
-            <Link href={href} aria-current={href === section ? "page" : undefined}>
-              <Icon size={18} aria-hidden /> {href === "/" && isSingle ? "Cluster" : label}
-              {href === "/" && waiting > 0 && <span className="status waiting">{waiting}</span>}
-            </Link>
-            {href === "/" &&
-              below.map((name) => (
-                <Link
-                  key={name}
-                  href={`/clusters/${name}`}
-                  className="below"
-                  aria-current={path === `/clusters/${name}` ? "page" : undefined}
-                >
-                  {name}
-                </Link>
-              ))}
-          </Fragment>
-        ))}
+        {SECTIONS.filter(([href]) => href !== "/access" || href === section || live.accessRequests.length > 0).map(
+          ([href, label, Icon]) => (
+            <Fragment key={href}>
+              <Link href={href} aria-current={href === section ? "page" : undefined}>
+                <Icon size={18} aria-hidden /> {href === "/" && isSingle ? "Cluster" : label}
+                {href === "/" && waiting > 0 && <span className="status waiting">{waiting}</span>}
+              </Link>
+              {href === "/" &&
+                below.map((name) => (
+                  <Link
+                    key={name}
+                    href={`/clusters/${name}`}
+                    className="below"
+                    aria-current={path === `/clusters/${name}` ? "page" : undefined}
+                  >
+                    {name}
+                  </Link>
+                ))}
+            </Fragment>
+          ),
+        )}
       </nav>
       <Group gap={6} px={8} wrap="nowrap">
         <div style={{ flex: 1, minWidth: 0, maxWidth: "9rem" }}>

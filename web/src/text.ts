@@ -1,10 +1,16 @@
 import cronstrue from "cronstrue";
-import type { Machine, Operation, Patch } from "./api/client";
+import type { Machine, Operation, Patch, State } from "./api/client";
 
 /** `AwaitsApproval` becomes `Awaits approval`. */
 export function words(name: string): string {
   const text = name.replace(/([a-z])([A-Z])(?=[a-z])/g, (_, a: string, b: string) => `${a} ${b.toLowerCase()}`);
   return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+/** `Healthy, up to date`, or the word for the state of anything but a machine or a cluster. */
+export function standingOf(state?: State): string {
+  if (state?.healthText) return words([...new Set([state.healthText, state.progressText])].join(", "));
+  return state?.word === "Working" ? "Healthy" : words(state?.word ?? "NotKnown");
 }
 
 export function count(number: number, noun: string): string {
@@ -47,9 +53,16 @@ export function scheduleOf(cron: string, timeZone: string): string {
   }
 }
 
-/** `Sat 2 Jan, 02:00`, in the time zone of the browser. */
+/** `Sat 2 Jan, 02:00 CET`, in the time zone of the browser. */
 export function moment(time: string): string {
-  return new Date(time).toLocaleString("en-GB", { weekday: "short", day: "numeric", month: "short", hour: "2-digit", minute: "2-digit" });
+  return new Date(time).toLocaleString("en-GB", {
+    weekday: "short",
+    day: "numeric",
+    month: "short",
+    hour: "2-digit",
+    minute: "2-digit",
+    timeZoneName: "short",
+  });
 }
 
 /** Names the first entries of a list, and counts the others. */

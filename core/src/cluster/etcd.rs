@@ -81,7 +81,7 @@ return format!("the health of etcd is not known, because Ichor cannot reach its 
 }
 let name = Some(it.hostname.as_str()).filter(|name| !name.is_empty());
             format!(
-                "etcd member {} ({}) is not healthy, or its health is not known. If its machine is gone: ichor node remove {} --unreachable{}",
+                "etcd member {} ({}) is not healthy, or its health is not known. If its machine is gone: ichor machine remove {} --unreachable{}",
                 it.id,
                 it.hostname,
                 name.unwrap_or("NAME"),

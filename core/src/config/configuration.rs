@@ -119,6 +119,8 @@ pub struct Update {
     pub shared: Vec<IpAddr>,
     /// The differences that come only from a correction in Ichor [corrections-wait].
     pub corrections: Vec<Difference>,
+    /// Says which patch needs a reboot, if the change needs one.
+    pub reboot_cause: Option<String>,
 }
 
 /// Why no configuration can be rendered. The texts contain no secrets.
@@ -251,6 +253,13 @@ impl Objects {
             rendered.inventory = Arc::new(Some(inventory).into());
         }
         Ok(Update {
+            reboot_cause: super::reboot_cause::describe(
+                self,
+                current,
+                secrets,
+                &differences,
+                &parts,
+            ),
             rendered,
             parts,
             risks,

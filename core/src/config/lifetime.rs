@@ -29,9 +29,58 @@ impl Lifetime {
     }
 }
 
+/// Returns the setting that an entry probably means, if it has none that exists. A path has a dot or a space.
+pub fn meant_setting(entry: &Acceptance) -> Option<&'static str> {
+    use Acceptance as Name;
+    let known = [
+        Name::ENDPOINT,
+        Name::REMOVE_ADDRESS,
+        Name::SHARED_ADDRESS,
+        Name::CNI,
+        Name::KUBE_PRISM,
+        Name::DISK_ENCRYPTION,
+        Name::HOSTNAME,
+        Name::CLOSED_PORT,
+        Name::CLOSED_TO_PODS,
+        Name::OUTSIDE_SUBNETS,
+        Name::WITHOUT_VIP,
+        Name::TRY_AGAIN,
+        Name::NEXT_BOOT,
+        Name::PRUNED,
+        Name::UNTESTED_TALOS,
+        Name::OTHER_SETTINGS,
+        Name::OVERLAY,
+        Name::REMOVE_FROM_IMAGE,
+        Name::LAST_HEALTHY_NODE,
+        Name::CLOSED_BUDGET,
+        Name::LAST_REPLICA,
+        Name::BLOCKING_POD,
+        Name::CEPH_WARNING,
+    ];
+    let exists = known.contains(&entry.setting.as_str())
+        || entry.setting.contains(['.', ' '])
+        || ["debug", "persist"].contains(&entry.setting.as_str());
+    known
+        .into_iter()
+        .filter(|_| !exists)
+        .min_by_key(|name| strsim::levenshtein(name, &entry.setting))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_misspelt_setting_is_recognised() {
+        for (setting, want) in [
+            ("tryagain", Some("tryAgain")),
+            ("removeAdress", Some("removeAddress")),
+            ("cni", None),
+            ("machine.env.A", None),
+        ] {
+            assert_eq!(meant_setting(&Acceptance::new(setting, "x")), want);
+        }
+    }
 
     #[test]
     fn an_entry_stands_if_a_check_keeps_reading_it() {

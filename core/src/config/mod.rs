@@ -12,6 +12,7 @@ pub mod lifetime;
 pub mod migrate;
 pub mod patch_text;
 mod reach;
+mod reboot_cause;
 pub mod recipe;
 pub mod repeats;
 pub mod risks;

@@ -33,14 +33,14 @@ pub struct Inventory {
     pub controller: Assessment,
     /// The coming work.
     pub agenda: Agenda,
-    clusters: BTreeMap<String, ClusterDigest>,
-    machines: BTreeMap<String, MachineDigest>,
+    pub(super) clusters: BTreeMap<String, ClusterDigest>,
+    pub(super) machines: BTreeMap<String, MachineDigest>,
     /// The names of the approved machines, by cluster.
     members: BTreeMap<String, BTreeSet<String>>,
     /// By the name of the operation.
     activities: BTreeMap<String, Activities>,
     /// By kind and name.
-    others: BTreeMap<(&'static str, String), Item>,
+    pub(super) others: BTreeMap<(&'static str, String), Item>,
     /// The addresses of Nodes without a TalosMachine, by cluster (record 0136).
     orphans: BTreeMap<String, Vec<String>>,
     /// The kinds that the user may not read.
@@ -120,6 +120,21 @@ impl Inventory {
         } else {
             self.forbidden.remove(kind);
         }
+    }
+
+    /// Returns the name by which people and commands know a machine. Before its approval, that is its UUID.
+    pub fn label<'a>(&'a self, name: &'a str) -> &'a str {
+        self.machines
+            .get(name)
+            .filter(|machine| machine.is_approved)
+            .map_or(name, |machine| &machine.label)
+    }
+
+    /// Returns what an object of another kind is about.
+    pub fn subject(&self, kind: &'static str, name: &str) -> &str {
+        self.others
+            .get(&(kind, name.to_owned()))
+            .map_or("", |item| &item.subject)
     }
 
     /// Returns the name of the Node of a machine.
@@ -299,7 +314,7 @@ impl Inventory {
             .collect()
     }
 
-    fn members<'a>(
+    pub(super) fn members<'a>(
         &'a self,
         cluster: &'a str,
     ) -> impl Iterator<Item = (&'a String, &'a MachineDigest)> {
@@ -307,7 +322,11 @@ impl Inventory {
         names.filter_map(|name| self.machines.get_key_value(name))
     }
 
-    fn levels<'a>(&'a self, cluster: &'a str, now: Timestamp) -> Vec<(&'a MachineDigest, Level)> {
+    pub(super) fn levels<'a>(
+        &'a self,
+        cluster: &'a str,
+        now: Timestamp,
+    ) -> Vec<(&'a MachineDigest, Level)> {
         let level = |(name, machine): (&String, &'a MachineDigest)| {
             (
                 machine,
@@ -336,6 +355,15 @@ fn shared_item(cluster: &str, mut members: Vec<Member<'_>>) -> Item {
     let labels: Vec<_> = members.iter().map(|it| it.label.to_owned()).collect();
     let (mut subject, mut assessment) = (labels[0].clone(), members[0].assessment.clone());
     if members.len() > 1 {
+        let cause = assessment.cause();
+        let is_shared = members
+            .iter()
+            .all(|member| member.assessment.cause() == cause);
+        assessment.cause = Some(if is_shared {
+            cause.to_owned()
+        } else {
+            format!("for {subject}: {cause}")
+        });
         assessment.message = format!("{}. For {subject}: {}", listed(&labels), assessment.message);
         subject = format!("{} machines", members.len());
     }

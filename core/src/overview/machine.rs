@@ -8,9 +8,10 @@ use crate::machines::LONG_WAITS;
 use crate::node::membership::{
     condition_of, has_joined, health, is_in_maintenance, is_ready, is_running, ready,
 };
+use crate::support::text::listed;
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
-    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, LOCKED_OUT, READY, STALLED,
+    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, LOCKED_OUT, NEEDS_REBOOT, READY, STALLED,
     VERSIONS_DIFFER, health::UNHEALTHY, machine as reason,
 };
 use ichor_crds::{Approval, TalosMachine};
@@ -19,9 +20,9 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 
 /// The reason of a machine that waits for an approval.
-const AWAITS_APPROVAL: &str = "AwaitsApproval";
+pub(super) const AWAITS_APPROVAL: &str = "AwaitsApproval";
 /// The reason of a machine that does not answer.
-const UNREACHABLE: &str = "Unreachable";
+pub(super) const UNREACHABLE: &str = "Unreachable";
 
 /// Ichor is changing the machine, or the machine waits for its turn.
 const IN_PROGRESS: [&str; 11] = [
@@ -211,7 +212,8 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
     let ready = ready(machine);
     if awaits_approval(machine) {
         let message = ready.map_or("", |it| it.message.as_str());
-        return Assessment::new(Level::Waiting, AWAITS_APPROVAL, message);
+        return Assessment::new(Level::Waiting, AWAITS_APPROVAL, message)
+            .because("waits in maintenance mode for an approval");
     }
     // Just after an approval, the condition is still from before.
     let Some(ready) = ready.filter(|it| it.reason != reason::AWAITING_APPROVAL) else {
@@ -221,8 +223,9 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
     if ready.status == "True" {
         return Assessment::new(Level::Working, READY, &ready.message);
     }
-    if fault(machine).is_some() && LONG_WAITS.contains(&ready.reason.as_str()) {
-        return Assessment::new(Level::Broken, reason::UNHEALTHY, &ready.message);
+    if let Some(fault) = fault(machine).filter(|_| LONG_WAITS.contains(&ready.reason.as_str())) {
+        return Assessment::new(Level::Broken, reason::UNHEALTHY, &ready.message)
+            .because(&fault.message);
     }
     let waits_its_turn = [
         reason::CHANGE_PENDING,
@@ -252,11 +255,32 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         why if IN_PROGRESS.contains(&why) && !is_true(machine, STALLED) => Level::InProgress,
         _ => Level::Broken,
     };
-    let assessment = Assessment::new(level, &ready.reason, &ready.message);
+    let assessment = Assessment {
+        cause: cause(machine, &ready.reason),
+        ..Assessment::new(level, &ready.reason, &ready.message)
+    };
     if level == Level::InProgress && ready.reason == reason::OUTSIDE_WINDOW {
         return assessment.called(SCHEDULED);
     }
     assessment
+}
+
+/// Returns the cause of a wait whose message also has a command or a date.
+fn cause(machine: &TalosMachine, why: &str) -> Option<String> {
+    match why {
+        reason::REBOOT_REQUIRED | reason::OUTSIDE_WINDOW => {
+            Some(condition_of(machine, NEEDS_REBOOT)?.message.clone())
+        }
+        reason::AWAITING_ACCEPTANCE => {
+            let changes = machine.status.as_ref()?.awaiting_acceptance.iter();
+            let settings: Vec<_> = changes.map(|change| change.setting.clone()).collect();
+            Some(format!(
+                "a change needs an acceptance: {}",
+                listed(&settings)
+            ))
+        }
+        _ => None,
+    }
 }
 
 /// Returns the condition `Healthy` of a machine that runs, but fails the health check.

@@ -6,19 +6,23 @@
 
 mod activities;
 mod agenda;
+mod brief;
 mod cluster;
 mod controller;
 mod inventory;
 mod machine;
+mod standing;
 #[cfg(test)]
 mod tests;
 
 pub use activities::Activities;
 pub use agenda::{Agenda, Appointment};
+pub use brief::{Brief, briefs};
 pub use cluster::{ClusterDigest, ETCD_FULL, QUORUM_LOST};
 pub use controller::{LEADER_LEASE, controller, controller_not_known};
 pub use inventory::{Digest, Inventory};
 pub use machine::{MachineDigest, awaits_approval};
+pub use standing::Standing;
 
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
@@ -69,9 +73,12 @@ pub struct Assessment {
     pub reason: String,
     /// The cause and the remedy. It may be empty.
     pub message: String,
-    /// The state for people, in lists, `show`, `ichor status` and the page. It is the name of the level, or a more exact one.
+    /// The state in piped lists and the API of the page. It is the name of the level, or a more exact one.
     #[serde(skip)]
     pub word: &'static str,
+    /// The cause alone, if the message says more.
+    #[serde(skip)]
+    cause: Option<String>,
 }
 
 impl Assessment {
@@ -82,6 +89,7 @@ impl Assessment {
             reason: reason.to_owned(),
             message: message.into(),
             word: level.word(),
+            cause: None,
         }
     }
 
@@ -89,6 +97,20 @@ impl Assessment {
     #[must_use]
     pub fn called(self, word: &'static str) -> Self {
         Self { word, ..self }
+    }
+
+    /// Sets the cause, for views that offer the remedy themselves.
+    #[must_use]
+    pub fn because(self, cause: impl Into<String>) -> Self {
+        Self {
+            cause: Some(cause.into()),
+            ..self
+        }
+    }
+
+    /// Returns that cause, or else the message.
+    pub fn cause(&self) -> &str {
+        self.cause.as_deref().unwrap_or(&self.message)
     }
 
     /// Returns the word as a part of a sentence.
@@ -99,13 +121,29 @@ impl Assessment {
         if self.word == Level::Waiting.word() {
             return "waiting for a person".to_owned();
         }
-        let mut text = String::new();
-        for letter in self.word.chars() {
-            text.extend((letter.is_uppercase() && !text.is_empty()).then_some(' '));
-            text.push(letter.to_ascii_lowercase());
+        if self.word == Level::Working.word() {
+            return "healthy".to_owned();
         }
-        text
+        spaced(self.word)
     }
+}
+
+/// Turns `TryingAPIServer` into `trying API server`.
+fn spaced(name: &str) -> String {
+    let mut text = String::new();
+    let mut letters = name.chars().peekable();
+    while let Some(letter) = letters.next() {
+        let starts_word =
+            letter.is_uppercase() && letters.peek().is_some_and(char::is_ascii_lowercase);
+        let follows_word = letter.is_uppercase() && text.ends_with(char::is_lowercase);
+        text.extend(((starts_word || follows_word) && !text.is_empty()).then_some(' '));
+        text.push(if starts_word {
+            letter.to_ascii_lowercase()
+        } else {
+            letter
+        });
+    }
+    text
 }
 
 /// An entry in the list of everything that is not simply working.

@@ -158,12 +158,12 @@ fn approved_machine_uses_remove_node(case: &Case) -> Option<Verdict> {
     let flag = namespace_flag(case.namespace);
     let instead = if machine.sign == Sign::Hardware {
         format!(
-            ": the serial number and a MAC address match, and only the UUID has changed. Remove node (ichor node remove {name}) does not recognize it \
+            ": the serial number and a MAC address match, and only the UUID has changed. Remove node (ichor machine remove {name}) does not recognize it \
              any more, so {}",
             abandon()
         )
     } else {
-        format!(". Use Remove node: ichor node remove {name}{flag}")
+        format!(". Use Remove node: ichor machine remove {name}{flag}")
     };
     Some(Verdict::Refuse(format!(
         "{address} is the approved machine {} ({name}) of cluster {cluster}{instead}",

@@ -53,7 +53,7 @@ use std::collections::BTreeMap;
     // Approved machines are assumed to be configured, because they may have been restored without a status, and so is a
     // configured one whose approval was revoked. The policy ichor-approve controls who may revoke an approval.
     validation = Rule::new(format!("(oldSelf.spec.approval != 'Approved' && (!has(self.status) || !has(self.status.appliedHash))) || !has(oldSelf.spec.role) || ({})", crate::rules::same_of_spec("role")))
-        .message("the role of an approved machine cannot change; remove the machine with \"ichor node remove\" and approve it again")
+        .message("the role of an approved machine cannot change; remove the machine with \"ichor machine remove\" and approve it again")
         .field_path(".spec.role"),
     validation = Rule::new("self.spec.identity.uuid == self.metadata.name").message("a TalosMachine is named by its lower-case SMBIOS UUID: metadata.name and spec.identity.uuid must be equal")
 )]
@@ -70,7 +70,7 @@ use std::collections::BTreeMap;
         .field_path(".network.interface")
         .optional_old_self(true),
     validation = Rule::new("oldSelf.approval != 'Approved' || (has(self.clusterRef) == has(oldSelf.clusterRef) && (!has(self.clusterRef) || self.clusterRef == oldSelf.clusterRef))")
-        .message("clusterRef of an approved machine cannot change; remove the machine with \"ichor node remove\" and approve it in the other cluster")
+        .message("clusterRef of an approved machine cannot change; remove the machine with \"ichor machine remove\" and approve it in the other cluster")
         .field_path(".clusterRef"),
 )]
 pub struct TalosMachineSpec {

@@ -28,7 +28,7 @@ use serde::{Deserialize, Serialize};
     selectable = ".spec.clusterRef.name",
     category = "ichor",
     derive = "PartialEq",
-    validation = Rule::new("size(self.metadata.name) <= 63").message("the name of an operation may have at most 63 characters, because Jobs and labels contain it"),
+    validation = Rule::new("size(self.metadata.name) <= 63").message("the name of an operation is required, and may have at most 63 characters, because Jobs and labels contain it"),
     validation = Rule::new("self.spec.kind != 'etcdRestore' || !has(self.status) || !(has(self.status.startedAt) || self.status.phase == 'InProgress') || !has(self.spec.paused) || !self.spec.paused || (has(oldSelf.spec.paused) && oldSelf.spec.paused)")
         .message("an etcd restore cannot be paused after it has started")
         .field_path(".spec.paused"),

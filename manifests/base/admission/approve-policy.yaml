@@ -74,7 +74,7 @@ spec:
     reason: Forbidden
     messageExpression: >-
       'spec.approval: Forbidden: the approval of a machine cannot be revoked without the annotation ichor.maesh.dev/abandon: ' +
-      'the machine keeps running with the keys of the cluster. To remove it: ichor node remove ' + request.name +
+      'the machine keeps running with the keys of the cluster. To remove it: ichor machine remove ' + request.name +
       '. To revoke only the approval: kubectl annotate talosmachine ' + request.name + ' -n ' + request.namespace +
       ' ichor.maesh.dev/abandon=true, then change spec.approval'
   - expression: "!variables.approves || !variables.abandoned"

@@ -278,7 +278,7 @@ async fn install(connection: &Connection, image: &str) -> Answer {
             } else {
                 (
                     NotCarriedOut::Failed,
-                    "It may have written a part of the image. Fix the cause, reboot the machine with ichor node reboot",
+                    "It may have written a part of the image. Fix the cause, reboot the machine with ichor machine reboot",
                 )
             };
             let why = format!(

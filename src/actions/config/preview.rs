@@ -9,9 +9,12 @@ use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::patch_text::{concealed, concealed_from_reader};
 use ichor_core::config::risks::Risks;
 use ichor_core::config::target::applies;
+use ichor_core::machines::condition_of;
 use ichor_core::machines::patches::hostnames;
 use ichor_core::operations::reboot_policy::is_rolling;
+use ichor_core::operations::steps::window::recurrence;
 use ichor_core::support::version::too_old;
+use ichor_crds::conditions::NEEDS_REBOOT;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };
@@ -20,8 +23,6 @@ use ichor_machineconfig::{
 };
 use kube::ResourceExt;
 use std::fmt;
-
-const REBOOTS: &str = "the cluster has rebootPolicy: rolling, so Ichor drains and reboots these machines by itself. ichor operation list shows the progress";
 
 /// The objects that determine the configurations of a cluster's machines.
 #[derive(Clone, Debug)]
@@ -261,7 +262,16 @@ fn compare(
         _ => format!("waits for this entry in spec.accept: {}", it.acceptance()),
     });
     let reboots = is_rolling(&after.cluster) && effect(&differences) == Effect::Reboot;
-    let reboot = reboots.then(|| REBOOTS.to_owned());
+    let reboot = reboots.then(|| reboots_when(&after.cluster));
+    let staged = condition_of(&after.machine, NEEDS_REBOOT)
+        .filter(|_| !differences.is_empty() && effect(&differences) == Effect::Immediate);
+    let reboot = reboot.or(staged.map(|staged| {
+        format!(
+            "it takes effect only with the next reboot{}, because {}",
+            in_window(&after.cluster),
+            staged.message
+        )
+    }));
     let warnings = verdict
         .notes()
         .into_iter()
@@ -269,6 +279,27 @@ fn compare(
         .chain(reboot)
         .collect();
     Ok((shown, warnings))
+}
+
+fn reboots_when(cluster: &TalosCluster) -> String {
+    format!(
+        "the cluster has rebootPolicy: rolling, so Ichor drains and reboots these machines by itself{}. ichor operation list shows the progress",
+        in_window(cluster)
+    )
+}
+
+/// ` (Saturday 22:00 UTC)`, if the reboot policy has windows.
+fn in_window(cluster: &TalosCluster) -> String {
+    let windows: Vec<_> = cluster
+        .spec
+        .maintenance_windows
+        .iter()
+        .map(recurrence)
+        .collect();
+    if windows.is_empty() || !is_rolling(cluster) {
+        return String::new();
+    }
+    format!(" ({})", windows.join(" or "))
 }
 
 impl Preview {

@@ -16,5 +16,5 @@ pub use planned::planned_machines;
 pub use preview::{MachineUpgrade, Preview, preview};
 pub use progress::{about, headline, kind_title, machine_state, progress, stages, steps, title};
 pub use readings::{VOLUMES, in_time};
-pub use request::{ClusterRequest, NodeRequest, new_operation, new_restore, refusal};
+pub use request::{ClusterRequest, NodeRequest, blocker, new_operation, new_restore, refusal};
 pub use state::{State, failure, message, unconfirmed_findings, word};

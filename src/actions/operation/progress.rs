@@ -55,6 +55,7 @@ pub fn progress(operation: &TalosOperation) -> String {
             }
         }
         None if machines.is_empty() => String::new(),
+        None if phase == OperationPhase::ShutDown => format!("{count} powered on again"),
         None if all.is_empty() => count,
         None => {
             let done = all

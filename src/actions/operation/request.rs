@@ -210,6 +210,25 @@ pub async fn refusal(
     client: &Client,
     operation: &TalosOperation,
 ) -> Result<Option<String>, ActionError> {
+    let first = blocker(client, operation).await?;
+    Ok(first
+        .as_ref()
+        .map(|other| match Request::of(&operation.spec) {
+            Request::EtcdDefragment(_) if Kind::of(&other.spec).is_rollout() => {
+                format!(
+                    "{}. With --now, a defragmentation passes a paused rollout",
+                    unfinished(other)
+                )
+            }
+            _ => unfinished(other),
+        }))
+}
+
+/// Returns the operation that must end before this one.
+pub async fn blocker(
+    client: &Client,
+    operation: &TalosOperation,
+) -> Result<Option<TalosOperation>, ActionError> {
     let namespace = operation.namespace().unwrap_or_default();
     let its = of_cluster(&operation.spec.cluster_ref.name);
     let others = object::list::<TalosOperation>(client, &namespace, &its).await?;
@@ -218,15 +237,7 @@ pub async fn refusal(
     let first = others
         .iter()
         .find(|other| waits_for(&operation.spec, other));
-    Ok(first.map(|other| match Request::of(&operation.spec) {
-        Request::EtcdDefragment(_) if Kind::of(&other.spec).is_rollout() => {
-            format!(
-                "{}. With --now, a defragmentation passes a paused rollout",
-                unfinished(other)
-            )
-        }
-        _ => unfinished(other),
-    }))
+    Ok(first.map(|other| TalosOperation::clone(other)))
 }
 
 /// The refusal in the words of record 0067, with the command that shows the operation.

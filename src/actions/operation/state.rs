@@ -4,7 +4,7 @@ use crate::actions::text::ichor_command;
 use ichor_core::operations::preflight::{losses, unaccepted, unconfirmed_claims};
 use ichor_core::operations::queue::{is_scheduled, waiting_reason};
 use ichor_core::operations::shutdown::is_incomplete;
-use ichor_core::operations::{Kind, Request, was_withdrawn};
+use ichor_core::operations::{Request, was_withdrawn};
 use ichor_core::overview::SCHEDULED;
 use ichor_crds::conditions::operation::COMPLETED;
 use ichor_crds::conditions::{
@@ -56,25 +56,20 @@ impl<'a> State<'a> {
             operation.namespace().unwrap_or_default(),
         );
         let command = |verb: &str| ichor_command(&format!("operation {verb} {name}"), &namespace);
-        // The request of a rollout cannot be edited, and keeps the next one waiting.
-        let cancel = if Kind::of(&operation.spec).is_rollout() {
-            "Deleting the TalosOperation cancels it. "
-        } else {
-            ""
-        };
         match self {
             Self::Working if is_unreachable(operation) => format!(
-                "The machine does not answer, so check its power and its console. To cancel: kubectl delete talosoperation {name} -n {namespace}"
+                "The machine does not answer, so check its power and its console. To cancel: {}",
+                command("cancel")
             ),
             Self::Working if waiting_reason(operation) == Some(OUTSIDE_WINDOW) => {
-                format!("{cancel}To start it now: {}", command("resume --now"))
+                format!("To start it now: {}", command("resume --now"))
             }
-            Self::Working => format!("{cancel}To follow it: {}", command("follow")),
+            Self::Working => format!("To follow it: {}", command("follow")),
             Self::ShutDown => format!(
-                "Power on all machines. The operation then completes by itself. If a machine never returns: \
-                 kubectl delete talosoperation {name} -n {namespace}"
+                "Power on all machines. The operation then completes by itself. If a machine never returns: {}",
+                command("cancel")
             ),
-            Self::Paused => format!("It is paused. To continue: {}", command("resume")),
+            Self::Paused => format!("To continue: {}", command("resume")),
             Self::Unconfirmed if unconfirmed_claims(operation).is_empty() => {
                 let fixed = match failure(operation) {
                     Some(_) => format!("After fixing the cause: {}", command("resume")),
@@ -83,10 +78,10 @@ impl<'a> State<'a> {
                 format!("{fixed}. To go on anyway: {}", command("confirm"))
             }
             Self::Unconfirmed => format!(
-                "Deleting the TalosOperation cancels it. To destroy the data: {}",
+                "Save the data, or cancel the operation. To destroy the data: {}",
                 command("confirm")
             ),
-            Self::Failed(_) => format!("{cancel}After fixing the cause: {}", command("resume")),
+            Self::Failed(_) => format!("After fixing the cause: {}", command("resume")),
             Self::Copied => format!(
                 "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all: \
                  kubectl annotate talosoperation {name} -n {namespace} {COPIED}-"

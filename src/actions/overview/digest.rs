@@ -4,7 +4,7 @@ use crate::actions::conditions::{find, if_true};
 use crate::actions::{operation, reclaim};
 use ichor_core::overview::{
     Activities, Agenda, Assessment, ClusterDigest, Digest, Inventory, Item, Level, MachineDigest,
-    controller_not_known,
+    SCHEDULED, controller_not_known,
 };
 use ichor_core::{InPart, cluster::access};
 use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
@@ -65,7 +65,12 @@ impl Assessed for TalosOperation {
         };
         let parts = [assessment.message.trim_end_matches('.'), &more];
         let parts: Vec<_> = parts.into_iter().filter(|it| !it.is_empty()).collect();
-        assessment.message = parts.join(". ");
+        let whole = parts.join(". ");
+        if state != operation::State::Working {
+            let cause = assessment.cause().to_owned();
+            assessment = assessment.because(cause);
+        }
+        assessment.message = whole;
         let item = item(
             self,
             &self.spec.cluster_ref.name,
@@ -181,6 +186,7 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
         State::Unconfirmed => {
             let text = operation::failure(object).unwrap_or(message);
             Assessment::new(Level::Waiting, "Unconfirmed", text)
+                .because(operation::unconfirmed_findings(object).join("\n"))
         }
         State::Copied => {
             Assessment::new(Level::Inactive, "NotCarriedOut", State::Copied.next(object))
@@ -253,6 +259,10 @@ pub fn assess_patch(patch: &TalosConfigPatch) -> Assessment {
         reason::EXISTING_CLUSTER => Level::Waiting,
         _ if ready.status == "True" || is_applied => {
             return Assessment::new(Level::Working, READY, "").called("Applied");
+        }
+        _ if if_true(conditions, WAITING).is_some() => {
+            return Assessment::new(Level::InProgress, &ready.reason, &ready.message)
+                .called(SCHEDULED);
         }
         _ => Level::InProgress,
     };

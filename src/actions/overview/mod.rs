@@ -7,4 +7,6 @@ pub use digest::{
     Assessed, assess_access, assess_alone, assess_backup, assess_operation, assess_patch,
     assess_reclaim,
 };
-pub use read::{of_kind, of_machine, of_namespace, of_one_cluster, read_controller};
+pub use read::{
+    awaited_command, of_kind, of_machine, of_namespace, of_one_cluster, read_controller,
+};

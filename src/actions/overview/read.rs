@@ -4,11 +4,15 @@ use super::Assessed;
 use crate::actions::discovery;
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::{Namespaced, of_cluster};
+use crate::actions::text::ichor_command;
 use crate::runtime::clock;
 use http_body_util::BodyExt as _;
 use ichor_core::Parsed;
-use ichor_core::overview::{Assessment, Inventory, LEADER_LEASE, controller, controller_not_known};
+use ichor_core::overview::{
+    Assessment, Inventory, LEADER_LEASE, briefs, controller, controller_not_known,
+};
 use ichor_core::setup::discovery::Reason;
+use ichor_core::support::text::listed;
 use ichor_crds::{
     Approval, MachineReclaim, NodeAddress, TalosAccessRequest, TalosCluster, TalosConfigPatch,
     TalosEtcdBackup, TalosMachine, TalosOperation,
@@ -157,6 +161,27 @@ pub async fn of_namespace(client: &Client, namespace: &str) -> Result<Inventory,
             .set_orphans(&cluster, orphans.iter().map(ToString::to_string).collect());
     }
     Ok(reader.inventory)
+}
+
+/// Says which of `resume`, `confirm` and `accept` a cluster waits for. It is only advice, so a failed read gives none.
+pub async fn awaited_command(client: &Client, namespace: &str, cluster: &str) -> Option<String> {
+    let inventory = of_kind::<TalosMachine>(client, namespace, &of_cluster(cluster))
+        .await
+        .ok()?;
+    let mut items = inventory.items(clock::now());
+    items.retain(|item| {
+        item.cluster == cluster
+            && ["Failed", "Paused", "Unconfirmed", "AwaitingAcceptance"]
+                .contains(&item.assessment.reason.as_str())
+    });
+    briefs(&items, &inventory).into_iter().find_map(|brief| {
+        let (purpose, arguments) = brief.command?;
+        Some(format!(
+            "Waiting for you: {}. {purpose}: {}",
+            listed(&brief.subjects),
+            ichor_command(&arguments, namespace)
+        ))
+    })
 }
 
 struct Reader<'a> {

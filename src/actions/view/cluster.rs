@@ -115,12 +115,14 @@ pub fn cluster_view(
 pub fn agenda_lines(agenda: &[Appointment]) -> Vec<String> {
     let width = agenda.iter().map(|it| it.when.len()).max();
     let width = width.unwrap_or_default();
-    let line = |it: &Appointment| {
+    let line = |(index, it): (usize, &Appointment)| {
+        let is_repeated = index > 0 && agenda[index - 1].when == it.when;
+        let when = if is_repeated { "" } else { &it.when };
         let name = it.operation.as_ref().map(|name| format!(" ({name})"));
         let name = name.unwrap_or_default();
-        visible(&format!("{:width$}   {}{name}", it.when, it.subject))
+        visible(&format!("{when:width$}   {}{name}", it.subject))
     };
-    agenda.iter().map(line).collect()
+    agenda.iter().enumerate().map(line).collect()
 }
 
 /// `about 640 MiB of a quota of 2.0 GiB, about 256 MiB in use, alarm NOSPACE`

@@ -41,7 +41,9 @@ fn entry(machine: &str, operation: &TalosOperation) -> Option<(String, String)> 
     let started = own.and_then(|it| it.started_at.clone());
     let time = minute(started.or(operation.creation_timestamp())?.0);
     let user = operation.annotations().get(REQUESTED_BY);
-    let user = user.map_or("an unknown user", String::as_str);
+    let user = user.map_or("an unknown user".to_owned(), |user| {
+        crate::actions::text::requester(user, operation.labels())
+    });
     let text = format!("{time}, by {user}, {}", word(operation));
     Some((operation.name_any(), visible(&text)))
 }

@@ -18,12 +18,13 @@ pub use operation::operation_view;
 pub use vitals::vitals_view;
 
 use super::conditions::{find, if_true};
-use super::rows::{Row, paragraph, row, visible};
-use super::text::ichor_command;
+use super::rows::{Row, paragraph, row};
+use super::text::{ichor_command, requester};
 use ichor_core::overview::{Assessment, Level};
 use ichor_crds::REQUESTED_BY;
 use ichor_crds::conditions::{
-    CILIUM, HEALTHY, LOCKED_OUT, MAINS_POWER, PAUSED, READY, RECONCILING, REMOVAL, STALLED,
+    CILIUM, HEALTHY, LOCKED_OUT, MAINS_POWER, NEEDS_REBOOT, PAUSED, READY, RECONCILING, REMOVAL,
+    STALLED,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -37,7 +38,7 @@ const WAITING: &str = "You have to act. Ichor waits until the problem is solved.
 fn name_and_creator(object: &impl ResourceExt) -> String {
     let name = object.name_any();
     match object.annotations().get(REQUESTED_BY) {
-        Some(user) => format!("{name}, created by {}", visible(user)),
+        Some(user) => format!("{name}, created by {}", requester(user, object.labels())),
         None => name,
     }
 }
@@ -125,6 +126,7 @@ fn other_conditions(conditions: &[Condition]) -> impl Iterator<Item = Row> {
             // These say the same as `Ready`, for tools that do not know Ichor.
             READY | RECONCILING | STALLED | ichor_crds::conditions::WAITING => return None,
             PAUSED => "paused",
+            NEEDS_REBOOT => "reboot",
             REMOVAL => "removal",
             _ => "warning",
         };

@@ -1,7 +1,9 @@
 //! The view of a TalosOperation.
 
 use super::{View, name_and_creator, unreported};
-use crate::actions::operation::{State, failure, headline, message, stages, steps};
+use crate::actions::operation::{
+    State, failure, headline, message, stages, steps, unconfirmed_findings,
+};
 use crate::actions::rows::{Row, list, paragraph, row};
 use ichor_core::overview::minute;
 use ichor_crds::{MachineOperationPhase, TalosOperation};
@@ -42,7 +44,14 @@ pub fn operation_view(operation: &TalosOperation, planned: &[String], now: Times
         rows.push(list("planned", planned.iter().cloned()));
     }
     rows.extend(failure(operation).map(|reason| paragraph("failed", reason)));
-    rows.extend(message(operation).map(|message| paragraph("message", message)));
+    // The stored message of a held operation also has the remedy for kubectl.
+    let findings = unconfirmed_findings(operation);
+    rows.extend(findings.iter().map(|finding| paragraph("held", finding)));
+    rows.extend(
+        message(operation)
+            .filter(|_| findings.is_empty())
+            .map(|message| paragraph("message", message)),
+    );
     let next = match (State::of(operation), &operation.status) {
         (State::Working, None) => unreported(&operation.namespace().unwrap_or_default()),
         (state, _) => state.next(operation),

@@ -4,7 +4,7 @@ use crate::actions::access;
 use crate::actions::rows::Row;
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
-use crate::cli::objects::{self, ListArgs};
+use crate::cli::objects::{self, ClusterListArgs};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
@@ -15,7 +15,7 @@ use ichor_crds::AccessApproval;
 #[derive(Debug, clap::Subcommand)]
 pub enum AccessCommand {
     /// List requests for access to the Talos API.
-    List(ListArgs),
+    List(ClusterListArgs),
     /// Show the request of another person, and approve it.
     Approve {
         /// The request.

@@ -22,6 +22,9 @@ use std::path::{Path, PathBuf};
 #[derive(Debug, clap::Args)]
 #[group(skip)]
 pub struct ListArgs {
+    /// Only list the backups of this cluster.
+    #[arg(long, value_name = "NAME", value_parser = crate::runtime::names::object, conflicts_with_all = ["name", "from"])]
+    cluster: Option<String>,
     #[command(flatten)]
     source: SourceArgs,
     #[command(flatten)]
@@ -78,7 +81,7 @@ pub async fn list(args: &ListArgs) -> Result<Outcome> {
                 )
             }
             (None, None) => {
-                list_backups(&args.list).await?;
+                list_backups(&args.list, args.cluster.as_deref()).await?;
                 let all = object::list::<TalosEtcdBackup>(
                     &kube.client().await?,
                     kube.namespace(),
@@ -88,6 +91,11 @@ pub async fn list(args: &ListArgs) -> Result<Outcome> {
                 warn(
                     &all.into_iter()
                         .filter_map(|it| it.try_parse().ok())
+                        .filter(|backup: &TalosEtcdBackup| {
+                            args.cluster
+                                .iter()
+                                .all(|name| *name == backup.spec.cluster_ref.name)
+                        })
                         .collect::<Vec<_>>(),
                 );
                 return Ok(Outcome::Done);

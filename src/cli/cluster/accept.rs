@@ -1,6 +1,7 @@
 //! `ichor cluster accept` [accept-risky-changes].
 
 use crate::actions::acceptance::{self, Pending, describe, untested_talos};
+use crate::actions::overview::awaited_command;
 use crate::actions::rows::{self, visible};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
@@ -53,6 +54,9 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
             None => format!("no machine of cluster {name} is waiting for an acceptance"),
         };
         screen.print(&[Line::step(Label::Done, text)])?;
+        if let Some(text) = Box::pin(awaited_command(&client, namespace, name)).await {
+            screen.print(&[Line::step(Label::Waiting, text)])?;
+        }
         return Ok(Outcome::Done);
     }
     screen.print(&diff(name, &pending))?;

@@ -180,7 +180,7 @@ pub struct PatchArgs {
     #[arg(long)]
     pub yes: bool,
     /// Change nothing, and print the TalosConfigPatch. The differences go to standard error.
-    #[arg(long, conflicts_with = "yes")]
+    #[arg(long, visible_alias = "dry-run", conflicts_with = "yes")]
     pub print: bool,
     /// Flags of the connection.
     #[command(flatten)]

@@ -46,7 +46,11 @@ pub struct LogsArgs {
 
 /// Prints a log of a machine.
 pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
-    if let Some(talosconfig) = &args.talosconfig {
+    let talosconfig = match &args.talosconfig {
+        Some(file) => Some(file.clone()),
+        None => Box::pin(direct::fallback(&args.name, &args.kube)).await,
+    };
+    if let Some(talosconfig) = &talosconfig {
         let connection = direct::connect(&args.name, talosconfig).await?;
         let log = LogReader::open(&connection, &args.service, args.tail, args.follow).await?;
         if args.follow {

@@ -1,5 +1,6 @@
 //! The commands `list` and `show`. They read objects with the rights of the user, and add the states of the overview to what kubectl shows.
 
+mod people;
 mod states;
 mod table;
 
@@ -27,8 +28,8 @@ use ichor_core::overview::{Assessment, Level};
 use ichor_crds::text::escape_lines;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine, TalosOperation};
 use kube::api::{DynamicObject, ListParams};
-use kube::{Client, Resource as _, ResourceExt};
-use std::io::Write as _;
+use kube::{Client, ResourceExt};
+use std::io::{IsTerminal as _, Write as _};
 use std::path::PathBuf;
 pub use table::Table;
 
@@ -59,7 +60,7 @@ impl Format {
     }
 }
 
-/// Arguments of `ichor cluster list` and `ichor access list`.
+/// Arguments of every `list`.
 #[derive(Debug, clap::Args)]
 pub struct ListArgs {
     /// Output format; "wide" is a table with more columns.
@@ -77,7 +78,7 @@ pub struct ListArgs {
     pub kube: KubeArgs,
 }
 
-/// Arguments of `ichor machine list` and `ichor operation list`.
+/// Arguments of a `list` of objects that belong to clusters.
 #[derive(Debug, clap::Args)]
 pub struct ClusterListArgs {
     /// Only list the objects of this cluster.
@@ -169,20 +170,20 @@ pub async fn list_operations(args: &ClusterListArgs) -> anyhow::Result<Outcome> 
 }
 
 /// Lists backups.
-pub async fn list_backups(args: &ListArgs) -> anyhow::Result<Outcome> {
+pub async fn list_backups(args: &ListArgs, cluster: Option<&str>) -> anyhow::Result<Outcome> {
     list::<ichor_crds::TalosEtcdBackup>(
         args,
-        None,
+        cluster,
         "To see how to create one: ichor backup create --help",
     )
     .await
 }
 
 /// Lists requests for access to the Talos API.
-pub async fn list_access_requests(args: &ListArgs) -> anyhow::Result<Outcome> {
-    let request = ichor_command("talosconfig --reason TEXT", args.kube.namespace());
+pub async fn list_access_requests(args: &ClusterListArgs) -> anyhow::Result<Outcome> {
+    let request = ichor_command("talosconfig --reason TEXT", args.list.kube.namespace());
     let next = format!("To request access: {request}");
-    list::<ichor_crds::TalosAccessRequest>(args, None, &next).await
+    list::<ichor_crds::TalosAccessRequest>(&args.list, args.cluster.as_deref(), &next).await
 }
 
 /// Shows a cluster with its machines.
@@ -204,7 +205,15 @@ pub async fn show_cluster(args: &ShowClusterArgs) -> anyhow::Result<Outcome> {
 
 /// Shows a machine.
 pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
-    if let Some(talosconfig) = &args.talosconfig {
+    let mut talosconfig = args.talosconfig.clone();
+    if talosconfig.is_none() && args.show.view.output.is_none() {
+        talosconfig = Box::pin(super::direct::fallback(
+            &args.show.name,
+            &args.show.view.kube,
+        ))
+        .await;
+    }
+    if let Some(talosconfig) = &talosconfig {
         let connection = super::direct::connect(&args.show.name, talosconfig).await?;
         let view = Box::pin(direct_view(connection, args.show.view.kube.namespace())).await?;
         output::write(&(view.lines().join("\n") + "\n"))?;
@@ -268,16 +277,23 @@ async fn list<K: Assessed + Namespaced>(
     next: &str,
 ) -> anyhow::Result<Outcome> {
     let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
-    let selector = cluster.map_or_else(ListParams::default, of_cluster);
+    // The API server selects only these kinds by their cluster.
+    let is_selectable = [TalosMachine::KIND, TalosOperation::KIND].contains(&K::KIND);
+    let selector = cluster
+        .filter(|_| is_selectable)
+        .map_or_else(ListParams::default, of_cluster);
     let Some(format) = args.output.object_format() else {
-        if !print_table::<K>(&client, namespace, &selector, args.output).await? {
+        if !print_table::<K>(&client, namespace, &selector, cluster, args.output).await? {
             check_cluster(&client, namespace, cluster).await?;
             let kind = K::plural(&());
             remark(&format!("no {kind} found in namespace {namespace}\n{next}"));
         }
         return Ok(Outcome::Done);
     };
-    let objects = object::list::<K>(&client, namespace, &selector).await?;
+    let mut objects = object::list::<K>(&client, namespace, &selector).await?;
+    objects.retain(|object| {
+        cluster.is_none_or(|name| object.data["spec"]["clusterRef"]["name"] == name)
+    });
     if objects.is_empty() {
         check_cluster(&client, namespace, cluster).await?;
     }
@@ -291,23 +307,21 @@ async fn print_table<K: Assessed + Namespaced>(
     client: &Client,
     namespace: &str,
     selector: &ListParams,
+    cluster: Option<&str>,
     format: Format,
 ) -> anyhow::Result<bool> {
     let mut table = Table::read::<K>(client, namespace, selector).await?;
+    if let Some(cluster) = cluster {
+        table.select("Cluster", cluster);
+    }
     if table.is_empty() {
         return Ok(false);
     }
     let inventory = overview::of_kind::<K>(client, namespace, selector).await?;
-    states::add::<K>(&mut table, &inventory);
-    // The names of machines mean nothing to people.
-    if K::kind(&()) == TalosMachine::kind(&()) {
-        table.sort_by(&["Cluster", "Hostname", "Address"]);
-        table.show_if_different("Cluster");
-        states::add_versions(&mut table, &inventory, format == Format::Wide);
-        states::add_health(&mut table, &inventory);
-    } else if K::kind(&()) == TalosOperation::kind(&()) {
-        table.sort_by_creation();
-        table.add_requesters();
+    if format == Format::Table && std::io::stdout().is_terminal() {
+        people::arrange::<K>(&mut table, &inventory, clock::now());
+    } else {
+        states::arrange::<K>(&mut table, &inventory, format == Format::Wide);
     }
     let lines = table.lines(format == Format::Wide);
     output::write(&(lines.join("\n") + "\n"))?;
@@ -335,7 +349,7 @@ async fn describable<K: Assessed + Namespaced>(
         output::print(found, format)?;
     } else {
         let selector = named(&found.name_any());
-        print_table::<K>(client, args.kube.namespace(), &selector, format).await?;
+        print_table::<K>(client, args.kube.namespace(), &selector, None, format).await?;
     }
     Ok(None)
 }

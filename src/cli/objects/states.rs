@@ -5,10 +5,23 @@ use crate::actions::overview::Assessed;
 use crate::actions::view::versions_cell;
 use crate::runtime::clock;
 use ichor_core::overview::{Assessment, Inventory, Level};
-use ichor_crds::{TalosAccessRequest, TalosCluster, TalosMachine};
+use ichor_crds::{TalosAccessRequest, TalosCluster, TalosMachine, TalosOperation};
 
-/// Completes a table of this kind.
-pub(super) fn add<K: Assessed>(table: &mut Table, inventory: &Inventory) {
+/// Gives a table of this kind its released columns.
+pub(super) fn arrange<K: Assessed>(table: &mut Table, inventory: &Inventory, is_wide: bool) {
+    add::<K>(table, inventory);
+    if K::KIND == TalosMachine::KIND {
+        table.sort_by(&["Cluster", "Hostname", "Address"]);
+        table.show_if_different("Cluster");
+        add_versions(table, inventory, is_wide);
+        add_health(table, inventory);
+    } else if K::KIND == TalosOperation::KIND {
+        table.sort_by_creation();
+        table.add_requesters(false);
+    }
+}
+
+fn add<K: Assessed>(table: &mut Table, inventory: &Inventory) {
     let now = clock::now();
     // The columns that kubectl shows after `Age` would move those that scripts know.
     table.remove("Healthy");
@@ -50,7 +63,7 @@ pub(super) fn add<K: Assessed>(table: &mut Table, inventory: &Inventory) {
 }
 
 /// Adds the version of Talos that machines run. A wide table also gets that of Kubernetes.
-pub(super) fn add_versions(table: &mut Table, inventory: &Inventory, is_wide: bool) {
+fn add_versions(table: &mut Table, inventory: &Inventory, is_wide: bool) {
     let columns = std::iter::once("Talos").chain(is_wide.then_some("Kubernetes"));
     for (product, column) in columns.enumerate() {
         table.set(column, |name, _| {
@@ -61,7 +74,7 @@ pub(super) fn add_versions(table: &mut Table, inventory: &Inventory, is_wide: bo
 }
 
 /// Adds whether machines are healthy.
-pub(super) fn add_health(table: &mut Table, inventory: &Inventory) {
+fn add_health(table: &mut Table, inventory: &Inventory) {
     let now = clock::now();
     table.set("Healthy", |name, _| {
         let cell = match inventory.is_healthy(name, now) {

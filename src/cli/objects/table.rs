@@ -2,7 +2,7 @@
 
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::Namespaced;
-use crate::actions::text::columns;
+use crate::actions::text::{columns, requester};
 use http::HeaderValue;
 use http::header::ACCEPT;
 use ichor_crds::REQUESTED_BY;
@@ -54,6 +54,7 @@ struct RowMetadata {
     /// In UTC and with a fixed width, so the order of the texts is that of the times.
     creation_timestamp: Option<String>,
     annotations: BTreeMap<String, String>,
+    labels: BTreeMap<String, String>,
 }
 
 impl Table {
@@ -112,14 +113,21 @@ impl Table {
     }
 
     /// Adds a last column with the user who has created each object.
-    pub fn add_requesters(&mut self) {
+    pub fn add_requesters(&mut self, in_words: bool) {
         let position = self.column_definitions.len();
         self.column_definitions.push(Column {
             name: "Requester".to_owned(),
             priority: 0,
         });
         for row in self.rows.iter_mut().flatten() {
-            let user = row.object.metadata.annotations.get(REQUESTED_BY).cloned();
+            let user = row.object.metadata.annotations.get(REQUESTED_BY);
+            let user = user.map(|user| {
+                if in_words {
+                    requester(user, &row.object.metadata.labels)
+                } else {
+                    user.clone()
+                }
+            });
             row.cells.resize(position, Value::Null);
             row.cells.push(user.map_or(Value::Null, Value::String));
         }
@@ -151,6 +159,52 @@ impl Table {
             let value = cell(name, present);
             row.cells[at] = value.into();
         }
+    }
+
+    /// Keeps those of these columns that the table has, in this order.
+    pub fn keep(&mut self, names: &[&str]) {
+        let kept: Vec<_> = names
+            .iter()
+            .filter_map(|name| Some((*name, self.position(name)?)))
+            .collect();
+        self.column_definitions = kept
+            .iter()
+            .map(|(name, _)| Column {
+                name: (*name).to_owned(),
+                priority: 0,
+            })
+            .collect();
+        for row in self.rows.iter_mut().flatten() {
+            row.cells = kept
+                .iter()
+                .map(|(_, at)| row.cells.get(*at).cloned().unwrap_or_default())
+                .collect();
+        }
+    }
+
+    /// Keeps the rows with this value in a column.
+    pub fn select(&mut self, column: &str, value: &str) {
+        let at = self.position(column);
+        self.rows
+            .get_or_insert_default()
+            .retain(|row| text(at.and_then(|at| row.cells.get(at))) == value);
+    }
+
+    /// Leaves a column to wide tables, unless the rows differ in it.
+    pub fn hide_if_equal(&mut self, name: &str) {
+        if let Some(at) = self.position(name) {
+            self.column_definitions[at].priority = 1;
+        }
+        self.show_if_different(name);
+    }
+
+    /// Returns the length of its longest line.
+    pub fn width(&self) -> usize {
+        self.lines(false)
+            .iter()
+            .map(|line| columns(line))
+            .max()
+            .unwrap_or_default()
     }
 
     /// Removes a column, if the table has it.
@@ -286,7 +340,7 @@ mod tests {
         });
         let mut table: Table = serde_json::from_value(table).expect("a table");
         table.sort_by_creation();
-        table.add_requesters();
+        table.add_requesters(false);
         let want = ["NAME      REQUESTER", "upgrade", "reboot    alice"];
         assert_eq!(table.lines(false), want);
     }

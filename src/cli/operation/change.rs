@@ -3,6 +3,7 @@
 use super::args::{CancelArgs, ConfirmArgs, PauseArgs, ResumeArgs};
 use super::follow::go_on;
 use crate::actions::operation::{self, State, failure, message};
+use crate::actions::overview;
 use crate::actions::rows::visible;
 use crate::cli::answers::Answers;
 use crate::cli::objects::find_operation;
@@ -13,6 +14,7 @@ use anyhow::ensure;
 use ichor_core::operations::Kind;
 use ichor_core::operations::preflight::unconfirmed_claims;
 use ichor_crds::TalosOperation;
+use kube::ResourceExt as _;
 
 /// Pauses an operation.
 pub async fn pause(args: &PauseArgs) -> anyhow::Result<Outcome> {
@@ -52,8 +54,9 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     let text = match (failure(&found), waits) {
         (Some(reason), _) => format!("re-running the step that failed: {reason}"),
         (None, Some(why)) => format!(
-            "{} was not paused, and still waits: {why}",
-            resource_name(&resumed)
+            "{} was not paused, and still waits: {why}. {}",
+            resource_name(&resumed),
+            State::Working.next(&resumed)
         ),
         (None, None) => format!("{} resumed", resource_name(&resumed)),
     };
@@ -115,8 +118,15 @@ pub async fn confirm_findings(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
     let findings = operation::unconfirmed_findings(&found);
     ensure!(
         !findings.is_empty(),
-        "{} waits for no confirmation",
-        resource_name(&found)
+        "{} waits for no confirmation. {}",
+        resource_name(&found),
+        Box::pin(overview::awaited_command(
+            &client,
+            &found.namespace().unwrap_or_default(),
+            &found.spec.cluster_ref.name
+        ))
+        .await
+        .unwrap_or_else(|| State::of(&found).next(&found))
     );
     let mut screen = Screen::new(watch.end.output.is_some());
     for finding in &findings {

@@ -116,7 +116,12 @@ fn described(preview: &Preview) -> Vec<Line> {
     if !preview.batches.is_empty() {
         let batches = preview.batches.iter().zip(1_usize..);
         let rows = batches.map(|((machines, steps), number)| {
-            let steps: Vec<_> = steps.iter().map(Step::label).collect();
+            let is_repeated = number > 1 && preview.batches[number - 2].1 == *steps;
+            let steps: Vec<_> = if is_repeated {
+                vec!["the same"]
+            } else {
+                steps.iter().map(Step::label).collect()
+            };
             [
                 number.to_string(),
                 visible(&machines.join(", ")),

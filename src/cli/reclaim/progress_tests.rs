@@ -238,7 +238,7 @@ fn force_needs_the_clusters_name_before_it_is_confirmed() {
 #[test]
 fn a_refusal_is_shown_once_and_completely() {
     let refusals = vec![format!(
-        "10.5.0.7 is the approved machine {UUID} (worker-7) of cluster prod. Use Remove node: ichor node remove worker-7"
+        "10.5.0.7 is the approved machine {UUID} (worker-7) of cluster prod. Use Remove node: ichor machine remove worker-7"
     )];
     let refused = change(&versions()[1], ReclaimPhase::Refused, |status| {
         status.inspection = Some(ReclaimInspection {

@@ -240,7 +240,7 @@ mod tests {
             Line::step(
                 Label::Refused,
                 "10.5.0.9 is the approved machine 4c4c4544-0042-3510-8052-b4c04f463133 (worker-3) of cluster prod. \
-                 Use Remove node: ichor node remove worker-3",
+                 Use Remove node: ichor machine remove worker-3",
             ),
         ];
         let text = lines.map(|line| line.render(false)).join("\n");

@@ -295,7 +295,7 @@ impl Progress {
                     Summary::Cluster(cluster) => drop(self.clusters.insert(key.1, cluster)),
                     Summary::Machine(mut machine) => {
                         machine.state =
-                            summary::state(&self.inventory.machine(&key.1, clock::now())).into();
+                            summary::machine_state(&self.inventory, &key.1, clock::now()).into();
                         return table.set(key, Some(Summary::Machine(machine)));
                     }
                     other => return table.set(key, Some(other)),
@@ -327,7 +327,7 @@ impl Progress {
             let Summary::Machine(machine) = summary else {
                 return None;
             };
-            let state = summary::state(&self.inventory.machine(&key.1, now));
+            let state = summary::machine_state(&self.inventory, &key.1, now);
             let is_outdated = machine.state.as_option() != Some(&state);
             is_outdated.then(|| {
                 (
@@ -375,7 +375,7 @@ impl Progress {
             drop(taken);
             self.inventory.set_orphans(name, orphan_addresses.clone());
             let cluster = ichor_api::Cluster {
-                state: summary::state(&self.inventory.cluster(name, now)).into(),
+                state: summary::cluster_state(&self.inventory, name, now).into(),
                 already_configured_addresses,
                 orphan_addresses,
                 ..cluster.clone()

@@ -52,6 +52,22 @@ impl api::OperationService for Ui {
                 });
             }
         }
+        // Record 0067 has the words for an operation that runs.
+        let other = operation::blocker(client, &plan.operation)
+            .await
+            .map_err(failed)?;
+        if let Some(other) = other.filter(|other| {
+            other
+                .status
+                .iter()
+                .any(|status| status.phase == ichor_crds::OperationPhase::Paused)
+        }) {
+            let text = format!(
+                "{} is not finished. Wait for it, or open it under Operations to continue or cancel it.",
+                operation::title(&other)
+            );
+            return Err(ConnectError::failed_precondition(text));
+        }
         if let Some(why) = operation::refusal(client, &plan.operation)
             .await
             .map_err(failed)?

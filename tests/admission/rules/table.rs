@@ -193,17 +193,17 @@ fn machines() -> Vec<Row> {
             "the cluster of an approved machine is immutable",
             Attempt::Patch(WORKER, spec(json!({"upgradeHold": "disk"}))),
             Attempt::Patch(WORKER, spec(json!({"clusterRef": {"name": "other"}}))),
-            "spec.clusterRef: Forbidden: cannot change after the machine is approved; remove the machine with ichor node remove 9f0c0000-0042-3510-8052-b4c04f463135, then approve it in the other cluster",
+            "spec.clusterRef: Forbidden: cannot change after the machine is approved; remove the machine with ichor machine remove 9f0c0000-0042-3510-8052-b4c04f463135, then approve it in the other cluster",
         )
-        .first("clusterRef of an approved machine cannot change; remove the machine with \"ichor node remove\" and approve it in the other cluster"),
+        .first("clusterRef of an approved machine cannot change; remove the machine with \"ichor machine remove\" and approve it in the other cluster"),
         row(
             kind,
             "the role of an approved machine is immutable",
             Attempt::Patch(NEW, spec(json!({"role": "controlplane"}))),
             Attempt::Patch(WORKER, spec(json!({"role": "controlplane"}))),
-            "spec.role: Forbidden: cannot change after the machine is approved; remove the machine with ichor node remove 9f0c0000-0042-3510-8052-b4c04f463135, then approve it in the other role",
+            "spec.role: Forbidden: cannot change after the machine is approved; remove the machine with ichor machine remove 9f0c0000-0042-3510-8052-b4c04f463135, then approve it in the other role",
         )
-        .first("the role of an approved machine cannot change; remove the machine with \"ichor node remove\" and approve it again"),
+        .first("the role of an approved machine cannot change; remove the machine with \"ichor machine remove\" and approve it again"),
         row(
             kind,
             "the identity is immutable",
@@ -224,7 +224,7 @@ fn machines() -> Vec<Row> {
             "an approved machine cannot be deleted without the annotation abandon",
             Attempt::Delete(NEW),
             Attempt::Delete(WORKER),
-            "(worker-1) is an approved machine of cluster prod and cannot be deleted: it would keep running with the keys of the cluster. To remove it: ichor node remove worker-1. To delete only the TalosMachine: kubectl annotate talosmachine 9f0c0000-0042-3510-8052-b4c04f463135 -n ichor-system ichor.maesh.dev/abandon=true, then delete it",
+            "(worker-1) is an approved machine of cluster prod and cannot be deleted: it would keep running with the keys of the cluster. To remove it: ichor machine remove worker-1. To delete only the TalosMachine: kubectl annotate talosmachine 9f0c0000-0042-3510-8052-b4c04f463135 -n ichor-system ichor.maesh.dev/abandon=true, then delete it",
         ),
         row(
             kind,
@@ -238,7 +238,7 @@ fn machines() -> Vec<Row> {
             "revoking an approval requires the annotation abandon",
             Attempt::Patch(WORKER, revoked()),
             Attempt::Patch(WORKER, spec(json!({"approval": "Pending"}))),
-            "spec.approval: Forbidden: the approval of a machine cannot be revoked without the annotation ichor.maesh.dev/abandon: the machine keeps running with the keys of the cluster. To remove it: ichor node remove 9f0c0000-0042-3510-8052-b4c04f463135. To revoke only the approval: kubectl annotate talosmachine 9f0c0000-0042-3510-8052-b4c04f463135 -n ichor-system ichor.maesh.dev/abandon=true, then change spec.approval",
+            "spec.approval: Forbidden: the approval of a machine cannot be revoked without the annotation ichor.maesh.dev/abandon: the machine keeps running with the keys of the cluster. To remove it: ichor machine remove 9f0c0000-0042-3510-8052-b4c04f463135. To revoke only the approval: kubectl annotate talosmachine 9f0c0000-0042-3510-8052-b4c04f463135 -n ichor-system ichor.maesh.dev/abandon=true, then change spec.approval",
         ),
         row(
             kind,

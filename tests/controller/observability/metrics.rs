@@ -28,7 +28,7 @@ fn documented() -> Result<BTreeMap<String, Metric>> {
 }
 
 /// Metrics that a successful reclaim does not expose. `tests/backups` checks those of backups, and `tests/operations` that of a UPS.
-const ELSEWHERE: [&str; 5] = [
+const ELSEWHERE: [&str; 6] = [
     "ichor_ups_state",
     "ichor_ups_warning",
     "workqueue_retries_total",

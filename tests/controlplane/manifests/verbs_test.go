@@ -52,7 +52,7 @@ func TestApproveWithoutWebhook(t *testing.T) {
 		noLabel   = `" cannot change metadata.labels of machines in namespace ichor-system: requires verb "approve"`
 		noBack    = `" cannot revoke the approval of machines in namespace ichor-system: requires verb "approve" on talosmachines.ichor.maesh.dev (granted by role ichor-approver)`
 		noConsent = `the approval of a machine cannot be revoked without the annotation ichor.maesh.dev/abandon: the machine keeps running with the keys of the cluster. ` +
-			`To remove it: ichor node remove ` + joined + `. To revoke only the approval: kubectl annotate talosmachine ` + joined + ` -n ichor-system ichor.maesh.dev/abandon=true, then change spec.approval`
+			`To remove it: ichor machine remove ` + joined + `. To revoke only the approval: kubectl annotate talosmachine ` + joined + ` -n ichor-system ichor.maesh.dev/abandon=true, then change spec.approval`
 		abandonedYet = `a machine with the annotation ichor.maesh.dev/abandon=true cannot be approved, because it could be deleted while it runs with the keys of its cluster: `
 		inUse        = `) is an approved machine of cluster prod and cannot be deleted: it would keep running with the keys of the cluster`
 		noAbandon    = `" cannot abandon machines in namespace ichor-system: requires verb "approve"`

@@ -19,7 +19,7 @@ fn shape() -> Vec<Case> {
     vec![
         rule(
             "prod",
-            "the name of a cluster may have at most 63 characters, because Leases and labels contain it",
+            "the name of a cluster is required, and may have at most 63 characters, because Leases and labels contain it",
             json!({}),
             json!({}),
         )

@@ -10,8 +10,8 @@ const PENDING: &str = "4c4c4544-0042-3510-8052-b4c04f463138";
 const NEEDS_FINGERPRINT: &str = "an approved machine requires maintenanceFingerprint; to compare it with the machine's console: ichor machine approve NAME";
 const NEEDS_INSTALL: &str = "an approved machine requires install: the disk to install Talos on, one of status.hardware.disks";
 const NEEDS_ROLE: &str = "an approved machine requires role and clusterRef";
-const FIXED_CLUSTER: &str = "clusterRef of an approved machine cannot change; remove the machine with \"ichor node remove\" and approve it in the other cluster";
-const FIXED_ROLE: &str = "the role of an approved machine cannot change; remove the machine with \"ichor node remove\" and approve it again";
+const FIXED_CLUSTER: &str = "clusterRef of an approved machine cannot change; remove the machine with \"ichor machine remove\" and approve it in the other cluster";
+const FIXED_ROLE: &str = "the role of an approved machine cannot change; remove the machine with \"ichor machine remove\" and approve it again";
 const STATIC: &str = "addresses are required for addressing: static, and may not be set otherwise";
 
 pub fn cases() -> Vec<Case> {

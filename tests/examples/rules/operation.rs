@@ -30,7 +30,7 @@ fn shape() -> Vec<Case> {
     vec![
         rule(
             "shutdown-prod",
-            "the name of an operation may have at most 63 characters, because Jobs and labels contain it",
+            "the name of an operation is required, and may have at most 63 characters, because Jobs and labels contain it",
             json!({}),
             json!({}),
         )

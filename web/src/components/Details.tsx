@@ -179,27 +179,24 @@ export function Events({ details, shown = 50, said }: { details?: GetObjectRespo
   return (
     details && (
       <Stack>
-        <Section title="Events">
-          <div className="rows">
-            {details.events.slice(0, shown).map((it, at) => (
-              <Row
-                key={at}
-                tone={it.warning ? "waiting" : "inactive"}
-                title={words(it.reason)}
-                about={it.message !== said && sentence(it.message)}
-              >
-                <Text size="xs" c="dimmed">
-                  <Ago time={it.time} />
-                </Text>
-              </Row>
-            ))}
-            {details.events.length === 0 && (
-              <Text size="sm" c="dimmed">
-                None. Kubernetes keeps Events for about an hour.
-              </Text>
-            )}
-          </div>
-        </Section>
+        {details.events.length > 0 && (
+          <Section title="Events">
+            <div className="rows">
+              {details.events.slice(0, shown).map((it, at) => (
+                <Row
+                  key={at}
+                  tone={it.warning ? "waiting" : "inactive"}
+                  title={words(it.reason)}
+                  about={it.message !== said && sentence(it.message)}
+                >
+                  <Text size="xs" c="dimmed">
+                    <Ago time={it.time} />
+                  </Text>
+                </Row>
+              ))}
+            </div>
+          </Section>
+        )}
         <Yaml text={details.yaml} />
       </Stack>
     )

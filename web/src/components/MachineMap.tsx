@@ -3,7 +3,7 @@ import type { JSX } from "react";
 import { Link } from "wouter";
 import { Health, type Machine, type Operation } from "../api/client";
 import { useLive } from "../api/live";
-import { count, kubernetesOf, nameOf, words } from "../text";
+import { count, kubernetesOf, nameOf, standingOf } from "../text";
 import { Dimmed, To, toneOf, type Tone } from "./Page";
 import { stepOf } from "./progress";
 
@@ -33,7 +33,7 @@ export function MachineMap({ cluster, machines, operation }: Props): JSX.Element
     const isFine = machine.state?.health === Health.GOOD || machine.state?.health === Health.WORKING;
     // A step must not hide a fault, or a machine that is off.
     if (operation && entry && isFine) return stepOf(entry, operation);
-    return [toneOf(machine.state), words(machine.state?.word ?? "")];
+    return [toneOf(machine.state), standingOf(machine.state)];
   };
   const isCalm = (it: Machine): boolean => it.state?.health === Health.GOOD && entries.get(it.name)?.phase !== "InProgress";
   const differing = [(it: Machine): string => it.talosVersion, kubernetesOf].filter((version) => new Set(machines.map(version)).size > 1);

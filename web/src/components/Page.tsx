@@ -5,7 +5,7 @@ import type { JSX, ReactNode } from "react";
 import { Link } from "wouter";
 import { Health, type State } from "../api/client";
 import { useLive, type Kind } from "../api/live";
-import { sentence, words } from "../text";
+import { sentence, standingOf } from "../text";
 
 const ICONS = { good: IconCircleCheck, working: IconProgress, waiting: IconAlertTriangle, failed: IconCircleX, inactive: IconInfoCircle };
 export type Tone = keyof typeof ICONS;
@@ -36,7 +36,7 @@ export function Badge({ tone, children }: { tone: Tone; children: ReactNode }): 
 }
 
 export function Status({ state }: { state?: State }): JSX.Element {
-  return <Badge tone={toneOf(state)}>{words(state?.word ?? "NotKnown")}</Badge>;
+  return <Badge tone={toneOf(state)}>{standingOf(state)}</Badge>;
 }
 
 export function Note({ tone, role, children }: { tone: Tone; role?: "alert" | "status"; children: ReactNode }): JSX.Element {
@@ -89,7 +89,7 @@ export function Page({ title, about, state, badge, actions, kind, children }: Pa
         </div>
         <Group gap="xs">{actions}</Group>
       </Group>
-      {state?.message && <Note tone={toneOf(state)}>{sentence(state.message)}</Note>}
+      {state?.message && <Note tone={toneOf(state)}>{sentence(state.reason === "Unconfirmed" ? state.cause : state.message)}</Note>}
       {kind && forbidden.includes(kind) ? (
         <Empty title={`You may not read ${kind} objects`}>
           It needs the verbs list and watch in namespace {session?.namespace}. The role ichor-operator has them. If Ichor is in another

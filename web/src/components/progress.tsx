@@ -47,6 +47,7 @@ export function Done({ operation }: { operation: Operation }): ReactNode {
         <Progress value={100 * share} w={90} color={`var(--${toneOf(operation.state)})`} aria-label="Progress" />
         <Text size="xs" c="dimmed" style={{ whiteSpace: "nowrap" }}>
           {stages.length > 0 ? `${stagesDone} of ${stages.length} stages` : `${done} of ${all}`}
+          {operation.phase === "ShutDown" && " powered on again"}
         </Text>
       </Group>
     )

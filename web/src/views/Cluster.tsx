@@ -16,7 +16,18 @@ import { History, Newer, Next } from "./cluster/work";
 import { Calm, Tasks } from "./Tasks";
 
 /** Any other condition that is true is a warning. */
-const SHOWN_ELSEWHERE = ["Ready", "Healthy", "Reconciling", "Stalled", "Cilium", "MainsPower", "VersionsDiffer", "ManifestsDiffer"];
+const SHOWN_ELSEWHERE = [
+  "Ready",
+  "Healthy",
+  "Reconciling",
+  "Stalled",
+  "Cilium",
+  "MainsPower",
+  "Waiting",
+  "RolloutBlocked",
+  "VersionsDiffer",
+  "ManifestsDiffer",
+];
 
 export function ClusterPage({ name }: { name: string }): JSX.Element {
   const { clusters, operations, backups, overview, outage } = useLive();

@@ -112,7 +112,7 @@ function advise(task: Task, live: Live): Advice {
   });
   const operation = live.operations.find((it) => kind === "TalosOperation" && it.name === name);
   if (operation) {
-    const about = sentence(operation.state?.message || `Requested by ${requesterOf(operation)}`);
+    const about = sentence(operation.state?.cause || `Requested by ${requesterOf(operation)}`);
     return linked(`/operations/${name}`, `${titleOf(operation, live.machines)}: ${state}`, about);
   }
   const reclaim = live.reclaims.find((it) => kind === "MachineReclaim" && it.name === name);
@@ -195,7 +195,7 @@ function adviseOnCluster(task: Task, cluster: Cluster, live: Live): Advice | und
     case "RebootRequired":
       return {
         title: "A change waits for a reboot",
-        about: `Of ${affected}.`,
+        about: `${sentence(item.state?.cause ?? "")} On ${affected}.`,
         button: <Action {...rebootOf(name, true)} unless={unless} />,
       };
     case "ManifestsDiffer": {

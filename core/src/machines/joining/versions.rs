@@ -30,7 +30,7 @@ pub fn kubernetes_version<'a>(
         );
         if is_silent(unread) && !is_locked_out(unread) {
             text = format!(
-                "{text}. If {name} is gone: ichor node remove {name} --unreachable -n {namespace}"
+                "{text}. If {name} is gone: ichor machine remove {name} --unreachable -n {namespace}"
             );
         }
         return Err(text);

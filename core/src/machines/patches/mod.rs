@@ -8,9 +8,9 @@ mod tests;
 use crate::config::patch_text::{other_contract, typo_warning};
 use crate::config::target::applies;
 use crate::machines::{Stored, configures_machines};
-use crate::node::membership::{is_in_maintenance, ready};
+use crate::node::membership::{condition_of, is_in_maintenance, ready};
 use crate::support::text::listed;
-use ichor_crds::conditions::{READY, WAITING, machine as reason};
+use ichor_crds::conditions::{NEEDS_REBOOT, READY, WAITING, machine as reason};
 use ichor_crds::{
     TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, TalosStorage, condition,
 };
@@ -143,10 +143,10 @@ pub fn report(
         Some(true) if pending.is_empty() => {
             (READY, "every target machine has the patch".to_owned())
         }
-        Some(true) => {
-            let text = "machines are not ready, or not known to have the patch";
-            (WAITING, format!("{text}: {}", listed(&pending)))
-        }
+        Some(true) => (
+            WAITING,
+            format!("{}: {}", why_pending(patch, seen), listed(&pending)),
+        ),
     };
     let text = match typo_warning(&patch.spec) {
         Some(typo) => format!("{text}. The patch {typo}"),
@@ -169,6 +169,20 @@ pub fn report(
         .filter(|one| is_current && reason == WAITING && !has_patch(one, patch));
     show_window(conditions, waiting.map(|one| &one.machine), generation, now);
     status
+}
+
+fn why_pending(patch: &TalosConfigPatch, seen: &[Seen]) -> String {
+    let lacking = seen.iter().filter(|one| !runs_patch(one, patch));
+    let reboots: Option<Vec<_>> = lacking
+        .map(|one| condition_of(&one.machine, NEEDS_REBOOT))
+        .collect();
+    match reboots.as_deref() {
+        Some([]) => {
+            "every target machine has the patch, but these machines are not ready".to_owned()
+        }
+        Some([first, ..]) => format!("{}. These machines wait for that reboot", first.message),
+        None => "machines are not ready, or not known to have the patch".to_owned(),
+    }
 }
 
 /// Sets the condition `Waiting` if some machines lack an object, and all of them only wait for a maintenance window. The first report of a spec

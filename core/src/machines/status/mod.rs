@@ -22,6 +22,7 @@ use crate::node::membership::{MAINTENANCE, ready};
 use crate::support::status::set_progress;
 use crate::support::text::field;
 use crate::support::version::Minor;
+use ichor_crds::conditions::NEEDS_REBOOT;
 use ichor_crds::conditions::{
     AWAITING_POD_NETWORK, PAUSED, READY, RECONCILING, STALLED, VERSIONS_DIFFER,
 };
@@ -95,6 +96,15 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     show_health(&mut status, facts);
     show_pause(&mut status, facts);
     show_lockout(&mut status, facts);
+    let cause = facts
+        .update()
+        .and_then(|update| update.reboot_cause.as_deref());
+    set_condition(
+        &mut status,
+        facts,
+        NEEDS_REBOOT,
+        cause.map(|text| (true, NEEDS_REBOOT, text)),
+    );
     show_failure(&mut status, facts);
     show_leader(&mut status, facts, runs);
     let awaited = lacks_cni.then_some((true, AWAITING_POD_NETWORK, NO_POD_NETWORK));

@@ -223,7 +223,7 @@ fn a_restore_that_waits_for_the_endpoint_lets_its_repair_through() {
 #[test]
 fn without_a_quorum_the_remedy_is_a_restore() {
     for (etcd, want) in [
-        (Etcd::Member, "ichor node remove"),
+        (Etcd::Member, "ichor machine remove"),
         (Etcd::Unhealthy, "ichor backup restore"),
     ] {
         let mut facts = member(joined("controlplane"), "", SYSCTL);

@@ -49,3 +49,39 @@ fn the_configuration_for_the_next_boot_is_recorded_before_it_is_sent() {
     assert_eq!(announced.config_hash.as_deref(), Some(hash));
     assert_eq!(announced.boot_id, None, "it is not accepted yet");
 }
+
+#[test]
+fn a_reboot_names_its_patch_and_what_waits_behind_it() {
+    use super::upkeep::{ENV, SYSCTL, between, joined, objects};
+    let with = |patches: &[(&str, &str)]| {
+        let mut all = objects(&joined("worker"), "");
+        for (name, text) in patches {
+            let mut patch = objects(&all.machine, text).patches.remove(0);
+            patch.metadata.name = Some((*name).to_owned());
+            all.patches.push(patch);
+        }
+        all
+    };
+    let old = ("old", "machine: {env: {OLD: b}}");
+    for (patches, want) in [
+        (&[old, ("tune", SYSCTL)][..], None),
+        (
+            &[old, ("proxy", ENV)],
+            Some("patch proxy needs a reboot for machine.env"),
+        ),
+        (
+            &[old, ("proxy", ENV), ("tune", SYSCTL)],
+            Some(
+                "patch proxy needs a reboot for machine.env, and the change of machine.sysctls waits behind it",
+            ),
+        ),
+        (&[], Some("a change needs a reboot for machine.env")),
+    ] {
+        assert_eq!(
+            between(&with(&[old]), &with(patches))
+                .reboot_cause
+                .as_deref(),
+            want
+        );
+    }
+}

@@ -74,7 +74,7 @@ fn reboot_required(facts: &Facts, update: &Update, settings: &Settings) -> Hold 
     let machine = &facts.machine;
     let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
     let text = format!(
-        "{why}: ichor node reboot {name} -n {namespace}. Changed settings: {}",
+        "{why}: ichor machine reboot {name} -n {namespace}. Changed settings: {}",
         changes(update)
     );
     Hold::person(reason::REBOOT_REQUIRED, text).with_recheck(settings.probe)

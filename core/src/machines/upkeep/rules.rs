@@ -376,5 +376,5 @@ fn if_gone(facts: &Facts, name: &str) -> String {
             "If most control planes are gone, etcd has no quorum, and needs a restore: ichor backup restore --help -n {namespace}"
         );
     }
-    format!("If it is gone: ichor node remove {name} --unreachable -n {namespace}")
+    format!("If it is gone: ichor machine remove {name} --unreachable -n {namespace}")
 }

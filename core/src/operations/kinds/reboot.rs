@@ -25,7 +25,7 @@ impl Planner for &RollingReboot {
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
-        rollout::result("rebooted", machines)
+        rollout::result("were rebooted", machines)
     }
 }
 

@@ -71,10 +71,7 @@ pub fn hold(machine: &TalosMachine) -> Option<String> {
 pub(super) fn result(done: &str, machines: &[MachineOperationStatus]) -> String {
     let is_done = |it: &&MachineOperationStatus| it.phase == MachineOperationPhase::Completed;
     let number = machines.iter().filter(is_done).count();
-    let result = format!(
-        "{number} of {} selected machines were {done}",
-        machines.len()
-    );
+    let result = format!("{number} of {} selected machines {done}", machines.len());
     with_notes(result, machines)
 }
 

@@ -66,11 +66,7 @@ impl Planner for &TalosUpgrade {
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
-        let done = if self.downgrade == Some(true) {
-            "downgraded"
-        } else {
-            "upgraded"
-        };
-        rollout::result(&format!("{done} to {}", self.version), machines)
+        // A machine may have needed nothing when its turn came.
+        rollout::result(&format!("run {}", self.version), machines)
     }
 }

@@ -28,7 +28,7 @@ fn reading(supply: Supply, seconds: Option<u64>) -> UpsReading {
     }
 }
 
-#[expect(clippy::disallowed_methods, reason = "only the differences matter")]
+/// Only the differences matter.
 fn start() -> Instant {
     Instant::now()
 }

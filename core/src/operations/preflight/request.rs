@@ -5,6 +5,7 @@ use super::{Facts, Finding, Hold, Readings, by_machine, judge};
 use crate::cluster::downgrade::Downgrade;
 use crate::cluster::versions;
 use crate::config::breaking;
+use crate::node::membership::health;
 use crate::operations::kinds::{Request, Scope, is_control_plane};
 use crate::support::text::listed;
 use crate::support::version::is_older;
@@ -73,6 +74,7 @@ pub(super) fn surprises(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let texts = [
         joined_replacement(facts),
         not_gone(facts),
+        already_sick(facts),
         kubelet_versions(facts),
         is_pointless.then(|| "no object differed at the last comparison".to_owned()),
         is_paused.then(|| "the operation waits while the cluster is paused".to_owned()),
@@ -98,6 +100,16 @@ pub(super) fn machines_left_out(facts: &Facts<'_>, _: &Readings) -> Vec<Finding>
         )
     });
     skipped.chain(awaited).map(Finding::warning).collect()
+}
+
+/// A machine that was not healthy before its reboot does not have to be healthy after it.
+fn already_sick(facts: &Facts<'_>) -> Option<String> {
+    let sick = facts.machines.iter().filter(|machine| {
+        has_run(machine) && health(machine).is_some_and(|health| health.status == "False")
+    });
+    let names: Vec<_> = sick.map(TalosMachine::label).collect();
+    (facts.kind().is_rollout() && !names.is_empty())
+        .then(|| format!("already not healthy: {}", listed(&names)))
 }
 
 fn joined_replacement(facts: &Facts<'_>) -> Option<String> {

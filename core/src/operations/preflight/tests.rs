@@ -240,6 +240,7 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         (with(by_policy(), |case| case.readings.guards = Err("403".to_owned())), "", "CloudNativePG"),
         (by_policy().guarded("", json!({})), "blockingPod=shop/db-0", "spec.drain.force"),
         (by_hand().guarded("", json!({})), "", "spec.drain.force"),
+        (with(by_hand(), |case| case.status().conditions.push(object(json!({"type": "Healthy", "status": "False", "reason": "Unhealthy", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"})))), "", "already not healthy: a"),
         (reboot(), "", ""),
         (reboot().nodes("a", "b"), "lastHealthyNode=a", "because these are not ready: b"),
         (reboot().nodes("a c", "b"), "", ""),

@@ -4,17 +4,17 @@ import { Health, type Cluster } from "../../api/client";
 import { useMembers } from "../../api/hooks";
 import { useLive } from "../../api/live";
 import { MachineMap, spread } from "../../components/MachineMap";
-import { Badge, Row, Section, Status, To } from "../../components/Page";
+import { Badge, Dimmed, Row, Section, Status, To } from "../../components/Page";
 import { Done, hasBegun, isOpen, isRunning } from "../../components/progress";
-import { kubernetesOf, requesterOf, sentence, titleOf, words } from "../../text";
+import { kubernetesOf, requesterOf, sentence, standingOf, titleOf, words } from "../../text";
 
 /** Between two machines of a rollout, all are healthy, but the cluster is not at rest. */
 export function ClusterStatus({ cluster }: { cluster: Cluster }): JSX.Element {
   const operations = useLive().operations.filter((it) => it.cluster === cluster.name);
   if (cluster.state?.health !== Health.GOOD) return <Status state={cluster.state} />;
-  if (operations.some(isRunning)) return <Badge tone="working">In progress</Badge>;
-  const isStopped = operations.some((it) => isOpen(it) && hasBegun(it) && it.state?.health !== Health.WORKING);
-  return isStopped ? <Badge tone="waiting">Waiting</Badge> : <Status state={cluster.state} />;
+  if (operations.some(isRunning)) return <Badge tone="working">{standingOf(cluster.state)}</Badge>;
+  const isStopped = operations.some((it) => isOpen(it) && it.state?.health !== Health.WORKING);
+  return isStopped ? <Badge tone="waiting">{standingOf(cluster.state)}</Badge> : <Status state={cluster.state} />;
 }
 
 interface Props {
@@ -30,6 +30,7 @@ export function MachinesCard({ cluster, title, side, children }: Props): JSX.Ele
   const machines = useMembers(cluster.name);
   const running = operations.find(isRunning);
   const begun = running ?? operations.find((it) => isOpen(it) && hasBegun(it));
+  const reboots = new Set(machines.filter((it) => it.state?.word === "Scheduled").map((it) => it.state?.cause ?? ""));
   const stage = running?.stages.find((it) => it.phase === "InProgress");
   return (
     <Section title={title} side={side}>
@@ -51,6 +52,9 @@ export function MachinesCard({ cluster, title, side, children }: Props): JSX.Ele
           </Row>
         )}
         <MachineMap cluster={cluster.name} machines={machines} operation={begun} />
+        {[...reboots].slice(0, 3).map((cause) => (
+          <Dimmed key={cause}>{sentence(cause)}</Dimmed>
+        ))}
         {children}
       </Stack>
     </Section>

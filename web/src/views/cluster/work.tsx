@@ -9,7 +9,7 @@ import { Dimmed, Row, Section, Status, To, toneOf } from "../../components/Page"
 import { isOpen, isRunning, newestFirst } from "../../components/progress";
 import { upgradeOf } from "../../dialogs/operations";
 import { useOffered } from "../../dialogs/versions";
-import { duration, isNewer, moment, requesterOf, sentence, titleOf } from "../../text";
+import { duration, isNewer, requesterOf, sentence, titleOf } from "../../text";
 import { Continue } from "../Operation";
 
 const HISTORY_SHOWN = 5;
@@ -44,13 +44,14 @@ export function Newer({ cluster, kubernetes }: { cluster: Cluster; kubernetes?: 
 }
 
 /** What comes next. The running operation, and those that wait for a person, have their own places. */
-export function Next({ agenda }: { agenda: Appointment[] }): JSX.Element {
+export function Next({ agenda }: { agenda: Appointment[] }): ReactNode {
   const { operations, machines, forbidden } = useLive();
   const now = useNow();
   const entries = agenda.map((entry) => ({ entry, operation: operations.find((it) => it.name === entry.operation) }));
   const coming = entries.filter(({ entry, operation }) =>
     operation ? operation.state?.health === Health.WORKING && !isRunning(operation) : !entry.operation,
   );
+  if (coming.length === 0 && !forbidden.some((kind) => WORK.includes(kind))) return null;
   return (
     <Section title="Next">
       <div className="rows">
@@ -60,22 +61,23 @@ export function Next({ agenda }: { agenda: Appointment[] }): JSX.Element {
             tone="inactive"
             title={operation ? <To href={`/operations/${operation.name}`}>{titleOf(operation, machines)}</To> : subject}
             about={
-              (time ? `${moment(time)}, in ${duration(Date.parse(time) - now)}` : sentence(operation?.state?.message || when)) +
+              (time ? `${when}, in ${duration(Date.parse(time) - now)}` : sentence(operation?.state?.message || when)) +
               (operation ? ` · by ${requesterOf(operation)}` : "")
             }
           >
             {operation && <Continue operation={operation} />}
           </Row>
         ))}
-        {coming.length === 0 && <Dimmed>{forbidden.some((kind) => WORK.includes(kind)) ? UNREAD : "Nothing is scheduled."}</Dimmed>}
+        {coming.length === 0 && <Dimmed>{UNREAD}</Dimmed>}
       </div>
     </Section>
   );
 }
 
-export function History({ cluster }: { cluster: string }): JSX.Element {
+export function History({ cluster }: { cluster: string }): ReactNode {
   const { operations, machines, forbidden } = useLive();
   const ended = newestFirst(operations.filter((it) => it.cluster === cluster && !isOpen(it)));
+  if (ended.length === 0 && !forbidden.includes("TalosOperation")) return null;
   const all = (
     <Text size="sm">
       <To href={`/operations?cluster=${cluster}`}>Show all</To>
@@ -98,7 +100,7 @@ export function History({ cluster }: { cluster: string }): JSX.Element {
             {it.state?.health !== Health.GOOD && <Status state={it.state} />}
           </Row>
         ))}
-        {ended.length === 0 && <Dimmed>{forbidden.includes("TalosOperation") ? UNREAD : "No operation has ended yet."}</Dimmed>}
+        {ended.length === 0 && <Dimmed>{UNREAD}</Dimmed>}
       </div>
     </Section>
   );

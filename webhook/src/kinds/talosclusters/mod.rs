@@ -95,6 +95,7 @@ impl AdmissionKind for TalosCluster {
     const WARNINGS: &'static [Warning<Self>] = &[
         warning::contract,
         warning::unaccepted_endpoint,
+        warning::misspelt_acceptance,
         warning::patches,
         blank::blank_protection,
         warning::abandoned,

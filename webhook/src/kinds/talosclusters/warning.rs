@@ -5,6 +5,7 @@ use crate::common::short;
 use crate::installer_image::{overlay_warning, unpublished_image_warning};
 use crate::kinds::talosconfigpatches::trial::broken_by;
 use ichor_core::cluster::warnings::Planned;
+use ichor_core::config::lifetime::meant_setting;
 use ichor_core::setup::discovery::DISCOVER_NOW;
 use ichor_core::support::text::namespace_flag;
 use ichor_crds::{ABANDON, Acceptance, RETRY, TalosClusterSpec};
@@ -20,6 +21,16 @@ pub(super) fn contract(snapshot: &Snapshot) -> Option<String> {
     (new != was).then(|| {
         format!("spec.versionContract changes from {was} to {new}: the configuration of every machine is rendered again, and machines may need a reboot")
     })
+}
+
+/// Such an entry accepts nothing.
+pub(super) fn misspelt_acceptance(snapshot: &Snapshot) -> Option<String> {
+    let mut entries = snapshot.facts.spec()?.accept.iter();
+    let (entry, meant) = entries.find_map(|entry| Some((entry, meant_setting(entry)?)))?;
+    Some(format!(
+        "spec.accept: no change has the setting {}; did you mean {meant}?",
+        short(&entry.setting)
+    ))
 }
 
 /// Machines that run do not get another endpoint until a person accepts it [accept-risky-changes].

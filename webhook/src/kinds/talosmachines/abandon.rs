@@ -15,7 +15,7 @@ pub(super) fn revocation_requires_annotation(facts: &Facts) -> Vec<FieldError> {
     let (name, namespace) = (&facts.name, &facts.namespace);
     let flag = namespace_flag(Some(namespace));
     let why = format!(
-        "the approval of a machine cannot be revoked without the annotation {ABANDON}: the machine keeps running with the keys of the cluster. To remove it: ichor node remove {name}{flag}. To revoke only the approval: kubectl annotate talosmachine {name} -n {namespace} {ABANDON}=true, then change spec.approval"
+        "the approval of a machine cannot be revoked without the annotation {ABANDON}: the machine keeps running with the keys of the cluster. To remove it: ichor machine remove {name}{flag}. To revoke only the approval: kubectl annotate talosmachine {name} -n {namespace} {ABANDON}=true, then change spec.approval"
     );
     vec![FieldError::forbidden("spec.approval", why)]
 }

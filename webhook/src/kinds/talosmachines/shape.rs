@@ -242,7 +242,7 @@ pub(super) fn immutable_fields(facts: &Facts) -> Vec<FieldError> {
     let (approved, configured) = (is_approved(old), is_configured(status));
     let approve_again = |other: &str| {
         format!(
-            "cannot change after the machine is approved; remove the machine with ichor node remove {}{}, then approve it in the other {other}",
+            "cannot change after the machine is approved; remove the machine with ichor machine remove {}{}, then approve it in the other {other}",
             facts.name,
             namespace_flag(Some(&facts.namespace))
         )

@@ -276,7 +276,7 @@ async fn immutable_fields_stay() {
         (
             approved(),
             with(approved(), &[("/spec/clusterRef/name", json!("test"))]),
-            "spec.clusterRef: Forbidden: cannot change after the machine is approved; remove the machine with ichor node remove",
+            "spec.clusterRef: Forbidden: cannot change after the machine is approved; remove the machine with ichor machine remove",
         ),
         (
             approved(),
@@ -287,7 +287,7 @@ async fn immutable_fields_stay() {
         (
             approved(),
             approved_role,
-            "spec.role: Forbidden: cannot change after the machine is approved; remove the machine with ichor node remove",
+            "spec.role: Forbidden: cannot change after the machine is approved; remove the machine with ichor machine remove",
         ),
         (
             configured(),
@@ -336,7 +336,7 @@ async fn taking_approval_back_needs_the_verb_and_the_annotation_abandon() {
     let abandoned = |machine: Value| with(machine, &[(ABANDON, json!("true"))]);
     let no_verb = "user \"alice\" cannot revoke the approval of machines in namespace ichor-system: requires verb \"approve\" on talosmachines.ichor.maesh.dev (granted by role ichor-approver)";
     let no_consent = format!(
-        "spec.approval: Forbidden: the approval of a machine cannot be revoked without the annotation ichor.maesh.dev/abandon: the machine keeps running with the keys of the cluster. To remove it: ichor node remove {UUID}. To revoke only the approval: kubectl annotate talosmachine {UUID} -n ichor-system ichor.maesh.dev/abandon=true, then change spec.approval"
+        "spec.approval: Forbidden: the approval of a machine cannot be revoked without the annotation ichor.maesh.dev/abandon: the machine keeps running with the keys of the cluster. To remove it: ichor machine remove {UUID}. To revoke only the approval: kubectl annotate talosmachine {UUID} -n ichor-system ichor.maesh.dev/abandon=true, then change spec.approval"
     );
     for machine in [approved(), configured(), reset()] {
         for approval in ["Pending", "Rejected"] {

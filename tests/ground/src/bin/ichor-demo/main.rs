@@ -99,13 +99,17 @@ async fn run() -> Result<ExitCode, Failure> {
     let ended = tokio::select! {
         ended = Box::pin(show(&world, &around, &ichor, start)) => ended.map(Some),
         stuck = progress::wait_until_stuck(&world.plane) => Err(stuck),
+        never = around.serve_lab(&world.plane) => match never {},
         () = &mut stop => Ok(None),
     };
     let ended = match ended {
         Ok(Some(stage)) => {
             if !is_set("DEMO_ONCE") {
                 stage.print_hints();
-                stop.await;
+                tokio::select! {
+                    () = stop => {}
+                    never = around.serve_lab(&world.plane) => match never {},
+                }
             }
             Ok(ExitCode::SUCCESS)
         }

@@ -9,7 +9,7 @@ use ichor_simulator::{Fleet, NodeHandle};
 const WAITING: i32 = 3;
 
 /// The command asks for the name of the machine, because it will be wiped.
-const REMOVE: &str = "ichor node remove edge-worker-1 --watch <<'EOF'
+const REMOVE: &str = "ichor machine remove edge-worker-1 --watch <<'EOF'
 edge-worker-1
 EOF";
 

@@ -5,6 +5,8 @@ use anyhow::Result;
 use ichor_ground::ControlPlane;
 use ichor_ground::pki::KubernetesCa;
 use ichor_simulator::ImageFactory;
+use std::convert::Infallible;
+use std::time::Duration;
 
 /// The Image Factory, and the Kubernetes API of each cluster in which Ichor does not run.
 pub(crate) struct Surroundings {
@@ -31,6 +33,20 @@ impl Surroundings {
         let change = serde_json::json!({"spec": {"imageFactory": self.factory.url()}});
         let command = format!("kubectl patch taloscluster {cluster} --type=merge -p '{change}'");
         alice.run_unseen(&command).await.map(drop)
+    }
+
+    /// Does the same for the cluster that the user adopts, as soon as it exists. It never ends.
+    pub(crate) async fn serve_lab(&self, plane: &ControlPlane) -> Infallible {
+        let change = serde_json::json!({"spec": {"imageFactory": self.factory.url()}});
+        while !plane
+            .kubectl()
+            .merge("taloscluster", "lab", &change, &[])
+            .await
+            .is_ok_and(|output| output.ok)
+        {
+            tokio::time::sleep(Duration::from_secs(5)).await;
+        }
+        std::future::pending().await
     }
 
     /// Waits until their processes have ended.

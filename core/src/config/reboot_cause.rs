@@ -1,0 +1,70 @@
+//! Says which patch needs a reboot, and what waits behind it. Talos takes a configuration only as a whole.
+
+use super::configuration::Objects;
+use super::sections;
+use crate::support::text::{LINE_MAX, listed, shorten};
+use ichor_crds::TalosConfigPatch;
+use ichor_machineconfig::{Config, Difference, Effect, Inventory, Part, Secrets, effect};
+use kube::ResourceExt;
+use std::collections::BTreeSet;
+
+/// Describes the change from `current`, if it needs a reboot.
+pub(super) fn describe(
+    objects: &Objects,
+    current: &Config,
+    secrets: &Secrets,
+    differences: &[Difference],
+    parts: &[Part],
+) -> Option<String> {
+    if effect(differences) != Effect::Reboot {
+        return None;
+    }
+    let [late, immediate] = [Effect::Reboot, Effect::Immediate].map(|effect| {
+        let own = differences
+            .iter()
+            .filter(|difference| difference.effect == effect);
+        Vec::from_iter(
+            own.map(|difference| sections::of(&difference.path))
+                .collect::<BTreeSet<_>>(),
+        )
+    });
+    // Each patch that passes this costs a render.
+    let names_section = |patch: &&TalosConfigPatch| {
+        late.iter()
+            .filter_map(|section| section.rsplit('.').next())
+            .any(|field| patch.spec.patch.contains(field))
+    };
+    let is_source = |patch: &&TalosConfigPatch| {
+        let mut others = objects.clone();
+        others
+            .patches
+            .retain(|other| other.metadata.name != patch.metadata.name);
+        others.render(Some(current), secrets).is_ok_and(|without| {
+            let without = Inventory::of(&without);
+            parts.iter().any(|part| {
+                late.contains(&sections::of(&part.path)) && without.value(part) != part.after
+            })
+        })
+    };
+    let mut patches: Vec<_> = objects
+        .patches
+        .iter()
+        .filter(names_section)
+        .filter(is_source)
+        .map(ResourceExt::name_any)
+        .collect();
+    patches.sort_unstable();
+    let subject = match patches.as_slice() {
+        [] => "a change needs".to_owned(),
+        [one] => format!("patch {one} needs"),
+        several => format!("patches {} need", listed(several)),
+    };
+    let mut text = format!("{subject} a reboot for {}", listed(&late));
+    if !immediate.is_empty() {
+        text = format!(
+            "{text}, and the change of {} waits behind it",
+            listed(&immediate)
+        );
+    }
+    Some(shorten(&text, LINE_MAX / 2))
+}

@@ -1,0 +1,132 @@
+//! The two facts that lists, `ichor status` and the page show of a machine or a cluster.
+
+use super::machine::{AWAITS_APPROVAL, UNREACHABLE};
+use super::{Assessment, Inventory, Item, Level, SCHEDULED, spaced};
+use ichor_crds::conditions::{
+    LOCKED_OUT, VERSIONS_DIFFER, machine as reason, operation::STEP_FAILED,
+};
+use k8s_openapi::jiff::Timestamp;
+
+const UP_TO_DATE: &str = "up to date";
+const NOT_KNOWN: &str = "not known";
+const OTHER_VERSIONS: &str = "versions differ from the spec";
+
+/// How a machine or a cluster is, in a few words.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Standing {
+    /// Whether it is healthy.
+    pub health: String,
+    /// Whether it is up to date, or what it waits for.
+    pub progress: String,
+}
+
+impl Inventory {
+    /// Returns the standing of a machine.
+    pub fn machine_standing(&self, name: &str, now: Timestamp) -> Standing {
+        let state = self.machine(name, now);
+        let health = match self.is_healthy(name, now) {
+            _ if state.level == Level::PoweredOff => "powered off",
+            _ if state.reason == UNREACHABLE => "unreachable",
+            _ if state.reason == AWAITS_APPROVAL => "new",
+            Some(true) => "healthy",
+            Some(false) => "not healthy",
+            None => NOT_KNOWN,
+        };
+        let is_behind = state.level == Level::Working
+            && self
+                .machines
+                .get(name)
+                .is_some_and(|machine| machine.has_other_image);
+        Standing {
+            health: health.to_owned(),
+            progress: if is_behind {
+                "differs from the spec".to_owned()
+            } else {
+                progress(&state)
+            },
+        }
+    }
+
+    /// Returns the standing of a cluster.
+    pub fn cluster_standing(&self, name: &str, now: Timestamp) -> Standing {
+        let Some(cluster) = self
+            .clusters
+            .get(name)
+            .filter(|_| self.cluster(name, now).level != Level::NotKnown)
+        else {
+            return Standing {
+                health: NOT_KNOWN.to_owned(),
+                progress: NOT_KNOWN.to_owned(),
+            };
+        };
+        let machines = self.levels(name, now);
+        let healthy = machines
+            .iter()
+            .filter(|(machine, level)| machine.is_healthy_at(*level))
+            .count();
+        let whole = cluster.assess_whole(&machines, now);
+        let health = match machines.len() {
+            0 => "empty".to_owned(),
+            all if healthy < all => format!("{healthy} of {all} healthy"),
+            _ if whole
+                .as_ref()
+                .is_some_and(|whole| whole.level == Level::Broken) =>
+            {
+                "not healthy".to_owned()
+            }
+            _ => "healthy".to_owned(),
+        };
+        // At the same level, the first says most.
+        let operations = self
+            .others
+            .values()
+            .filter(|item| item.kind == "TalosOperation" && item.cluster == name);
+        let operations = operations.map(|item| (item.assessment.clone(), Some(item)));
+        let members = self
+            .members(name)
+            .map(|(member, _)| (self.machine(member, now), None));
+        let causes = whole
+            .map(|whole| (whole, None))
+            .into_iter()
+            .chain(operations)
+            .chain(members);
+        let open = causes.filter(|(state, _)| state.level < Level::Working);
+        let progress = match open.min_by_key(|(state, _)| (state.level, state.word == SCHEDULED)) {
+            Some((_, Some(operation))) => of_operation(operation),
+            Some((state, None)) => progress(&state),
+            None if machines.iter().any(|(machine, _)| machine.has_other_image) => {
+                OTHER_VERSIONS.to_owned()
+            }
+            None => cluster
+                .differences
+                .first()
+                .map_or_else(|| UP_TO_DATE.to_owned(), progress),
+        };
+        Standing { health, progress }
+    }
+}
+
+fn of_operation(item: &Item) -> String {
+    format!("{} {}", item.subject, item.assessment.in_words())
+}
+
+fn progress(state: &Assessment) -> String {
+    let words = match state.reason.as_str() {
+        STEP_FAILED => "cordoned",
+        _ if state.level == Level::Working => UP_TO_DATE,
+        _ if state.level == Level::PoweredOff => "waits for power",
+        _ if state.word == SCHEDULED => "reboot scheduled",
+        AWAITS_APPROVAL => "needs approval",
+        UNREACHABLE | LOCKED_OUT | reason::UNHEALTHY | reason::NOT_RUNNING => "needs repair",
+        reason::REBOOT_REQUIRED => "needs a reboot",
+        reason::CLUSTER_TRANSITIONING if state.level == Level::Waiting => "held by a failed change",
+        reason::AWAITING_ACCEPTANCE => "needs acceptance",
+        reason::CHANGE_PENDING | reason::CLUSTER_LOCK_HELD | reason::CLUSTER_TRANSITIONING => {
+            "waits for its turn"
+        }
+        reason::NODE_DRIFTED => "drifted",
+        VERSIONS_DIFFER => OTHER_VERSIONS,
+        other => return spaced(other),
+    };
+    words.to_owned()
+}
