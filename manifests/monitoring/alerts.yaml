@@ -131,7 +131,7 @@ spec:
       labels: {severity: critical}
       annotations:
         summary: The UPS of cluster {{ $labels.taloscluster }} is nearly empty, but reports mains
-        description: Ichor shuts nothing down. If the mains have failed, shut the cluster down yourself, and set onlinedischarge_battery in ups.conf.
+        description: Ichor shuts nothing down. If the mains have failed, shut the cluster down yourself, and set onlinedischarge_onbattery in ups.conf.
     - alert: IchorUPSSetup
       expr: max by (taloscluster) (ichor_ups_warning{job="ichor", reason!="DischargingOnMains"}) > 0
       for: 30m

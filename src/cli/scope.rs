@@ -87,7 +87,9 @@ pub fn parse(
         return program.try_get_matches_from(args);
     };
     let typed = program.clone().try_get_matches_from(&args);
-    if typed.is_ok() && JOINING.contains(&command.get_name()) {
+    // Released versions have ignored the variable in these lists, and scripts rely on their rows.
+    let lists_all = command.get_name() == "list" && (args[1] == "backup" || args[1] == "access");
+    if typed.is_ok() && (lists_all || JOINING.contains(&command.get_name())) {
         return typed;
     }
     if let Err(why) = names::object(default) {

@@ -306,7 +306,7 @@ async fn ichor_reboots_its_own_machine_last_and_does_not_evict_itself() -> Resul
         crate::cli::terminal::run(kubectl, &["cluster", "reboot", "home", "--dry-run"], "").await?;
     crate::cli::terminal::check_order(
         &plan,
-        &["1 home-worker-1 draining", "2 home-cp-1 draining"],
+        &["1 home-worker-1 draining", "2 home-cp-1 the same"],
     )?;
     target
         .request("home", json!({"kind": "reboot", "rollingReboot": {}}))

@@ -132,7 +132,7 @@ async fn an_unknown_release_is_managed_with_an_acceptance_and_loses_no_setting()
     pair.ichor("node reboot ahead-worker --yes --watch", 0, &[])
         .await?;
     let upgrade = "upgrade talos v1.16.1 --cluster ahead --role worker --watch";
-    pair.ichor(upgrade, 0, &["upgraded to v1.16.1"]).await?;
+    pair.ichor(upgrade, 0, &["and run v1.16.1"]).await?;
     let config = worker.config().context("a configuration")?;
     ensure!(config.contains("future: 90210471") && config.contains("kind: FutureConfig"));
     let back = "upgrade talos v1.15.0 --cluster ahead --role worker --downgrade";
@@ -160,7 +160,7 @@ async fn talos_1_15_gets_its_own_documents_and_goes_back_without_them() -> Resul
     pair.ichor("node reboot onward-worker --yes --watch", 0, &[])
         .await?;
     let upgrade = "upgrade talos v1.15.1 --cluster onward --role worker --watch";
-    pair.ichor(upgrade, 0, &["upgraded to v1.15.1"]).await?;
+    pair.ichor(upgrade, 0, &["and run v1.15.1"]).await?;
 
     let back = "upgrade talos v1.14.3 --cluster onward --role worker --watch";
     pair.ichor(back, 1, &["--downgrade"]).await?;
@@ -171,7 +171,7 @@ async fn talos_1_15_gets_its_own_documents_and_goes_back_without_them() -> Resul
         .await?;
     Pair::has(worker, "vm.onward").await?;
     Pair::says(worker, &[r#""minimumTalos":"v1.12""#]).await?;
-    pair.ichor(&back, 0, &["downgraded to v1.14.3"]).await?;
+    pair.ichor(&back, 0, &["and run v1.14.3"]).await?;
     ensure_eq!(
         [control_plane, worker].map(NodeHandle::talos_version),
         ["v1.15.0", "v1.14.3"]

@@ -54,9 +54,9 @@ async fn a_cluster_reboots_in_the_order_of_its_plan() -> Result<()> {
     let plan = ichor("cluster reboot rolled --max-unavailable 2 --dry-run").await?;
     let words = [
         "1 rolled-cp-1 draining, rebooting, uncordoning",
-        "3 rolled-cp-3 draining",
-        "4 rolled-worker-1, rolled-worker-2 draining",
-        "5 rolled-worker-3 draining",
+        "3 rolled-cp-3 the same",
+        "4 rolled-worker-1, rolled-worker-2 the same",
+        "5 rolled-worker-3 the same",
         "a drain would be blocked",
         "default/rolled",
     ];

@@ -87,7 +87,10 @@ async fn a_cluster_is_upgraded_in_the_order_of_its_plan_and_a_fallback_pauses_it
     check_output(
         &done,
         0,
-        &["5 of 6 selected machines run v1.14.3", "a disk fails"],
+        &[
+            "5 of 6 selected machines are done, and run v1.14.3",
+            "a disk fails",
+        ],
     )?;
     ensure_eq!(
         versions(),
@@ -235,7 +238,7 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
         .await?;
     target.retry("once-held").await?;
     let says_so = |it: &ichor_crds::TalosOperation| {
-        format!("{:?}", it.status).contains("0 of 1 selected machines run")
+        format!("{:?}", it.status).contains("0 of 1 selected machines are done, and run")
     };
     target.seen("once-held", says_so).await?;
     ensure!(!target.is_cordoned(&worker).await?, "it stays cordoned");

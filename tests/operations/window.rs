@@ -47,21 +47,16 @@ async fn healthy_machines_wait_for_their_window_and_the_work_runs_as_listed() ->
     home.patch("staged", "machine: {env: {STAGED: '1'}}")
         .await?;
 
-    let scheduled = "2 of 2 machines healthy. Waiting for the maintenance window";
+    let scheduled = "healthy, reboot scheduled";
     for (is_sick, word, count, message) in [
         (false, "Scheduled", "2/2", scheduled),
-        (
-            true,
-            "Broken",
-            "1/2",
-            "1 of 2 machines healthy. Not healthy",
-        ),
+        (true, "Broken", "1/2", "1 of 2 healthy, needs repair"),
         (false, "Scheduled", "2/2", scheduled),
     ] {
         worker.set_disk_full(is_sick);
         let is_healthy = if is_sick { "False" } else { "True" };
         let lower = word.to_lowercase();
-        home.prints("status", &[&format!("Cluster home is {lower}: {message}")])
+        home.prints("status", &[&format!("Cluster home: {message}")])
             .await?;
         home.prints(
             "cluster list",

@@ -222,7 +222,8 @@ pub fn plan<'a>(
         .chain(&plan.terminating)
         .any(|pod| pod.has_claim && !pod.is_ichor)
     {
-        plan.evict.retain(|pod| pod.has_claim);
+        // Ichor's standby serves no volume, and its replacement must be ready when the leader leaves.
+        plan.evict.retain(|pod| pod.has_claim || pod.is_ichor);
     }
     // The first refusal is reported, and that of Ichor's Pod holds nothing up.
     plan.evict.sort_by_key(|pod| pod.is_ichor);

@@ -125,8 +125,11 @@ mod tests {
     #[test]
     fn only_the_rows_of_the_release_that_apply_are_shown() {
         let main = |text: &str| format!("{{version: v1alpha1, {text}}}");
-        let document =
-            |text: &str| format!("version: v1alpha1\n---\n{{apiVersion: v1alpha1, kind: {text}}}");
+        let document = |text: &str| {
+            format!(
+                "{{version: v1alpha1, machine: {{}}}}\n---\n{{apiVersion: v1alpha1, kind: {text}}}"
+            )
+        };
         let service = |name, path| {
             document(&format!(
                 "ExtensionServiceConfig, name: {name}, configFiles: [{{content: x, mountPath: {path}}}]"

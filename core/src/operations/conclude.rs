@@ -6,7 +6,7 @@ use super::record::recorded;
 use super::status::Draft;
 use super::{Halt, OperationFacts, Report, Settings};
 use crate::node::calls::Order;
-use crate::operations::steps::{Progress, Purpose, State, Step};
+use crate::operations::steps::{Progress, Purpose, State, Step, pull};
 use crate::support::text::{LINE_MAX, shorten};
 use crate::{Next, Recorded};
 use ichor_crds::MachineOperationPhase::{InProgress, Pending};
@@ -57,6 +57,9 @@ pub fn conclude<F>(facts: &OperationFacts, all: Vec<Progress<F>>, settings: &Set
     clean_ups.push(Step::Uncordon);
     clean_ups.retain(|step| step.purpose() == Purpose::CleanUp);
     let mut is_cleaning = false;
+    let has_finished_one = all
+        .iter()
+        .any(|progress| matches!(progress.state, State::Done));
     for Progress { mut entry, state } in all {
         // A machine that was already stopped needs no more consent, and its clean-up has its own limit.
         is_cleaning |= clean_ups
@@ -80,6 +83,10 @@ pub fn conclude<F>(facts: &OperationFacts, all: Vec<Progress<F>>, settings: &Set
             let name = entry.name.clone();
             *draft.machine(&name) = entry;
         }
+    }
+    // A machine whose pull has failed gets no attempt while others of its batch are in progress.
+    if has_finished_one {
+        draft.machines().iter_mut().for_each(pull::forget);
     }
     if !orders.is_empty() {
         let status = progress(facts, draft).finish();

@@ -138,6 +138,7 @@ impl Draft {
         }
         self.clear(FAILED);
         self.drain_again();
+        pull::note_wait(&mut self.status, wait.reason);
         // A wait for a window or a shutdown has no limit, and does not count towards that of a step.
         for machine in &mut self.status.machines {
             let restarts = self.is_rollout || machine.step.as_deref() == Some(Step::Join.id());

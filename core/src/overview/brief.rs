@@ -3,8 +3,9 @@
 //! The command follows from the kind and the reason. Where there is none, the cause is the stored message, which has its own remedy.
 
 use super::machine::{AWAITS_APPROVAL, UNREACHABLE};
-use super::{Assessment, Inventory, Item, Level, SCHEDULED};
+use super::{Assessment, Inventory, Item, Level, QUORUM_LOST, SCHEDULED};
 use ichor_crds::conditions::machine as reason;
+use k8s_openapi::jiff::Timestamp;
 
 /// One or several items with the same cause and the same command. The texts are not escaped.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -36,7 +37,8 @@ pub fn briefs(items: &[Item], inventory: &Inventory) -> Vec<Brief> {
             heading,
             subjects: subjects(item, inventory),
             cause: state.cause().to_owned(),
-            command: command(item, inventory),
+            command: command(item, inventory)
+                .map(|(usual, arguments)| (state.purpose.unwrap_or(usual), arguments)),
         };
         match all.iter_mut().find(|known| {
             (&known.heading, &known.cause, &known.command)
@@ -75,17 +77,28 @@ fn command(item: &Item, inventory: &Inventory) -> Option<(&'static str, String)>
     let show = || format!("machine show {} --cluster {cluster}", inventory.label(name));
     Some(match (item.kind, item.assessment.reason.as_str()) {
         ("TalosCluster", "NoBackup") => ("To create one", "backup create --help".to_owned()),
-        ("TalosCluster", "NoMachines" | "NoControlPlane" | "Orphans") => (
+        ("TalosCluster", "NoMachines" | "NoControlPlane") => (
             "To look for machines",
             format!("machine discover {cluster}"),
         ),
+        ("TalosCluster", "Orphans") => ("To adopt them", format!("adopt {cluster}")),
+        ("TalosCluster", QUORUM_LOST) => ("To see the members", format!("etcd status {cluster}")),
+        (
+            "TalosMachine",
+            reason::NODE_DRIFTED
+            | reason::INSTALL_TIME_ONLY_CHANGE
+            | reason::RENDER_FAILED
+            | reason::APPLY_FAILED,
+        ) => ("To see the change", format!("config diff {name}")),
         ("TalosMachine", AWAITS_APPROVAL) => {
             ("To see and approve it", format!("machine show {name}"))
         }
         ("TalosMachine", reason::AWAITING_ACCEPTANCE) => {
             ("To review it", format!("cluster accept {cluster}"))
         }
-        ("TalosMachine", reason::REBOOT_REQUIRED) if item.assessment.cause.is_some() => {
+        ("TalosMachine", reason::REBOOT_REQUIRED)
+            if inventory.machine(name, Timestamp::MAX).cause.is_some() =>
+        {
             ("To reboot", format!("cluster reboot {cluster} --required"))
         }
         (
@@ -96,13 +109,15 @@ fn command(item: &Item, inventory: &Inventory) -> Option<(&'static str, String)>
             | reason::TALOS_CONNECT_FAILED
             | reason::JOINING,
         ) if item.assessment.level == Level::Broken => ("To see why", show()),
-        ("TalosOperation", "Failed") => {
-            ("After fixing the cause", format!("operation resume {name}"))
-        }
+        ("TalosOperation", "Failed") => ("To try again", format!("operation resume {name}")),
         ("TalosOperation", "Paused") => ("To continue", format!("operation resume {name}")),
         ("TalosOperation", "Unconfirmed") => {
             ("To go on anyway", format!("operation confirm {name}"))
         }
+        ("TalosOperation", "ShutDown") => (
+            "If a machine never returns",
+            format!("operation cancel {name}"),
+        ),
         ("TalosOperation", _) => ("To follow it", format!("operation follow {name}")),
         ("TalosAccessRequest", "Pending") => ("To approve it", format!("access approve {name}")),
         _ => return None,

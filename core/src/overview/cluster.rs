@@ -42,7 +42,7 @@ pub struct ClusterDigest {
     /// Its conditions that only an operation or an edit ends, and an etcd that is nearly full.
     pub(super) differences: Vec<Assessment>,
     /// The state of its UPS, unless that is on mains and has no warning.
-    power: Option<Assessment>,
+    pub(super) power: Option<Assessment>,
     /// The flag of commands for its namespace.
     flag: String,
 }
@@ -175,7 +175,7 @@ impl ClusterDigest {
                 "no TalosEtcdBackup takes snapshots of its etcd. If another tool does, set the annotation {EXTERNAL_BACKUP}=true on the \
                  cluster. To create one: ichor backup create --help"
             );
-            all.push(waiting("NoBackup", text).because("etcd has no backup"));
+            all.push(waiting("NoBackup", text).because(format!("etcd has no backup. If another tool takes one, annotate the cluster with {EXTERNAL_BACKUP}=true")));
         }
         let labels = |applies: fn(&MachineDigest) -> bool| -> Vec<String> {
             let machines = around.machines.iter().filter(|it| applies(it));

@@ -268,6 +268,17 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
 /// Returns the cause of a wait whose message also has a command or a date.
 fn cause(machine: &TalosMachine, why: &str) -> Option<String> {
     match why {
+        // The machine has ignored a request, which only the message says.
+        reason::REBOOT_REQUIRED
+            if machine
+                .status
+                .as_ref()?
+                .reboot
+                .iter()
+                .any(|reboot| reboot.recorded_at.is_some()) =>
+        {
+            None
+        }
         reason::REBOOT_REQUIRED | reason::OUTSIDE_WINDOW => {
             Some(condition_of(machine, NEEDS_REBOOT)?.message.clone())
         }

@@ -79,6 +79,9 @@ pub struct Assessment {
     /// The cause alone, if the message says more.
     #[serde(skip)]
     cause: Option<String>,
+    /// What the command for its reason does in this case, if that is not the usual.
+    #[serde(skip)]
+    pub purpose: Option<&'static str>,
 }
 
 impl Assessment {
@@ -90,6 +93,7 @@ impl Assessment {
             message: message.into(),
             word: level.word(),
             cause: None,
+            purpose: None,
         }
     }
 

@@ -2,6 +2,7 @@
 
 use super::machine::{AWAITS_APPROVAL, UNREACHABLE};
 use super::{Assessment, Inventory, Item, Level, SCHEDULED, spaced};
+use ichor_crds::conditions::cluster::{ON_BATTERY, POWER_CUT};
 use ichor_crds::conditions::{
     LOCKED_OUT, VERSIONS_DIFFER, machine as reason, operation::STEP_FAILED,
 };
@@ -27,7 +28,7 @@ impl Inventory {
         let health = match self.is_healthy(name, now) {
             _ if state.level == Level::PoweredOff => "powered off",
             _ if state.reason == UNREACHABLE => "unreachable",
-            _ if state.reason == AWAITS_APPROVAL => "new",
+            _ if state.reason == AWAITS_APPROVAL => "unconfigured",
             Some(true) => "healthy",
             Some(false) => "not healthy",
             None => NOT_KNOWN,
@@ -67,6 +68,12 @@ impl Inventory {
         let whole = cluster.assess_whole(&machines, now);
         let health = match machines.len() {
             0 => "empty".to_owned(),
+            _ if machines.iter().all(|(machine, level)| {
+                machine.is_healthy.is_none() && *level != Level::Broken
+            }) =>
+            {
+                NOT_KNOWN.to_owned()
+            }
             all if healthy < all => format!("{healthy} of {all} healthy"),
             _ if whole
                 .as_ref()
@@ -76,6 +83,10 @@ impl Inventory {
             }
             _ => "healthy".to_owned(),
         };
+        let power = cluster
+            .power
+            .clone()
+            .filter(|power| [ON_BATTERY, POWER_CUT].contains(&power.reason.as_str()));
         // At the same level, the first says most.
         let operations = self
             .others
@@ -86,8 +97,9 @@ impl Inventory {
             .members(name)
             .map(|(member, _)| (self.machine(member, now), None));
         let causes = whole
-            .map(|whole| (whole, None))
             .into_iter()
+            .chain(power)
+            .map(|state| (state, None))
             .chain(operations)
             .chain(members);
         let open = causes.filter(|(state, _)| state.level < Level::Working);
@@ -107,7 +119,12 @@ impl Inventory {
 }
 
 fn of_operation(item: &Item) -> String {
-    format!("{} {}", item.subject, item.assessment.in_words())
+    let subject = if item.subject == "Reboot" {
+        "reboot"
+    } else {
+        &item.subject
+    };
+    format!("{subject} {}", item.assessment.in_words())
 }
 
 fn progress(state: &Assessment) -> String {

@@ -72,7 +72,7 @@ impl Nodes {
         );
         let pod = format!("/api/v1/namespaces/{namespace}/pods/{pod}");
         let (budget, pod) = tokio::try_join!(self.at::<Budget>(&budget), self.at::<Pod>(&pod))?;
-        Ok(budget.and(pod).map(|pod| Guard {
+        Ok(budget.and(pod).filter(Pod::is_running).map(|pod| Guard {
             node: pod.facts(Timestamp::MAX).node,
             object: Guarded::Database(qualified(namespace, name)),
         }))

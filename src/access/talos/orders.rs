@@ -69,7 +69,7 @@ impl Machine {
     }
 }
 
-/// Talos has a code for a missing image, and for one that fails its verification. All other faults of a registry look the same.
+/// Talos has a code only for a missing image. An outage, a wrong password and a bad signature look the same.
 pub(super) fn failed_pull(image: &str, error: &ichor_talos::TalosError) -> Halt {
     let text = format!(
         "the machine could not pull {image}: {}",

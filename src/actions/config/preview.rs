@@ -267,7 +267,7 @@ fn compare(
         .filter(|_| !differences.is_empty() && effect(&differences) == Effect::Immediate);
     let reboot = reboot.or(staged.map(|staged| {
         format!(
-            "it takes effect only with the next reboot{}, because {}",
+            "it needs no reboot itself, but waits for the next one{}, because {}",
             in_window(&after.cluster),
             staged.message
         )

@@ -197,7 +197,7 @@ pub fn machine_state<'a>(
     let is_shutdown = Request::of(&operation.spec).is_shutdown();
     match machine.phase {
         MachineOperationPhase::Stopped if is_shutdown && was_not_asked(machine) => "not asked",
-        MachineOperationPhase::InProgress if is_shutdown => "asked to stop",
+        MachineOperationPhase::InProgress if is_shutdown => "stopping",
         MachineOperationPhase::Pending => "waiting",
         MachineOperationPhase::InProgress => machine
             .step
@@ -279,7 +279,7 @@ mod tests {
             (
                 json!({"kind": "shutdown"}),
                 json!({"phase": "ShutDown", "machines": machines(&["Stopped", "Stopped"])}),
-                "shutdown   cluster prod   ShutDown   0 of 2",
+                "shutdown   cluster prod   ShutDown   0 of 2 powered on again",
             ),
         ] {
             assert_eq!(headline(&operation(&spec, &status)), want);
@@ -314,10 +314,10 @@ mod tests {
             .collect();
         let want = [
             "cp-1        done        3:02",
-            r"worker-10   rebooting   0:41    waiting for a new \u{1b}boot",
+            r"worker-10   stopping    0:41    waiting for a new \u{1b}boot",
             "4c4c4544    waiting",
             "worker-2    held                upgradeHold: replace disk first",
-            "worker-3    stopped     0:21",
+            "worker-3    not asked   0:21",
         ];
         assert_eq!(lines, want);
     }

@@ -2,6 +2,7 @@
 
 use crate::actions::conditions::{find, if_true};
 use crate::actions::{operation, reclaim};
+use ichor_core::operations::preflight::unconfirmed_claims;
 use ichor_core::overview::{
     Activities, Agenda, Assessment, ClusterDigest, Digest, Inventory, Item, Level, MachineDigest,
     SCHEDULED, controller_not_known,
@@ -185,8 +186,16 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
         State::Failed(why) => Assessment::new(Level::Broken, "Failed", why),
         State::Unconfirmed => {
             let text = operation::failure(object).unwrap_or(message);
-            Assessment::new(Level::Waiting, "Unconfirmed", text)
-                .because(operation::unconfirmed_findings(object).join("\n"))
+            let mut causes = operation::unconfirmed_findings(object);
+            causes.extend(operation::failure(object).map(|_| {
+                "It has waited too long, so it also needs a resume when the cause is gone"
+                    .to_owned()
+            }));
+            let mut held =
+                Assessment::new(Level::Waiting, "Unconfirmed", text).because(causes.join("\n"));
+            held.purpose =
+                (!unconfirmed_claims(object).is_empty()).then_some("To destroy the data");
+            held
         }
         State::Copied => {
             Assessment::new(Level::Inactive, "NotCarriedOut", State::Copied.next(object))

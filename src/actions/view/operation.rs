@@ -140,11 +140,7 @@ mod tests {
         assert_eq!(lines(&status), want);
         let mut silent = status.clone();
         silent["conditions"][0]["reason"] = "Unreachable".into();
-        assert!(
-            lines(&silent)
-                .concat()
-                .contains("kubectl delete talosoperation")
-        );
+        assert!(lines(&silent).concat().contains("ichor operation cancel"));
         let new = lines(&json!(null)).join(" ");
         let words: Vec<_> = new.split_whitespace().collect();
         assert!(

@@ -62,6 +62,18 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     };
     let mut screen = Screen::new(watch.end.output.is_some());
     screen.print(&[Line::step(Label::Request, text)])?;
+    if State::of(&found) == State::Working
+        && found.spec.paused != Some(true)
+        && !args.now
+        && let Some(text) = Box::pin(overview::awaited_command(
+            &client,
+            kube.namespace(),
+            &found.spec.cluster_ref.name,
+        ))
+        .await
+    {
+        screen.print(&[Line::step(Label::Waiting, text)])?;
+    }
     if args.now {
         let text = "the rollout may now run outside its maintenance window. Health checks and locks still apply";
         screen.print(&[Line::step(Label::Done, text)])?;

@@ -8,7 +8,7 @@ use crate::runtime::fence::Fence;
 use futures::future::try_join_all;
 use ichor_core::cluster::manifests;
 use ichor_core::operations::steps::{
-    Action, Change, Halt, NodeDeletion, Progress, Pull, RestoreAction, StepError, Task, Then,
+    Action, Change, Halt, NodeDeletion, Progress, Pull, RestoreAction, StepError, Task, Then, pull,
 };
 use ichor_crds::conditions::reclaim::{KUBERNETES_UNAVAILABLE, NOT_READY};
 use serde_json::Value;
@@ -54,13 +54,13 @@ impl Runner<'_> {
                 then(task, Box::pin(self.delete_machine(machine)).await?)
             }
             Action::PullInstaller(pull, then) => {
-                later(task, then, Box::pin(self.pull(*pull)).await)
+                pulled(task, then, Box::pin(self.pull(*pull))).await
             }
             Action::PullComponents {
                 fresh,
                 images,
                 then,
-            } => later(task, then, Box::pin(fresh.pull_components(images)).await),
+            } => pulled(task, then, Box::pin(fresh.pull_components(images))).await,
             Action::ApplyManifests {
                 manifests,
                 prune,
@@ -165,6 +165,20 @@ impl Runner<'_> {
 
 /// The result of work on a machine. The step decides about its error.
 type Done = Result<(), String>;
+
+async fn pulled(
+    task: &mut Task,
+    then: Then<Result<(), Halt>, Fresh>,
+    attempt: impl Future<Output = Result<(), Halt>>,
+) -> Progress<Fresh> {
+    let result = match pull::limit(task) {
+        Some((limit, late)) => tokio::time::timeout(limit, attempt)
+            .await
+            .unwrap_or(Err(late)),
+        None => attempt.await,
+    };
+    later(task, then, result)
+}
 
 /// Gives the step the result of work that may have taken minutes.
 fn later<T>(task: &mut Task, then: Then<T, Fresh>, result: T) -> Progress<Fresh> {

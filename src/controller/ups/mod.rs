@@ -110,7 +110,7 @@ impl UpsReconciler {
     /// Reads the UPS, and creates the shutdown if it is due. Returns the new status of the cluster.
     async fn follow(&self, cluster: &TalosCluster, policy: &Policy) -> TalosClusterStatus {
         let name = cluster.name_any();
-        let mut watch = self.read(&name, &policy.ups).await;
+        let mut watch = self.read(cluster, &policy.ups).await;
         let stored = self.operations.all();
         let operations = stored.iter().map(|operation| &***operation);
         let operations = operations.filter(|operation| operation.spec.cluster_ref.name == name);
@@ -141,11 +141,12 @@ impl UpsReconciler {
     }
 
     /// Reads the UPS, and shares the result with the reconciler of operations. What another UPS has said no longer counts.
-    async fn read(&self, cluster: &str, address: &UpsAddress) -> Watch {
+    async fn read(&self, object: &TalosCluster, address: &UpsAddress) -> Watch {
+        let cluster = &object.name_any();
         let last = self.answers.get(cluster);
         let answered_at = last.filter(|(ups, _)| ups == address).map(|(_, at)| at);
         let known = answered_at.and_then(|_| self.services.power.get(cluster));
-        let mut watch = known.unwrap_or_default();
+        let mut watch = known.unwrap_or_else(|| Watch::new(object));
         let result = ups::read(address, self.services.allow_local_addresses).await;
         let now = clock::monotonic();
         match result {

@@ -89,6 +89,7 @@ struct Placement {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct VolumeStatus {
+    state: String,
     actual_size: i64,
     kubernetes_status: ClaimStatus,
 }
@@ -112,7 +113,7 @@ impl LonghornVolume {
     }
 
     pub(super) fn follows_its_pod(&self) -> bool {
-        self.spec.data_locality == "best-effort"
+        self.spec.data_locality == "best-effort" && self.status.state != "detached"
     }
 
     /// Whether a disk has room for a replica, by the two limits of Longhorn's scheduler.

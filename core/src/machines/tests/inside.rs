@@ -77,7 +77,7 @@ fn a_firewall_that_closes_the_talos_api_to_pods_needs_an_acceptance() {
         let [runs, wanted] = [runs, &wanted].map(|patch| {
             let mut objects = objects(&joined("worker"), patch);
             objects.cluster.spec.kubernetes_access =
-                serde_json::from_value(json!({"mode": mode})).expect("an access");
+                serde_json::from_value(json!(mode)).expect("an access");
             objects
         });
         let risks = between(&runs, &wanted).risks;

@@ -5,9 +5,10 @@ use super::declaration::{Class, Kind, Scope, Verb};
 use super::{Cluster, Planner, node};
 use crate::cluster::vip;
 use crate::node::address::addresses;
-use crate::node::membership::is_running;
+use crate::node::membership::{condition_of, is_running};
 use crate::operations::steps::{Step, Terms, volumes};
 use crate::support::text::namespace_flag;
+use ichor_crds::conditions::LOCKED_OUT;
 use ichor_crds::{MachineOperationStatus, ReplaceControlPlane, TalosMachine};
 
 pub(super) const BLOCK: &str = "replaceControlPlane";
@@ -75,6 +76,9 @@ impl Planner for Stage<'_> {
                 "only the old machine can hold the VIP of the endpoint. {}",
                 vip::remedy(address)
             ));
+        }
+        if let Some(lockout) = condition_of(old, LOCKED_OUT) {
+            return Some(lockout.message.clone());
         }
         let has_joined = joined.is_some();
         (self.joins && !has_joined && !is_running(old)).then(|| {

@@ -67,6 +67,6 @@ impl Planner for &TalosUpgrade {
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
         // A machine may have needed nothing when its turn came.
-        rollout::result(&format!("run {}", self.version), machines)
+        rollout::result(&format!("are done, and run {}", self.version), machines)
     }
 }

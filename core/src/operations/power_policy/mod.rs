@@ -8,6 +8,7 @@ mod warning;
 use super::shutdown::{AGAIN_PREFIX, Deadline, Need, is_for_power_cut};
 use super::{automatic, is_over, was_withdrawn};
 use crate::cluster::ups::{Supply, UpsError, UpsReading};
+use crate::cluster::ups_warning;
 use crate::support::time::{format_duration, in_words, parse_duration};
 use ichor_crds::conditions::{MAINS_POWER, UPS_WARNING, cluster as reason};
 use ichor_crds::{
@@ -95,6 +96,15 @@ impl Policy {
 }
 
 impl Watch {
+    /// Begins to watch. Only the status says that the runtime is always 0 if this process starts in an outage.
+    pub fn new(cluster: &TalosCluster) -> Self {
+        let warning = cluster.status.as_ref().and_then(ups_warning);
+        Self {
+            lacks_runtime: warning.is_some_and(|warning| warning.reason == reason::RUNTIME_UNKNOWN),
+            ..Self::default()
+        }
+    }
+
     /// Notes an answer. The mains end an outage.
     pub fn answered(&mut self, mut reading: UpsReading, at: Instant) {
         let is_zero = reading.runtime == Some(Duration::ZERO);

@@ -224,7 +224,11 @@ fn an_answer_that_has_had_its_effect_starts_no_shutdown_later() {
         watch.failed(UpsError::Unreachable, Duration::from_secs(20));
         assert_eq!(decide(&later, &mut watch), None);
         watch.answered(low, start());
-        assert!(decide(&later, &mut watch).is_some());
+        // A shutdown that has vanished was cancelled.
+        assert_eq!(
+            decide(&later, &mut watch).is_some(),
+            before.operations.is_empty()
+        );
     }
 }
 
@@ -326,7 +330,7 @@ fn a_setup_that_would_fail_is_reported_with_its_remedy() {
             60,
             "OnMains",
             "DischargingOnMains",
-            "onlinedischarge_battery",
+            "onlinedischarge_onbattery",
         ),
         (&[("OL DISCHRG LB CAL", 90); 2], 60, "OnMains", "", ""),
         (
@@ -364,6 +368,11 @@ fn a_setup_that_would_fail_is_reported_with_its_remedy() {
         assert_eq!(
             before, cluster.status,
             "the last of {answers:?} causes no write"
+        );
+        assert_eq!(
+            Watch::new(&cluster).lacks_runtime,
+            watch.lacks_runtime,
+            "a new leader knows it"
         );
         let status = cluster.status.expect("a status");
         assert_eq!(mains_power(&status).expect("a condition").reason, state);

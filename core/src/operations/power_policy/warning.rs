@@ -56,7 +56,7 @@ fn flags(reading: UpsReading) -> Option<Warning> {
         Flags::EmptyOnMains => (
             reason::DISCHARGING_ON_MAINS,
             "the UPS reports OL DISCHRG LB, which counts as mains, so Ichor shuts nothing down. If the mains have failed, shut the cluster down \
-             yourself, and set onlinedischarge_battery in ups.conf",
+             yourself, and set onlinedischarge_onbattery in ups.conf",
         ),
         Flags::ForcedOnMains => (
             reason::CONTRADICTORY_FLAGS,

@@ -18,28 +18,32 @@ pub(super) fn forbidden_pods(facts: &Facts<'_>, readings: &Readings) -> Vec<Find
         return Vec::new();
     }
     let question = "which Pods would block a drain";
-    judge(&readings.obstacles, question, |obstacles| {
-        let pods = obstacles.iter().map(|obstacle| &obstacle.pod);
-        let pods: Vec<_> = pods
-            .filter(|pod| emptied.contains(&pod.node))
-            .cloned()
-            .collect();
-        let settings = DrainSettings::of(Some(facts.cluster));
-        let plan = drain::plan(&pods, &settings, false);
-        let entries = plan
-            .forbidden()
-            .map(|pod| Acceptance::new(Acceptance::BLOCKING_POD, pod.to_string()));
-        let hold = if is_automatic(facts.operation) {
-            Hold::UntilAccepted(entries.collect())
-        } else {
-            Hold::Warning
-        };
-        Vec::from_iter(
-            plan.missing_settings().map(|why| {
+    let found =
+        judge(&readings.obstacles, question, |obstacles| {
+            let pods = obstacles.iter().map(|obstacle| &obstacle.pod);
+            let pods: Vec<_> = pods
+                .filter(|pod| emptied.contains(&pod.node))
+                .cloned()
+                .collect();
+            let settings = DrainSettings::of(Some(facts.cluster));
+            let plan = drain::plan(&pods, &settings, false);
+            let entries = plan
+                .forbidden()
+                .map(|pod| Acceptance::new(Acceptance::BLOCKING_POD, pod.to_string()));
+            let hold = if is_automatic(facts.operation) {
+                Hold::UntilAccepted(entries.collect())
+            } else {
+                Hold::Warning
+            };
+            Vec::from_iter(plan.missing_settings().map(|why| {
                 Finding::warning(format!("a drain would be blocked: {why}")).holding(hold)
-            }),
-        )
-    })
+            }))
+        });
+    if is_automatic(facts.operation) {
+        required(facts, found)
+    } else {
+        found
+    }
 }
 
 /// Ichor leaves Pods on their Node, but the older Upgrade call evicts them.
@@ -140,7 +144,7 @@ pub(super) fn guarded(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     if emptied.is_empty() {
         return Vec::new();
     }
-    judge(
+    let mut found = judge(
         &readings.guards,
         "whether Longhorn or CloudNativePG would block a drain",
         |guards| {
@@ -153,13 +157,29 @@ format!("database {name} of CloudNativePG has its only instance on {node}, and n
 // A wipe moves the replica, or asks about its data.
 Guarded::LastReplica(_) if facts.kind().wipes() => return None,
 Guarded::LastReplica(claim) => (Acceptance::new(Acceptance::LAST_REPLICA, claim),
-format!("{node} has the last replica of {claim}, so Longhorn blocks its drain. Add a replica, or set Longhorn's node-drain-policy to allow-if-replica-is-stopped")),
+format!("{node} has the last replica of {claim}, so Longhorn blocks its drain. Add a replica outside this batch, or set Longhorn's node-drain-policy to allow-if-replica-is-stopped")),
 };
 Some(Finding::warning(text).holding(Hold::UntilAccepted(vec![entry])))
 });
             found.collect()
         },
-    )
+    );
+    // A held operation reads again for days, and one timeout must not start its drain.
+    let stored = facts
+        .operation
+        .status
+        .iter()
+        .filter(|_| readings.guards.is_err())
+        .flat_map(|status| &status.findings);
+    let own = stored.filter(|finding| {
+        finding.setting == Acceptance::LAST_REPLICA
+            || (finding.setting == Acceptance::CLOSED_BUDGET
+                && finding.value.ends_with(&Database::budget("")))
+    });
+    found.extend(own.map(|finding| {
+        Finding::warning(&finding.message).holding(Hold::UntilAccepted(vec![finding.acceptance()]))
+    }));
+    found
 }
 
 /// Returns the Nodes from which all Pods are evicted. If the other Nodes are not known, these are all that are drained.

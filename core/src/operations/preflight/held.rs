@@ -48,7 +48,7 @@ pub fn hold(facts: &OperationFacts, findings: &[Finding], settings: &Settings) -
         let remedy = if is_automatic(&facts.operation) || Kind::of(&facts.operation.spec).wipes() {
             ""
         } else {
-            ". If the API stays down, delete the operation, and create it again with --no-drain"
+            ". If the API stays down, cancel the operation, and create it again with --no-drain"
         };
         let text = format!("{}{remedy}", shorten(text, LINE_MAX / 2));
         let halt = Halt::wait(KUBERNETES_UNAVAILABLE, text);

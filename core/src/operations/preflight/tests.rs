@@ -530,3 +530,22 @@ fn a_failed_pull_frees_the_cluster_and_only_a_policy_repeats_it_without_end() {
         assert_eq!(is_gated, !fails, "{what}");
     }
 }
+
+#[test]
+fn a_failed_read_of_an_operator_does_not_end_its_hold() {
+    let mut case = Case::new(upgrade());
+    let guard = Guard {
+        node: "a".to_owned(),
+        object: Guarded::Database("shop/db".to_owned()),
+    };
+    for (guards, want) in [
+        (Err("timeout".to_owned()), false),
+        (Ok(vec![guard]), true),
+        (Err("timeout".to_owned()), true),
+        (Ok(Vec::new()), false),
+    ] {
+        case.readings.guards = guards;
+        case.reconcile();
+        assert_eq!(is_held(&case.facts.operation), want);
+    }
+}

@@ -171,7 +171,7 @@ fn a_second_shutdown_of_an_outage_begins_with_the_last_stage() {
     let mut case = Case::for_power_cut(Need::Shutdown);
     case.is_locked_out = true;
     case.facts.operation.metadata.generate_name = Some(AGAIN_PREFIX.to_owned());
-    assert_eq!(case.round(100, &[("w-2", Silent)]), "w-1 cp-2 cp-1");
+    assert_eq!(case.round(100, &[("w-2", Silent)]), "cp-2 w-1 cp-1");
     assert_eq!(case.phase(), OperationPhase::ShutDown);
 }
 

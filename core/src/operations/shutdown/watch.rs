@@ -114,7 +114,7 @@ pub(super) fn interrupted<F>(
         }
     }
     let why = format!(
-        "these machines have started again since the shutdown began: {}. If the cluster is in use, delete the operation. To shut down all machines, \
+        "these machines have started again since the shutdown began: {}. If the cluster is in use, cancel the operation. To shut down all machines, \
          resume it",
         listed(&back)
     );
@@ -163,6 +163,11 @@ fn await_return(
             continue;
         }
         is_complete = false;
+        // Only the network was away. The record stays, so nothing is sent again, but the policy of a UPS sees that the machine runs.
+        if effect == Effect::NotBegun && entry.recorded_at.is_some() {
+            entry.phase = MachineOperationPhase::InProgress;
+            entry.stopped_at = None;
+        }
         if effect == Effect::Away {
             entry.phase = MachineOperationPhase::Stopped;
             entry.stopped_at.get_or_insert(Time(snapshot.now));
@@ -187,7 +192,7 @@ fn await_return(
     }
     let late = (!late.is_empty()).then(|| {
         format!(
-            "these machines still run after the request to shut down: {}. Ichor sends it only once. To send it again, delete this operation and create \
+            "these machines still run after the request to shut down: {}. Ichor sends it only once. To send it again, cancel this operation and create \
              it again",
             listed(&late)
         )

@@ -8,7 +8,9 @@ use super::task::{Progress, State, Task};
 use crate::node::halt::Halt;
 use crate::support::time::elapsed;
 use ichor_crds::conditions::{operation::PULL_FAILED, reclaim::NOT_READY};
-use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosOperation};
+use ichor_crds::{
+    MachineOperationPhase, MachineOperationStatus, TalosOperation, TalosOperationStatus,
+};
 use std::time::Duration;
 
 /// Time after which the operation of a person starts no attempt [consent-expires].
@@ -24,6 +26,40 @@ pub fn is_awaited(operation: &TalosOperation) -> bool {
     let entries = || operation.status.iter().flat_map(|status| &status.machines);
     entries().any(is_repeated)
         && entries().all(|entry| entry.phase != MachineOperationPhase::InProgress)
+}
+
+/// Returns the time limit of an attempt that holds the lock, and what follows it. Up to v1.13, Talos itself repeats a failed pull for 20 minutes
+/// before it answers. The next attempt holds nothing, so it may take that long.
+pub fn limit(task: &Task) -> Option<(Duration, Halt)> {
+    let text = "the pull has not ended within two minutes. The registry may be slow or down";
+    (is_untouched(&task.entry) && !is_repeated(&task.entry))
+        .then(|| (Duration::from_mins(2), Halt::wait(NOT_READY, text)))
+}
+
+fn is_untouched(entry: &MachineOperationStatus) -> bool {
+    entry.cordoned.is_none() && entry.recorded_request.is_none()
+}
+
+/// Updates the status of an operation that waits for this reason.
+pub(in crate::operations) fn note_wait(status: &mut TalosOperationStatus, reason: &str) {
+    if reason != PULL_FAILED {
+        // A pause or a closed window is no time in which Ichor has tried.
+        for entry in status
+            .machines
+            .iter_mut()
+            .filter(|entry| is_repeated(entry))
+        {
+            entry.started_at = None;
+        }
+    } else if status.machines.iter().all(|entry| {
+        matches!(
+            entry.phase,
+            MachineOperationPhase::Pending | MachineOperationPhase::Held
+        )
+    }) {
+        // The pull may work only next week, and the upgrade then needs a new snapshot.
+        status.snapshot = None;
+    }
 }
 
 pub(super) fn lock(task: &Task) -> Lock {
@@ -48,10 +84,9 @@ pub(in crate::operations) fn given_up<F>(task: &Task) -> Option<Progress<F>> {
 
 /// Decides what follows a failed attempt.
 pub(in crate::operations) fn failed<F>(task: &Task, halt: Halt) -> Progress<F> {
-    let is_untouched = task.entry.cordoned.is_none() && task.entry.recorded_request.is_none();
     match halt {
         Halt::Fail(_) => task.in_progress(State::Halted(halt)),
-        Halt::Wait(wait) if is_untouched => {
+        Halt::Wait(wait) if is_untouched(&task.entry) => {
             let mut progress =
                 task.in_progress(State::Halted(Halt::wait(PULL_FAILED, wait.message)));
             progress.entry.phase = MachineOperationPhase::Pending;

@@ -65,7 +65,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\" or \"closedBudget\"."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"closedToPods\", \"outsideSubnets\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\", \"lastReplica\", \"blockingPod\" or \"cephWarning\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -997,8 +997,8 @@ spec:
         type: object
         x-kubernetes-validations:
         - message: >-
-            the name of a cluster may have at most 63 characters, because Leases and labels
-            contain it
+            the name of a cluster is required, and may have at most 63 characters, because
+            Leases and labels contain it
           rule: size(self.metadata.name) <= 63
         - fieldPath: .spec.network
           message: the networks of a cluster with machines cannot change; create another cluster

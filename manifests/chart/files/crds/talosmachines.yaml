@@ -363,7 +363,7 @@ spec:
             - fieldPath: .clusterRef
               message: >-
                 clusterRef of an approved machine cannot change; remove the machine with "ichor
-                node remove" and approve it in the other cluster
+                machine remove" and approve it in the other cluster
               rule: >-
                 oldSelf.approval != 'Approved' || (has(self.clusterRef) ==
                 has(oldSelf.clusterRef) && (!has(self.clusterRef) || self.clusterRef == oldSelf.clusterRef))
@@ -427,7 +427,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\" or \"closedBudget\"."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"closedToPods\", \"outsideSubnets\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\", \"lastReplica\", \"blockingPod\" or \"cephWarning\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -1081,7 +1081,7 @@ spec:
         - fieldPath: .spec.role
           message: >-
             the role of an approved machine cannot change; remove the machine with "ichor
-            node remove" and approve it again
+            machine remove" and approve it again
           rule: >-
             (oldSelf.spec.approval != 'Approved' && (!has(self.status) ||
             !has(self.status.appliedHash))) || !has(oldSelf.spec.role) || (has(self.spec.role) ==

@@ -126,6 +126,19 @@ spec:
       annotations:
         summary: The UPS of cluster {{ $labels.taloscluster }} cannot be read
         description: Ichor would not notice a power cut. ichor cluster show {{ $labels.taloscluster }} -n ichor-system shows the cause.
+    - alert: IchorUPSDischarging
+      expr: max by (taloscluster) (ichor_ups_warning{job="ichor", reason="DischargingOnMains"}) > 0
+      labels: {severity: critical}
+      annotations:
+        summary: The UPS of cluster {{ $labels.taloscluster }} is nearly empty, but reports mains
+        description: Ichor shuts nothing down. If the mains have failed, shut the cluster down yourself, and set onlinedischarge_onbattery in ups.conf.
+    - alert: IchorUPSSetup
+      expr: max by (taloscluster) (ichor_ups_warning{job="ichor", reason!="DischargingOnMains"}) > 0
+      for: 30m
+      labels: {severity: warning}
+      annotations:
+        summary: The UPS of cluster {{ $labels.taloscluster }} would fail in an outage
+        description: ichor cluster show {{ $labels.taloscluster }} -n ichor-system shows the cause and the remedy.
     - alert: IchorEtcdAlarm
       expr: max by (taloscluster, alarm) (ichor_etcd_alarm{job="ichor"}) > 0
       labels: {severity: critical}

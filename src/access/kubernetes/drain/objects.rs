@@ -68,6 +68,7 @@ pub(in crate::access::kubernetes) struct Pod {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct PodStatus {
+    phase: String,
     conditions: Vec<Condition>,
 }
 
@@ -157,6 +158,11 @@ impl Pod {
     pub fn is_ready(&self) -> bool {
         let mut conditions = self.status.conditions.iter();
         conditions.any(|one| one.kind == "Ready" && one.status == "True")
+    }
+
+    /// Whether its eviction depends on its budgets.
+    pub fn is_running(&self) -> bool {
+        self.status.phase == "Running" && self.metadata.deletion_timestamp.is_none()
     }
 
     pub fn labels(&self) -> &BTreeMap<String, String> {

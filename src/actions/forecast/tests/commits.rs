@@ -73,7 +73,7 @@ fn upgrades_and_images() {
         ("no policy", |files| files.spec("prod")["upgradePolicy"] = json!("manual"), talos, 1, &["does not start by itself"]),
         ("a hold", |files| files.spec("cp-2")["upgradeHold"] = json!("old board"), talos, 1, &["4 reboot, 1 is held", "upgradeHold"]),
         ("a downgrade", nothing, |files| files.spec("prod")["talosVersion"] = json!("v1.13.1"), 1, &["change, 5 are held", "never downgrades"]),
-        ("no contract", |files| without(files, "versionContract"), talos, 1, &["Berlin)\n\n", "assumed: prod has the contract v1.13"]),
+        ("no contract", |files| without(files, "versionContract"), talos, 1, &["Berlin)\n    release notes: https://github.com/siderolabs/talos/releases/tag/v1.14.0\n\n", "assumed: prod has the contract v1.13"]),
         ("extensions", nothing, extension, 1, &["+ zfs", "- iscsi-tools", r#"{setting: "removeFromImage", value: "iscsi-tools"}"#]),
         ("the first schematic", |files| without(files, "schematic"), extension, 1, &["the new image has zfs", "unknown: what the new image lacks"]),
     ]);

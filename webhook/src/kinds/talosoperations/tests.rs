@@ -614,7 +614,7 @@ async fn accepting_a_finding_requires_the_verb_of_the_creation() {
             .check(want);
         update(two(), &old, &with(old.clone(), &entry("budget")))
             .await
-            .check("as in status.findings");
+            .check("the setting must be");
     }
 }
 

@@ -92,7 +92,7 @@ impl Installed {
         if let Some(talos) = Minor::of(&self.report.version).filter(|talos| !talos.runs(target)) {
             let (oldest, newest) = talos.kubernetes();
             return Err(StepError::Fail(format!(
-                "Talos {talos} supports only Kubernetes {oldest} to {newest}. Delete the operation, and upgrade Talos first"
+                "Talos {talos} supports only Kubernetes {oldest} to {newest}. Cancel the operation, and upgrade Talos first"
             )));
         }
         let mut images = Vec::new();
@@ -131,7 +131,7 @@ impl Installed {
             || (task.terms.is_unasked && is_older(version, own))
         {
             return Err(StepError::Fail(format!(
-                "{name} is at {own}, so {version} is a downgrade or skips a minor release. Delete the operation, and choose a version from {minor} to {}",
+                "{name} is at {own}, so {version} is a downgrade or skips a minor release. Cancel the operation, and choose a version from {minor} to {}",
                 minor.next()
             )));
         }

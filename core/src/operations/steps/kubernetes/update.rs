@@ -138,7 +138,7 @@ impl Update {
             earlier.find(|earlier| images.iter().any(|(component, _)| component == earlier))
         {
             return Err(StepError::Fail(format!(
-                "{} was not upgraded, because the machine has joined or changed since that stage. Delete the operation, and upgrade again",
+                "{} was not upgraded, because the machine has joined or changed since that stage. Cancel the operation, and upgrade again",
                 left.name()
             )));
         }

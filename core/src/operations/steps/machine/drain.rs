@@ -134,7 +134,7 @@ fn drained<F>(task: &Task, result: Result<Drained, String>) -> Progress<F> {
         }
         Err(why) => {
             let text = format!(
-                "{why}. If the API stays down, delete the operation, and create it again with --no-drain"
+                "{why}. If the API stays down, cancel the operation, and create it again with --no-drain"
             );
             return halted(Halt::wait(KUBERNETES_UNAVAILABLE, text));
         }

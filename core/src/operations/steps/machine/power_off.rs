@@ -107,7 +107,7 @@ impl CallingStep for PowerOff {
             // Talos turns a shutdown that fails into a reboot, and somebody may be about to pull the plug.
             Effect::Rebooted { .. } | Effect::Wiped => {
                 return Err(StepError::fail(
-                    "the machine runs again on a new boot, so it is not powered off. Resume the operation to power it off again, or delete the operation",
+                    "the machine runs again on a new boot, so it is not powered off. Resume the operation to power it off again, or cancel the operation",
                 ));
             }
             // "a brief network loss does not count" (record 0067).

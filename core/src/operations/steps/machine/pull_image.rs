@@ -117,12 +117,12 @@ fn require_upgradable(task: &Task, software: &Software, image: &str) -> Result<(
         && !(task.terms.may_go_back && target.next() == own && judged == Some(own))
     {
         return Err(StepError::Fail(format!(
-            "the machine runs {running}, so {wanted} is an older minor release or skips one. Delete the operation"
+            "the machine runs {running}, so {wanted} is an older minor release or skips one. Cancel the operation"
         )));
     }
     if task.terms.is_unasked && is_older(wanted, running) {
         return Err(StepError::Fail(format!(
-            "the machine runs {running}, and the upgrade policy never downgrades. Delete the operation"
+            "the machine runs {running}, and the upgrade policy never downgrades. Cancel the operation"
         )));
     }
     if let Some(other) = software
