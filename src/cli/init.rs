@@ -41,11 +41,11 @@ pub type Assigned = (NodeAddress, String);
 /// Arguments of `ichor init`.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "Examples:
-  # One machine
-  ichor init lab --control-planes 10.5.0.11
+  # One machine, with the image from your own registry
+  ichor init lab --control-planes 10.5.0.11 --image registry.internal/ichor:v0.5.0
 
-  # Three control planes behind a load balancer, with the image from your own registry
-  ichor init prod --control-planes 10.5.0.2,10.5.0.3,10.5.0.4 --endpoint https://10.5.0.9:6443 --image registry.internal/ichor:v0.5.0
+  # Three control planes behind a load balancer
+  ichor init prod --control-planes 10.5.0.2,10.5.0.3,10.5.0.4 --endpoint https://10.5.0.9:6443
 
 Exit codes: 0 the cluster manages itself, 1 refused or failed, 2 wrong usage, 3 you have to act, 4 --timeout passed.")]
 pub struct InitArgs {

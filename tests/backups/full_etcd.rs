@@ -94,7 +94,7 @@ async fn a_full_etcd_is_reported_backed_up_and_repaired() -> Result<()> {
     let repaired = desk
         .sh("ichor etcd defragment --cluster full --watch", "full\n")
         .await?;
-    let order = "1 full-cp-2 defragmenting etcd 2 full-cp-3 defragmenting etcd 3 full-cp-1 defragmenting etcd";
+    let order = "1 full-cp-2 defragmenting etcd 2 full-cp-3 the same 3 full-cp-1 the same";
     check_output(&repaired, 0, &[order, "The alarm NOSPACE is disarmed"])
         .map_err(|it| controller.explain(&it))?;
     ensure!(accepts_writes(&kubernetes.kubectl()).await?);

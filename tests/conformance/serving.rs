@@ -64,9 +64,14 @@ pub async fn connect(webhook: SocketAddr, bundle: &[u8], old: bool) -> Result<Ve
 /// The caBundle of every webhook configuration verifies the certificate of every replica, with TLS 1.3 only.
 pub async fn check_certificates(ichor: &Release<'_>) -> Result<()> {
     let reached = ichor.service_address().await?;
-    let bundles = bundles(ichor).await?;
-    for (webhook, bundle) in &bundles {
-        for _ in 0..reached.replicas {
+    for _ in 0..reached.replicas {
+        // In a fast rotation, a bundle is current for only a few handshakes through a port-forward.
+        let distinct: BTreeMap<_, _> = bundles(ichor)
+            .await?
+            .into_iter()
+            .map(|(webhook, bundle)| (bundle, webhook))
+            .collect();
+        for (bundle, webhook) in &distinct {
             connect(reached.address, bundle, false)
                 .await
                 .with_context(|| {
@@ -74,6 +79,7 @@ pub async fn check_certificates(ichor: &Release<'_>) -> Result<()> {
                 })?;
         }
     }
+    let bundles = bundles(ichor).await?;
     let bundle = bundles.values().next().context("a bundle")?;
     expect_failure(&reached.address, bundle, true, "ProtocolVersion").await?;
     let stranger = KubernetesCa::generate()?.certificate.into_bytes();

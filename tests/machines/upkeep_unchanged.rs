@@ -64,7 +64,10 @@ async fn a_blocked_drain_names_the_pod_and_ends_when_the_change_is_reverted() ->
     })
     .await?;
     cluster.has_reason(&node, CONVERGED).await?;
-    cluster.set(&json!({"rebootPolicy": "rolling"})).await?;
+    // The acceptance starts the drain, which still does not evict the Pod.
+    let accept = json!([{"setting": "blockingPod", "value": "default/bare"}]);
+    let policy = json!({"rebootPolicy": "rolling", "accept": accept});
+    cluster.set(&policy).await?;
     cluster.patch("machine: {env: {BLOCKED: \"yes\"}}").await?;
     eventually(DRAIN_BLOCKED, async || {
         let ready = cluster.ready(&node).await?.context("a condition Ready")?;

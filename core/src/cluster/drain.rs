@@ -1,13 +1,15 @@
 //! Decides which pods of a Node are evicted before its machine reboots, by the rules of `kubectl drain`.
 
 use super::budgets::Budget;
-use super::handover;
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::time::parse_duration;
 use ichor_crds::TalosCluster;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
+
+/// Time from the start of a drain for which it waits until a Pod of Ichor can be evicted.
+pub(super) const PATIENCE: Duration = Duration::from_mins(1);
 
 /// Settings of a drain.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -258,7 +260,7 @@ impl DrainPlan<'_> {
             .terminating
             .iter()
             .filter(counts_until(settings.timeout));
-        let evicted = self.evict.iter().filter(counts_until(handover::PATIENCE));
+        let evicted = self.evict.iter().filter(counts_until(PATIENCE));
         let refusal = refusal.filter(|_| evicted.clone().next().is_some());
         let ending: Vec<_> = terminating.chain(evicted).copied().collect();
         let wait = refusal.or_else(|| {

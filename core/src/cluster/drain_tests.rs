@@ -1,6 +1,7 @@
 //! Tests which pods a drain evicts, and what it waits for.
 
 use super::*;
+use crate::cluster::handover;
 use serde_json::json;
 
 fn pod(name: &str, controller: PodController) -> PodFacts {
@@ -363,7 +364,7 @@ fn the_leader_leaves_last_and_once_and_no_pod_of_ichor_blocks_a_drain() {
         refused(Duration::ZERO),
         Drain::Waiting("a budget".to_owned())
     );
-    assert_eq!(refused(handover::PATIENCE), Drain::Done);
+    assert_eq!(refused(PATIENCE), Drain::Done);
     let returned = [PodFacts {
         is_newcomer: true,
         ..ichor("leader", "a")

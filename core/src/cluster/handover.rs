@@ -1,10 +1,7 @@
 //! Decides whether the leader leaves the Node that it drains. If it stayed, admission would fail until the Service notices the reboot.
 
-use super::drain::PodFacts;
+use super::drain::{PATIENCE, PodFacts};
 use std::time::Duration;
-
-/// Time from the start of a drain for which it waits until a Pod of Ichor can be evicted.
-pub(super) const PATIENCE: Duration = Duration::from_mins(1);
 
 /// What the leader does when all other Pods have left.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -24,11 +24,13 @@ pub mod warnings;
 pub use health::{add_health, affects_health};
 pub use versions::{add_versions, versions};
 
+pub use crate::config::reach::runs_ichor;
+
 use crate::Notice;
 use ichor_crds::conditions::{
     BOOTSTRAP_LOST, ETCD_WIPED, MAINS_POWER, PAUSED, READY, UPS_WARNING, cluster as reason,
 };
-use ichor_crds::{AccessMode, TalosCluster, TalosClusterStatus, condition};
+use ichor_crds::{TalosCluster, TalosClusterStatus, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
@@ -92,13 +94,6 @@ pub fn report(cluster: &TalosCluster, secrets: Secrets, now: Timestamp) -> Talos
         conditions.retain(|one| one.type_ != PAUSED);
     }
     status
-}
-
-/// Whether Ichor runs in this cluster.
-pub fn runs_ichor(cluster: &TalosCluster) -> bool {
-    let status = cluster.status.as_ref();
-    cluster.spec.kubernetes_access == AccessMode::OwnCluster
-        || status.is_some_and(|it| it.controller_node.is_some())
 }
 
 /// Returns an Event if the Bootstrap of the cluster was lost since `old`, and one if its UPS has another state.

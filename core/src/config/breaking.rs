@@ -1,6 +1,5 @@
 //! The settings that a release of Talos breaks. The source is `hack/release.toml` of siderolabs/talos.
 
-use crate::cluster::skew::Running;
 use crate::support::version::Minor;
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::Config;
@@ -75,7 +74,10 @@ const TABLE: [Row; 5] = [
 
 /// Returns the minor release of a version if the machine runs an older one.
 pub fn new_release(machine: &TalosMachine, version: &str) -> Option<Minor> {
-    let runs = Running::of(machine).talos.and_then(Minor::of);
+    let runs = machine
+        .status
+        .as_ref()
+        .and_then(|status| Minor::of(status.talos_version.as_deref()?));
     Minor::of(version).filter(|release| runs < Some(*release))
 }
 

@@ -252,11 +252,17 @@ impl Objects {
             parts = inventory.since(&Inventory::of(current));
             rendered.inventory = Arc::new(Some(inventory).into());
         }
+        let without = |patch: &TalosConfigPatch| {
+            let mut others = self.clone();
+            others
+                .patches
+                .retain(|other| other.metadata.name != patch.metadata.name);
+            others.render(Some(current), secrets).ok()
+        };
         Ok(Update {
             reboot_cause: super::reboot_cause::describe(
-                self,
-                current,
-                secrets,
+                &self.patches,
+                without,
                 &differences,
                 &parts,
             ),

@@ -11,7 +11,7 @@ pub mod install_settings;
 pub mod lifetime;
 pub mod migrate;
 pub mod patch_text;
-mod reach;
+pub(crate) mod reach;
 mod reboot_cause;
 pub mod recipe;
 pub mod repeats;

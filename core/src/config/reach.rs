@@ -1,6 +1,6 @@
 //! Finds the changes of a network that a try would confirm, although they cut something off [accept-risky-changes].
 
-use ichor_crds::Acceptance;
+use ichor_crds::{Acceptance, AccessMode, TalosCluster};
 use ichor_machineconfig::{Config, firewall, network};
 use ipnet::IpNet;
 use std::net::IpAddr;
@@ -36,6 +36,13 @@ const SERVICES: [(&str, [Place; 2]); 3] = [
         ],
     ),
 ];
+
+/// Whether Ichor runs in this cluster.
+pub fn runs_ichor(cluster: &TalosCluster) -> bool {
+    let status = cluster.status.as_ref();
+    cluster.spec.kubernetes_access == AccessMode::OwnCluster
+        || status.is_some_and(|it| it.controller_node.is_some())
+}
 
 /// Returns the pod network if the firewall keeps it from the Talos API at this address.
 ///

@@ -1,18 +1,16 @@
 //! Says which patch needs a reboot, and what waits behind it. Talos takes a configuration only as a whole.
 
-use super::configuration::Objects;
 use super::sections;
 use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::TalosConfigPatch;
-use ichor_machineconfig::{Config, Difference, Effect, Inventory, Part, Secrets, effect};
+use ichor_machineconfig::{Config, Difference, Effect, Inventory, Part, effect};
 use kube::ResourceExt;
 use std::collections::BTreeSet;
 
-/// Describes the change from `current`, if it needs a reboot.
+/// Describes a change if it needs a reboot. `without` renders all patches but one.
 pub(super) fn describe(
-    objects: &Objects,
-    current: &Config,
-    secrets: &Secrets,
+    all: &[TalosConfigPatch],
+    without: impl Fn(&TalosConfigPatch) -> Option<Config>,
     differences: &[Difference],
     parts: &[Part],
 ) -> Option<String> {
@@ -35,19 +33,14 @@ pub(super) fn describe(
             .any(|field| patch.spec.patch.contains(field))
     };
     let is_source = |patch: &&TalosConfigPatch| {
-        let mut others = objects.clone();
-        others
-            .patches
-            .retain(|other| other.metadata.name != patch.metadata.name);
-        others.render(Some(current), secrets).is_ok_and(|without| {
+        without(patch).is_some_and(|without| {
             let without = Inventory::of(&without);
             parts.iter().any(|part| {
                 late.contains(&sections::of(&part.path)) && without.value(part) != part.after
             })
         })
     };
-    let mut patches: Vec<_> = objects
-        .patches
+    let mut patches: Vec<_> = all
         .iter()
         .filter(names_section)
         .filter(is_source)

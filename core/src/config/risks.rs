@@ -1,7 +1,6 @@
 //! Finds the parts of a change that could cut off a machine or its cluster [accept-risky-changes] [try-network-changes].
 
-use super::reach::{closed_to_pods, left_subnets};
-use crate::cluster::runs_ichor;
+use super::reach::{closed_to_pods, left_subnets, runs_ichor};
 use crate::support::text::hash;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosCluster, TalosMachine, node_name};

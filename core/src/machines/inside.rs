@@ -9,17 +9,6 @@ use ichor_crds::conditions::{LOCKED_OUT, machine as reason};
 use kube::ResourceExt as _;
 use std::time::Duration;
 
-/// The leader, if it runs in the cluster of a machine.
-#[derive(Clone, Debug, Default)]
-pub struct Leader {
-    /// The name of its Node.
-    pub node: Option<String>,
-    /// The name of its Pod.
-    pub pod: Option<String>,
-    /// The time for which it still leaves a repair by hand alone, after its start or an outage of its API server.
-    pub spares_repairs_for: Duration,
-}
-
 /// Sets the condition `LockedOut`. The machine is certainly on then, so nobody may be advised to remove it.
 pub(super) fn show_lockout(status: &mut TalosMachineStatus, facts: &Facts) {
     let is_silent =

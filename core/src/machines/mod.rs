@@ -31,14 +31,13 @@ pub use facts::identity::{describe_new_hardware, has_other_parts, is_same, recog
 pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
 pub use facts::moved::{may_have_moved, other_addresses};
 pub use facts::{
-    ControlPlaneSettings, Discovered, Evidence, Facts, Reading, RebootProgress, Running,
+    ControlPlaneSettings, Discovered, Evidence, Facts, Leader, Reading, RebootProgress, Running,
     RunningConfiguration, Stored, Trace, Trial, Waiting, configures_machines, is_rolling,
     lacks_configuration,
 };
 pub use health::api_server::record_answers;
 pub use health::readiness::{NO_POD_NETWORK, needs_node};
 pub(crate) use hold::Hold;
-pub use inside::Leader;
 pub use joining::bootstrap::needs_evidence;
 pub use joining::installation::{INSTALLER_HAS_RUN, describe_failed_installation};
 pub use joining::order::{affects_others, is_new, is_waiting, may_be_joining};

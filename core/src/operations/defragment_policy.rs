@@ -1,11 +1,11 @@
 //! Decides when `defragmentPolicy: automatic` starts an operation.
 
-use super::automatic;
 use super::conflicts::is_over;
 use super::kinds::Request;
 use super::steps::window;
 use crate::cluster::database::{DEFAULT_QUOTA, unused};
 use crate::node::membership::is_running;
+use crate::support::automatic::automatic;
 use crate::support::time::elapsed;
 use ichor_crds::{
     AUTOMATIC, DefragmentPolicy, EtcdAlarm, EtcdDatabase, OperationKind, TalosCluster,

@@ -56,7 +56,6 @@ pub use record::answered;
 pub use removal::{moved, removal, without_removal};
 pub use status::was_not_asked;
 pub use transition::{has_had_effect, needs_lock, only_reboot, outstanding_calls};
-pub(crate) use withdrawal::automatic;
 pub use withdrawal::was_withdrawn;
 
 use crate::Next;

@@ -5,10 +5,11 @@
 
 use super::kinds::{Kind, Request, hold};
 use super::reboot_policy::is_policy_reboot;
-use super::withdrawal::{CATCH_UP, automatic, is_automatic, is_corrected};
+use super::withdrawal::{CATCH_UP, is_automatic, is_corrected};
 use crate::cluster::skew::{self, Product, Running};
 use crate::config::image::{Installer, Source, Upgrade};
 use crate::operations::is_over;
+use crate::support::automatic::automatic;
 use crate::support::text::{hash, namespace_flag};
 use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::VERSIONS_DIFFER;

@@ -1,15 +1,14 @@
-//! Creates and recognises automatic operations, and ends an upgrade that the spec of its cluster no longer asks for.
+//! Recognises automatic operations, and ends an upgrade that the spec of its cluster no longer asks for.
 
 use super::OperationFacts;
 use super::kinds::{Kind, Request, all_steps};
 use crate::config::image::Upgrade;
 use crate::operations::steps::Purpose;
-use crate::support::text::hash;
 use crate::support::version::Minor;
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{
     AUTOMATIC, MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine,
-    TalosOperation, TalosOperationSpec, UpgradePolicy, YES,
+    TalosOperation, UpgradePolicy,
 };
 use kube::ResourceExt as _;
 
@@ -23,17 +22,6 @@ pub(super) const WITHDRAWN: &str = "the upgrade has stopped, because the TalosCl
 pub fn was_withdrawn(operation: &TalosOperation) -> bool {
     let mut conditions = operation.status.iter().flat_map(|it| &it.conditions);
     conditions.any(|it| it.message == WITHDRAWN || it.reason == reason::WITHDRAWN)
-}
-
-/// Creates an operation of a policy. Its name follows from the `occasion`, so that the API server refuses a second one.
-pub(crate) fn automatic(prefix: &str, occasion: &str, spec: TalosOperationSpec) -> TalosOperation {
-    let mut operation = TalosOperation::new(&format!("{prefix}{:.8}", hash(occasion)), spec);
-    // Only then is it deleted after `--operation-history`.
-    operation.metadata.generate_name = Some(prefix.to_owned());
-    operation
-        .labels_mut()
-        .insert(AUTOMATIC.to_owned(), YES.to_owned());
-    operation
 }
 
 /// Whether Ichor has started the operation by itself.

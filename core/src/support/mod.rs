@@ -1,6 +1,7 @@
 //! What all decisions share: texts, times, versions, statuses, and objects that can be read only in part.
 
 pub(crate) mod applied;
+pub(crate) mod automatic;
 pub(crate) mod expression;
 pub(crate) mod next;
 pub(crate) mod notice;

@@ -5,8 +5,7 @@ pub(super) mod objects;
 
 use self::objects::{Answer, Labelled, Pod, Refused};
 use super::object::NAME_MAX;
-use super::own::{CORDON, Cordon};
-use super::taints::DRAINING;
+use super::own::{CORDON, Cordon, DRAINING};
 use super::{AccessRefused, Nodes, OwnNode};
 use crate::runtime::clock;
 use http::StatusCode;

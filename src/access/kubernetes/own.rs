@@ -2,7 +2,6 @@
 
 use super::object::NAME_MAX;
 use super::object::{ManagedFields, Node};
-use super::taints::DRAINING;
 use super::twins::Freshness;
 use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
@@ -13,6 +12,9 @@ use jiff::Timestamp;
 use kube::api::{DeleteParams, Preconditions};
 use kube::core::Request;
 use tokio::sync::OnceCell;
+
+/// The taint of a Node that is drained. Pods that tolerate the cordon, as those of Ichor do, then prefer another Node.
+pub(super) const DRAINING: &str = "ichor.maesh.dev/draining";
 
 /// Field manager of Ichor's cordons. The API server records with it who cordoned a Node.
 pub(super) const CORDON: &str = "ichor-cordon";

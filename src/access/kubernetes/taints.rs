@@ -13,8 +13,6 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use tokio::sync::Semaphore;
 
-/// The taint of a Node that is drained. Pods that tolerate the cordon, as those of Ichor do, then prefer another Node.
-pub(super) const DRAINING: &str = "ichor.maesh.dev/draining";
 /// Attempts to replace a Node, which its kubelet and the node controller change, too.
 const ATTEMPTS: usize = 3;
 

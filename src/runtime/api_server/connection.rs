@@ -3,8 +3,7 @@
 //! The Service `kubernetes` leads each new connection to a random API server, and keeps a dead one in its list for half a minute. A machine that
 //! has lost its power closes nothing, so without probes, a watch on it would look like one on a quiet cluster.
 
-use super::login::Service;
-use http::{Response, Uri};
+use http::{Request, Response, Uri};
 use http_body_util::BodyExt as _;
 use hyper::body::Incoming;
 use hyper_timeout::TimeoutConnector;
@@ -28,6 +27,8 @@ const PROBES: u32 = 3;
 const QUICK_ATTEMPTS: [u64; 7] = [250, 250, 250, 250, 500, 500, 1000];
 /// Time limit of the last attempt, for a slow network.
 const LAST_ATTEMPT: Duration = Duration::from_secs(5);
+
+pub(super) type Service = BoxService<Request<Body>, Response<Box<DynBody>>, BoxError>;
 
 /// How a client connects.
 #[derive(Clone, Copy, Debug)]

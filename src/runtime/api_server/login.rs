@@ -1,7 +1,8 @@
 //! Gets the credentials of a client from a plugin, an OIDC issuer or a token file, and renews them like kubectl: when they expire, and when the API server
 //! rejects them. The client library would run a plugin three times, keep its certificate forever, and send the line break of a token file.
 
-use super::{Connections, oidc};
+use super::connection::{Connections, Service};
+use super::oidc;
 use crate::runtime::{clock, file};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
 use http::{HeaderValue, Request, Response, StatusCode};
@@ -24,8 +25,6 @@ const REREAD: SignedDuration = SignedDuration::from_mins(1);
 
 /// The start of an error about an OIDC token.
 pub(super) const NOT_RENEWED: &str = "the OIDC token of the kubeconfig could not be renewed";
-
-pub(super) type Service = BoxService<Request<Body>, Response<Box<DynBody>>, BoxError>;
 
 /// Starts to build a client. A plugin runs now and not during the first request, because a login may take longer than a request may.
 pub fn builder(config: Config) -> kube::Result<ClientBuilder<Service>> {

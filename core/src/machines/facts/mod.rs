@@ -9,7 +9,6 @@ pub(super) mod pod_network;
 use crate::Parsed;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::install_settings::InstallSettings;
-use crate::machines::Leader;
 use crate::machines::facts::comparison::Upkeep;
 use crate::node::calls::ReadFailure;
 use crate::node::disks::Disk;
@@ -86,6 +85,17 @@ pub struct Facts {
     pub evidence: Option<Evidence>,
     /// The leader, if it runs in the cluster of the machine.
     pub leader: Leader,
+}
+
+/// The leader, if it runs in the cluster of a machine.
+#[derive(Clone, Debug, Default)]
+pub struct Leader {
+    /// The name of its Node.
+    pub node: Option<String>,
+    /// The name of its Pod.
+    pub pod: Option<String>,
+    /// The time for which it still leaves a repair by hand alone, after its start or an outage of its API server.
+    pub spares_repairs_for: Duration,
 }
 
 /// The result of the last change to a machine. The change may be a new configuration or a reboot.

@@ -6,9 +6,10 @@
 mod warning;
 
 use super::shutdown::{AGAIN_PREFIX, Deadline, Need, is_for_power_cut};
-use super::{automatic, is_over, was_withdrawn};
+use super::{is_over, was_withdrawn};
 use crate::cluster::ups::{Supply, UpsError, UpsReading};
 use crate::cluster::ups_warning;
+use crate::support::automatic::automatic;
 use crate::support::time::{format_duration, in_words, parse_duration};
 use ichor_crds::conditions::{MAINS_POWER, UPS_WARNING, cluster as reason};
 use ichor_crds::{
