@@ -45,7 +45,7 @@ test("a viewer can change nothing, and signs in again when the token has ended",
   await follow(page, "Configuration");
   await expect(page.getByText("You may not read the configuration of machines")).toBeVisible();
   for (const [link, heading] of [
-    ["Cluster", "Extensions"],
+    ["Cluster", "Windows and policies"],
     ["Add machine", "Already configured"],
     ["Backups", "Backups"],
   ]) {

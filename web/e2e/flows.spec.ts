@@ -58,7 +58,7 @@ test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }
 });
 
 test("an extension is added and installed without a terminal", async ({ alice: page }) => {
-  await press(page, "Edit the extensions");
+  await choose(page, "Edit the extensions");
   await page.getByLabel("Search").fill("ISCSI");
   await expect(dialog(page).getByRole("checkbox")).toHaveCount(1);
   await page.getByLabel("iscsi-tools").check();

@@ -1,9 +1,13 @@
 import cronstrue from "cronstrue";
 import type { Machine, Operation, Patch, State } from "./api/client";
 
-/** `AwaitsApproval` becomes `Awaits approval`. */
+/** `AwaitsApproval` becomes `Awaits approval`, and `UPSSilent` becomes `UPS silent`. Names in a sentence stay. */
 export function words(name: string): string {
-  const text = name.replace(/([a-z])([A-Z])(?=[a-z])/g, (_, a: string, b: string) => `${a} ${b.toLowerCase()}`);
+  const text = /\W/.test(name)
+    ? name
+    : name
+        .replace(/([a-z])(?=[A-Z]{2})/g, "$1 ")
+        .replace(/\B[A-Z](?=[a-z]{2})|(?<=[a-z])[A-Z](?=[a-z])/g, (first) => ` ${first.toLowerCase()}`);
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 

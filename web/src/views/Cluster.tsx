@@ -10,7 +10,7 @@ import { backupOf } from "../dialogs/backup";
 import { defragmentOf, rebootOf, shutdownOf, upgradeOf } from "../dialogs/operations";
 import { saveVersionsOf } from "../dialogs/versions";
 import { isNewer, kubernetesOf, sentence } from "../text";
-import { Access, Backups, Etcd, Extensions, Schedule, Ups } from "./cluster/cards";
+import { Access, Backups, Etcd, Extensions, extensionsOf, Schedule, Ups } from "./cluster/cards";
 import { ClusterStatus, MachinesCard } from "./cluster/MachinesCard";
 import { History, Newer, Next } from "./cluster/work";
 import { Calm, Tasks } from "./Tasks";
@@ -54,7 +54,15 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
     (it) => isNewer(it.talosVersion, cluster.talosVersion) || isNewer(kubernetesOf(it), cluster.kubernetesVersion),
   );
   const saveVersions = { ...saveVersionsOf(name), unless: !isBehind && "No machine runs a newer version than the spec has." };
-  const rare = [rebootOf(name), backupOf([name]), saveVersions, defragmentOf(name), shutdownOf(name)];
+  const edited = own && { cluster: name, details: own, digest: details.digest, done };
+  const rare = [
+    rebootOf(name),
+    ...(edited ? [extensionsOf(edited)] : []),
+    backupOf([name]),
+    saveVersions,
+    defragmentOf(name),
+    shutdownOf(name),
+  ];
   return (
     <Page
       title={name}
@@ -91,8 +99,8 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
           {own && <Access cluster={name} details={own} />}
         </Stack>
         <Stack>
-          {own && <Extensions cluster={name} details={own} digest={details.digest} done={done} />}
-          {own && <Schedule cluster={name} details={own} digest={details.digest} done={done} />}
+          {edited && <Extensions {...edited} />}
+          {edited && <Schedule {...edited} />}
         </Stack>
       </div>
       <Events details={details} shown={5} />

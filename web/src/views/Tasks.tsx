@@ -104,7 +104,7 @@ function open(href: string, label: string, title: string): JSX.Element {
 function advise(task: Task, live: Live): Advice {
   const [item] = task;
   const { kind, name, subject } = item;
-  const state = words(reasonOf(item)).replace(/^./, (it) => it.toLowerCase());
+  const state = words(reasonOf(item)).replace(/^.(?![A-Z])/, (it) => it.toLowerCase());
   const linked = (href: string, title: string, about = sentence(item.state?.message ?? ""), label = "Open"): Advice => ({
     title,
     about,

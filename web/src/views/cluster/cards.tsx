@@ -3,7 +3,7 @@ import type { JSX, ReactNode } from "react";
 import { Health, type Cluster, type ClusterDetails, type Condition, type Machine } from "../../api/client";
 import { useMembers } from "../../api/hooks";
 import { useLive } from "../../api/live";
-import { Action } from "../../components/Action";
+import { Action, type Choice } from "../../components/Action";
 import { Ago, Command, Facts } from "../../components/Details";
 import { Meter } from "../../components/Meter";
 import { Badge, Dimmed, Row, Section, To, toneOf, type Tone } from "../../components/Page";
@@ -100,17 +100,23 @@ interface Props {
 
 const UPDATE = ["update talosclusters"];
 
-export function Extensions({ details: { extensions, extensionsRefusal }, ...edited }: Props): JSX.Element {
-  const edit = (
-    <Action label="Edit" name="Edit the extensions" size="xs" title={`Extensions of ${edited.cluster}`} needs={UPDATE}>
-      <ExtensionsForm {...edited} current={extensions} />
-    </Action>
-  );
+export function extensionsOf({ details: { extensions, extensionsRefusal }, ...edited }: Props): Choice {
+  return {
+    label: "Edit the extensions",
+    title: `Extensions of ${edited.cluster}`,
+    needs: UPDATE,
+    unless: extensionsRefusal !== "" && `They cannot be edited here: ${extensionsRefusal}.`,
+    children: <ExtensionsForm {...edited} current={extensions} />,
+  };
+}
+
+export function Extensions(props: Props): ReactNode {
+  const { extensions } = props.details;
+  if (extensions.length === 0) return null;
+  const edit = extensionsOf(props);
   return (
-    <Section title="Extensions" side={!extensionsRefusal && edit}>
-      <Dimmed>
-        {extensionsRefusal ? `They cannot be edited here: ${extensionsRefusal}.` : extensions.map(shortName).join(", ") || "None"}
-      </Dimmed>
+    <Section title="Extensions" side={<Action {...edit} label="Edit" name={edit.label} size="xs" />}>
+      <Dimmed>{extensions.map(shortName).join(", ")}</Dimmed>
     </Section>
   );
 }
