@@ -300,11 +300,15 @@ impl Home {
 
 /// Returns the machines of a plan that have this step, in order.
 fn planned(plan: &CommandOutput, step: &str) -> Vec<String> {
+    let mut has_step = false;
     let rows = plan.out.lines().filter_map(|line| {
         let mut cells = line.split("  ").map(str::trim).filter(|it| !it.is_empty());
         cells.next()?.parse::<u32>().ok()?;
         let (machines, steps) = (cells.next()?, cells.next()?);
-        steps.contains(step).then(|| machines.to_owned())
+        if steps != "the same" {
+            has_step = steps.contains(step);
+        }
+        has_step.then(|| machines.to_owned())
     });
     rows.collect()
 }

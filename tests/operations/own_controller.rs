@@ -289,7 +289,7 @@ async fn ichor_reboots_its_own_machine_last_and_does_not_evict_itself() -> Resul
     let controller = Controller::start(&plane, &options).await?;
     let target = start(&plane, &setup("home", 1)).await?;
     let labels = json!({"app.kubernetes.io/name": "ichor", "app": "home"});
-    let metadata = json!({"name": "home", "namespace": NAMESPACE, "labels": labels});
+    let metadata = json!({"name": options.name, "namespace": NAMESPACE, "labels": labels});
     let container = json!({
         "name": "main", "image": "example.com/ichor",
         "securityContext": {"allowPrivilegeEscalation": false, "runAsNonRoot": true, "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"}},
@@ -330,7 +330,7 @@ async fn ichor_reboots_its_own_machine_last_and_does_not_evict_itself() -> Resul
     let get = [
         "get",
         "pod",
-        "home",
+        &options.name,
         "-n",
         NAMESPACE,
         "-o",

@@ -199,7 +199,7 @@ async fn the_only_node_upgrades_by_policy_and_stays_schedulable_after_a_failed_d
             r#"--overrides={"spec":{"nodeName":"alone-worker-1"}}"#,
         ])
         .await?;
-    let accept = json!([{"setting": "closedBudget", "value": "default/app"}]);
+    let accept = json!([{"setting": "closedBudget", "value": "default/app"}, {"setting": "lastReplica", "value": "shop/db"}]);
     let power_off =
         json!({"kind": "powerOff", "node": {"name": "alone-worker-1"}, "accept": accept});
     target.request("alone-off", power_off).await?;
