@@ -317,6 +317,8 @@ pub mod cluster {
     pub const DISCHARGING_ON_MAINS: &str = "DischargingOnMains";
     /// Other flags of the UPS contradict each other.
     pub const CONTRADICTORY_FLAGS: &str = "ContradictoryFlags";
+    /// The UPS says that its battery is worn out, or bypassed.
+    pub const BATTERY_UNRELIABLE: &str = "BatteryUnreliable";
 }
 
 /// Reasons of the conditions of a TalosMachine: causes that resolve with time, causes that require a person (record

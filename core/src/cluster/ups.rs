@@ -36,6 +36,10 @@ pub enum Flags {
     ForcedOnMains,
     /// `OL OB`
     BothSupplies,
+    /// `OL BYPASS`
+    Bypassed,
+    /// `OL RB`
+    WornOut,
 }
 
 /// Where the power comes from.
@@ -105,6 +109,10 @@ impl UpsReading {
             Flags::EmptyOnMains
         } else if has("OL") && has("FSD") {
             Flags::ForcedOnMains
+        } else if has("OL") && has("BYPASS") {
+            Flags::Bypassed
+        } else if has("OL") && has("RB") {
+            Flags::WornOut
         } else {
             Flags::Plain
         };

@@ -89,7 +89,10 @@ impl Policy {
         };
         let least = format_duration(self.within + MARGIN);
         let limit = match reading.runtime {
-            Some(_) => format!(", or has less than {least} left"),
+            Some(_) => format!(
+                ", or has less than {least} left after {} in use",
+                in_words(FLICKER)
+            ),
             None => ". The UPS reports no runtime".to_owned(),
         };
         format!("{subject} the cluster down when the battery is in use and low{limit}")

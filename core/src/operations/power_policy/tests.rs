@@ -334,6 +334,27 @@ fn a_setup_that_would_fail_is_reported_with_its_remedy() {
         ),
         (&[("OL DISCHRG LB CAL", 90); 2], 60, "OnMains", "", ""),
         (
+            &[("OL RB", 1800); 2],
+            60,
+            "OnMains",
+            "BatteryUnreliable",
+            "Replace",
+        ),
+        (
+            &[("OL BYPASS", 1800); 2],
+            60,
+            "OnMains",
+            "BatteryUnreliable",
+            "bypass",
+        ),
+        (
+            &[("OL RB", 0); 2],
+            60,
+            "OnMains",
+            "RuntimeUnknown",
+            "reports RB",
+        ),
+        (
             &[("FSD OL", 1800); 2],
             60,
             "OnMains",
@@ -374,7 +395,7 @@ fn a_setup_that_would_fail_is_reported_with_its_remedy() {
             watch.lacks_runtime,
             "a new leader knows it"
         );
-        let status = cluster.status.expect("a status");
+        let status = cluster.status.clone().expect("a status");
         assert_eq!(mains_power(&status).expect("a condition").reason, state);
         let found = ups_warning(&status);
         assert_eq!(
@@ -386,5 +407,9 @@ fn a_setup_that_would_fail_is_reported_with_its_remedy() {
             found.is_none_or(|found| found.message.contains(remedy)),
             "{found:?}"
         );
+        watch.failed(UpsError::NoSupply, Duration::ZERO);
+        let silent = report(&facts(&cluster, &policy), &watch, None);
+        let ends = ["", "DischargingOnMains", "ContradictoryFlags"].contains(&warning);
+        assert_eq!(ups_warning(&silent).is_none(), ends, "{answers:?}");
     }
 }

@@ -12,7 +12,8 @@ use ichor_crds::{TalosClusterStatus, condition};
 /// A reason, and a message with its remedy.
 type Warning = (&'static str, String);
 
-/// Sets or removes the condition `UPSWarning`. It stays while the battery is in use, because the runtime then says nothing about the setup.
+/// Sets or removes the condition `UPSWarning`. A warning about the battery stays while that is in use or the UPS is silent, because nothing
+/// is learnt about the setup then.
 pub(super) fn report(status: &mut TalosClusterStatus, facts: &Facts<'_>, watch: &Watch) {
     let Some(reading) = watch.last else { return };
     let before = ups_warning(status).map(|warning| warning.reason.as_str());
@@ -20,15 +21,16 @@ pub(super) fn report(status: &mut TalosClusterStatus, facts: &Facts<'_>, watch: 
         before,
         Some(reason::DISCHARGING_ON_MAINS | reason::CONTRADICTORY_FLAGS)
     );
-    let mut found = Vec::from_iter(flags(reading));
-    if reading.supply == Supply::Mains && reading.flags != Flags::Calibrating {
-        if found.is_empty() {
-            found.extend(runtime(
-                reading,
-                facts,
-                watch,
-                before == Some(reason::RUNTIME_TOO_SHORT),
-            ));
+    let has_answered = watch.silence.is_none();
+    let mut found = Vec::from_iter(flags(reading).filter(|_| has_answered));
+    if has_answered && reading.supply == Supply::Mains && reading.flags != Flags::Calibrating {
+        if matches!(
+            reading.flags,
+            Flags::Plain | Flags::Bypassed | Flags::WornOut
+        ) {
+            // The first warning gives the reason, from which the next reading and a new leader learn about the runtime.
+            let was_short = before == Some(reason::RUNTIME_TOO_SHORT);
+            found.splice(..0, runtime(reading, facts, watch, was_short));
         }
         found.extend(low_limit(reading));
     } else if found.is_empty() && !was_about_flags {
@@ -63,6 +65,14 @@ fn flags(reading: UpsReading) -> Option<Warning> {
             "the UPS reports FSD OL: NUT has forced a shutdown on mains, and may cut the outlets. The next flicker would shut the cluster down. \
              Restart upsd to clear the flag",
         ),
+        Flags::Bypassed => (
+            reason::BATTERY_UNRELIABLE,
+            "the UPS reports BYPASS, so its battery does not protect the machines. End the bypass on the UPS",
+        ),
+        Flags::WornOut => (
+            reason::BATTERY_UNRELIABLE,
+            "the UPS reports RB, so its battery may not last for a shutdown. Replace the battery",
+        ),
         Flags::BothSupplies => (
             reason::CONTRADICTORY_FLAGS,
             "the UPS reports OL OB, which counts as battery. If the mains are there, correct its driver in ups.conf",
@@ -86,7 +96,7 @@ fn runtime(
     // The estimate moves with the load. Near the limit, the warning would come and go all day.
     let enough = if was_short { least + least / 4 } else { least };
     let text = format!(
-        "the battery lasts less than {}, or hardly more, so even a short outage shuts the cluster down. Let it charge, replace it, or shorten \
+        "the battery lasts only about {} or less, so even a short outage shuts the cluster down. Let it charge, replace it, or shorten \
          spec.powerCut.within",
         format_duration(least)
     );
