@@ -137,8 +137,11 @@ fn near_miss(group: &str, word: &str) -> Option<&'static str> {
         ("machine" | "node", "shutdown" | "stop") => {
             Some("ichor machine power-off stops one machine, and ichor cluster shutdown stops all")
         }
+        ("cluster", "pause" | "resume" | "unpause") => Some(
+            "spec.paused of the TalosCluster pauses a cluster, and ichor operation resume continues a paused or failed operation",
+        ),
         ("ichor" | "machine" | "node" | "config", "accept" | "confirm" | "resume")
-        | ("cluster", "confirm" | "resume")
+        | ("cluster", "confirm")
         | ("operation", "accept") => Some(
             "ichor cluster accept is for a risky change, ichor operation confirm for a held operation, and ichor operation resume for a paused or failed one",
         ),
@@ -304,6 +307,8 @@ mod tests {
             ("status --typo", "unexpected"),
             ("machine shutdown a", "power-off"),
             ("operation accept a", "operation confirm"),
+            ("cluster resume a", "spec.paused"),
+            ("upgrade talos lab", "--cluster lab"),
         ] {
             assert!(
                 parsed(line).expect_err(line).to_string().contains(want),

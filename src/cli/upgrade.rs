@@ -44,7 +44,7 @@ pub struct CommonArgs {
 #[derive(Debug, clap::Args)]
 pub struct KubernetesArgs {
     /// Version of Kubernetes, such as v1.36.1. Without it, the command says which minor releases fit the cluster.
-    #[arg(id = "target_version", value_name = "VERSION", value_parser = version, required_if_eq("yes", "true"))]
+    #[arg(id = "target_version", value_name = "VERSION", value_parser = target_version, required_if_eq("yes", "true"))]
     version: Option<String>,
     /// Maximum number of workers whose kubelet is upgraded at the same time [default: 1].
     #[arg(long, value_name = "NUMBER", value_parser = clap::value_parser!(i32).range(1..=100))]
@@ -57,7 +57,7 @@ pub struct KubernetesArgs {
 #[derive(Debug, clap::Args)]
 pub struct CiliumArgs {
     /// Version of Cilium, such as v1.20.0.
-    #[arg(id = "target_version", value_name = "VERSION", value_parser = version)]
+    #[arg(id = "target_version", value_name = "VERSION", value_parser = target_version)]
     version: String,
     #[command(flatten)]
     common: CommonArgs,
@@ -77,7 +77,7 @@ pub struct ManifestsArgs {
 #[derive(Debug, clap::Args)]
 pub struct TalosArgs {
     /// Version of Talos, such as v1.14.3. Without it, the command lists the versions of the Image Factory that fit the cluster.
-    #[arg(id = "target_version", value_name = "VERSION", value_parser = version)]
+    #[arg(id = "target_version", value_name = "VERSION", value_parser = target_version)]
     version: Option<String>,
     /// Installer image, instead of that of the specs or the schematic that each machine runs. Requires the role ichor-admin.
     #[arg(long, value_name = "IMAGE")]
@@ -191,4 +191,14 @@ fn release_line(release: &Release) -> String {
         return format!("{minor} fits. Name one of its patch releases: {minor}.N\n");
     }
     format!("{minor} does not fit: {}\n", release.refusals.join("; "))
+}
+
+/// Other commands take the name of their cluster in this place.
+fn target_version(text: &str) -> Result<String, String> {
+    version(text).map_err(|why| match names::object(text) {
+        Ok(name) if !name.contains('.') => {
+            format!("{why}. If this is a cluster, write --cluster {name}")
+        }
+        Ok(_) | Err(_) => why,
+    })
 }

@@ -76,10 +76,10 @@ impl Etcd {
         let mut others = self.members.iter();
         let ill = others.find(|it| !it.learner && !it.healthy && Some(&it.id) != self.own.as_ref());
         ill.map(|it| {
-if let Some(own) = &self.locked_out {
-return format!("the health of etcd is not known, because Ichor cannot reach its own machine: ichor machine show {own}{}", namespace_flag(namespace));
-}
-let name = Some(it.hostname.as_str()).filter(|name| !name.is_empty());
+            if let Some(own) = &self.locked_out {
+                return format!("the health of etcd is not known, because Ichor cannot reach its own machine: ichor machine show {own}{}", namespace_flag(namespace));
+            }
+            let name = Some(it.hostname.as_str()).filter(|name| !name.is_empty());
             format!(
                 "etcd member {} ({}) is not healthy, or its health is not known. If its machine is gone: ichor machine remove {} --unreachable{}",
                 it.id,

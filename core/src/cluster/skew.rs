@@ -218,10 +218,10 @@ mod tests {
             ("v1.13.9", "v1.36.1", "v1.36"),
         ] {
             let machines = [("v1.14.3", "v1.36.1"), (talos, kubernetes)].map(|(talos, kubernetes)| {
-let status = serde_json::json!({"nodeName": "a", "talosVersion": talos, "kubernetesVersion": kubernetes});
-let machine = serde_json::json!({"metadata": {}, "spec": {"identity": {"uuid": "a"}, "approval": "Approved"}, "status": status});
-serde_json::from_value(machine).expect("a machine")
-});
+                let status = serde_json::json!({"nodeName": "a", "talosVersion": talos, "kubernetesVersion": kubernetes});
+                let machine = serde_json::json!({"metadata": {}, "spec": {"identity": {"uuid": "a"}, "approval": "Approved"}, "status": status});
+                serde_json::from_value(machine).expect("a machine")
+            });
             let all = kubernetes_releases(&machines).into_iter().flatten();
             let fitting: Vec<_> = all
                 .filter(|release| release.refusals.is_empty())

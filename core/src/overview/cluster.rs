@@ -36,6 +36,8 @@ pub struct ClusterDigest {
     /// The state, if it does not depend on the machines.
     own: Option<Assessment>,
     is_managed: bool,
+    /// The versions of Talos and Kubernetes in its spec, if some machines run others.
+    wanted_versions: Option<[String; 2]>,
     has_external_backup: bool,
     /// The CA that ends first.
     first_end: Option<(Timestamp, String)>,
@@ -84,6 +86,12 @@ impl ClusterDigest {
         Self {
             own: own.or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
+            wanted_versions: find(VERSIONS_DIFFER).map(|_| {
+                [
+                    cluster.spec.talos_version.clone(),
+                    cluster.spec.kubernetes_version.clone(),
+                ]
+            }),
             has_external_backup: external.is_some_and(|it| it == YES),
             first_end: ends.map(|(name, end)| (end.0, name.clone())).min(),
             differences: differences
@@ -105,6 +113,13 @@ impl ClusterDigest {
                 }),
             flag: namespace_flag(cluster.metadata.namespace.as_deref()),
         }
+    }
+
+    /// Whether a machine runs other versions or another image than the specs have.
+    pub(super) fn differs_from(&self, machine: &MachineDigest) -> bool {
+        let mut versions = self.wanted_versions.iter().flatten().zip(&machine.versions);
+        machine.has_other_image
+            || versions.any(|(wanted, runs)| runs.as_ref().is_some_and(|runs| runs != wanted))
     }
 
     /// Returns the state of the cluster if it has a cause that no single machine shows.

@@ -282,6 +282,10 @@ fn cause(machine: &TalosMachine, why: &str) -> Option<String> {
         reason::REBOOT_REQUIRED | reason::OUTSIDE_WINDOW => {
             Some(condition_of(machine, NEEDS_REBOOT)?.message.clone())
         }
+        // The operation of the reboot policy has its own item, which says what it waits for.
+        reason::CLUSTER_TRANSITIONING if awaits_policy_reboot(machine) => {
+            Some(condition_of(machine, NEEDS_REBOOT)?.message.clone())
+        }
         reason::AWAITING_ACCEPTANCE => {
             let changes = machine.status.as_ref()?.awaiting_acceptance.iter();
             let settings: Vec<_> = changes.map(|change| change.setting.clone()).collect();
@@ -292,6 +296,16 @@ fn cause(machine: &TalosMachine, why: &str) -> Option<String> {
         }
         _ => None,
     }
+}
+
+fn awaits_policy_reboot(machine: &TalosMachine) -> bool {
+    machine.status.as_ref().is_some_and(|status| {
+        status.awaiting_acceptance.is_empty()
+            && status
+                .reboot
+                .iter()
+                .any(|reboot| reboot.automatic == Some(true))
+    })
 }
 
 /// Returns the condition `Healthy` of a machine that runs, but fails the health check.

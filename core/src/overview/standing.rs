@@ -34,10 +34,11 @@ impl Inventory {
             None => NOT_KNOWN,
         };
         let is_behind = state.level == Level::Working
-            && self
-                .machines
-                .get(name)
-                .is_some_and(|machine| machine.has_other_image);
+            && self.machines.get(name).is_some_and(|machine| {
+                self.clusters
+                    .get(&machine.cluster)
+                    .is_some_and(|cluster| cluster.differs_from(machine))
+            });
         Standing {
             health: health.to_owned(),
             progress: if is_behind {

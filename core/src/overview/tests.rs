@@ -510,3 +510,38 @@ fn set_condition(machine: &mut Value, kind: &str, status: &str, reason: &str) {
     let time = conditions[0]["lastTransitionTime"].clone();
     conditions.push(json!({"type": kind, "status": status, "reason": reason, "message": "", "lastTransitionTime": time}));
 }
+
+#[test]
+fn only_a_machine_with_the_versions_of_the_spec_is_up_to_date() {
+    let mut mixed = cluster();
+    mixed["status"]["conditions"] =
+        json!(["Ready", "VersionsDiffer"].map(|kind| condition(kind, "True", kind, "")));
+    for (talos, kubernetes, want) in [
+        ("v1.14.0", "v1.37.0-slim", "up to date"),
+        ("v1.13.9", "v1.37.0", "differs from the spec"),
+        ("v1.14.0", "v1.36.1", "differs from the spec"),
+    ] {
+        let mut one = machine("a", "Converged");
+        one["status"]["talosVersion"] = json!(talos);
+        one["status"]["kubernetesVersion"] = json!(kubernetes);
+        let all = inventory(mixed.clone(), &[one]);
+        assert_eq!(all.machine_standing("a", now()).progress, want);
+    }
+}
+
+#[test]
+fn a_machine_does_not_repeat_what_the_reboot_of_the_policy_waits_for() {
+    let mut one = machine("a", "ClusterTransitioning");
+    one["status"]["reboot"] = json!({"bootID": "boot-1", "configHash": "hash", "automatic": true});
+    one["status"]["conditions"] = json!([
+        condition("Ready", "False", "ClusterTransitioning", "To go on anyway"),
+        condition(
+            "NeedsReboot",
+            "True",
+            "NeedsReboot",
+            "patch motd needs a reboot"
+        ),
+    ]);
+    let all = inventory(cluster(), &[one]);
+    assert_eq!(all.machine("a", now()).cause(), "patch motd needs a reboot");
+}

@@ -263,13 +263,12 @@ fn compare(
     });
     let reboots = is_rolling(&after.cluster) && effect(&differences) == Effect::Reboot;
     let reboot = reboots.then(|| reboots_when(&after.cluster));
-    let staged = condition_of(&after.machine, NEEDS_REBOOT)
-        .filter(|_| !differences.is_empty() && effect(&differences) == Effect::Immediate);
+    let is_immediate = !differences.is_empty() && effect(&differences) == Effect::Immediate;
+    let staged = is_immediate.then(|| awaited_reboot(before, &old)).flatten();
     let reboot = reboot.or(staged.map(|staged| {
         format!(
-            "it needs no reboot itself, but waits for the next one{}, because {}",
-            in_window(&after.cluster),
-            staged.message
+            "it needs no reboot itself, but waits for the next one{}, because {staged}",
+            in_window(&after.cluster)
         )
     }));
     let warnings = verdict
@@ -279,6 +278,31 @@ fn compare(
         .chain(reboot)
         .collect();
     Ok((shown, warnings))
+}
+
+/// Says why a machine needs a reboot for what is stored. Its status does not know of a patch that was created seconds ago.
+fn awaited_reboot(stored: &Objects, rendered: &Config) -> Option<String> {
+    if let Some(staged) = condition_of(&stored.machine, NEEDS_REBOOT) {
+        return Some(staged.message.clone());
+    }
+    stored.machine.status.as_ref()?.node_name.as_ref()?;
+    let mut unused = stored.patches.iter().filter(|patch| {
+        let applied = patch
+            .status
+            .as_ref()
+            .and_then(|status| status.applied_machines.max(status.configured_machines));
+        patch.metadata.generation == Some(1) && applied.is_none_or(|count| count == 0)
+    });
+    unused.find_map(|patch| {
+        let name = patch.name_any();
+        let mut without = stored.clone();
+        without.patches.retain(|other| other.name_any() != name);
+        let earlier = without
+            .render(None, &Secrets::placeholders("unknown"))
+            .ok()?;
+        let differences = concealed(std::iter::once(&patch.spec)).diff(&earlier, rendered);
+        (effect(&differences) == Effect::Reboot).then(|| format!("patch {name} needs a reboot"))
+    })
 }
 
 fn reboots_when(cluster: &TalosCluster) -> String {

@@ -486,3 +486,39 @@ fn a_comparison_shows_the_value_of_a_patch_but_not_that_of_the_machine() {
         ["machine.kubelet.extraArgs.max-pods: (hidden) -> 250"]
     );
 }
+
+#[test]
+fn a_preview_says_when_a_harmless_patch_waits_behind_a_reboot() {
+    let staged = json!({"type": "NeedsReboot", "status": "True", "reason": "NeedsReboot", "message": "patch motd needs a reboot", "lastTransitionTime": "2026-12-01T10:00:00Z"});
+    for (applied, conditions, waits) in [
+        (0, vec![], true),
+        (1, vec![staged], true),
+        (1, vec![], false),
+    ] {
+        let mut objects = objects("v1.13", "worker");
+        objects.machine.spec.cluster_ref =
+            serde_json::from_value(json!({"name": "prod"})).expect("a reference");
+        objects.machine.status =
+            serde_json::from_value(json!({"nodeName": "node-7", "conditions": conditions}))
+                .expect("a status");
+        let mut motd =
+            patch_of("machine: {files: [{path: /var/motd, op: create, content: hello}]}");
+        motd.metadata.name = Some("motd".to_owned());
+        motd.metadata.generation = Some(1);
+        motd.status =
+            serde_json::from_value(json!({"appliedMachines": applied})).expect("a status");
+        let cluster = ClusterObjects {
+            cluster: objects.cluster,
+            machines: vec![objects.machine],
+            patches: vec![motd],
+            storages: Vec::new(),
+        };
+        let harmless = patch_of("machine: {sysctls: {vm.swappiness: '1'}}");
+        let shown = cluster.preview(&cluster.machines, &[harmless])[0].to_string();
+        assert_eq!(
+            shown.contains("patch motd needs a reboot"),
+            waits,
+            "{shown}"
+        );
+    }
+}

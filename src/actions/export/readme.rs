@@ -79,9 +79,9 @@ fn installer(objects: &Objects) -> String {
         Some(upgrade.choose(status.running_image.as_deref()?).ok()?.image)
     });
     match image {
-Some(image) => format!("Its installer is `{}`. Pass it with a newer tag to `talosctl upgrade --image`, or the machine loses its extensions.", quoted(&image)),
-None => "Its installer is not known. Before `talosctl upgrade`, find its schematic with `talosctl get extensions`.".to_owned(),
-}
+        Some(image) => format!("Its installer is `{}`. Pass it with a newer tag to `talosctl upgrade --image`, or the machine loses its extensions.", quoted(&image)),
+        None => "Its installer is not known. Before `talosctl upgrade`, find its schematic with `talosctl get extensions`.".to_owned(),
+    }
 }
 
 fn generate(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {

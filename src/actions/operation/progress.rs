@@ -209,12 +209,14 @@ pub fn machine_state<'a>(
     }
 }
 
-/// The time since the start of a machine, or between its start and its end.
+/// The time since the start of a machine, or between its start and its end. A failure has no stored time.
 fn time(machine: &MachineOperationStatus, now: Timestamp) -> Option<String> {
     let stopped = machine.stopped_at.as_ref();
     let stopped = stopped.filter(|_| machine.phase == MachineOperationPhase::Stopped);
     let ended = machine.completed_at.as_ref().or(stopped);
-    let ended = ended.map_or(now, |time| time.0);
+    let ended = ended
+        .map(|time| time.0)
+        .or((machine.failed != Some(true)).then_some(now))?;
     let started = machine.started_at.as_ref()?;
     Some(clock(elapsed(started.0, ended)))
 }

@@ -180,7 +180,7 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
             "Ichor does nothing with this machine. To approve it after all: {}",
             approve("--role worker")
         ),
-_ if is_locked_out(machine) => "Follow the message. If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md).".to_owned(),
+        _ if is_locked_out(machine) => "Follow the message. If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md).".to_owned(),
         State::Unknown => unreported(&namespace),
         State::Ready if has_other_image(machine) => {
             let version = status.and_then(|it| it.talos_version.as_deref());

@@ -1,6 +1,7 @@
 //! `ichor cluster accept` [accept-risky-changes].
 
 use crate::actions::acceptance::{self, Pending, describe, untested_talos};
+use crate::actions::cluster::find_cluster;
 use crate::actions::overview::awaited_command;
 use crate::actions::rows::{self, visible};
 use crate::cli::answers::Answers;
@@ -10,6 +11,7 @@ use crate::cli::scope::{self, ClusterName};
 use crate::cli::screen::{Label, Line, Screen};
 use ichor_core::support::text::listed;
 use ichor_crds::Acceptance;
+use kube::ResourceExt as _;
 
 /// Arguments of `ichor cluster accept`.
 #[derive(Debug, clap::Args)]
@@ -36,7 +38,9 @@ pub struct AcceptArgs {
 pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     let namespace = args.kube.namespace();
     let client = args.kube.client().await?;
-    let name = &scope::or_only(&client, namespace, args.cluster.given()).await?;
+    let name = &find_cluster(&client, namespace, args.cluster.given())
+        .await?
+        .name_any();
     let (cluster, mut pending) = acceptance::pending(&client, namespace, name).await?;
     if let Some(setting) = args.only.as_ref().filter(|_| !pending.changes.is_empty()) {
         pending = pending.of_setting(&cluster, setting);

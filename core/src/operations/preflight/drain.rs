@@ -2,7 +2,7 @@
 
 use super::{Facts, Finding, Hold, Readings, Verdict, by_machine, judge};
 use crate::cluster::drain::{self, DrainSettings, Obstacle};
-use crate::cluster::volumes::guards::{Database, Guarded};
+use crate::cluster::volumes::guards::{Database, Guard, Guarded};
 use crate::node::membership::is_running;
 use crate::operations::kinds::{Batch, Request};
 use crate::operations::steps::always_drains;
@@ -18,27 +18,29 @@ pub(super) fn forbidden_pods(facts: &Facts<'_>, readings: &Readings) -> Vec<Find
         return Vec::new();
     }
     let question = "which Pods would block a drain";
-    let found =
-        judge(&readings.obstacles, question, |obstacles| {
-            let pods = obstacles.iter().map(|obstacle| &obstacle.pod);
-            let pods: Vec<_> = pods
-                .filter(|pod| emptied.contains(&pod.node))
-                .cloned()
-                .collect();
-            let settings = DrainSettings::of(Some(facts.cluster));
-            let plan = drain::plan(&pods, &settings, false);
-            let entries = plan
-                .forbidden()
-                .map(|pod| Acceptance::new(Acceptance::BLOCKING_POD, pod.to_string()));
-            let hold = if is_automatic(facts.operation) {
-                Hold::UntilAccepted(entries.collect())
-            } else {
-                Hold::Warning
-            };
-            Vec::from_iter(plan.missing_settings().map(|why| {
-                Finding::warning(format!("a drain would be blocked: {why}")).holding(hold)
-            }))
-        });
+    let found = judge(&readings.obstacles, question, |obstacles| {
+        let pods = obstacles.iter().map(|obstacle| &obstacle.pod);
+        let pods: Vec<_> = pods
+            .filter(|pod| emptied.contains(&pod.node))
+            .cloned()
+            .collect();
+        let settings = DrainSettings::of(Some(facts.cluster));
+        let plan = drain::plan(&pods, &settings, false);
+        let entries = plan
+            .forbidden()
+            .map(|pod| Acceptance::new(Acceptance::BLOCKING_POD, pod.to_string()));
+        let (hold, limit) = if is_automatic(facts.operation) {
+            (
+                Hold::UntilAccepted(entries.collect()),
+                ". Going on evicts none of them, so the drain fails while they exist",
+            )
+        } else {
+            (Hold::Warning, "")
+        };
+        Vec::from_iter(plan.missing_settings().map(|why| {
+            Finding::warning(format!("a drain would be blocked: {why}{limit}")).holding(hold)
+        }))
+    });
     if is_automatic(facts.operation) {
         required(facts, found)
     } else {
@@ -149,19 +151,7 @@ pub(super) fn guarded(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
         "whether Longhorn or CloudNativePG would block a drain",
         |guards| {
             let guards = guards.iter().filter(|guard| emptied.contains(&guard.node));
-            let found = guards.filter_map(|guard| {
-let node = &guard.node;
-let (entry, text) = match &guard.object {
-Guarded::Database(name) => (Acceptance::new(Acceptance::CLOSED_BUDGET, Database::budget(name)),
-format!("database {name} of CloudNativePG has its only instance on {node}, and never allows its eviction. Add an instance, or set enablePDB: false in its spec")),
-// A wipe moves the replica, or asks about its data.
-Guarded::LastReplica(_) if facts.kind().wipes() => return None,
-Guarded::LastReplica(claim) => (Acceptance::new(Acceptance::LAST_REPLICA, claim),
-format!("{node} has the last replica of {claim}, so Longhorn blocks its drain. Add a replica outside this batch, or set Longhorn's node-drain-policy to allow-if-replica-is-stopped")),
-};
-Some(Finding::warning(text).holding(Hold::UntilAccepted(vec![entry])))
-});
-            found.collect()
+            guards.filter_map(|guard| of_guard(facts, guard)).collect()
         },
     );
     // A held operation reads again for days, and one timeout must not start its drain.
@@ -180,6 +170,27 @@ Some(Finding::warning(text).holding(Hold::UntilAccepted(vec![entry])))
         Finding::warning(&finding.message).holding(Hold::UntilAccepted(vec![finding.acceptance()]))
     }));
     found
+}
+
+fn of_guard(facts: &Facts<'_>, guard: &Guard) -> Option<Finding> {
+    let node = &guard.node;
+    let (entry, text) = match &guard.object {
+        Guarded::Database(name) => (
+            Acceptance::new(Acceptance::CLOSED_BUDGET, Database::budget(name)),
+            format!(
+                "database {name} of CloudNativePG has its only instance on {node}, and never allows its eviction. Add an instance, or set enablePDB: false in its spec"
+            ),
+        ),
+        // A wipe moves the replica, or asks about its data.
+        Guarded::LastReplica(_) if facts.kind().wipes() => return None,
+        Guarded::LastReplica(claim) => (
+            Acceptance::new(Acceptance::LAST_REPLICA, claim),
+            format!(
+                "{node} has the last replica of {claim}, so Longhorn blocks its drain. Add a replica outside this batch, or set Longhorn's node-drain-policy to allow-if-replica-is-stopped"
+            ),
+        ),
+    };
+    Some(Finding::warning(text).holding(Hold::UntilAccepted(vec![entry])))
 }
 
 /// Returns the Nodes from which all Pods are evicted. If the other Nodes are not known, these are all that are drained.
