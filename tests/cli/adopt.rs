@@ -528,7 +528,7 @@ async fn the_advice_for_a_new_card_or_board_changes_no_machine() -> Result<()> {
             match command.split(' ').collect::<Vec<_>>()[..] {
                 ["kubectl", ref arguments @ ..] => drop(kubectl.run(arguments).await?),
                 ["ichor", "adopt", "--cluster", "repaired"] => {
-                    check_output(&adopt(&cluster, &["--yes"], "").await?, 0, &[])?
+                    check_output(&adopt(&cluster, &["--yes"], "").await?, 0, &[])?;
                 }
                 _ => anyhow::bail!("{command}"),
             }

@@ -376,12 +376,7 @@ fn a_setup_that_would_fail_is_reported_with_its_remedy() {
         let mut watch = Watch::default();
         let mut before = None;
         for ((flags, runtime), time) in answers.iter().zip(every_five_seconds()) {
-            let reading = UpsReading::parse(
-                &format!("VAR rack ups.status \"{flags}\"\n"),
-                &format!("VAR rack battery.runtime \"{runtime}\"\n"),
-                &format!("VAR rack battery.runtime.low \"{low}\"\n"),
-            );
-            watch.answered(reading.expect("a reading"), time);
+            watch.answered(parsed(flags, *runtime, low), time);
             assert_eq!(decide(&facts(&cluster, &policy), &mut watch), None);
             let status = report(&facts(&cluster, &policy), &watch, None);
             before = cluster.status.replace(status);
@@ -412,4 +407,13 @@ fn a_setup_that_would_fail_is_reported_with_its_remedy() {
         let ends = ["", "DischargingOnMains", "ContradictoryFlags"].contains(&warning);
         assert_eq!(ups_warning(&silent).is_none(), ends, "{answers:?}");
     }
+}
+
+fn parsed(flags: &str, runtime: i32, low: i32) -> UpsReading {
+    let reading = UpsReading::parse(
+        &format!("VAR rack ups.status \"{flags}\"\n"),
+        &format!("VAR rack battery.runtime \"{runtime}\"\n"),
+        &format!("VAR rack battery.runtime.low \"{low}\"\n"),
+    );
+    reading.expect("a reading")
 }
