@@ -285,7 +285,9 @@ fn awaited_reboot(stored: &Objects, rendered: &Config) -> Option<String> {
     if let Some(staged) = condition_of(&stored.machine, NEEDS_REBOOT) {
         return Some(staged.message.clone());
     }
-    stored.machine.status.as_ref()?.node_name.as_ref()?;
+    if !stored.cluster.is_managed() || stored.machine.status.as_ref()?.node_name.is_none() {
+        return None;
+    }
     let mut unused = stored.patches.iter().filter(|patch| {
         let applied = patch
             .status

@@ -496,8 +496,8 @@ fn a_preview_says_when_a_harmless_patch_waits_behind_a_reboot() {
         (1, vec![], false),
     ] {
         let mut objects = objects("v1.13", "worker");
-        objects.machine.spec.cluster_ref =
-            serde_json::from_value(json!({"name": "prod"})).expect("a reference");
+        objects.cluster.spec.manage = true;
+        objects.machine.spec.cluster_ref = Some(LocalReference::new("prod"));
         objects.machine.status =
             serde_json::from_value(json!({"nodeName": "node-7", "conditions": conditions}))
                 .expect("a status");
