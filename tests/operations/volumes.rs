@@ -47,11 +47,9 @@ async fn roll(target: &Target, storage: &Storage) -> Result<()> {
     )
     .await?;
     check_output(&plan, 0, &["reports MON_DISK_LOW", "spec.waitForStorage"])?;
+    target.set(json!({"waitForStorage": true})).await?;
     let accept = json!([{"setting": "lastReplica", "value": "shop/db"}]);
-    target
-        .set(json!({"waitForStorage": true, "accept": accept}))
-        .await?;
-    let workers = json!({"kind": "reboot", "rollingReboot": {"target": {"role": "worker"}}});
+    let workers = json!({"kind": "reboot", "rollingReboot": {"target": {"role": "worker"}}, "accept": accept});
     target.request("stored", workers).await?;
     target
         .waits(
