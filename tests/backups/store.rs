@@ -49,6 +49,7 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
     )?;
 
     uses_the_proxy(&desk).await?;
+    uses_the_region_of_the_environment(&desk).await?;
 
     // The files open without Ichor.
     let newest = desk.status().await?.snapshots.remove(0);
@@ -211,6 +212,17 @@ async fn snapshots_are_stored_verified_and_pruned_and_the_store_is_the_truth() -
         .await?;
     ensure!(events.contains("SnapshotTaken") && events.contains("PortBlocked"));
     sentinels.ensure_absent("the log and the Events", &(controller.log() + &events))
+}
+
+/// The store refuses a signature for another region.
+async fn uses_the_region_of_the_environment(desk: &Desk) -> Result<()> {
+    let list = format!(
+        "AWS_REGION=garage ichor backup list --from {}/backups/prod --ca-file ca.crt",
+        desk.s3.endpoint
+    );
+    check_output(&desk.sh(&list, "").await?, 1, &["check the region"])?;
+    let with_flag = format!("{list} --region {}", desk.s3.region);
+    desk.ok(&with_flag).await.map(drop)
 }
 
 /// Shows what `docs/reference/runtime.md` says about `HTTPS_PROXY`.

@@ -15,6 +15,8 @@ use std::path::Path;
 
 const COMMENTED: &str =
     "# For the database\nmachine:\n  sysctls:\n    vm.overcommit_memory: \"1\"\n";
+/// The image from which simulated machines with Talos v1.13.9 were installed.
+const INSTALLER: &str = "factory.talos.dev/metal-installer/376567988ad370138ad8b2698212367b8edcb69b5fd68c80be1f2ec7d603b4ba:v1.13.9";
 
 /// Runs `ichor`. `HERE` stands for the folder of the cluster.
 async fn ichor(cluster: &ExistingCluster, line: &str, input: &str) -> Result<CommandOutput> {
@@ -269,6 +271,7 @@ async fn talos_makes_the_same_configurations_from_an_export_and_leaving_changes_
             command.contains("@patches/leaving-database.yaml"),
             "{readme}"
         );
+        ensure!(command.contains(INSTALLER), "{readme}");
         let (file, made) =
             generate(&folder, command.split("--force").next().unwrap_or_default()).await?;
         let node = cluster
