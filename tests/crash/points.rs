@@ -1,6 +1,6 @@
 //! The points of the matrix: every write and every call of a recorded run, combined with every kind of interruption.
 
-use crate::crash::calls::{self, UPLOAD, changes_machine, plain};
+use crate::crash::calls::{self, INSTALL, UPLOAD, changes_machine, plain};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::OperationKind;
 use ichor_crds::conditions::READY;
@@ -155,7 +155,9 @@ impl Point {
             Site::Write { records: true, .. } => true,
             Site::Write { label, earlier, .. } => {
                 let state = label.rsplit(['(', ')']).nth(1);
-                *earlier == 0 && state.is_some_and(changes_machine)
+                // The upgrade beside the shutdown has recorded its call before the run. Its next write may come after the run.
+                let is_old_record = self.scenario == Scenario::Deadline && state == Some(INSTALL);
+                *earlier == 0 && state.is_some_and(changes_machine) && !is_old_record
             }
         }
     }
