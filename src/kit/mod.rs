@@ -13,6 +13,7 @@ pub mod keys;
 pub mod live;
 mod manager;
 pub mod memory;
+mod overwritten;
 mod reflector;
 mod signs;
 pub mod status;

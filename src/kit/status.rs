@@ -2,6 +2,7 @@
 
 use super::Next;
 use super::events::Events;
+use super::overwritten::Overwritten;
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::support::status::{same, set_progress};
@@ -12,12 +13,16 @@ use kube::{Api, Resource, ResourceExt};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::fmt::Debug;
+use std::sync::LazyLock;
 use std::time::Duration;
 
 /// Maximum number of attempts to write the answer to a recorded call.
 const ATTEMPTS: usize = 3;
 /// Time between two of these attempts.
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+
+/// All reconcilers share this, because several of them write the status of a cluster.
+static OVERWRITTEN: LazyLock<Overwritten> = LazyLock::new(Overwritten::default);
 
 /// A kind whose status reconcilers write.
 pub trait Reported:
@@ -129,14 +134,23 @@ async fn replace<K: Reported>(
     needs_person: bool,
 ) -> Result<K, kube::Error> {
     set_progress(K::conditions(&mut status), needs_person, clock::now());
-    if object.status().is_some_and(|old| same(old, &status)) {
+    let is_same = object.status().is_some_and(|old| same(old, &status));
+    // A late store has the status from before the last write. A return to that status must end in a conflict, so that it is tried again.
+    if is_same && !OVERWRITTEN.contains(object) {
         return Ok(object.clone());
     }
     let mut changed = object.clone();
     *changed.status_mut() = Some(status);
     let name = object.name_any();
-    api.replace_status(&name, &PostParams::default(), &changed)
-        .await
+    // A write without an answer may have been stored, too.
+    OVERWRITTEN.note(object);
+    let written = api
+        .replace_status(&name, &PostParams::default(), &changed)
+        .await?;
+    if written.resource_version() == object.resource_version() {
+        OVERWRITTEN.forget(object);
+    }
+    Ok(written)
 }
 
 /// Writes an Event for each transition between two versions of an object.
@@ -144,5 +158,47 @@ pub async fn publish<K: Reported>(events: &Events, old: &K, new: &K) {
     let regarding = new.object_ref(&());
     for notice in K::notices(old.status(), new) {
         events.publish(&regarding, &notice).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use http::{Request, Response};
+    use ichor_crds::{TalosConfigPatch, TalosConfigPatchStatus};
+    use kube::Client;
+    use kube::client::Body;
+    use serde_json::json;
+
+    /// Answers with this code, and with the object in the version that it was sent.
+    fn answering(code: u16) -> Api<TalosConfigPatch> {
+        let service = tower::service_fn(move |request: Request<Body>| async move {
+            Response::builder().status(code).body(request.into_body())
+        });
+        Api::default_namespaced(Client::new(service, "ichor-system"))
+    }
+
+    #[tokio::test]
+    async fn after_a_lost_answer_an_equal_status_is_sent_until_the_version_is_confirmed() {
+        let stored = json!({
+            "metadata": {"name": "a", "uid": "lost-answer", "resourceVersion": "1"},
+            "spec": {"clusterRef": {"name": "a"}},
+            "status": {"machines": 1},
+        });
+        let stored: TalosConfigPatch = serde_json::from_value(stored).expect("a patch");
+        for (step, machines, code, succeeds) in [
+            ("an equal status is not sent", 1, 504, true),
+            ("the answer to a change is lost", 2, 504, false),
+            ("the equal status is sent", 1, 504, false),
+            ("the change was not stored", 1, 200, true),
+            ("the equal status is no longer sent", 1, 504, true),
+        ] {
+            let status = TalosConfigPatchStatus {
+                machines: Some(machines),
+                ..TalosConfigPatchStatus::default()
+            };
+            let written = put(&answering(code), &stored, status).await;
+            assert_eq!(written.is_ok(), succeeds, "{step}");
+        }
     }
 }

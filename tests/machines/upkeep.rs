@@ -10,6 +10,8 @@ mod contract;
 mod gate;
 #[path = "upkeep_health.rs"]
 mod health;
+#[path = "upkeep_late.rs"]
+mod late;
 #[path = "upkeep_mistakes.rs"]
 mod mistakes;
 #[path = "upkeep_reasons.rs"]
