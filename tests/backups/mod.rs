@@ -93,7 +93,8 @@ impl Desk {
             .current_dir(self.home.path())
             .env("PATH", path);
         shell
-            .env("AWS_REGION", self.s3.region)
+            .env_remove("AWS_REGION")
+            .env_remove("AWS_DEFAULT_REGION")
             .env("AWS_ACCESS_KEY_ID", &self.s3.access_key)
             .env("AWS_SECRET_ACCESS_KEY", &self.s3.secret_key);
         shell
