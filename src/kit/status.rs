@@ -143,12 +143,15 @@ async fn replace<K: Reported>(
     *changed.status_mut() = Some(status);
     let name = object.name_any();
     // A write without an answer may have been stored, too.
-    OVERWRITTEN.note(object);
+    let note = OVERWRITTEN.note(object);
     let written = api
         .replace_status(&name, &PostParams::default(), &changed)
         .await?;
     if written.resource_version() == object.resource_version() {
-        OVERWRITTEN.forget(object);
+        OVERWRITTEN.forget(note);
+    } else {
+        // Another writer may have confirmed the version just before this write.
+        OVERWRITTEN.note(object);
     }
     Ok(written)
 }

@@ -7,7 +7,7 @@ use anyhow::Result;
 use ichor_crds::conditions::machine::{CHANGE_PENDING, CONVERGED};
 use ichor_ground::interceptor::Interceptor;
 use ichor_ground::proxy::Proxy;
-use ichor_ground::{Controller, World};
+use ichor_ground::{Controller, World, ensure_eq};
 use serde_json::json;
 use std::time::Duration;
 
@@ -37,5 +37,7 @@ async fn a_revert_that_overtakes_the_last_status_makes_the_machine_ready() -> Re
         let reported = cluster.gets_reason(&node, reason).await;
         reported.map_err(|error| controller.explain(&error))?;
     }
+    let status = cluster.stored(&node).await?.status.unwrap_or_default();
+    ensure_eq!(status.config_hash, status.applied_hash);
     Ok(())
 }

@@ -73,6 +73,8 @@ impl Converged {
         // Another configuration may wait for the next boot.
         let status = status.filter(|status| status.reboot.is_none());
         let status = status.filter(|it| it.applied_at.is_some() || it.matched_at.is_some());
+        // The status may have the hash of an edit that was reverted.
+        let status = status.filter(|status| status.config_hash == status.applied_hash);
         let applied = status.and_then(|status| status.applied_hash.as_deref());
         applied.is_some_and(|hash| self == Self::new(state, hash))
     }
@@ -107,11 +109,16 @@ mod tests {
         let converged = Converged::new("state", "hash");
         let applied = |hash: &str| TalosMachineStatus {
             applied_hash: Some(hash.to_owned()),
+            config_hash: Some(hash.to_owned()),
             matched_at: Some(Time(Timestamp::UNIX_EPOCH)),
             ..TalosMachineStatus::default()
         };
         let reboots = TalosMachineStatus {
             reboot: Some(Box::default()),
+            ..applied("hash")
+        };
+        let reverted = TalosMachineStatus {
+            config_hash: Some("edited".to_owned()),
             ..applied("hash")
         };
         let copied = TalosMachineStatus {
@@ -129,6 +136,7 @@ mod tests {
             ("a write failed", "state", Some(applied("older")), false),
             ("the status was lost", "state", None, false),
             ("the hash is from the machine", "state", Some(copied), false),
+            ("an edit was reverted", "state", Some(reverted), false),
             ("a reboot", "state", Some(reboots), false),
         ] {
             let is_current = converged.is_current(state, status.as_ref());

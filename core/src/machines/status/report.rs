@@ -100,9 +100,11 @@ pub(crate) fn report(
         (Next::After(later), Some(end)) if is_open => Next::After(later.min(end)),
         (next, _) => next,
     };
+    let cluster = facts.cluster.as_ref().ok();
+    let known = cluster.and_then(|cluster| cluster.status.as_ref());
     Report {
         status,
-        cluster: bootstrap::report(facts, settings),
+        cluster: bootstrap::report(facts, settings).filter(|new| Some(new) != known),
         removes_retry: bootstrap::is_retry_void(facts, runs, settings),
         needs_person: hold.is_some_and(|hold| hold.needs_person),
         is_settled: runs && !reboot::is_rebooting(facts, settings),

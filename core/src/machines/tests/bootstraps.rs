@@ -370,3 +370,14 @@ fn a_control_plane_waits_for_a_person_after_a_restore_was_deleted() {
         assert_eq!(waits, want, "{of_cluster}");
     }
 }
+
+/// Other reconcilers write the status of the cluster while a machine is read, so a needless write would cause conflicts.
+#[test]
+fn a_member_of_etcd_reports_to_its_cluster_only_once() {
+    for completed in [false, true] {
+        let mut facts = without_etcd();
+        facts.cluster = Ok(recorded(1, "boot-2", completed));
+        facts.reading = runs(1, Etcd::Member);
+        assert_eq!(reported(&facts).cluster.is_none(), completed);
+    }
+}
