@@ -49,10 +49,7 @@ pub async fn run(
     let own_metrics = ReconcilerMetrics::register(&mut registry, &metrics);
     let (config, roots) = (config(args).await?, Roots::default());
     roots.update(&config, Vec::new())?;
-    // Reconcilers, certificates and leases have their own retries. Those of kube would repeat a request for minutes without a log line.
-    let mut once = config.clone();
-    once.default_retry = false;
-    let client = client(once.clone(), Connections::Probed, &roots, &metrics)?;
+    let client = client(config.clone(), Connections::Probed, &roots, &metrics)?;
     let webhook_metrics = ichor_webhook::Metrics::register(&mut registry);
     let mut supervisor = Supervisor::default();
     let stop = supervisor.stop();
@@ -70,7 +67,7 @@ pub async fn run(
         &served,
     );
     let clusters = TalosCluster::store(&stores).clone();
-    let trusted = super::roots::follow(roots.clone(), once.clone(), clusters, served.clone());
+    let trusted = super::roots::follow(roots.clone(), config.clone(), clusters, served.clone());
     supervisor.spawn("roots", trusted);
     supervisor.spawn(
         "webhook",
@@ -78,6 +75,7 @@ pub async fn run(
             listener,
             {
                 let (roots, metrics) = (roots.clone(), metrics.clone());
+                let config = config.clone();
                 move || {
                     let usual =
                         self::client(config.clone(), Connections::Probed, &roots, &metrics)?;
@@ -113,7 +111,7 @@ pub async fn run(
             .context("the thread for the lease cannot be started")?;
         let leases = {
             let _entered = runtime.enter();
-            self::client(once, Connections::Probed, &roots, &metrics)?
+            self::client(config, Connections::Probed, &roots, &metrics)?
         };
         let leases = Api::namespaced(leases, &args.namespace);
         let holder = Holder::new(leases, LEADER_LEASE.to_owned(), process.clone(), lease)
@@ -151,6 +149,8 @@ async fn config(args: &WebhookArgs) -> anyhow::Result<Config> {
     let program = HeaderValue::from_static(PROGRAM);
     config.headers.push((USER_AGENT, program));
     config.read_timeout = Some(Duration::from_secs(u64::from(WATCH_SECONDS)) + READ_TIMEOUT_MARGIN);
+    // The webhook, reconcilers, certificates and leases have their own retries. Those of kube would repeat a request for minutes without a log line.
+    config.default_retry = false;
     Ok(config)
 }
 
@@ -222,6 +222,21 @@ mod tests {
     struct Flags {
         #[command(flatten)]
         args: ControllerArgs,
+    }
+
+    #[tokio::test]
+    async fn no_client_has_the_retries_of_kube() {
+        let file = tempfile::NamedTempFile::new().expect("a file");
+        let kubeconfig = serde_json::json!({
+            "apiVersion": "v1", "kind": "Config", "current-context": "a",
+            "clusters": [{"name": "a", "cluster": {"server": "https://127.0.0.1:1"}}],
+            "users": [{"name": "a", "user": {"token": "a"}}],
+            "contexts": [{"name": "a", "context": {"cluster": "a", "user": "a"}}],
+        });
+        std::fs::write(file.path(), kubeconfig.to_string()).expect("a kubeconfig");
+        let mut args = Flags::parse_from(["ichor"]).args.webhook;
+        args.kubeconfig = Some(file.path().to_owned());
+        assert!(!config(&args).await.expect("a configuration").default_retry);
     }
 
     #[test]

@@ -34,6 +34,7 @@ pub use stores::{Stores, Watched};
 use ichor_core::git::tools::Tool;
 use ichor_crds::GROUP;
 use kube::Resource;
+use std::error::Error;
 use std::future::Future;
 
 /// Removes metadata that no reconciler reads, and that may be larger than all the rest: managed fields, and annotations of other programs.
@@ -60,6 +61,13 @@ pub fn spec_changed<K: Resource>(before: &K, now: &K) -> bool {
     let (before, now) = (before.meta(), now.meta());
     before.generation != now.generation
         || before.deletion_timestamp.is_some() != now.deletion_timestamp.is_some()
+}
+
+/// Whether the cause of an error is a write over a stale version of an object. A store lags behind each write, so this is expected.
+pub fn is_conflict(error: &(dyn Error + 'static)) -> bool {
+    std::iter::successors(Some(error), |&error| error.source()).any(
+        |cause| matches!(cause.downcast_ref(), Some(kube::Error::Api(status)) if status.is_conflict()),
+    )
 }
 
 /// Reconciles the objects of one kind.

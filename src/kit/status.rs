@@ -1,8 +1,8 @@
 //! Writes a status only if it changed, and only over the version of the object from which it was made [steady-state-writes-nothing].
 
-use super::Next;
 use super::events::Events;
 use super::overwritten::Overwritten;
+use super::{Next, is_conflict};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::support::status::{same, set_progress};
@@ -110,9 +110,12 @@ async fn amend<K: Reported>(
     amended: impl Fn(&K) -> Option<K::Status> + Send + Sync,
 ) -> Option<K> {
     let mut latest = recorded.clone();
-    for _ in 0..ATTEMPTS {
+    for attempt in 1..=ATTEMPTS {
         match put(api, &latest, amended(&latest)?).await {
             Ok(written) => return Some(written),
+            Err(error) if attempt < ATTEMPTS && is_conflict(&error) => {
+                tracing::debug!(%error, "the object was changed during a recorded call");
+            }
             Err(error) => {
                 tracing::warn!(%error, "the answer to a recorded call could not be written to the status");
             }

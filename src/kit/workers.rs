@@ -1,7 +1,7 @@
 //! Runs the workers of a reconciler, which take names from its queue. A panic in a worker ends the process [dead-task-ends-process]. After
 //! an error, the object is retried with a growing backoff.
 
-use super::{Next, Reconciler, Stored};
+use super::{Next, Reconciler, Stored, is_conflict};
 use crate::runtime::clock;
 use crate::runtime::metrics::Metrics;
 use crate::runtime::queue::Queue;
@@ -15,6 +15,8 @@ use tokio_util::sync::CancellationToken;
 const MIN_BACKOFF: Duration = Duration::from_millis(500);
 /// Maximum backoff.
 const MAX_BACKOFF: Duration = Duration::from_mins(5);
+/// Number of consecutive failures up to which a conflict is expected. Their backoffs give a stale store 15 seconds to catch up.
+const EXPECTED_CONFLICTS: u32 = 5;
 /// Interval at which every object is reconciled without an event [rare-full-resync].
 pub(super) const RESYNC: Duration = Duration::from_hours(10);
 
@@ -113,9 +115,15 @@ async fn reconcile_once<K>(
         Ok(Next::OnEvent) => ("success", None),
         Ok(Next::After(pause)) => ("requeue_after", Some(pause)),
         Err(error) => {
-            let pause = jittered(failures.backoff(name));
-            tracing::warn!(controller = workers.name, object = name, error = %format!("{error:#}"), retry_ms = pause.as_millis(), "a reconcile failed");
-            ("error", Some(pause))
+            let count = failures.add(name);
+            let pause = jittered(backoff(count));
+            if count <= EXPECTED_CONFLICTS && is_conflict(error.as_ref()) {
+                tracing::debug!(controller = workers.name, object = name, error = %format!("{error:#}"), retry_ms = pause.as_millis(), "a reconcile read a stale object");
+                ("requeue", Some(pause))
+            } else {
+                tracing::warn!(controller = workers.name, object = name, error = %format!("{error:#}"), retry_ms = pause.as_millis(), "a reconcile failed");
+                ("error", Some(pause))
+            }
         }
     };
     workers.metrics.end(workers.name, result, took);
@@ -134,14 +142,20 @@ impl Failures {
             .remove(key);
     }
 
-    fn backoff(&self, key: &str) -> Duration {
+    /// Counts a failure, and returns the new number.
+    fn add(&self, key: &str) -> u32 {
         let mut failures = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let count = failures.entry(key.to_owned()).or_default();
         *count = count.saturating_add(1);
-        MIN_BACKOFF
-            .saturating_mul(2_u32.saturating_pow(*count - 1))
-            .min(MAX_BACKOFF)
+        *count
     }
+}
+
+/// Returns the pause after this many consecutive failures.
+fn backoff(failures: u32) -> Duration {
+    MIN_BACKOFF
+        .saturating_mul(2_u32.saturating_pow(failures - 1))
+        .min(MAX_BACKOFF)
 }
 
 /// Adds up to 10 %, so that objects that failed together are not retried together.
@@ -157,13 +171,13 @@ mod tests {
     #[test]
     fn the_backoff_grows_for_each_object_and_a_success_resets_it() {
         let failures = Failures::default();
-        assert_eq!(failures.backoff("a"), MIN_BACKOFF);
-        assert_eq!(failures.backoff("a"), MIN_BACKOFF * 2);
-        assert_eq!(failures.backoff("b"), MIN_BACKOFF);
+        assert_eq!(backoff(failures.add("a")), MIN_BACKOFF);
+        assert_eq!(backoff(failures.add("a")), MIN_BACKOFF * 2);
+        assert_eq!(backoff(failures.add("b")), MIN_BACKOFF);
         failures.clear("a");
-        assert_eq!(failures.backoff("a"), MIN_BACKOFF);
+        assert_eq!(backoff(failures.add("a")), MIN_BACKOFF);
         for _ in 0..40 {
-            assert!(failures.backoff("a") <= MAX_BACKOFF);
+            assert!(backoff(failures.add("a")) <= MAX_BACKOFF);
         }
     }
 
@@ -174,6 +188,33 @@ mod tests {
             queue: Arc::new(Queue::default()),
             deletions: Arc::default(),
             metrics: Metrics::register(&mut prometheus_client::registry::Registry::default()),
+        }
+    }
+
+    #[tokio::test]
+    async fn a_conflict_has_a_backoff_and_is_an_error_only_if_it_persists() {
+        for (code, reason, times, errors) in [
+            (409, "Conflict", 5, 0),
+            (409, "Conflict", 7, 2),
+            (409, "AlreadyExists", 1, 1),
+            (403, "Forbidden", 1, 1),
+        ] {
+            let mut registry = prometheus_client::registry::Registry::default();
+            let workers = Workers {
+                metrics: Metrics::register(&mut registry),
+                ..workers()
+            };
+            workers.metrics.controller("test");
+            let failures = Failures::default();
+            for count in 1..=times {
+                let status = kube::core::Status::failure("", reason).with_code(code);
+                let error = anyhow::Error::new(kube::Error::Api(status.boxed())).context("a write");
+                let pause = reconcile_once(&workers, &failures, "a", async { Err(error) }).await;
+                assert!(pause >= Some(backoff(count)), "{reason} {count}: {pause:?}");
+            }
+            let text = crate::runtime::metrics::text(&registry).expect("metrics");
+            let line = format!("reconcile_errors_total{{controller=\"test\"}} {errors}\n");
+            assert!(text.contains(&line), "{times} times {reason}: {text}");
         }
     }
 

@@ -172,7 +172,7 @@ impl Metrics {
         self.queues.taken(controller, waited);
     }
 
-    /// Records the end of a reconcile. `result` is `success`, `requeue_after` or `error`.
+    /// Records the end of a reconcile. `result` is `success`, `requeue_after`, `requeue` (with a backoff) or `error`.
     pub fn end(&self, controller: &'static str, result: &'static str, took: Duration) {
         let labels = ControllerLabels { controller };
         self.active.get_or_create(&labels).dec();
@@ -182,6 +182,8 @@ impl Metrics {
             .inc();
         if result == "error" {
             self.errors.get_or_create(&labels).inc();
+        }
+        if matches!(result, "error" | "requeue") {
             self.queues.retried(controller);
         }
     }

@@ -124,8 +124,15 @@ impl Reconciler for Operations {
         match Box::pin(reconcile(context, name)).await {
             // A backoff could outlast the deadline.
             Err(error) if deadline.is_some_and(|deadline| !deadline.has_passed(clock::now())) => {
-                let error = format!("{error:#}");
-                tracing::warn!(error, operation = name, "a round of a shutdown has failed");
+                if crate::kit::is_conflict(error.as_ref()) {
+                    tracing::debug!(
+                        operation = name,
+                        "a round of a shutdown read a stale object"
+                    );
+                } else {
+                    let error = format!("{error:#}");
+                    tracing::warn!(error, operation = name, "a round of a shutdown has failed");
+                }
                 Ok(Next::After(TICK))
             }
             result => result,

@@ -2,13 +2,13 @@
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
-use http::{Request, Response};
+use http::{Request, Response, StatusCode};
 use kube::Client;
 use kube::client::Body;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{sleep, timeout};
 
 /// Time without a response after which a read is sent again. The earlier request may still be answered first.
 const PATIENCE: Duration = Duration::from_millis(750);
@@ -47,6 +47,16 @@ impl Reader {
         loop {
             let ended = timeout(PATIENCE, running.select_next_some()).await;
             let failure = match ended {
+                // The server is overloaded, or its cache is starting. A repetition at once would get the same response.
+                Ok(Ok(response)) if response.status() == StatusCode::TOO_MANY_REQUESTS => {
+                    if !running.is_empty() {
+                        continue;
+                    }
+                    if repetitions < REPETITIONS {
+                        sleep(PATIENCE).await;
+                    }
+                    Some(Ok(response))
+                }
                 Ok(Ok(response)) if !response.status().is_server_error() => return Ok(response),
                 Ok(failure) => Some(failure),
                 Err(_) => None,
@@ -65,7 +75,7 @@ impl Reader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use tokio::time::{Instant, sleep};
+    use tokio::time::Instant;
 
     /// Answers with a status after some milliseconds. With the status 0, the connection fails.
     fn server((millis, status): (u64, u16)) -> Client {
@@ -94,6 +104,9 @@ mod tests {
                 (10, 0),
                 (2000, Some(200)),
             ),
+            ("busy", (10, 429), (10, 200), (770, Some(200))),
+            ("all are busy", (10, 429), (10, 429), (2290, Some(429))),
+            ("slow beside busy", (900, 200), (10, 429), (900, Some(200))),
             ("all are down", (10, 0), (10, 0), (40, None)),
         ] {
             let began = Instant::now();
