@@ -153,13 +153,23 @@ fuzz: ## Fuzz all parsers of untrusted input, ten minutes each (FUZZ_SECONDS, FU
 	@scripts/tools cargo cc c++
 	@scripts/fuzz
 
-.PHONY: conformance simulator-image
-simulator-image: programs ## Pack the simulator for `make conformance` on a cluster with kubelets
+.PHONY: conformance conformance-go conformance-rust simulator-image
+simulator-image: ## Pack the simulator for `make conformance` on a cluster with kubelets
+	@scripts/tools linux cargo go cc
+	@cargo build $(ALL) --bin ichor-simulator
 	@scripts/simulator-image
-conformance: programs ## Install the chart and test every rule, on the cluster in CONFORMANCE_KUBECONFIG, or on a control plane for tests
+conformance: ## Install the chart and test every rule, on the cluster in CONFORMANCE_KUBECONFIG, or on a control plane for tests
+	@scripts/tools linux cargo go cc
+	@$(MAKE) --jobs conformance-go conformance-rust
 	@mkdir -p $(LOGS)
-	@$(INTEGRATION) conformance:: -- --nocapture | tee $(LOGS)/conformance.log
-	@grep -o 'skipped on this cluster: .*' $(LOGS)/conformance.log | sort -u || echo "No step was skipped."
+	@$(INTEGRATION) conformance:: -- --nocapture | tee $(LOGS)/conformance.log && status=0 || status=$$?; \
+		scripts/conformance-summary $(LOGS)/conformance.log; exit $$status
+conformance-go: dist-go
+ifeq ($(CONFORMANCE_KUBECONFIG),)
+	@$(MAKE) demo-go
+endif
+conformance-rust:
+	@$(INTEGRATION) --no-run
 
 .PHONY: acceptance acceptance-simulated
 acceptance: ## Adopt, patch, reboot, upgrade and restore the disposable cluster in ACCEPTANCE_TALOSCONFIG, or a simulated one

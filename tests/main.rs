@@ -20,5 +20,6 @@ mod operations;
 mod oracle;
 mod released;
 mod rotation;
+mod scripts;
 mod staleness;
 mod ui;

@@ -1,4 +1,5 @@
-# Runs the conformance tests on kind with the three newest minor releases of Kubernetes, and with an image built from this commit.
+# Runs the conformance tests on kind, with the image of `make dist`. A pull request gets the newest minor release of Kubernetes, and other runs
+# the three newest. The weekly run also builds the Dockerfile.
 name: conformance
 on:
   push: {branches: [main]}
@@ -10,13 +11,12 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        kubernetes: [v1.35.4, v1.36.3, v1.37.2]
+        kubernetes: ${{ fromJSON(github.event_name == 'pull_request' && '["v1.37.2"]' || '["v1.35.4", "v1.36.3", "v1.37.2"]') }}
     runs-on: ubuntu-24.04
     timeout-minutes: 90
     env:
       CARGO_INCREMENTAL: "0"
       CONFORMANCE_KUBECONFIG: ${{ github.workspace }}/kind.kubeconfig
-      CONFORMANCE_IMAGE: ichor:conformance
       CONFORMANCE_SIMULATOR_IMAGE: localhost/ichor-simulator:conformance
     steps:
     - uses: actions/checkout@v4
@@ -28,12 +28,13 @@ jobs:
         kind create cluster --image ichor-node --kubeconfig "$CONFORMANCE_KUBECONFIG" --wait 120s
     - name: Build the images
       run: |
-        docker build -t "$CONFORMANCE_IMAGE" .
-        kind load docker-image "$CONFORMANCE_IMAGE"
+        sudo apt-get update && sudo apt-get install --yes musl-tools
+        make dist
+        kind load image-archive target/dist/ichor-*-image.tar
         make simulator-image
         kind load image-archive target/simulator-image.tar
     - name: Run the tests
-      run: make conformance
+      run: make conformance CONFORMANCE_IMAGE="$(scripts/image-name)"
     - name: Export the logs
       if: failure()
       run: kind export logs kind-logs
@@ -42,3 +43,11 @@ jobs:
       with:
         name: kind-logs-${{ matrix.kubernetes }}
         path: kind-logs
+  dockerfile:
+    if: github.event_name == 'schedule'
+    runs-on: ubuntu-24.04
+    timeout-minutes: 60
+    steps:
+    - uses: actions/checkout@v4
+    - run: docker build -t ichor .
+    - run: docker run --rm ichor --version

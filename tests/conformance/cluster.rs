@@ -106,6 +106,11 @@ pub fn report_unchecked(what: &str, why: &str) {
     println!("skipped on this cluster: {what}: {why}");
 }
 
+/// Prints that a whole test is not possible on this cluster. Rust counts it as passed, and `make conformance` as skipped.
+pub fn report_skipped_test(what: &str, why: &str) {
+    report_unchecked(&format!("the test of {what}"), why);
+}
+
 /// Returns the image that a variable names.
 pub fn image(variable: &str) -> Result<String> {
     environment_variable(variable).with_context(|| format!("{variable} is not set: it must be the NAME:TAG of an image that the nodes have or can pull (docs/development.md)"))

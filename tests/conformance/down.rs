@@ -37,7 +37,7 @@ metadata: {name: conformance}
 apiVersion: v1
 kind: Pod
 metadata: {name: conformance, namespace: default}
-spec: {containers: [{name: one, image: none}]}
+spec: {containers: [{name: one, image: none, imagePullPolicy: Never}]}
 ";
 
 /// Requests for Ichor's objects are refused. Other objects can be created, changed and deleted.
