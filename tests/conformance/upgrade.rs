@@ -1,6 +1,6 @@
 //! An upgrade from a released chart, and a removal while the controller runs. Neither may change a machine.
 
-use super::cluster::{Cluster, report_unchecked};
+use super::cluster::{Cluster, report_skipped_test};
 use super::release::{Release, chart, flags_for_machines};
 use super::removal::remaining;
 use crate::released::{data, stored};
@@ -12,6 +12,11 @@ use serde_json::json;
 /// [removal-changes-no-machine]
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_of_the_chart_and_a_removal_change_no_machine() -> Result<()> {
+    Box::pin(upgrade_and_remove("0.5.0", "cbb338c0")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upgrade_of_the_fourth_chart_changes_no_machine() -> Result<()> {
     Box::pin(upgrade_and_remove("0.4.0", "542f3c37")).await
 }
 
@@ -33,8 +38,8 @@ async fn an_upgrade_of_the_first_chart_changes_no_machine() -> Result<()> {
 async fn upgrade_and_remove(version: &str, release: &str) -> Result<()> {
     let cluster = Cluster::claim().await?;
     let Some(ground) = &cluster.ground else {
-        report_unchecked(
-            "an upgrade from a release",
+        report_skipped_test(
+            &format!("the upgrade from {version}"),
             "its recorded machines have loopback addresses, which Pods cannot reach",
         );
         return Ok(());

@@ -6,7 +6,7 @@ use ichor_ground::paths::workspace;
 use std::path::Path;
 
 /// Pages and headings that released programs and manifests name.
-const RELEASED: [&str; 13] = [
+const RELEASED: [&str; 15] = [
     "docs/guides/add-existing-cluster.md#protect-machines-in-use",
     "docs/guides/add-extension.md",
     "docs/guides/alerts.md",
@@ -15,7 +15,9 @@ const RELEASED: [&str; 13] = [
     "docs/guides/grant-access.md",
     "docs/guides/init.md",
     "docs/guides/install.md",
+    "docs/guides/own-cluster-down.md",
     "docs/guides/restrict-webhook.md",
+    "docs/guides/rotate-cas.md#update-git",
     "docs/guides/try-with-qemu.md",
     "docs/guides/web-page.md",
     "docs/reference/cli.md",

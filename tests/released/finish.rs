@@ -104,6 +104,7 @@ impl Cluster {
             Awaited::Trial => "/status/trial",
             Awaited::Acceptance => "/status/unprovenChange/undone",
             Awaited::Confirmation => "/status/findings/0",
+            Awaited::Pruning => "/status/awaitingAcceptance/0",
         };
         let stored = self
             .objects
@@ -127,7 +128,7 @@ impl Cluster {
                 }
                 return Ok(());
             }
-            Awaited::Acceptance => ["cluster", "accept"],
+            Awaited::Acceptance | Awaited::Pruning => ["cluster", "accept"],
             Awaited::Confirmation => ["operation", "confirm"],
         };
         let command = [noun, verb, &self.site.cluster, "--yes"];
@@ -233,10 +234,20 @@ impl Cluster {
     }
 
     async fn check_uncordoned(&self, name: &str) -> Result<()> {
-        let node = self.site.nodes().await?.get(name).await?;
+        let nodes = self.site.nodes().await?;
+        let node = nodes.get(name).await?;
         let cordon = node.spec.and_then(|spec| spec.unschedulable);
         ensure!(cordon != Some(true), "the Node {name} is still cordoned");
-        Ok(())
+        eventually("the end of the rollout's taint", async || {
+            let taints = nodes.get(name).await?.spec.and_then(|spec| spec.taints);
+            let mut keys = taints.iter().flatten().map(|taint| &taint.key);
+            ensure!(
+                !keys.any(|key| key.starts_with(ichor_crds::GROUP)),
+                "{name}: {taints:?}"
+            );
+            Ok(Some(()))
+        })
+        .await
     }
 
     /// Changes each object of Ichor, which admission must allow. This wakes the controller.

@@ -4,12 +4,13 @@
 //!
 //! ```text
 //! ICHOR_RELEASE=COMMIT ICHOR_RELEASE_TREE=CHECKOUT ICHOR_RELEASE_PROGRAM=CHECKOUT/target/debug/ichor \
-//!     cargo test --workspace --test integration released::record -- --ignored
+//!     ICHOR_RELEASE_CASES=converged,undone cargo test --workspace --test integration released::record -- --ignored
 //! ```
 //!
-//! This adds its commands, flags, chart values, metrics and Connect API to `names/`, and writes the objects and snapshots of
-//! `scenario.yaml` to a new folder in `stored/`. Put its packaged chart into `charts/`. Add its new routes to `names/routes.txt` and its
-//! new public items to `library/` by hand. Then raise the version. Never remove a name or edit a recording.
+//! This adds its commands, flags, chart values, metrics and Connect API to `names/`, and writes the objects and snapshots of these cases of
+//! `scenario.yaml` to a new folder in `stored/`. Select `converged`, and the cases that the release stores in a new form or that give a
+//! new metric. Put its packaged chart into `charts/`. Add its new routes to `names/routes.txt` and its new public items to `library/` by
+//! hand. Then raise the version. Never remove a name or edit a recording.
 
 mod api;
 mod finish;

@@ -13,7 +13,7 @@ use ichor_ground::pki::KubernetesCa;
 use ichor_ground::wait::within;
 use ichor_ground::{ControlPlane, Controller, ControllerOptions, eventually, promptly};
 use ichor_simulator::{Action, Fault, NodeHandle, StartMode};
-use kube::api::{ListParams, Patch, PatchParams};
+use kube::api::{DeleteParams, ListParams, Patch, PatchParams};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
@@ -51,6 +51,7 @@ async fn record_a_release() -> Result<()> {
     let release = setting("ICHOR_RELEASE")?;
     let tree = PathBuf::from(setting("ICHOR_RELEASE_TREE")?);
     let program = PathBuf::from(setting("ICHOR_RELEASE_PROGRAM")?);
+    let cases = select(&setting("ICHOR_RELEASE_CASES")?)?;
     let folder = data(&format!("stored/{release}"));
     std::fs::create_dir(&folder).with_context(|| format!("creating {}", folder.display()))?;
     std::fs::create_dir(folder.join(snapshots::CLAIM))?;
@@ -61,13 +62,14 @@ async fn record_a_release() -> Result<()> {
         .with("--lock-duration", "60s")
         .with_watching("1s", "1h")
         .with("--reclaim-overdue", "1h")
+        // The objects of a step are one commit.
+        .with("--machine-quiet-time", "3s")
         .with("--backup-claims-dir", &folder.display().to_string());
     install(&plane, &tree, options.webhook.port()).await?;
     let mut controller = Controller::start(&plane, &options).await?;
 
     let mut runs = Vec::new();
-    let cases = std::fs::read_to_string(data("scenario.yaml"))?;
-    for (name, case) in serde_saphyr::from_str::<BTreeMap<String, Case>>(&cases)? {
+    for (name, case) in cases {
         let cluster = format!("{name}-{}", release.replace('.', "-"));
         let file = folder.join(format!("{name}.jsonl"));
         runs.push(Box::pin(Run::start(&plane, cluster, file, case)).await?);
@@ -98,6 +100,17 @@ async fn record_a_release() -> Result<()> {
     names::add("api", super::api::names(&tree)?)?;
     names::add("values", names::values(&tree)?)?;
     names::add("metrics", names::metrics(&metrics))
+}
+
+/// Returns the cases with these names, which are separated by commas.
+fn select(names: &str) -> Result<Vec<(String, Case)>> {
+    let text = std::fs::read_to_string(data("scenario.yaml"))?;
+    let mut all: BTreeMap<String, Case> = serde_saphyr::from_str(&text)?;
+    let cases = names.split(',').map(|name| {
+        let case = all.remove_entry(name);
+        case.with_context(|| format!("{name:?} is repeated, or is no case of scenario.yaml"))
+    });
+    cases.collect()
 }
 
 /// All cases reach their last step together, so that none waits for long with a call that it has sent.
@@ -253,6 +266,12 @@ impl Run {
             api(&plane.client().await?, &object)?,
             PatchParams::apply("alice"),
         );
+        if object["delete"] == true {
+            objects
+                .delete(name(&object), &DeleteParams::default())
+                .await?;
+            return Ok(());
+        }
         let patch = Patch::Apply(&object);
         // Admission may time out on a busy machine.
         let applied = within(Duration::from_secs(20), name(&object), async || {
@@ -272,6 +291,8 @@ impl Run {
             let (metadata, spec) = (registered.metadata, registered.spec.unwrap_or_default());
             let mut managers = metadata.managed_fields.unwrap_or_default();
             managers.retain(|one| one.manager.iter().any(|name| name.starts_with("ichor")));
+            let mut taints = spec.taints.unwrap_or_default();
+            taints.retain(|taint| taint.key.starts_with(ichor_crds::GROUP));
             let is_configured = self.case.cluster.contains_key("bootstrap");
             let config = || Some(site.generalize(&node.config().filter(|_| is_configured)?));
             let required = self.case.calls.get(short).cloned().unwrap_or_default();
@@ -300,7 +321,7 @@ impl Run {
                 staged: None,
                 node: json!({
                     "metadata": {"labels": metadata.labels, "annotations": metadata.annotations, "managedFields": managers},
-                    "spec": {"unschedulable": spec.unschedulable},
+                    "spec": {"unschedulable": spec.unschedulable, "taints": taints},
                 }),
             };
             if is_configured {

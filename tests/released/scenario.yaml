@@ -9,9 +9,9 @@
 # offline:  whether "ichor backup restore --from" begins to restore the cluster's snapshot after the controller is killed. The recording then has
 #           its state folder.
 # boards:   whether the machines run an image with the overlay of a board.
-# awaits:   what holds the work: "trial", "confirmation" or "acceptance". For an acceptance, the last step is undone by hand.
+# awaits:   what holds the work: "trial", "confirmation", "pruning" or "acceptance". For an acceptance, the last step is undone by hand.
 # steps:    lists of objects, which get the cluster as their clusterRef and as their default name. A step begins when the
-#           controller has nothing left to do.
+#           controller has nothing left to do. An object with "delete" is deleted.
 
 reboot:
   machines: {cp: null, worker: Reboot}
@@ -100,6 +100,22 @@ undone:
   cluster: *new
   awaits: acceptance
   steps: *flag
+
+# Flux has deleted all its patches, and the machine keeps their settings.
+pruned:
+  machines: {cp: ApplyConfiguration}
+  cluster: *new
+  awaits: pruning
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - - kind: TalosConfigPatch
+      metadata: {name: "${cluster}-a", labels: &flux {kustomize.toolkit.fluxcd.io/name: lab, kustomize.toolkit.fluxcd.io/namespace: flux-system}}
+      spec: {patch: 'machine: {sysctls: {vm.max_map_count: "262144"}}'}
+    - kind: TalosConfigPatch
+      metadata: {name: "${cluster}-b", labels: *flux}
+      spec: {patch: 'machine: {sysctls: {vm.swappiness: "0"}}'}
+  - - {kind: TalosConfigPatch, metadata: {name: "${cluster}-a"}, delete: true}
+    - {kind: TalosConfigPatch, metadata: {name: "${cluster}-b"}, delete: true}
 
 rolling:
   machines: {cp: Reboot}

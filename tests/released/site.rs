@@ -55,6 +55,8 @@ pub enum Awaited {
     Acceptance,
     /// A person confirms the findings of an operation.
     Confirmation,
+    /// A person accepts that all patches from Git are gone.
+    Pruning,
 }
 
 /// A machine at the time when the controller was killed.
@@ -78,7 +80,7 @@ pub struct Machine {
     pub config: Option<String>,
     /// The configuration for its next boot.
     pub staged: Option<String>,
-    /// The labels, annotations and cordon of its Node, and Ichor's field managers there.
+    /// The labels, annotations and cordon of its Node, and Ichor's taints and field managers there.
     pub node: Value,
 }
 

@@ -30,7 +30,8 @@ use std::path::Path;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Only the work of this version makes the controller report every released metric.
-const LAST_VERSION: &str = "0.4.0";
+const WITH_ALL_CASES: &str = "0.4.0";
+const LAST_VERSION: &str = "0.5.0";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_of_the_first_version_open_whole_and_their_work_continues() -> Result<()> {
@@ -50,6 +51,11 @@ async fn objects_of_the_third_version_open_whole_and_their_work_continues() -> R
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_of_the_fourth_version_open_whole_and_their_work_continues() -> Result<()> {
     Box::pin(upgrade_from("0.4.0", 17)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn objects_of_the_fifth_version_open_whole_and_their_work_continues() -> Result<()> {
+    Box::pin(upgrade_from(LAST_VERSION, 2)).await
 }
 
 /// Continues the work of all releases with this version, whose machines have got at least this many calls.
@@ -87,7 +93,7 @@ async fn upgrade_from(version: &str, calls: usize) -> Result<()> {
     for cluster in &clusters {
         cluster.check_calls()?;
     }
-    if version != LAST_VERSION {
+    if version != WITH_ALL_CASES {
         return Ok(());
     }
     // Connections to the webhook are counted when they end.

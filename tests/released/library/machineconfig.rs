@@ -1,16 +1,17 @@
 //! The released items of `ichor_machineconfig`.
 
 use ichor_machineconfig::{Allowed, CONTRACTS, Circumstances, Component, Concealed, Config, DIFFERENCES_MAX, Difference, Document, Effect,
-    Error, Finding, Forbidden, Input, Keys, NodeChanges, Patch, Protected, RankedPatch, Rejection, RenderError, Running, Secrets,
-    SecretsError, Setting, Skipped, Trial, Trust, Typos, UnknownSetting, Weight, argument_number, at_version, contract_of, derive, diff,
-    disk_expression, effect, findings, hidden_texts, image_version, is_in_setting, is_label_key, is_label_value, is_same_pem,
-    kubernetes_version, patch_text, protected_changes, render, render_noting, sample, size_in_bytes, size_problem, subnet_problems,
-    without_variant};
+    Error, Finding, Forbidden, Input, Inventory, Keys, NodeChanges, Part, Patch, Protected, RankedPatch, Rejection, RenderError, Running,
+    Secrets, SecretsError, Setting, Skipped, Trial, Trust, Typos, UnknownSetting, Weight, argument_number, at_version, contract_of, derive,
+    diff, disk_expression, effect, findings, findings_allowing, hidden_texts, image_version, is_in_setting, is_label_key, is_label_value,
+    is_same_pem, kubernetes_version, patch_text, protected_changes, render, render_noting, sample, size_in_bytes, size_problem,
+    subnet_problems, without_variant};
 methods!(Allowed: all named);
 fields!(Circumstances<'_>: cluster has_hostname may_read_bundle patch);
 variants!(Component: ApiServer ControllerManager Kubelet Proxy Scheduler);
 methods!(Component: ALL image is_disabled name settings with_image);
-methods!(Concealed: HIDDEN add_typos contains diff is_stray_key mask message reveal with_digests);
+methods!(Concealed: HIDDEN add_typos contains diff for_preview is_private is_private_field is_stray_key mask message names_credential reveal
+    reveal_value with_digests);
 methods!(Config: copy_trust documents has_split_format hide_unknown keep_unknown newer_settings parse same_meaning set_trust to_yaml trust
     unknown_kinds unknown_settings);
 fields!(Difference: current effect path rendered);
@@ -25,9 +26,12 @@ methods!(Error: without_names);
 fields!(Finding: text weight);
 fields!(Forbidden: field remedy);
 fields!(Input: cluster machine patches running secrets volumes);
+methods!(Inventory: of since value);
 methods!(Keys: bundle_in encryption_hash hash of_bundle of_config replaced_in);
 fields!(NodeChanges: kubelet_labels labels taints);
 methods!(NodeChanges: problems);
+fields!(Part, ..: after before path place);
+methods!(Part: parse);
 methods!(Patch: apply apply_skipping for_workers parse parse_allowing try_on try_on_sample with_deletions_last);
 fields!(Protected, ..: spec);
 methods!(Protected: is_api_access);
@@ -41,13 +45,17 @@ methods!(Setting: is_deletion kind may_be_secret path);
 fields!(Skipped: patch path);
 fields!(Trial, ..: node protected rejections);
 methods!(Trial: forbidden protected_changes);
-methods!(Trust: has);
+methods!(Trust: has read);
 fields!(Trust: accepted issuing);
 methods!(Typos: first first_added of);
 fields!(UnknownSetting<'_>: path value);
 variants!(Weight: Advice Dependent Incomplete Invalid);
 const _: fn(Vec<&'static Patch>) -> Concealed = Concealed::of;
 fn _try_after(patch: &Patch) -> Option<Result<Trial, Error>> { patch.try_after([patch], "", true) }
+
+mod firewall {
+    use ichor_machineconfig::firewall::admits;
+}
 
 mod network {
     use ichor_machineconfig::network::{Link, Route, api_server_port, endpoint, hostname, is_link_local, kube_prism_port, links,
