@@ -11,8 +11,9 @@ DIRECT := env -u HTTP_PROXY -u HTTPS_PROXY -u ALL_PROXY -u http_proxy -u https_p
 # For a single crate, cargo would compile the shared dependencies again.
 ALL := --locked --workspace
 INTEGRATION := cargo test $(ALL) --test integration
-# Most tests wait, for example for a lease or a boot, so more of them run at once than there are cores.
-THREADS ?= 8
+# Most tests wait, for example for a lease or a boot, so more of them run at once than there are cores. With too many, they
+# only wait longer, while their control planes keep polling.
+THREADS ?= 6
 
 # All Go commands have the same settings, so that they share compiled packages. Without inlining and with rare garbage collections, the
 # compiler needs half the time.
@@ -70,16 +71,18 @@ test-all: ## Run both tiers, the audit of the rights and the linters, then the a
 	@scripts/tools linux cargo go cc npm chromium curl zstd shellcheck readelf skopeo
 	@scripts/steps -- test test-more test-rights lint acceptance-simulated test-dist limits soak crash
 
-.PHONY: lint
+.PHONY: lint clippy
 lint: ## Check the format and the lints of Rust, Go, TypeScript and shell code, and of the API; warnings are errors
 	@scripts/tools linux cargo go cc npm shellcheck
 	@$(MAKE) --silent web/node_modules
 	@cargo fmt --all --check
 	@unformatted=$$(gofmt -l tests); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
 	@shellcheck .ci/run scripts/*
-	@cargo clippy --quiet $(ALL) --all-targets -- -D warnings
 	@$(GO) go -C tests vet ./...
 	@npm --prefix web run --silent lint
+	@$(MAKE) clippy
+clippy:
+	@cargo clippy --quiet $(ALL) --all-targets -- -D warnings
 
 # The steps of the tiers. The replay and the Go tests mostly wait. The Rust tests keep the audit logs of their control planes.
 AUDIT := $(CURDIR)/target/audit

@@ -14,6 +14,7 @@ export default defineConfig({
     reducedMotion: "reduce",
     viewport: { width: 1280, height: 860 },
     screenshot: "only-on-failure",
-    launchOptions: { executablePath: chromiumPath },
+    // Without a graphics card, Chromium would emulate one.
+    launchOptions: { executablePath: chromiumPath, args: ["--disable-gpu"] },
   },
 });

@@ -69,7 +69,7 @@ impl Kubelet {
                 if let Err(error) = Box::pin(round(&client, &shared, &nodes)).await {
                     eprintln!("the kubelet of the test: {error:#}");
                 }
-                tokio::time::sleep(Duration::from_millis(100)).await;
+                tokio::time::sleep(Duration::from_millis(500)).await;
             }
         });
         let kubelet = Self {

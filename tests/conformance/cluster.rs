@@ -92,6 +92,7 @@ impl Cluster {
     /// Runs Helm without the user's own Helm settings.
     pub async fn helm(&self, args: &[&str], values: &str) -> Result<String> {
         let mut command = Command::new(&self.helm);
+        command.env("GOGC", "1000");
         for folder in ["HELM_CACHE_HOME", "HELM_CONFIG_HOME", "HELM_DATA_HOME"] {
             command.env(folder, self.home.path().join(folder));
         }

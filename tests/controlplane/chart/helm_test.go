@@ -20,7 +20,7 @@ func helm(t *testing.T, args ...string) (stdout, stderr string, ok bool) {
 	t.Helper()
 	cmd := exec.Command(planetest.Built(t, "helm"), args...)
 	home := t.TempDir()
-	cmd.Env = []string{"HOME=" + home, "KUBECONFIG=/dev/null", "PATH=" + os.Getenv("PATH")}
+	cmd.Env = []string{"HOME=" + home, "KUBECONFIG=/dev/null", "GOGC=1000", "PATH=" + os.Getenv("PATH")}
 	var out, errors bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &out, &errors
 	err := cmd.Run()

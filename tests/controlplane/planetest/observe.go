@@ -75,7 +75,7 @@ func (p *Plane) must(t *testing.T, input string, args []string) string {
 func (p *Plane) kubectl(t *testing.T, input string, args []string) (string, string, bool) {
 	t.Helper()
 	cmd := exec.Command(filepath.Join(p.Bin, "kubectl"), args...)
-	cmd.Env = []string{"HOME=" + p.Dir, "KUBECONFIG=/dev/null", "PATH=" + os.Getenv("PATH")}
+	cmd.Env = []string{"HOME=" + p.Dir, "KUBECONFIG=/dev/null", "GOGC=1000", "PATH=" + os.Getenv("PATH")}
 	cmd.Stdin = strings.NewReader(input)
 	var stdout, stderr bytes.Buffer
 	cmd.Stdout, cmd.Stderr = &stdout, &stderr

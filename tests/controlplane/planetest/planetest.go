@@ -71,7 +71,7 @@ func Shared(t *testing.T) *Plane {
 		if err != nil {
 			t.Fatal(err)
 		}
-		shared = start(t, folder)
+		shared = start(t, folder, "--check-policies")
 	}
 	t.Cleanup(func() {
 		if t.Failed() {

@@ -31,6 +31,12 @@ type Info struct {
 	EtcdData    string `json:"etcdData"`
 }
 
+// Options are the flags of the same names.
+type Options struct {
+	Frugal        bool
+	CheckPolicies bool
+}
+
 // ControlPlane is a running control plane.
 type ControlPlane struct {
 	Info      Info
@@ -43,7 +49,7 @@ type ControlPlane struct {
 
 // Start writes the files of a control plane into dir, starts its processes and waits until they are ready. It must be called from the main
 // thread (see Main).
-func Start(ctx context.Context, dir, caCert, caKey string, frugal bool) (*ControlPlane, error) {
+func Start(ctx context.Context, dir, caCert, caKey string, options Options) (*ControlPlane, error) {
 	bin, err := binaries()
 	if err != nil {
 		return nil, err
@@ -51,7 +57,7 @@ func Start(ctx context.Context, dir, caCert, caKey string, frugal bool) (*Contro
 	if dir, err = emptyFolder(dir); err != nil {
 		return nil, err
 	}
-	if frugal {
+	if options.Frugal {
 		// Go's runtime wakes up every 20 µs while a server works. The children inherit the slack, within which the kernel joins such timers.
 		if err := unix.Prctl(unix.PR_SET_TIMERSLACK, uintptr(time.Millisecond), 0, 0, 0); err != nil {
 			return nil, fmt.Errorf("set the timer slack: %w", err)
@@ -62,7 +68,7 @@ func Start(ctx context.Context, dir, caCert, caKey string, frugal bool) (*Contro
 		return nil, err
 	}
 	layout := newLayout(dir, bin, reserved.numbers)
-	layout.frugal = frugal
+	layout.Options = options
 	credentials, err := layout.write(caCert, caKey)
 	if err != nil {
 		reserved.release()
@@ -171,7 +177,7 @@ func (c *ControlPlane) waitFor(ctx context.Context, client *client, path string)
 			return p.failure()
 		case <-ctx.Done():
 			return fmt.Errorf("waiting for %s: %w; last answer: %w", path, context.Cause(ctx), err)
-		case <-time.After(50 * time.Millisecond):
+		case <-time.After(250 * time.Millisecond):
 		}
 	}
 }

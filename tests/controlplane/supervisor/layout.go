@@ -8,11 +8,13 @@ import (
 	"strings"
 )
 
-// auditPolicy records every request and its annotations after the response.
+// auditPolicy records every request and its annotations after the response, except those of the API server to itself.
 const auditPolicy = `apiVersion: audit.k8s.io/v1
 kind: Policy
 omitStages: [RequestReceived]
 rules:
+- level: None
+  users: ["system:apiserver"]
 - level: Metadata
 `
 
@@ -38,7 +40,6 @@ var controllers = []string{
 	"namespace-controller",
 	"garbage-collector-controller",
 	"clusterrole-aggregation-controller",
-	"validatingadmissionpolicy-status-controller",
 	"disruption-controller",
 	"job-controller",
 	"daemonset-controller",
@@ -49,7 +50,7 @@ var controllers = []string{
 type layout struct {
 	dir, bin                     string
 	apiPort, etcdPort, peersPort int
-	frugal                       bool
+	Options
 }
 
 func newLayout(dir, bin string, ports []int) layout {
@@ -78,7 +79,7 @@ func (l layout) info() Info {
 // garbage collector.
 func (l layout) environment() []string {
 	environment := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + l.dir, "TMPDIR=" + l.dir, "GOGC=" + os.Getenv("GOGC")}
-	if l.frugal {
+	if l.Frugal {
 		// With several threads, a server spends much of its time waking them.
 		environment = append(environment, "GOMAXPROCS=1")
 	}
@@ -124,20 +125,24 @@ func (l layout) apiserver() []string {
 		"--audit-policy-file=" + l.file("audit-policy.yaml"),
 		"--audit-log-path=" + l.file("audit.log"),
 		"--audit-log-maxsize=4096", // MB: one file for the whole run
-		fmt.Sprintf("--enable-priority-and-fairness=%t", !l.frugal),
+		fmt.Sprintf("--enable-priority-and-fairness=%t", !l.Frugal),
 		"--profiling=false",
 	}
 }
 
 func (l layout) controllerManager() []string {
 	kubeconfig := l.file("controller-manager.kubeconfig")
+	enabled := strings.Join(controllers, ",")
+	if l.CheckPolicies {
+		enabled += ",validatingadmissionpolicy-status-controller"
+	}
 	return []string{
 		"--kubeconfig=" + kubeconfig,
 		"--authentication-kubeconfig=" + kubeconfig,
 		"--authorization-kubeconfig=" + kubeconfig,
 		"--secure-port=0", // no server
 		"--leader-elect=false",
-		"--controllers=" + strings.Join(controllers, ","),
+		"--controllers=" + enabled,
 		"--use-service-account-credentials",
 		"--root-ca-file=" + l.file("issuing.crt"), // as in Talos, Pods get only the issuing CA
 		"--service-account-private-key-file=" + l.file("service-accounts.key"),

@@ -16,7 +16,7 @@ import (
 	"syscall"
 )
 
-const usage = `Usage: controlplane start --dir DIR [--ca-cert FILE --ca-key FILE] [--frugal]
+const usage = `Usage: controlplane start --dir DIR [--ca-cert FILE --ca-key FILE] [--frugal] [--check-policies]
 
 Starts etcd, kube-apiserver and kube-controller-manager on free ports of 127.0.0.1, prints one line of JSON when they
 are ready, and stops them at SIGTERM, SIGINT or the end of its standard input.
@@ -47,7 +47,9 @@ func run(args []string, stdin io.Reader, stdout io.Writer) error {
 	dir := flags.String("dir", "", "folder for all files of this control plane; new or empty")
 	caCert := flags.String("ca-cert", "", "certificate (PEM) of the cluster's CA; generated if not set")
 	caKey := flags.String("ca-key", "", "its private key (PEM)")
-	frugal := flags.Bool("frugal", false, "save processor time at the cost of speed, for many control planes on one computer")
+	var options Options
+	flags.BoolVar(&options.CheckPolicies, "check-policies", false, "check the types in admission policies, which costs seconds of processor time")
+	flags.BoolVar(&options.Frugal, "frugal", false, "save processor time at the cost of speed, for many control planes on one computer")
 	if len(args) == 0 || args[0] != "start" {
 		flags.Usage()
 		return fmt.Errorf("the only command is start")
@@ -72,7 +74,7 @@ func run(args []string, stdin io.Reader, stdout io.Writer) error {
 		cancel()
 	}()
 
-	plane, err := Start(ctx, *dir, *caCert, *caKey, *frugal)
+	plane, err := Start(ctx, *dir, *caCert, *caKey, options)
 	if err != nil {
 		if errors.Is(err, context.Canceled) { // stopped during the start
 			return nil

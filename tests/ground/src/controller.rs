@@ -339,7 +339,12 @@ pub async fn install(kubectl: &Kubectl, webhook_port: u16) -> Result<()> {
     let rendered = rendered.replace("port: 9443", &format!("port: {webhook_port}"));
     // The first apply creates the CRDs, and objects of these kinds need a second one. Further ones change nothing.
     eventually("the manifests to be applied", async || {
-        kubectl.apply(&rendered).await.map(Some)
+        // The Go tests validate the manifests. For that, the API server and kubectl need seconds to build and parse the schemas.
+        let output = kubectl
+            .pipe(&["apply", "--validate=false", "-f", "-"], &rendered)
+            .await?;
+        ensure!(output.ok, "kubectl apply failed: {}", output.err);
+        Ok(Some(()))
     })
     .await?;
     kubectl.established().await

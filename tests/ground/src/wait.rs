@@ -38,13 +38,15 @@ where
     let start = Instant::now();
     let mut last = None;
     while start.elapsed() < timeout {
+        let began = Instant::now();
         match check().await {
             Ok(Some(answer)) => return Ok(answer),
             Ok(None) => last = None,
             Err(error) => last = Some(error),
         }
-        // After a long wait, checks become rarer, because they need processor time that other tests need as well.
-        let pause = start.elapsed() / 5;
+        // After a long wait, checks become rarer, because they need processor time that other tests need as well. So does a slow check,
+        // such as a run of kubectl, or any check on a busy machine.
+        let pause = (start.elapsed() / 3).max(began.elapsed() * 3);
         tokio::time::sleep(pause.clamp(SHORTEST, LONGEST)).await;
     }
     match last {
