@@ -18,8 +18,10 @@ const FORFEIT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Talos answers when etcd has rewritten its whole database.
 const DEFRAGMENT_TIMEOUT: Duration = Duration::from_mins(5);
 
-/// Maximum size of the answer to a configuration, in bytes. It quotes all changes.
-const REPORT_LIMIT: usize = 256 << 10;
+/// Maximum size of the answer to a configuration, in bytes. It quotes all changes, such as both versions of a patch of 512 KiB.
+const REPORT_LIMIT: usize = 1536 << 10;
+/// The same for a node in maintenance mode, which anybody can imitate.
+const UNVERIFIED_REPORT_LIMIT: usize = 256 << 10;
 
 /// A reset that wipes [`WIPED_PARTITIONS`] and then reboots. There are no other options, because a reset without labels
 /// wipes the whole disk (record 0136) [name-what-is-wiped].
@@ -197,7 +199,12 @@ impl Connection {
         &self,
         request: machine::ApplyConfigurationRequest,
     ) -> Result<ApplyReport, TalosError> {
-        let mut machine = self.machine().max_decoding_message_size(REPORT_LIMIT);
+        let limit = if self.verified() == Verified::Ca {
+            REPORT_LIMIT
+        } else {
+            UNVERIFIED_REPORT_LIMIT
+        };
+        let mut machine = self.machine().max_decoding_message_size(limit);
         let answer = self
             .call(APPLY, self.usual(), async {
                 machine.apply_configuration(request).await

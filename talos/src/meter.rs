@@ -22,7 +22,7 @@ use tokio_util::sync::PollSemaphore;
 const SMALL: usize = 64 << 10;
 /// Maximum size of the answers of one call of a verified node, in bytes. A machine sends up to 1,060 bytes for each disk,
 /// volume and link, so 950 disks and their volumes need 2 MiB. With all slots in use, verified nodes send 4 × 4 MiB and
-/// others 4 × 1 MiB. The 20 MiB are far below the memory limit of 256 MiB (tests/limits).
+/// others 4 × 1 MiB. The 20 MiB are far below the memory limit of 256 MiB (tests/limits). Only a configuration may be larger.
 const VERIFIED: usize = 4 << 20;
 /// The same for other nodes.
 const UNVERIFIED: usize = 1 << 20;
@@ -79,6 +79,8 @@ struct State {
     calls: usize,
     /// Number of bytes since the last time without calls.
     read: usize,
+    /// Number of bytes that these calls may read beyond the usual maximum.
+    extra: usize,
     slot: Option<OwnedSemaphorePermit>,
     exceeded: bool,
 }
@@ -92,6 +94,13 @@ impl Meter {
         }
         state.calls += 1;
         Measured(self.clone())
+    }
+
+    /// Raises the maximum for a large answer, until the result is dropped and no other call is left.
+    pub(crate) fn allow(&self, bytes: usize) -> Measured {
+        let measured = self.begin();
+        self.state().extra = bytes;
+        measured
     }
 
     /// Counts from zero again and releases the slot, for a call that has not kept what it has read. Returns the bytes that
@@ -113,7 +122,7 @@ impl Meter {
 
     /// Maximum size of the answers of one call, in bytes.
     pub(crate) fn most(&self) -> usize {
-        self.most
+        self.most + self.state().extra
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -132,6 +141,7 @@ impl Drop for Measured {
         if state.calls == 0 {
             state.slot = None;
             state.read = 0;
+            state.extra = 0;
         }
     }
 }
@@ -155,7 +165,7 @@ impl<S> Metered<S> {
 
     /// Waits until more data may be read, and returns how much.
     fn poll_allowed(&mut self, cx: &mut Context<'_>) -> Poll<io::Result<usize>> {
-        let most = self.meter.most;
+        let most = self.meter.most();
         let needs_slot = {
             let mut state = self.meter.state();
             // Between calls, a node sends only pings.

@@ -40,8 +40,8 @@ const CONFIGURATION: Type = Type {
     namespace: "config",
     name: "MachineConfigs.config.talos.dev",
 };
-/// Maximum size of the answer with a configuration, in bytes. Talos sends the text twice.
-const CONFIGURATION_LIMIT: usize = 4 << 20;
+/// Maximum size of the answer with a configuration, in bytes. Talos sends a text of up to 4 MiB twice, and once with more indentation.
+const CONFIGURATION_LIMIT: usize = 12 << 20;
 const MACHINE_TYPE: Type = Type {
     namespace: "config",
     name: "MachineTypes.config.talos.dev",
@@ -133,6 +133,7 @@ impl Connection {
         &self,
         id: &str,
     ) -> Result<Option<(String, Option<u64>)>, TalosError> {
+        let _large = self.meter().allow(CONFIGURATION_LIMIT);
         let Some(resource) = self
             .resource(CONFIGURATION, id, CONFIGURATION_LIMIT)
             .await?

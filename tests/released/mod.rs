@@ -23,6 +23,8 @@ mod site;
 mod snapshots;
 pub mod stored;
 
+pub use site::talos_client;
+
 use std::path::PathBuf;
 
 /// Returns the path of a file in this folder.
