@@ -62,7 +62,7 @@ pub enum BundleError {
     },
     /// The text is a machine configuration.
     #[error(
-        "the secrets bundle is a machine configuration; create a bundle from it with talosctl gen secrets --from-controlplane-config FILE"
+        "the secrets bundle is a machine configuration; create a bundle from it with ichor config bundle FILE --out secrets.yaml"
     )]
     MachineConfiguration,
     /// `cluster.id` is missing or empty.

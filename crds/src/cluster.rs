@@ -23,7 +23,7 @@ use serde::{Deserialize, Serialize};
     doc = "A Talos cluster that Ichor manages, with its endpoint, versions and secrets.",
     validation = Rule::new("size(self.metadata.name) <= 63").message("the name of a cluster is required, and may have at most 63 characters, because Leases and labels contain it"),
     validation = Rule::new(format!("!has(self.status) || !has(self.status.talosVersions) || size(self.status.talosVersions) == 0 || ({})", crate::rules::same_of_spec("network")))
-        .message("the networks of a cluster with machines cannot change; create another cluster")
+        .message("the networks of a cluster with machines cannot change; leave it with ichor cluster leave, edit the machines with talosctl, and adopt it again")
         .field_path(".spec.network"),
     printcolumn(name = "Endpoint", type_ = "string", json_path = ".spec.endpoint"),
     printcolumn(name = "Talos", type_ = "string", json_path = ".spec.talosVersion"),

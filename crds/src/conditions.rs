@@ -18,7 +18,7 @@ pub const WAITING: &str = "Waiting";
 pub const REMOVAL: &str = "Removal";
 /// A TalosOperation of kind shutdown blocks other disruptive operations (record 0067).
 pub const SHUTDOWN: &str = "Shutdown";
-/// The cluster of a shutdown has Nodes that no approved TalosMachine describes. Only present while it is true.
+/// An adopted cluster, or that of a shutdown, has Nodes that no approved TalosMachine describes. Only present while it is true.
 pub const UNMANAGED_NODES: &str = "UnmanagedNodes";
 /// The newest snapshot of a TalosEtcdBackup is older than twice the interval of the schedule.
 pub const STALE: &str = "Stale";

@@ -75,6 +75,66 @@ impl Config {
         &self.documents
     }
 
+    /// Returns the value at a JSON pointer without escapes, in the first document of a kind.
+    pub(crate) fn find(&self, kind: &str, pointer: &str) -> Option<&Value> {
+        let document = self
+            .documents
+            .iter()
+            .find(|document| document.kind() == kind)?;
+        pointer
+            .split('/')
+            .skip(1)
+            .try_fold(&document.value, |value, name| match value {
+                Value::Array(items) => items.get(name.parse::<usize>().ok()?),
+                value => value.get(name),
+            })
+    }
+
+    /// Does the same for a text that is not empty.
+    pub(crate) fn text(&self, kind: &str, pointer: &str) -> Option<&str> {
+        self.find(kind, pointer)?
+            .as_str()
+            .filter(|text| !text.is_empty())
+    }
+
+    /// Sets a field of the main document, and creates its parents.
+    pub(crate) fn set_field(&mut self, pointer: &str, value: Value) {
+        if let Some(main) = self.main_mut() {
+            *pointer
+                .split('/')
+                .skip(1)
+                .fold(main, |parent, name| &mut parent[name]) = value;
+        }
+    }
+
+    /// Removes a field of the main document, and its section if that has nothing else.
+    pub(crate) fn remove_field(&mut self, pointer: &str) {
+        if let Some((parent, name)) = pointer.rsplit_once('/')
+            && let Some(Value::Object(fields)) =
+                self.main_mut().and_then(|main| main.pointer_mut(parent))
+            && fields.remove(name).is_some()
+            && fields.is_empty()
+        {
+            self.remove_field(parent);
+        }
+    }
+
+    fn main_mut(&mut self) -> Option<&mut Value> {
+        let main = self
+            .documents
+            .first_mut()
+            .filter(|document| document.id.is_main())?;
+        Some(&mut main.value)
+    }
+
+    /// Whether it is the configuration of a worker, which is Talos's default.
+    pub fn is_worker(&self) -> bool {
+        !matches!(
+            self.text(MAIN, "/machine/type"),
+            Some("controlplane" | "init")
+        )
+    }
+
     /// The kinds of the documents that Ichor does not know.
     pub fn unknown_kinds(&self) -> impl Iterator<Item = &str> {
         let unknown = self.documents.iter().filter(|it| !it.is_known());

@@ -29,6 +29,21 @@ pub(crate) fn take(document: &mut Node) -> Result<(Vec<Delete>, bool), Error> {
     Ok((walk.found, !gone && says_something(document)))
 }
 
+/// Returns the line of the first `$$patch`.
+pub(crate) fn escaped(node: &Node) -> Option<usize> {
+    match &node.data {
+        Data::Scalar { .. } => None,
+        Data::List(items) => items.iter().find_map(escaped),
+        Data::Map(entries) => entries.iter().find_map(|(key, value)| {
+            if key == "$$patch" {
+                Some(value.line)
+            } else {
+                escaped(value)
+            }
+        }),
+    }
+}
+
 /// Whether a document has fields besides those that identify it. As in Talos, `apiVersion` counts as another field.
 fn says_something(document: &Node) -> bool {
     match &document.data {

@@ -179,6 +179,20 @@ pub enum Error {
         /// The reason.
         reason: &'static str,
     },
+    /// An optional entry of a secrets bundle is wrong.
+    #[error("{field} {problem}; write the bundle again with ichor config bundle")]
+    BundleEntry {
+        /// The entry.
+        field: &'static str,
+        /// What is wrong with it.
+        problem: &'static str,
+    },
+    /// A deletion has the spelling that talhelper needs.
+    #[error("$$patch{} is talhelper's spelling; write $patch with one dollar sign", at(*.line))]
+    EscapedDelete {
+        /// The line.
+        line: usize,
+    },
     /// `$patch: delete` is not allowed here.
     #[error("$patch: delete is not allowed at {path}{}: {reason}", at(*.line))]
     BadDelete {

@@ -48,7 +48,7 @@ impl Inventory {
             entries: BTreeMap::new(),
             repeats: HashMap::new(),
         };
-        for document in config.documents() {
+        for document in config.in_usual_places().documents() {
             let is_main = document.id.is_main();
             let top = Position {
                 place: listing.digest(

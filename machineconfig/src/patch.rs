@@ -60,8 +60,12 @@ impl Patch {
     /// Like [`Self::parse`], for a patch that may have these unknown kinds and fields.
     pub fn parse_allowing(text: &str, allowed: &Allowed) -> Result<Self, Error> {
         let nodes = yaml::parse(text, MAX_PATCH_NODES)?;
+        let escaped = nodes.iter().find_map(delete::escaped);
         // After a typo, the name of an unknown field may be a part of a password.
-        Self::read(nodes, allowed).map_err(|error| Typos::of(text).first().unwrap_or(error))
+        Self::read(nodes, allowed).map_err(|error| {
+            let escaped = escaped.map(|line| Error::EscapedDelete { line });
+            escaped.or_else(|| Typos::of(text).first()).unwrap_or(error)
+        })
     }
 
     fn read(mut nodes: Vec<Node>, allowed: &Allowed) -> Result<Self, Error> {

@@ -310,7 +310,7 @@ impl Protected {
     }
 
     /// The name of the field without its parents.
-    fn name(&self) -> &str {
+    pub fn name(&self) -> &str {
         self.parts().last().unwrap_or_default()
     }
 }

@@ -102,6 +102,12 @@ fn shown(name: &str) -> String {
     quoted(name, 128)
 }
 
+/// Returns the fields of the main document that Talos rejects beside a document.
+pub(crate) fn fields_replaced_by(document: &str) -> impl Iterator<Item = &'static str> {
+    let rows = BOTH.iter().filter(move |(kind, ..)| *kind == document);
+    rows.flat_map(|(.., fields)| fields.iter().copied())
+}
+
 /// Why Talos would reject a configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Rejection {

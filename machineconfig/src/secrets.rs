@@ -1,8 +1,9 @@
 //! The secrets of a cluster that its configurations contain, in the format of `talosctl gen secrets`.
 
-use crate::Error;
+use crate::entries::Entries;
 use crate::limits::MAX_NODES;
 use crate::yaml::{self, Data, Node};
+use crate::{Encryption, Error};
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use std::fmt;
@@ -25,6 +26,9 @@ pub struct Secrets {
     pub(crate) aggregator: Authority,
     pub(crate) etcd: Authority,
     pub(crate) service_account: Pem,
+    pub(crate) entries: Entries,
+    /// See [`Self::with_identity`].
+    pub(crate) needs_identity: bool,
 }
 
 /// A CA with its key.
@@ -51,7 +55,7 @@ pub enum SecretsError {
     Unreadable(#[from] Error),
     /// A secret is missing or empty.
     #[error(
-        "the secrets bundle has no {field}; use a bundle of talosctl gen secrets, or create one from a control plane with --from-controlplane-config"
+        "the secrets bundle has no {field}; use a bundle of talosctl gen secrets, or create one from a control plane with ichor config bundle"
     )]
     Missing {
         /// The field, such as `certs.etcd.key`.
@@ -72,7 +76,12 @@ impl Secrets {
         let bundle = Bundle(yaml::parse(text, MAX_NODES)?);
         let secretbox = bundle.text("secrets.secretboxencryptionsecret");
         let aescbc = bundle.text("secrets.aescbcencryptionsecret");
-        if secretbox.or(aescbc).is_none() {
+        let entries = Entries::read(|field| bundle.text(field), [secretbox, aescbc])?;
+        let [secretbox, aescbc] = entries
+            .encryption
+            .as_ref()
+            .map_or([secretbox, aescbc], Encryption::first_keys);
+        if secretbox.or(aescbc).is_none() && entries.encryption.is_none() {
             let field = "secrets.secretboxencryptionsecret";
             return Err(SecretsError::Missing { field });
         }
@@ -94,7 +103,30 @@ impl Secrets {
             aggregator: bundle.authority("certs.k8saggregator.crt", "certs.k8saggregator.key")?,
             etcd: bundle.authority("certs.etcd.crt", "certs.etcd.key")?,
             service_account: bundle.pem("certs.k8sserviceaccount.key")?,
+            entries,
+            needs_identity: false,
         })
+    }
+
+    /// Returns the encryption in the bundle.
+    pub fn encryption(&self) -> Encryption {
+        let generated =
+            || Encryption::generated([self.secretbox.as_deref(), self.aescbc.as_deref()]);
+        self.entries.encryption.clone().unwrap_or_else(generated)
+    }
+
+    /// Returns the secrets for a new control plane of a cluster whose others have the provider `identity`.
+    #[must_use]
+    pub fn with_identity(&self) -> Self {
+        Self {
+            needs_identity: true,
+            ..self.clone()
+        }
+    }
+
+    /// Whether the bundle has entries that talosctl ignores: names of keys, further keys, or issuers.
+    pub fn has_entries(&self) -> bool {
+        self.entries != Entries::default()
     }
 
     /// Returns secrets that all consist of the same text, for renders that are not sent.
@@ -121,6 +153,8 @@ impl Secrets {
             aggregator: authority(),
             etcd: authority(),
             service_account: pem,
+            entries: Entries::default(),
+            needs_identity: false,
         }
     }
 }

@@ -151,11 +151,11 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
-fn encoded(pem: &str) -> Value {
+pub(crate) fn encoded(pem: &str) -> Value {
     BASE64_STANDARD.encode(pem).into()
 }
 
-fn decoded(value: &Value) -> Option<String> {
+pub(crate) fn decoded(value: &Value) -> Option<String> {
     let compact: String = value.as_str()?.split_ascii_whitespace().collect();
     let text = String::from_utf8(BASE64_STANDARD.decode(compact).ok()?).ok()?;
     (!text.is_empty()).then_some(text)

@@ -3,7 +3,7 @@
 #   talosctl gen secrets -o secrets.yaml
 #   kubectl create secret generic prod-secrets -n ichor-system --from-file=bundle=secrets.yaml
 #
-# For an existing cluster, use talosctl gen secrets --from-controlplane-config. Keep secrets.yaml safe: it gives full
+# For an existing cluster, use ichor config bundle. Keep secrets.yaml safe: it gives full
 # access to the cluster.
 apiVersion: ichor.maesh.dev/v1alpha1
 kind: TalosCluster

@@ -82,7 +82,7 @@ impl Offline {
             Answers::read(&machines, &credential(&self.bundle)?, &self.secrets, dialer).await;
         let answers = answers.map_err(|error| {
             anyhow!(
-                "{error}. After a rotation, --bundle FILE must be the secrets.yaml that ichor cluster rotate-ca has written. If another machine \
+                "{error}. After a rotation, --bundle FILE must be the secrets.yaml that ichor cluster rotate-ca has written, and after other changes of keys one from ichor config bundle. If another machine \
                  has this address now, correct spec.endpoint"
             )
         })?;

@@ -2,11 +2,14 @@
 
 use crate::access::store::{Bucket, Identities, Packed, Store, WrongKey};
 use crate::access::{Clusters, CredentialUnavailable, Managed, owner};
+use crate::kit::Key;
 use anyhow::{Context as _, Result, anyhow};
 use ichor_core::backup::wiped::EtcdState;
-use ichor_core::backup::{Problem, prefix};
+use ichor_core::backup::{KEYS_NOT_RUNNING, Problem, prefix};
 use ichor_crds::conditions::{backup as reason, reclaim::CREDENTIAL_UNAVAILABLE};
-use ichor_crds::{AGE_IDENTITY_KEY, EtcdRestore, TalosCluster, TalosEtcdBackup, TalosOperation};
+use ichor_crds::{
+    AGE_IDENTITY_KEY, EtcdRestore, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
+};
 use kube::api::{Patch, PatchParams};
 use kube::{Api, ResourceExt as _};
 use serde_json::json;
@@ -29,6 +32,7 @@ pub struct Snapshots {
     /// Changes them.
     pub api: Api<TalosEtcdBackup>,
     clusters: Arc<Clusters>,
+    machines: crate::kit::Store<TalosMachine>,
     /// The folder in which claims are mounted.
     claims: PathBuf,
     allow_local_addresses: bool,
@@ -54,6 +58,7 @@ impl Snapshots {
             backups: manager.store(),
             api: manager.api(),
             clusters,
+            machines: manager.store(),
             claims,
             allow_local_addresses,
             copies: Mutex::default(),
@@ -194,7 +199,12 @@ impl Snapshots {
             identities,
             owner: Some(owner),
         };
+        let control_planes = self.machines.find(&Key::ControlPlane(cluster.name.clone()));
+        let is_unreadable = packed.keys().is_some_and(|keys| {
+            keys.are_missing_on(control_planes.iter().map(|machine| &***machine))
+        });
         match packed.keep(&folder).await {
+            Ok(_) if is_unreadable => Err(anyhow!(KEYS_NOT_RUNNING)),
             Ok((copy, _)) => Ok(copy),
             Err(error) if error.is::<WrongKey>() => Err(anyhow!(
                 "{error:#}. Put the right key into the Secret of identitySecretRef before you resume, or delete this operation and restore again"

@@ -9,10 +9,11 @@ use ichor_core::Parsed;
 use ichor_core::config::configuration::{ConfigurationError, Objects, Rendered, Update};
 use ichor_core::config::fleet::{Claim, Fleet, are_contested};
 use ichor_core::config::target::applies;
+use ichor_core::config::{content, encryption};
 use ichor_core::machines::patches::checked::Among;
 use ichor_core::machines::{Facts, Stored};
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
-use ichor_machineconfig::Config;
+use ichor_machineconfig::{Config, Secrets};
 use k8s_openapi::api::core::v1::{Namespace, Secret};
 use kube::{Api, ResourceExt};
 use std::collections::BTreeSet;
@@ -163,12 +164,22 @@ impl Sources {
         if let (Some(install), Some(image)) = (&mut new.spec.install, image) {
             install.image = Some(image);
         }
-        Some(self.checked_first(&new).await)
+        let others = facts.control_planes.iter().map(|other| &***other);
+        let secrets = encryption::beside(&self.secrets, others);
+        Some(self.checked_first(&new, &secrets).await)
     }
 
-    async fn checked_first(&self, machine: &TalosMachine) -> Result<Rendered, String> {
+    async fn checked_first(
+        &self,
+        machine: &TalosMachine,
+        secrets: &Secrets,
+    ) -> Result<Rendered, String> {
         let objects = self.objects(machine).await?;
-        let (rendered, added) = self.among().first(&objects)?;
+        let (rendered, added) = Among {
+            secrets,
+            ..self.among()
+        }
+        .first(&objects)?;
         if self.are_contested(machine, &added) {
             let check = |fleet: &Fleet<'_>| fleet.check_first(machine, &added);
             self.among_others(&objects, check).await?;
@@ -193,9 +204,8 @@ impl Sources {
 
     /// Renders what the objects declare for a machine whose configuration was not read. The result is never sent.
     pub async fn declared(&self, machine: &TalosMachine) -> Result<Rendered, String> {
-        let config = self.objects(machine).await?.render(None, &self.secrets);
-        let config = config.map_err(|error| error.to_string())?;
-        Ok(Rendered::of_text(config.to_yaml()))
+        content::declared(&self.objects(machine).await?, &self.secrets)
+            .map_err(|error| error.to_string())
     }
 
     fn among(

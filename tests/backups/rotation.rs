@@ -1,5 +1,8 @@
 //! Tests the rotation of CAs, and the restore of snapshots from before one.
 
+#[path = "hand_written.rs"]
+mod hand_written;
+
 use super::Desk;
 use crate::cli::terminal::{check_output, one_line};
 use crate::common::ichor;

@@ -146,8 +146,43 @@ async fn clusters_of_every_contract_are_adopted_without_a_change() -> Result<()>
         let cluster = pair(&format!("from-{}", &contract[3..]), contract, talos).await?;
         let output = adopt(&cluster, &["--yes"], "").await?;
         check_output(&output, 0, &["manages 2 machines"])?;
+        // From now on, a patch needs no acceptance.
+        let machines: Api<TalosMachine> =
+            Api::namespaced(world().await?.plane.client().await?, NAMESPACE);
+        for node in cluster.fleet.nodes() {
+            let status = machines.get(&node.uuid().to_lowercase()).await?.status;
+            ensure!(
+                status.is_some_and(|status| status.matched_at.is_some()),
+                "{output:?}"
+            );
+        }
         unchanged(&cluster).await?;
     }
+    Ok(())
+}
+
+#[tokio::test]
+async fn a_configuration_of_almost_four_mebibytes_is_read_with_a_talosconfig() -> Result<()> {
+    let contents = format!("# {}\n", "a".repeat(60)).repeat(54_000);
+    let patch = json!({"cluster": {"inlineManifests": [{"name": "large", "contents": contents}]}});
+    let cluster = start(
+        "large",
+        &[ExistingMachine::new(
+            "large-cp",
+            "v1.13",
+            "v1.13.9",
+            &[&patch.to_string()],
+        )],
+    )
+    .await?;
+    let node = cluster.fleet.node("large-cp")?;
+    let (dialer, admin) = crate::released::talos_client(&cluster.fleet, "large")?;
+    let read = dialer
+        .connect(node.address(), &admin)
+        .await?
+        .configuration()
+        .await?;
+    ensure!(read == node.config() && read.is_some_and(|text| text.len() > 3 << 20));
     Ok(())
 }
 

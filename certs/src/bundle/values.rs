@@ -53,7 +53,7 @@ pub enum ValueError {
     },
     /// A value is missing or empty.
     #[error(
-        "the secrets bundle has no {field}; use a bundle of talosctl gen secrets, or create one from a control plane with --from-controlplane-config"
+        "the secrets bundle has no {field}; use a bundle of talosctl gen secrets, or create one from a control plane with ichor config bundle"
     )]
     Missing {
         /// The field.
@@ -75,7 +75,9 @@ pub(super) fn check(layout: &Layout) -> Result<(), ValueError> {
         return Err(ValueError::Malformed { field, form });
     }
     let is_missing = |field: &&str| match *field {
-        SECRETBOX | AESCBC => layout.value(SECRETBOX).or(layout.value(AESCBC)).is_none(),
+        SECRETBOX | AESCBC => [SECRETBOX, AESCBC, "secrets.encryptionconfig"]
+            .iter()
+            .all(|key| layout.value(key).is_none()),
         _ => layout.value(field).is_none(),
     };
     let missing = FIELDS.into_iter().map(|(field, _)| field).find(is_missing);

@@ -1,6 +1,7 @@
 //! Checks a snapshot while it streams by. It is a database of etcd, followed by its SHA-256.
 
-use ichor_crds::Snapshot;
+use super::record::Record;
+use crate::config::encryption::COMPLETE_BUNDLE;
 use memchr::memmem::{self, Finder};
 use sha2::{Digest as _, Sha256};
 
@@ -46,6 +47,12 @@ pub enum Defect {
         "its Secrets are encrypted with another key than the one in the secrets bundle, so Kubernetes could not read them"
     )]
     OtherKey,
+    /// The bundle lacks a key of its control plane, or the name of one.
+    #[error(
+        "the secrets bundle lacks one of its encryption keys, the name of one, or an encrypted resource, so Kubernetes could not read it. Use a complete bundle ({})",
+        COMPLETE_BUNDLE
+    )]
+    MissingKey,
 }
 
 /// The cluster that a snapshot must belong to.
@@ -55,8 +62,25 @@ pub struct Owner {
     pub cluster_id: String,
     /// The certificate of its Kubernetes CA, in PEM, and of an earlier one.
     pub ca: String,
-    /// Hash of the key that encrypts its Secrets.
-    pub key_hash: Option<String>,
+    /// Hash of the value of each key with which it reads its Secrets.
+    pub key_hashes: Vec<String>,
+    /// Digest of each of these keys with its name.
+    pub key_digests: Vec<String>,
+    /// The resources that it encrypts.
+    pub resources: Vec<String>,
+}
+
+impl Owner {
+    fn check_keys(&self, record: &Record) -> Result<(), Defect> {
+        let first = record.snapshot.encryption_key_hash.as_ref();
+        let has_first = first.is_some_and(|hash| self.key_hashes.contains(hash));
+        match &record.encryption {
+            Some(recorded) if recorded.are_in(&self.key_digests, &self.resources) => Ok(()),
+            Some(_) if has_first => Err(Defect::MissingKey),
+            None if has_first => Ok(()),
+            Some(_) | None => Err(Defect::OtherKey),
+        }
+    }
 }
 
 /// A whole snapshot.
@@ -156,22 +180,21 @@ impl Checker {
 
 impl Content {
     /// Checks that this is the snapshot of its record, and that it can be restored to the cluster of `owner`. Only Ichor writes records.
-    pub fn check(&self, record: Option<&Snapshot>, owner: Option<&Owner>) -> Result<(), Defect> {
-        if record.is_some_and(|it| it.hash.as_ref() != Some(&self.hash)) {
+    pub fn check(&self, record: Option<&Record>, owner: Option<&Owner>) -> Result<(), Defect> {
+        if record.is_some_and(|it| it.snapshot.hash.as_ref() != Some(&self.hash)) {
             return Err(Defect::Replaced);
         }
         let Some(owner) = owner else {
             return Ok(());
         };
-        let is_own = record.map(|it| it.cluster_id.as_ref() == Some(&owner.cluster_id));
+        let is_own = record.map(|it| it.snapshot.cluster_id.as_ref() == Some(&owner.cluster_id));
         match (self.has_ca, is_own) {
             // With its record, a snapshot may have a CA that was rotated since.
             (Some(false), None) | (_, Some(false)) => Err(Defect::Foreign),
             (None, None) => Err(Defect::Unattributed),
-            _ if record.is_some_and(|it| it.encryption_key_hash != owner.key_hash) => {
-                Err(Defect::OtherKey)
+            (Some(true), None) | (_, Some(true)) => {
+                record.map_or(Ok(()), |record| owner.check_keys(record))
             }
-            _ => Ok(()),
         }
     }
 }

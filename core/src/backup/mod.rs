@@ -5,6 +5,7 @@ mod content;
 mod files;
 mod listing;
 mod place;
+mod record;
 pub mod restored;
 mod schedule;
 mod status;
@@ -19,5 +20,6 @@ pub use files::{
 };
 pub use listing::{Listing, needs_replacement, note_listing, select_snapshot};
 pub use place::{is_inside, prefix};
+pub use record::{KEYS_NOT_RUNNING, KEYS_UNCHECKED, Record, RecordedKeys};
 pub use schedule::{Before, afterwards, before, due, is_requested};
 pub use status::{Problem, SNAPSHOTS_MAX, notices, report};

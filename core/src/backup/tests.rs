@@ -51,7 +51,9 @@ fn owner() -> Owner {
     Owner {
         cluster_id: "id".to_owned(),
         ca: ca("A"),
-        key_hash: Some("key".to_owned()),
+        key_hashes: vec!["newer".to_owned(), "key".to_owned()],
+        key_digests: vec!["a".to_owned(), "b".to_owned()],
+        resources: vec!["secrets".to_owned(), "*.apps".to_owned()],
     }
 }
 
@@ -119,6 +121,10 @@ fn a_snapshot_belongs_to_a_cluster_by_its_ca_and_its_record() {
             encryption_key_hash: Some(key.to_owned()),
             hash: is_same.then(|| content.hash.clone()),
             ..Snapshot::default()
+        });
+        let stored = stored.map(|snapshot| Record {
+            snapshot,
+            encryption: None,
         });
         assert_eq!(
             content.check(stored.as_ref(), Some(&owner())),
@@ -579,4 +585,45 @@ fn a_snapshot_is_found_without_its_extension_and_a_record_shows_a_missing_one() 
     assert_eq!(check_none_skipped(&names, "b-20260301T030000Z.snap.zst"), Ok(()));
     let why = check_none_skipped(&names, "a-20260301T030000Z.snap.zst.age").expect_err("a later record");
     assert!(why.contains("a-20260302T030000Z, is gone"), "{why}");
+}
+
+#[test]
+fn a_snapshot_needs_each_of_its_keys_under_the_same_name() {
+    let content = read(&database(&ca("A"), 4096), 1024).expect("a snapshot");
+    let mut running: ichor_crds::TalosMachine = serde_json::from_value(
+        serde_json::json!({"metadata": {}, "spec": {"approval": "Approved", "identity": {"uuid": ""}}}),
+    )
+    .expect("a machine");
+    running.status.get_or_insert_default().cluster_settings = vec![
+        ichor_crds::Acceptance::new("encryptionKeys", "a b"),
+        ichor_crds::Acceptance::new("encryptedResources", "secrets *.apps"),
+    ];
+    for (keys, resource, want) in [
+        (&["b"][..], "secrets", Ok(())),
+        (&["b", "a"], "deployments.apps", Ok(())),
+        (&["a"], "configmaps", Err(Defect::MissingKey)),
+        (&["a", "renamed"], "secrets", Err(Defect::MissingKey)),
+    ] {
+        let stored = serde_json::json!({
+            "name": "a", "hash": content.hash, "clusterID": "id", "encryptionKeyHash": "key", "encryption": {"keys": keys, "resources": [resource], "identity": true},
+        });
+        let record: Record = serde_json::from_value(stored.clone()).expect("a record");
+        assert_eq!(
+            content.check(Some(&record), Some(&owner())),
+            want,
+            "{keys:?}"
+        );
+        assert_eq!(
+            record
+                .encryption
+                .expect("keys")
+                .are_missing_on([&running].into_iter()),
+            want.is_err()
+        );
+        // Earlier releases read the file as this type.
+        assert_eq!(
+            serde_json::from_value::<Snapshot>(stored).expect("a snapshot"),
+            record.snapshot
+        );
+    }
 }

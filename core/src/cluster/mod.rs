@@ -15,6 +15,7 @@ pub mod manifests;
 pub mod nodes;
 pub mod quorum;
 pub mod skew;
+pub mod unmanaged;
 pub mod ups;
 mod versions;
 pub mod vip;
@@ -28,7 +29,8 @@ pub use crate::config::reach::runs_ichor;
 
 use crate::Notice;
 use ichor_crds::conditions::{
-    BOOTSTRAP_LOST, ETCD_WIPED, MAINS_POWER, PAUSED, READY, UPS_WARNING, cluster as reason,
+    BOOTSTRAP_LOST, ETCD_WIPED, MAINS_POWER, PAUSED, READY, UNMANAGED_NODES, UPS_WARNING,
+    cluster as reason,
 };
 use ichor_crds::{TalosCluster, TalosClusterStatus, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -96,7 +98,7 @@ pub fn report(cluster: &TalosCluster, secrets: Secrets, now: Timestamp) -> Talos
     status
 }
 
-/// Returns an Event if the Bootstrap of the cluster was lost since `old`, and one if its UPS has another state.
+/// Returns an Event if the Bootstrap of the cluster was lost since `old`, one if its UPS has another state, and one for Nodes without a machine.
 pub fn notices(old: Option<&TalosClusterStatus>, new: &TalosClusterStatus) -> Vec<Notice> {
     let is_known = old.and_then(bootstrap_lost).is_some();
     let lost = bootstrap_lost(new).filter(|_| !is_known);
@@ -112,7 +114,22 @@ pub fn notices(old: Option<&TalosClusterStatus>, new: &TalosClusterStatus) -> Ve
         reason: power.reason.clone(),
         note: power.message.clone(),
     });
-    notice.into_iter().chain(power).collect()
+    let known = old.and_then(unmanaged_nodes).map(|nodes| &nodes.message);
+    let nodes = unmanaged_nodes(new).filter(|nodes| Some(&nodes.message) != known);
+    let nodes = nodes.map(|nodes| Notice {
+        warning: true,
+        reason: nodes.reason.clone(),
+        note: nodes.message.clone(),
+    });
+    notice.into_iter().chain(power).chain(nodes).collect()
+}
+
+/// Returns the condition that names its Nodes without a machine.
+pub fn unmanaged_nodes(status: &TalosClusterStatus) -> Option<&Condition> {
+    status
+        .conditions
+        .iter()
+        .find(|one| one.type_ == UNMANAGED_NODES)
 }
 
 /// Returns the condition that reports the UPS of a cluster.

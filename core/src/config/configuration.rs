@@ -4,13 +4,14 @@ pub use crate::support::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
 use crate::config::claims::{Claim, Conflict, claims};
+use crate::config::encryption::lacks_key;
 use crate::config::patch_text;
 use crate::config::risks::Risks;
 use crate::config::rotation;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
-    Circumstances, Concealed, Config, Difference, Input, Inventory, Part, Patch, RankedPatch,
-    RenderError, Running, Secrets, Weight, findings, findings_allowing,
+    Circumstances, Concealed, Config, Difference, Encryption, Input, Inventory, Part, Patch,
+    RankedPatch, RenderError, Running, Secrets, Weight, findings, findings_allowing,
 };
 use kube::ResourceExt;
 use serde_json::Value;
@@ -201,6 +202,9 @@ impl Objects {
             &config,
             secrets,
         )?;
+        if current.is_some() {
+            self.refuse_deleted_key(current, &config, secrets)?;
+        }
         Ok(config)
     }
 
@@ -323,6 +327,7 @@ impl Objects {
         secrets: &Secrets,
     ) -> Result<Vec<Claim>, ConfigurationError> {
         self.refuse(|weight| weight > Weight::Advice, current, config, secrets)?;
+        self.refuse_deleted_key(current, config, secrets)?;
         let known = current
             .map(|it| claims(&self.machine, it))
             .unwrap_or_default();
@@ -330,6 +335,23 @@ impl Objects {
             .difference(&known)
             .copied()
             .collect())
+    }
+
+    /// Refuses a patch that deletes an encryption key of the machine, or for a new one, of the bundle. No sample has every key, so only the
+    /// real render shows this. If the bundle itself lacks a key, [`Risks`] says so.
+    fn refuse_deleted_key(
+        &self,
+        current: Option<&Config>,
+        config: &Config,
+        secrets: &Secrets,
+    ) -> Result<(), ConfigurationError> {
+        let wanted = current.map_or_else(|| secrets.encryption(), Encryption::of);
+        let has_problem = |config: &Config| lacks_key(config, &wanted);
+        if !has_problem(config) || has_problem(&self.render_unpatched(current, secrets)?) {
+            return Ok(());
+        }
+        let problem = "it deletes a key with which Kubernetes reads its Secrets; delete the patch, or this part of it";
+        Err(self.blame(problem, has_problem, current, secrets))
     }
 
     fn refuse(
@@ -344,14 +366,19 @@ impl Objects {
         let mut found =
             findings_allowing(config, &patch_text::allowed_by(&self.patches)).into_iter();
         let new = found.find(|it| counts(it.weight) && !known.contains(&it.text));
-        let error = new.map(|it| self.conceal(self.blame(it.text, current, secrets)));
-        error.map_or(Ok(()), Err)
+        let Some(new) = new else {
+            return Ok(());
+        };
+        let has_problem =
+            |config: &Config| findings(config).iter().any(|found| found.text == new.text);
+        Err(self.conceal(self.blame(&new.text, has_problem, current, secrets)))
     }
 
     /// Finds the patch with which a problem appears.
     fn blame(
         &self,
-        problem: String,
+        problem: &str,
+        has_problem: impl Fn(&Config) -> bool,
         current: Option<&Config>,
         secrets: &Secrets,
     ) -> ConfigurationError {
@@ -359,14 +386,14 @@ impl Objects {
         let counts: Vec<_> = (0..patches.len()).collect();
         let needed = counts.partition_point(|count| {
             let config = self.render_with(current, secrets, patches.split_at(*count).0);
-            !config.is_ok_and(|config| findings(&config).iter().any(|it| it.text == problem))
+            !config.is_ok_and(|config| has_problem(&config))
         });
         match patches.split_at(needed).0.last() {
             Some((stored, _)) => ConfigurationError::Patch {
                 name: stored.name_any(),
-                reason: problem,
+                reason: problem.to_owned(),
             },
-            None => ConfigurationError::Unusable(problem),
+            None => ConfigurationError::Unusable(problem.to_owned()),
         }
     }
 

@@ -1,15 +1,44 @@
 //! The identity of a change: the settings and list items that it sets or removes, with their values [one-gate].
 
-use super::configuration::{Rendered, Update, hash};
+use super::configuration::{ConfigurationError, Objects, Rendered, Update, hash};
 use super::sections;
 use ichor_crds::UnprovenChange;
-use ichor_machineconfig::{Config, Part};
+use ichor_machineconfig::{Config, Part, Secrets, sample};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of entries in a record.
 const ENTRIES_MAX: usize = 128;
 /// Length of the ID of a change. The IDs of earlier releases are longer.
 pub const ID_LENGTH: usize = 16;
+
+/// Renders what the objects declare for a machine whose configuration cannot be read. A real render follows that configuration in the places of
+/// its keys and networks, and in the provider `identity`. In another form, an unchanged setting would look corrected, and would reach the other
+/// machines. So this returns the form that still has the machine's last change, if there is one.
+pub fn declared(objects: &Objects, secrets: &Secrets) -> Result<Rendered, ConfigurationError> {
+    let plain = objects.render(None, secrets)?;
+    let status = objects.machine.status.as_ref();
+    let record = status.and_then(|status| status.unproven_change.as_deref());
+    let usual = Rendered::of_text(plain.to_yaml());
+    let Some(change) = record
+        .map(Content::of_record)
+        .filter(|change| !change.is_in(&usual))
+    else {
+        return Ok(usual);
+    };
+    // Whatever is removed from one place is absent there in the other form, too.
+    if matches!(&change, Content::Parts(parts) if parts.iter().all(|part| part.after.is_none())) {
+        return Ok(usual);
+    }
+    let models = ["v1.13", "v1.14"]
+        .into_iter()
+        .filter_map(|contract| sample(contract, !plain.is_worker()));
+    let mut forms: Vec<Config> = models
+        .map(|model| plain.clone().placed_like(&model))
+        .collect();
+    forms.push(objects.render(None, &secrets.with_identity())?);
+    let mut forms = forms.iter().map(|form| Rendered::of_text(form.to_yaml()));
+    Ok(forms.find(|form| change.is_in(form)).unwrap_or(usual))
+}
 
 /// What a change consists of.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -4,6 +4,7 @@ pub mod breaking;
 pub mod claims;
 pub mod configuration;
 pub mod content;
+pub mod encryption;
 pub mod etcd_quota;
 pub mod fleet;
 pub mod image;

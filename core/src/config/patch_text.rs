@@ -80,7 +80,21 @@ pub fn awaited<'a>(
         usize::try_from(cluster.contract_patches?).ok()?,
         contract_of(cluster),
     );
-    if contract != SPLIT_CONTRACT || current.has_split_format() {
+    // A hand-written configuration may have one of these documents, and a migration brings all.
+    let has = |kind: &str| {
+        current
+            .documents()
+            .iter()
+            .any(|document| document.kind() == kind)
+    };
+    let is_migrated = [
+        "DiscoveryIdentityConfig",
+        "KubeAPIServerCAConfig",
+        "KubeNetworkConfig",
+    ]
+    .into_iter()
+    .all(has);
+    if contract != SPLIT_CONTRACT || is_migrated {
         return None;
     }
     let found = patches

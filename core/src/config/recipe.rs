@@ -4,7 +4,8 @@ use super::configuration::{ConfigurationError, Objects};
 use super::patch_text;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{
-    Allowed, Config, Patch, Secrets, derive, diff, kubernetes_version, without_variant,
+    Allowed, Config, Patch, Secrets, derive, diff, kubernetes_version, protected_changes,
+    without_variant,
 };
 use serde_json::json;
 
@@ -23,14 +24,10 @@ pub struct Recipe<'a> {
 
 /// Returns the recipe for a configuration of the machine in `objects`; `None` if the generator cannot make it.
 pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Option<Recipe<'a>> {
-    // The generator omits an AES-CBC key or gives it another name, and then the API server cannot read the Secrets. Under the contract of
-    // the cluster, it does not write the document for the CA of etcd.
-    let has_etcd_document = config
-        .documents()
-        .iter()
-        .any(|it| it.kind() == "EtcdCAConfig");
+    // The generator omits an AES-CBC key or gives it another name, and then the API server cannot read the Secrets. It also ignores the
+    // optional entries of the bundle.
     if !config.unknown_settings().is_empty()
-        || has_etcd_document
+        || (secrets.has_entries() && !config.is_worker())
         || config.to_yaml().contains("aescbc")
     {
         return None;
@@ -43,6 +40,15 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
         secrets,
     )
     .ok()?;
+    // A patch that moves a key would contain it.
+    let has_generated_keys = |other: &Config| {
+        !protected_changes(&generated, other)
+            .iter()
+            .any(|field| field.is_from_bundle())
+    };
+    if !has_generated_keys(config) {
+        return None;
+    }
     let recipe = |first: &Config, patches| Recipe {
         kubernetes_version: version.to_owned(),
         own: ichor_machineconfig::patch_text(&derive(&generated, first)),
@@ -51,7 +57,9 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
     let mut ordered: Vec<_> = objects.patches.iter().collect();
     ordered.sort_by_key(|it| (it.spec.priority, &it.metadata.name));
     let unpatched = objects.render_unpatched(Some(config), secrets).ok();
-    let with_patches = unpatched.map(|first| recipe(&first, ordered));
+    let with_patches = unpatched
+        .filter(has_generated_keys)
+        .map(|first| recipe(&first, ordered));
     let mut recipes = with_patches.into_iter().chain([recipe(config, Vec::new())]);
     recipes.find(|it| {
         it.follow(&generated)
@@ -60,7 +68,7 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
 }
 
 /// Renders what the generator makes without any patch [render-like-talos].
-pub fn generated(
+pub(crate) fn generated(
     cluster: &TalosCluster,
     role: MachineRole,
     version: &str,

@@ -5,7 +5,7 @@ use crate::support::text::hash;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosCluster, TalosMachine, node_name};
 use ichor_machineconfig::network::{self, Link};
-use ichor_machineconfig::{Concealed, Config, DIFFERENCES_MAX, Difference, Effect, Keys};
+use ichor_machineconfig::{Concealed, Config, DIFFERENCES_MAX, Difference, Effect, Issuers, Keys};
 use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -134,7 +134,7 @@ impl Risks {
         }
         Self {
             guarded: guarded.chain(encryption(current, rendered)).collect(),
-            keys: Keys::of_config(current).replaced_in(&Keys::of_config(rendered)),
+            keys: replaced_keys(current, rendered),
             network: (!network_changes.is_empty()).then_some(network),
             network_changes,
             api_server: api_server_changes(differences),
@@ -150,6 +150,14 @@ impl Risks {
         let untried = untried.filter(move |_| effect != Effect::Immediate);
         self.guarded.iter().chain(untried)
     }
+}
+
+fn replaced_keys(current: &Config, rendered: &Config) -> Vec<&'static str> {
+    let mut fields = Keys::of_config(current).replaced_in(&Keys::of_config(rendered));
+    if let Some((old, new)) = Issuers::of(current).zip(Issuers::of(rendered)) {
+        fields.extend(old.replaced_in(&new));
+    }
+    fields
 }
 
 /// Returns the settings in which the machines of a cluster must agree: the endpoint, and the pod network.

@@ -1,6 +1,7 @@
 //! The rules that keep a machine from being ready, in the order in which they apply: approval, cluster, secrets, identity, versions, number
 //! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
+use crate::config::encryption::{COMPLETE_BUNDLE, lacking};
 use crate::config::rotation::is_switching;
 use crate::machines::change::reboot::is_rebooting;
 use crate::machines::change::{acceptance, commit, gate, tries};
@@ -18,16 +19,17 @@ use crate::machines::{Settings, keys_differ};
 use crate::node::calls::Cause;
 use crate::node::disks;
 use crate::node::health::{API_SERVER_LOG, API_SERVER_UNSEEN, ApiServer, Etcd};
-use crate::node::membership::{has_joined, is_running};
+use crate::node::membership::{has_joined, is_running, is_silent};
 use crate::support::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Approval, IdentityMatch, TalosMachine};
+use ichor_machineconfig::Config;
 use kube::ResourceExt;
 
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 27] = [
+const RULES: [Rule; 28] = [
     approval,
     unique,
     cluster,
@@ -37,6 +39,7 @@ const RULES: [Rule; 27] = [
     kubernetes,
     control_planes,
     keys,
+    encryption,
     |facts, _| {
         commit::unjudged(facts)
             .filter(|_| facts.waiting().is_some() && facts.configuration.is_some())
@@ -203,12 +206,36 @@ fn keys(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok().filter(|it| !is_switching(it))?;
     let text = format!(
-        "Secret {} has other keys than the control planes of the cluster. Store the bundle that they use",
+        "Secret {} has other keys than the control planes of the cluster. Store the bundle that they use ({COMPLETE_BUNDLE})",
         cluster.spec.secrets_bundle_ref.name
     );
     let hold = Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck);
     let others = facts.control_planes.iter().map(|other| &***other);
     keys_differ(facts.keys.as_deref(), others).then_some(hold)
+}
+
+/// `BundleDiffers`: a new control plane must read the Secrets and accept the tokens of each one that responds [keys-never-change].
+fn encryption(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    if facts.waiting().is_none() || !facts.is_control_plane() {
+        return None;
+    }
+    let first = Config::parse(facts.rendered()?.text()).ok()?;
+    let mut responding = facts
+        .control_planes
+        .iter()
+        .filter(|other| other.is_approved() && !is_silent(other));
+    let (other, lacks) = responding.find_map(|other| {
+        Some((
+            other,
+            lacking(&first, &other.status.as_ref()?.cluster_settings)?,
+        ))
+    })?;
+    let text = format!(
+        "Secret {} lacks what {} runs: {lacks}. Store a complete bundle ({COMPLETE_BUNDLE})",
+        facts.cluster.as_ref().ok()?.spec.secrets_bundle_ref.name,
+        other.label()
+    );
+    Some(Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck))
 }
 
 /// `RenderFailed`: "patch, cluster or registry Secret edited" (record 0060).

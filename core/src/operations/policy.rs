@@ -14,9 +14,9 @@ use crate::support::text::{hash, namespace_flag};
 use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::{
-    AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, OperationKind, TalosCluster,
-    TalosMachine, TalosOperation, TalosOperationSpec, TalosUpgrade, UpcomingOperation,
-    UpgradePolicy,
+    ADOPTED, AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, OperationKind,
+    TalosCluster, TalosMachine, TalosOperation, TalosOperationSpec, TalosUpgrade,
+    UpcomingOperation, UpgradePolicy,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
@@ -224,6 +224,10 @@ pub fn decide(
         ),
         (Some(_), None) if cluster.spec.paused == Some(true) => {
             Some("the upgrade policy waits, because the cluster is paused".to_owned())
+        }
+        // An adoption writes the cluster before its machines, whose own images and holds are still missing.
+        (Some(_), None) if cluster.labels().contains_key(ADOPTED) && !cluster.is_managed() => {
+            Some("the upgrade policy waits, because ichor adopt has not finished".to_owned())
         }
         (Some(wish), None) => {
             let operation = operation(cluster, wish, &handled);

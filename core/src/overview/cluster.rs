@@ -7,8 +7,8 @@ use crate::cluster::database::{is_nearly_full, percent_of_quota};
 use crate::cluster::defragment::CORRUPT;
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::conditions::{
-    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, READY, UPS_WARNING,
-    VERSIONS_DIFFER, cluster as reason,
+    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, READY, UNMANAGED_NODES,
+    UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
 };
 use ichor_crds::{EXTERNAL_BACKUP, EtcdAlarm, TalosCluster, YES};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -77,7 +77,7 @@ impl ClusterDigest {
             }
         };
         let differences = conditions.clone().filter(|it| match it.type_.as_str() {
-            PAUSED | VERSIONS_DIFFER | MANIFESTS_DIFFER => it.status == "True",
+            PAUSED | VERSIONS_DIFFER | MANIFESTS_DIFFER | UNMANAGED_NODES => it.status == "True",
             CILIUM => CILIUM_DECISIONS.contains(&it.reason.as_str()),
             _ => false,
         });

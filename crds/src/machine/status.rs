@@ -85,7 +85,7 @@ pub struct TalosMachineStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub keys_hash: Option<String>,
-    /// Endpoint and pod network in the configuration of a control plane. A new machine gets other ones only with an acceptance.
+    /// Endpoint and pod network in the configuration of a control plane. A new machine gets other ones only with an acceptance. Further entries are digests of the encryption and the token issuers that a new control plane must have.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 8))]
     pub cluster_settings: Vec<Acceptance>,

@@ -6,7 +6,7 @@ pub(crate) mod secret;
 use crate::config::{Config, Document, Id};
 use crate::merge::merge;
 use crate::schema::{self, Leaf, Type};
-use crate::{normalize, yaml};
+use crate::{normalize, reject, yaml};
 use serde_json::{Map, Value, json};
 use std::collections::BTreeSet;
 use std::fmt;
@@ -87,11 +87,30 @@ impl Setting {
         self.value.is_none()
     }
 
+    /// Whether one of the two is in a document, and the other in an old field that Talos rejects beside that document.
+    pub fn is_other_form_of(&self, other: &Self) -> bool {
+        [(self, other), (other, self)]
+            .into_iter()
+            .any(|(old, new)| {
+                let touches =
+                    |field: &str| field.split('.').zip(&old.path).all(|(one, own)| one == own);
+                old.document.is_main() && reject::fields_replaced_by(new.kind()).any(touches)
+            })
+    }
+
     /// Whether its value may contain a secret. Free texts, such as files and manifests, always may.
     pub fn may_be_secret(&self) -> bool {
         let is_below = self.path.iter().any(|name| secret::is_field(name));
         let value = self.value.as_ref();
         value.is_some_and(|value| secret::is_in(value, is_below))
+    }
+
+    /// Like [`Self::may_be_secret`], for a setting that a person keeps in a plain file. The text of a well-known file for settings is secret only
+    /// if it looks like a credential.
+    pub fn looks_secret(&self) -> bool {
+        let mut rest = self.clone();
+        rest.value.iter_mut().for_each(secret::remove_plain_files);
+        rest.may_be_secret()
     }
 
     /// Puts a value at its path, in its document of a patch.

@@ -99,6 +99,34 @@ pub(super) fn is_in(value: &Value, is_below: bool) -> bool {
     }
 }
 
+/// Removes the texts of the files that configure NFS or containerd, unless they look like credentials. Any other file may be a bare password.
+pub(super) fn remove_plain_files(value: &mut Value) {
+    let name = value["path"]
+        .as_str()
+        .or(value["name"].as_str())
+        .unwrap_or_default();
+    let is_known = name.ends_with("nfsmount.conf")
+        || name.starts_with("/etc/cri/conf.d/")
+        || value["kind"] == "CRICustomizationConfig";
+    let is_plain = |text: &str| {
+        !text.lines().any(is_private)
+            && !text
+                .split(|sign: char| !sign.is_alphanumeric())
+                .any(names_credential)
+    };
+    if is_known && let Some(fields) = value.as_object_mut() {
+        fields.retain(|field, text| {
+            !(["content", "contents"].contains(&field.as_str())
+                && text.as_str().is_some_and(is_plain))
+        });
+    }
+    value
+        .as_array_mut()
+        .into_iter()
+        .flatten()
+        .for_each(remove_plain_files);
+}
+
 /// A key, an argument such as `token=…`, a bearer token, or a URL with a user or a query.
 fn is_text(text: &str) -> bool {
     let lower = text.to_ascii_lowercase();

@@ -27,6 +27,15 @@ pub struct Forbidden {
 }
 
 impl Protected {
+    /// Whether the field has values of the secrets bundle.
+    pub fn is_from_bundle(&self) -> bool {
+        self.spec.is_none()
+            && !self.is_api_access()
+            && !self
+                .parts()
+                .any(|part| ["features", "extraArgs"].contains(&part))
+    }
+
     /// Whether the field decides which Pods may use the Talos API.
     pub fn is_api_access(&self) -> bool {
         self.kind == "KubeTalosAPIAccessConfig" || self.name() == "kubernetesTalosAPIAccess"

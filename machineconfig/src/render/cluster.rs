@@ -4,7 +4,7 @@ use super::Input;
 use super::draft::Draft;
 use crate::leaf::host;
 use crate::schema::{MAIN, SAFEGUARDS};
-use crate::{Component, Config, Secrets, Trust};
+use crate::{Component, Config, Encryption, Secrets, Trust};
 use ichor_crds::{ClusterCa, CniHandover, CniProvider, TalosCluster, TalosClusterSpec};
 use serde_json::json;
 
@@ -106,28 +106,23 @@ fn identity<'a>(name: &'a str, endpoint: &'a str) -> [(&'static str, &'static st
 /// The keys that encrypt Kubernetes Secrets in etcd. Clusters of Talos 1.2 and older have an AES-CBC key, which Talos's
 /// own generator omits or labels wrongly; then the API server could no longer read the Secrets.
 fn encryption(draft: &mut Draft, secrets: &Secrets) {
-    let keys = [
-        ("secretbox", "key2", &secrets.secretbox),
-        ("aescbc", "key1", &secrets.aescbc),
-    ];
-    let keys = keys
-        .into_iter()
-        .filter_map(|(provider, name, secret)| Some((provider, name, secret.as_deref()?)));
-    let cluster = draft.fields(MAIN, "/cluster");
-    if let Some(fields) = cluster.filter(|it| it.contains_key("secretboxEncryptionSecret")) {
-        fields.remove("secretboxEncryptionSecret");
-        let keys = keys.clone();
-        fields.extend(
-            keys.map(|(provider, _, secret)| {
-                (format!("{provider}EncryptionSecret"), secret.into())
-            }),
-        );
+    let keys = [secrets.secretbox.as_deref(), secrets.aescbc.as_deref()];
+    if let Some(fields) = draft.fields(MAIN, "/cluster")
+        && fields.remove("secretboxEncryptionSecret").is_some()
+    {
+        for (field, key) in ["secretboxEncryptionSecret", "aescbcEncryptionSecret"]
+            .into_iter()
+            .zip(keys)
+        {
+            fields.extend(key.map(|key| (field.to_owned(), key.into())));
+        }
     }
-    if let Some(fields) = draft.fields("KubeEtcdEncryptionConfig", "/config/resources/0") {
-        let providers =
-            keys.map(|(provider, name, secret)| json!({(provider): {"keys": [{"name": name, "secret": secret}]}}));
-        fields.insert("providers".to_owned(), providers.collect());
-    }
+    draft.set(
+        "KubeEtcdEncryptionConfig",
+        "",
+        "config",
+        Encryption::generated(keys).written(),
+    );
 }
 
 fn networks(draft: &mut Draft, spec: &TalosClusterSpec) {

@@ -11,17 +11,20 @@ pub(super) struct Draft {
     /// The minor version of the contract.
     pub minor: usize,
     pub control_plane: bool,
+    /// The default configuration, without any change.
+    pub contract: &'static Config,
     documents: Vec<Document>,
 }
 
 impl Draft {
     /// `None` if the contract is not supported.
     pub fn new(minor: usize, control_plane: bool) -> Option<Self> {
-        let documents = default_config(minor, control_plane)?.documents.clone();
+        let contract = default_config(minor, control_plane)?;
         Some(Self {
             minor,
             control_plane,
-            documents,
+            contract,
+            documents: contract.documents.clone(),
         })
     }
 

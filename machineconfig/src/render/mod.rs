@@ -4,8 +4,8 @@
 mod cluster;
 mod draft;
 mod error;
-mod etcd;
 mod install;
+mod keys;
 mod machine;
 mod network;
 mod running;
@@ -97,8 +97,8 @@ fn patched(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), RenderError> {
     }
     let mut patches: Vec<_> = input.patches.iter().collect();
     patches.sort_by_key(|it| (it.priority, it.name));
+    let contract = draft.contract;
     let (mut config, mut skipped) = (draft.finish()?, Vec::new());
-    cluster::accept_cas(&mut config, input.secrets);
     for RankedPatch { name, patch, .. } in patches {
         let mut missing = Vec::new();
         let changed = patch.change(config, &mut missing);
@@ -114,7 +114,9 @@ fn patched(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), RenderError> {
     if !input.patches.is_empty() {
         input.running.keep_upgrades(&mut config);
     }
-    etcd::move_ca(&mut config, input.running.config, input.secrets)?;
+    // No sample has accepted CAs, so the trial of a patch would not notice their deletion.
+    cluster::accept_cas(&mut config, input.secrets);
+    keys::finish(&mut config, contract, input.running.config, input.secrets);
     Ok((config, skipped))
 }
 

@@ -11,7 +11,7 @@ pub use s3::Bucket;
 pub use unpack::{Identities, Packed, WrongKey};
 
 use futures::{StreamExt as _, TryStreamExt as _, stream};
-use ichor_core::backup::{File, find_file, is_snapshot, objects_of, record_of};
+use ichor_core::backup::{File, Record, find_file, is_snapshot, objects_of, record_of};
 use ichor_crds::Snapshot;
 use ichor_crds::text::bounded;
 use jiff::Timestamp;
@@ -184,7 +184,7 @@ impl Store {
             .map(async |file| {
                 file.record = match known.iter().find(|it| it.name == file.name) {
                     Some(record) => Some(record.clone()),
-                    None => self.record(&file.name).await?,
+                    None => self.record(&file.name).await?.map(|record| record.snapshot),
                 };
                 Ok::<_, StoreError>(())
             });
@@ -211,29 +211,38 @@ impl Store {
     }
 
     /// Reads the record of a snapshot; `None` if it has none, or if that file is something else.
-    pub async fn record(&self, snapshot: &str) -> Result<Option<Snapshot>, StoreError> {
+    pub async fn record(&self, snapshot: &str) -> Result<Option<Record>, StoreError> {
         let text = self.read(&record_of(snapshot), RECORD_MAX).await?;
-        let record = text.and_then(|it| serde_json::from_slice::<Snapshot>(&it).ok());
+        let record = text.and_then(|it| serde_json::from_slice::<Record>(&it).ok());
         // It goes into a status, which the API server would refuse as a whole.
         Ok(record
-            .filter(|it| it.name == snapshot && snapshot.len() <= 253)
-            .map(|record| {
-                let short = |text: Option<String>, limit| text.map(|it| bounded(&it, limit));
-                Snapshot {
-                    machine: short(record.machine, 253),
-                    hash: short(record.hash, 64),
-                    cluster_id: short(record.cluster_id, 128),
-                    encryption_key_hash: short(record.encryption_key_hash, 64),
-                    talos_version: short(record.talos_version, 64),
-                    kubernetes_version: short(record.kubernetes_version, 64),
-                    lost_in_restore: record
-                        .lost_in_restore
-                        .map(|all| all.iter().take(128).map(|it| bounded(it, 317)).collect()),
-                    size: record.size.filter(|it| *it >= 0),
-                    revision: record.revision.filter(|it| *it >= 0),
-                    ..record
-                }
-            }))
+            .filter(|it| it.snapshot.name == snapshot && snapshot.len() <= 253)
+            .map(
+                |Record {
+                     snapshot: record,
+                     encryption,
+                 }| {
+                    let short = |text: Option<String>, limit| text.map(|it| bounded(&it, limit));
+                    let snapshot = Snapshot {
+                        machine: short(record.machine, 253),
+                        hash: short(record.hash, 64),
+                        cluster_id: short(record.cluster_id, 128),
+                        encryption_key_hash: short(record.encryption_key_hash, 64),
+                        talos_version: short(record.talos_version, 64),
+                        kubernetes_version: short(record.kubernetes_version, 64),
+                        lost_in_restore: record
+                            .lost_in_restore
+                            .map(|all| all.iter().take(128).map(|it| bounded(it, 317)).collect()),
+                        size: record.size.filter(|it| *it >= 0),
+                        revision: record.revision.filter(|it| *it >= 0),
+                        ..record
+                    };
+                    Record {
+                        snapshot,
+                        encryption,
+                    }
+                },
+            ))
     }
 
     /// Reads a file; `None` if it does not exist or has more than `limit` bytes.

@@ -2,8 +2,7 @@
 
 use super::{Store, StoreError};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
-use ichor_core::backup::{Checker, Content, Owner};
-use ichor_crds::Snapshot;
+use ichor_core::backup::{Checker, Content, Owner, Record, RecordedKeys};
 use std::io::{self, BufRead as _, BufReader, Read, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -103,7 +102,7 @@ pub struct Packed {
     /// Its name there.
     pub name: String,
     /// Its record, if it has one.
-    pub record: Option<Snapshot>,
+    pub record: Option<Record>,
     /// The keys that decrypt it.
     pub identities: Identities,
     /// The cluster that it must belong to.
@@ -111,6 +110,11 @@ pub struct Packed {
 }
 
 impl Packed {
+    /// Returns the keys that its Secrets need, if its record has them.
+    pub fn keys(&self) -> Option<&RecordedKeys> {
+        self.record.as_ref()?.encryption.as_ref()
+    }
+
     /// Writes the plain snapshot to `output`, and then checks it. After an error, the output must not be used.
     pub async fn read(&self, mut output: impl Write + Send + 'static) -> Result<Content> {
         let (file, this) = (self.store.open(&self.name).await?, self.clone());

@@ -11,6 +11,7 @@ use ichor_core::Recorded;
 use ichor_core::cluster::access::lacks_rbac;
 use ichor_core::cluster::database::quota;
 use ichor_core::config::configuration::{hash, kubernetes_version};
+use ichor_core::config::encryption;
 use ichor_core::config::install_settings::InstallSettings;
 use ichor_core::config::risks::cluster_settings;
 use ichor_core::machines::{
@@ -153,7 +154,7 @@ fn control_plane_settings(config: &Config) -> ControlPlaneSettings {
         .into_iter()
         .take(VIPS_MAX);
     ControlPlaneSettings {
-        cluster_settings: cluster_settings(config),
+        cluster_settings: [cluster_settings(config), encryption::report(config)].concat(),
         virtual_addresses: vips.map(|it| it.to_string()).collect(),
         api_server_port: network::api_server_port(config),
         etcd_quota: quota(config),

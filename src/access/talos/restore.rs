@@ -16,7 +16,7 @@ use ichor_core::node::calls::Cause;
 use ichor_core::node::health::Etcd;
 use ichor_core::operations::steps::{Contact, EtcdData, EtcdHost, RestoreAction, StepError};
 use ichor_crds::TalosMachine;
-use ichor_machineconfig::{Keys, Secrets};
+use ichor_machineconfig::Secrets;
 use ichor_talos::{Connection, Credential, Dialer, MachineType};
 use std::io::{self, Write};
 use tokio::sync::mpsc;
@@ -26,7 +26,9 @@ pub fn owner(bundle: &SecretsBundle, secrets: &Secrets) -> anyhow::Result<Owner>
     Ok(Owner {
         cluster_id: bundle.cluster_id().to_owned(),
         ca: bundle.kubernetes_ca(clock::now())?.trusted_pem(),
-        key_hash: Keys::of_bundle(secrets).encryption_hash(),
+        key_hashes: secrets.encryption().value_hashes(),
+        key_digests: secrets.encryption().key_digests(),
+        resources: secrets.encryption().resources(),
     })
 }
 

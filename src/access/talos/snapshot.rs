@@ -6,10 +6,12 @@ use super::{Machines, ReadError};
 use crate::access::Managed;
 use crate::kit::Key;
 use futures::future::join_all;
+use ichor_core::backup::RecordedKeys;
 use ichor_core::cluster::defragment::CORRUPT;
 use ichor_core::node::calls::Cause;
 use ichor_core::support::text::field;
 use ichor_crds::{EtcdAlarm, TalosMachine};
+use ichor_machineconfig::Config;
 use ichor_talos::Connection;
 use tokio::sync::mpsc;
 
@@ -68,6 +70,12 @@ impl Source {
     /// Sends the snapshot to `parts`.
     pub async fn read(&self, parts: mpsc::Sender<Vec<u8>>) -> Result<(), ReadError> {
         Ok(self.connection.etcd_snapshot(parts).await?)
+    }
+
+    /// Returns the keys that the machine runs. If they cannot be read, the snapshot is still worth having, and a restore warns.
+    pub async fn keys(&self) -> Option<RecordedKeys> {
+        let text = self.connection.configuration().await.ok()??;
+        RecordedKeys::of(&Config::parse(&text).ok()?)
     }
 
     /// Returns the versions of Talos and Kubernetes. The machine is asked if its status lacks them, as it does right after an adoption.

@@ -115,6 +115,10 @@ impl<'a> Finder<'a> {
         self.members.iter()
     }
 
+    pub(super) fn blocked(&self) -> &[Blocked] {
+        &self.blocked
+    }
+
     /// Without Talos's discovery, reads the machines of the Kubernetes Nodes. With it, only names the Nodes that it lacks, because it forgets
     /// machines that are off. `client` is that of the adopted cluster.
     pub(super) async fn add_nodes(&mut self, client: Option<&Client>) {

@@ -4,6 +4,7 @@
 mod credential;
 mod error;
 mod files;
+mod matched;
 mod members;
 mod rivals;
 mod stored;
@@ -12,17 +13,20 @@ mod write;
 pub use credential::{credential_from_bundle, unexpired};
 pub use error::AdoptError;
 pub use files::{read_patches, write_files};
+pub use matched::unmatched;
 pub use stored::check_installed;
 pub use write::write;
 
 use crate::runtime::clock;
 use ichor_certs::SecretsBundle;
-use ichor_core::setup::adopt::{self, Input, Member, OwnFile, Plan, Stored};
+use ichor_core::setup::adopt::{self, Blocked, Input, Member, OwnFile, Plan, Stored};
+use ichor_core::support::text::hash;
 use ichor_crds::{Acceptance, AccessMode, MachineRole};
-use ichor_machineconfig::{Keys, Secrets};
+use ichor_machineconfig::{Encryption, Keys, Secrets};
 use ichor_talos::{Credential, Dialer};
 use kube::Client;
 use members::Finder;
+use std::cmp::Reverse;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -121,7 +125,7 @@ pub async fn plan(
     let is_stored = stored_bundle.is_some();
     let text = match stored_bundle.or_else(|| request.bundle.clone()) {
         Some(text) => text,
-        None => bundle_of(finder.members())?,
+        None => bundle_of(finder.members(), finder.blocked())?,
     };
     let bundle = SecretsBundle::parse(text.as_bytes()).map_err(AdoptError::bundle)?;
     let secrets = Secrets::parse(&text).map_err(AdoptError::bundle)?;
@@ -133,11 +137,12 @@ pub async fn plan(
     let spec = stored.cluster.as_ref().map(|it| &it.spec);
     let access = request.access.or(spec.map(|it| it.kubernetes_access));
     // The Secret of a deleted cluster may be the only copy of its keys, so other keys get another name.
-    let name = format!(
-        "{}-bundle-{:.8}",
-        request.cluster,
+    let keys = if secrets.has_entries() {
+        hash(&secrets.to_yaml())
+    } else {
         Keys::of_bundle(&secrets).hash()
-    );
+    };
+    let name = format!("{}-bundle-{keys:.8}", request.cluster);
     let planned = adopt::plan(&Input {
         cluster: &request.cluster,
         namespace: &request.namespace,
@@ -163,10 +168,21 @@ pub async fn plan(
     Ok(Adoption { plan, bundle })
 }
 
-/// Takes the bundle from the first control plane that has a complete one. Ichor never makes a new one for a running cluster.
-fn bundle_of<'a>(members: impl Iterator<Item = &'a Member>) -> Result<String, AdoptError> {
+/// Takes the bundle from the control plane with the most encryption keys. Ichor never makes a new one for a running cluster.
+fn bundle_of<'a>(
+    members: impl Iterator<Item = &'a Member>,
+    unread: &[Blocked],
+) -> Result<String, AdoptError> {
+    let mut control_planes: Vec<_> = members
+        .filter(|member| member.role() == MachineRole::ControlPlane)
+        .collect();
+    if control_planes.is_empty() && !unread.is_empty() {
+        return Err(AdoptError::NoControlPlane(unread.to_vec()));
+    }
+    control_planes
+        .sort_by_key(|member| Reverse(Encryption::of(&member.config).key_digests().len()));
     let mut why = "no control plane was read".to_owned();
-    for member in members.filter(|it| it.role() == MachineRole::ControlPlane) {
+    for member in control_planes {
         match Keys::bundle_in(&member.config) {
             Ok(text) => return Ok(text),
             Err(field) => why = format!("the configuration of {} has no {field}", member.name),

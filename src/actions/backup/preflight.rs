@@ -3,7 +3,7 @@
 use super::Source;
 use crate::access::store::{Identities, WrongKey};
 use anyhow::{Result, bail, ensure};
-use ichor_core::backup::select_snapshot;
+use ichor_core::backup::{KEYS_UNCHECKED, select_snapshot};
 use ichor_crds::TalosEtcdBackup;
 use kube::Client;
 use std::time::Duration;
@@ -25,14 +25,16 @@ pub async fn try_restore(
     let read = async {
         let source = Source::of_backup(client, backup).await?;
         if named.is_none() && !source.has(name).await? {
-            return Ok(false);
+            return Ok(None);
         }
         let snapshot = source.snapshot(Some(name), identities.clone()).await?;
-        snapshot.try_identities().await.map(|()| true)
+        snapshot.try_identities().await.map(|()| Some(snapshot))
     };
     match tokio::time::timeout(LIMIT, Box::pin(read)).await {
-        Ok(Ok(true)) => return Ok(None),
-        Ok(Ok(false)) => bail!(
+        Ok(Ok(Some(snapshot))) => {
+            return Ok(snapshot.keys().is_none().then(|| KEYS_UNCHECKED.to_owned()));
+        }
+        Ok(Ok(None)) => bail!(
             "the newest snapshot, {name}, has vanished from the destination. Take another one, or choose an older one with --snapshot"
         ),
         Ok(Err(error)) if error.is::<WrongKey>() => return Err(error),

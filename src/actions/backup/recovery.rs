@@ -162,6 +162,7 @@ impl Recovery {
             None => Box::pin(not_reached(&dialer, &saved, &request.control_planes)).await,
         };
         saved.keep_older(&older_cas)?;
+        saved.prepare_for(snapshot.keys());
         snapshot.owner = Some(saved.owner()?);
         let (copy, unconfirmed) = if let Some(state) = &earlier {
             (state.copy(&folder)?, None)
@@ -182,7 +183,7 @@ impl Recovery {
         let state = if let Some(state) = earlier {
             state
         } else {
-            let found = Box::pin(survey(&dialer, &saved, &request)).await?;
+            let found = Box::pin(survey(&dialer, &saved, &request, snapshot.keys())).await?;
             wipe = Some(found.wipe);
             unchecked = found.unchecked;
             let successions;
@@ -239,7 +240,13 @@ impl Recovery {
         };
         let findings = match in_time(VOLUMES, impact).await {
             Ok(impact) => preflight::of_impact(&impact),
-            Err(_) => preflight::as_recorded(self.snapshot.record.as_slice()),
+            Err(_) => preflight::as_recorded(
+                self.snapshot
+                    .record
+                    .clone()
+                    .map(|record| record.snapshot)
+                    .as_slice(),
+            ),
         };
         let texts = preflight::texts(&findings);
         texts.iter().map(|text| visible(text)).collect()

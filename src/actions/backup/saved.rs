@@ -7,7 +7,7 @@ use crate::actions::config::{ClusterObjects, items};
 use crate::actions::object::of_kind;
 use anyhow::{Context as _, Result, anyhow, bail};
 use ichor_certs::bundle::{CaPair, SecretsBundle};
-use ichor_core::backup::Owner;
+use ichor_core::backup::{Owner, RecordedKeys};
 use ichor_core::config::rotation;
 use ichor_crds::{
     BUNDLE_KEY, ClusterCa, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
@@ -151,6 +151,13 @@ impl Saved {
         self.bundle = SecretsBundle::parse(&trusting(text, Some(older)))?;
         self.secrets = Secrets::parse(text)?;
         Ok(())
+    }
+
+    /// Gives new control planes the provider `identity`, unless the snapshot is known to have no unencrypted objects.
+    pub(super) fn prepare_for(&mut self, snapshot: Option<&RecordedKeys>) {
+        if snapshot.is_none_or(|recorded| recorded.identity) {
+            self.secrets = self.secrets.with_identity();
+        }
     }
 
     /// Returns what a snapshot of the cluster must show.

@@ -10,8 +10,10 @@ use crate::actions::init::{Candidate, patiently};
 use crate::runtime::clock;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::join_all;
+use ichor_core::backup::{KEYS_NOT_RUNNING, RecordedKeys};
 use ichor_core::cluster::vip;
 use ichor_core::cluster::volumes::Wipe;
+use ichor_core::config::encryption::{self, COMPLETE_BUNDLE, lacking};
 use ichor_core::machines::{addresses, is_same, node_of};
 use ichor_core::support::text::host_of;
 use ichor_crds::{MachineIdentity, MachineRole, NodeAddress, TalosCluster, TalosMachine};
@@ -93,7 +95,12 @@ async fn find(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<Fo
 }
 
 /// Reads the control planes, and plans the configuration of those in maintenance mode.
-pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) -> Result<Survey> {
+pub(super) async fn survey(
+    dialer: &Dialer,
+    saved: &Saved,
+    request: &Request,
+    keys: Option<&RecordedKeys>,
+) -> Result<Survey> {
     let known = saved.objects.iter().flat_map(|it| &it.machines).cloned();
     let (mut old, mut workers): (Vec<_>, Vec<_>) =
         known.partition(|it| it.spec.role == Some(MachineRole::ControlPlane));
@@ -142,7 +149,7 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
             .position(|it| is_same(it, &member.identity))
             .map(|at| old.remove(at));
         let mut machine = at(known, &cluster, *address, member)?;
-        note_vips(
+        note_settings(
             &mut machine,
             member.connection.configuration().await?.as_deref(),
         );
@@ -152,6 +159,10 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
         }
         machines.push(machine);
     }
+    ensure!(
+        !keys.is_some_and(|keys| keys.are_missing_on(machines.iter())),
+        KEYS_NOT_RUNNING
+    );
     let newcomers = match &saved.objects {
         Some(objects) => newcomer::plan((objects, &saved.secrets), &mut old, &new, request)?,
         None => Vec::new(),
@@ -160,9 +171,11 @@ pub(super) async fn survey(dialer: &Dialer, saved: &Saved, request: &Request) ->
     if let Some(objects) = &saved.objects {
         let successions: Vec<_> = newcomers.iter().map(|it| it.0.clone()).collect();
         let planned = retargeted(objects, &successions);
-        for machine in machines.iter_mut().skip(members.len()) {
+        let (remaining, added) = machines.split_at_mut(members.len());
+        for machine in added {
             let (rendered, _) = planned.objects(machine).first(&saved.secrets)?;
-            note_vips(machine, Some(rendered.text()));
+            check_keys(&Config::parse(rendered.text())?, remaining, keys)?;
+            note_settings(machine, Some(rendered.text()));
         }
         check_endpoint(objects, &machines)?;
     }
@@ -295,12 +308,38 @@ fn check_endpoint(objects: &ClusterObjects, control_planes: &[TalosMachine]) -> 
     Ok(())
 }
 
-/// Writes the virtual addresses of a configuration into the status, as the controller does [endpoint-survives].
-fn note_vips(machine: &mut TalosMachine, configuration: Option<&str>) {
+/// Fails if a new control plane would lack encryption keys or issuers of those that remain [keys-never-change].
+fn check_keys(new: &Config, remaining: &[TalosMachine], keys: Option<&RecordedKeys>) -> Result<()> {
+    ensure!(
+        !keys.is_some_and(|keys| keys.loses_issuers(new)),
+        "the secrets bundle lacks the token issuers of this snapshot. Add --bundle with a complete one ({COMPLETE_BUNDLE})"
+    );
+    for machine in remaining {
+        if let Some(lacks) = machine
+            .status
+            .as_ref()
+            .and_then(|status| lacking(new, &status.cluster_settings))
+        {
+            bail!(
+                "the secrets bundle lacks what {} runs: {lacks}. Add --bundle with a complete one ({COMPLETE_BUNDLE})",
+                machine.label()
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Writes the virtual addresses and the encryption of a configuration into the status, as the controller does [endpoint-survives].
+fn note_settings(machine: &mut TalosMachine, configuration: Option<&str>) {
     let config = configuration.and_then(|it| Config::parse(it).ok());
     let addresses = config.iter().flat_map(network::virtual_addresses);
     let status = machine.status.get_or_insert_default();
     status.virtual_addresses = addresses.map(|it| it.to_string()).collect();
+    status.cluster_settings = config.iter().flat_map(encryption::report).collect();
+    // Only the snapshot says whether there are unencrypted objects after the restore.
+    status
+        .cluster_settings
+        .retain(|entry| entry.setting != encryption::IDENTITY);
 }
 
 /// Returns the object of a machine at its current address.

@@ -2,9 +2,10 @@
 
 use super::error::ConfigError;
 use super::redact;
-use ichor_core::config::configuration::Objects;
+use ichor_core::config::configuration::{ConfigurationError, Objects};
+use ichor_core::config::encryption::COMPLETE_BUNDLE;
 use ichor_core::config::patch_text::concealed_from_reader;
-use ichor_machineconfig::{Config, Difference, Secrets, protected_changes};
+use ichor_machineconfig::{Config, Difference, Issuers, Secrets};
 
 /// Renders the configuration of a machine. `current` is the one that it runs, if it was read. Without `secrets`, placeholders take their
 /// place. Like the controller, it keeps settings that Ichor does not know [keep-unknown-documents].
@@ -14,6 +15,15 @@ pub fn render(
     secrets: Option<&Secrets>,
 ) -> Result<Config, ConfigError> {
     let config = render_known(objects, current, secrets)?;
+    if secrets.is_some()
+        && let Some((runs, rendered)) = current.and_then(Issuers::of).zip(Issuers::of(&config))
+        && !runs.replaced_in(&rendered).is_empty()
+    {
+        let text = format!(
+            "the secrets bundle has other token issuers than the machine. Use a complete one ({COMPLETE_BUNDLE})"
+        );
+        return Err(ConfigurationError::Unusable(text).into());
+    }
     Ok(match current {
         Some(current) => config.keep_unknown(current),
         None => config,
@@ -43,29 +53,19 @@ pub fn redacted(
     Ok(redact::write(config, &public, &objects.concealed()))
 }
 
-/// Lists the differences between the configuration that a machine runs and the rendered one. Without `secrets`, fields that contain secrets
-/// are not compared. The values of inline patches are shown, so the result is only for the user who has read `objects`.
+/// Lists the differences between the configuration that a machine runs and the rendered one. Without `secrets`, those of the machine
+/// are assumed. The values of inline patches are shown, so the result is only for the user who has read `objects`.
 pub fn compare(
     objects: &Objects,
     current: &Config,
     secrets: Option<&Secrets>,
 ) -> Result<Vec<Difference>, ConfigError> {
-    let rendered = render_known(objects, Some(current), secrets)?;
+    let secrets = secrets
+        .cloned()
+        .unwrap_or_else(|| Secrets::assumed_for(current));
+    let rendered = objects.render_complete(Some(current), &secrets)?;
     let specs = objects.patches.iter().map(|patch| &patch.spec);
-    let mut found = concealed_from_reader(specs).diff(current, &rendered);
-    if secrets.is_none() {
-        let other = objects.render_unpatched(Some(current), &Secrets::placeholders("unknown"))?;
-        let secret = protected_changes(&other, &public(objects, Some(current))?);
-        let secret: Vec<_> = secret.into_iter().map(ToString::to_string).collect();
-        found.retain(|it| !secret.iter().any(|field| is_within(&it.path, field)));
-    }
-    Ok(found)
-}
-
-/// Whether a path refers to the field or to something inside it.
-fn is_within(path: &str, field: &str) -> bool {
-    let rest = path.strip_prefix(field);
-    rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['.', '[', ':']))
+    Ok(concealed_from_reader(specs).diff(current, &rendered))
 }
 
 /// Renders the configuration without patches and with other secrets. Its texts may be shown.

@@ -15,11 +15,12 @@ use crate::runtime::clock;
 use anyhow::{Context as _, Result, anyhow, ensure};
 use ichor_core::cluster::access::endpoints;
 use ichor_core::config::configuration::Objects;
+use ichor_core::config::encryption::COMPLETE_BUNDLE;
 use ichor_core::config::patch_text::is_unread;
 use ichor_core::config::{recipe, rotation};
 use ichor_core::support::text::listed;
-use ichor_crds::{MachineRole, TalosCluster, TalosMachine, TalosRole, is_object_name};
-use ichor_machineconfig::{Config, Keys, Secrets};
+use ichor_crds::{TalosCluster, TalosMachine, TalosRole, is_object_name};
+use ichor_machineconfig::{Config, Secrets};
 use ichor_talos::Dialer;
 use jiff::SignedDuration;
 use kube::{Client, ResourceExt as _};
@@ -55,7 +56,7 @@ impl Export {
         let machines: Vec<_> = objects.machines.iter().collect();
         let answers = Answers::read(&machines, &access.credential, &secrets, dialer).await;
         let answers = answers.map_err(|error| {
-            anyhow!("{error}. Store the bundle that the cluster uses, or correct spec.endpoint")
+            anyhow!("{error}. Store the bundle that the cluster uses ({COMPLETE_BUNDLE}), or correct spec.endpoint")
         })?;
 
         let addresses = endpoints(objects.machines.iter());
@@ -83,7 +84,8 @@ impl Export {
                 .map(|it| it.text.as_str())
                 .collect::<String>(),
         );
-        export.add("secrets.yaml", plain_bundle(cluster, &secrets)?);
+        // The stored bundle may have the format of another tool.
+        export.add("secrets.yaml", secrets.to_yaml());
         export.add_declarations(&objects);
         let mut sections = Vec::new();
         for machine in &objects.machines {
@@ -193,17 +195,6 @@ impl Export {
         }
         Some(readme::section(name, objects, recipe.as_ref()))
     }
-}
-
-/// Returns the bundle in the format of `talosctl gen secrets`. The stored one may have that of another tool.
-fn plain_bundle(cluster: &TalosCluster, secrets: &Secrets) -> Result<String> {
-    let config = recipe::generated(
-        cluster,
-        MachineRole::ControlPlane,
-        &cluster.spec.kubernetes_version,
-        secrets,
-    )?;
-    Keys::bundle_in(&config).map_err(|field| anyhow!("the secrets bundle has no {field}"))
 }
 
 /// Returns the host name of a machine if that is a safe and unique name for a file, and otherwise its UUID.

@@ -55,7 +55,7 @@ pub(super) fn section(name: &str, objects: &Objects, recipe: Option<&Recipe<'_>>
         ),
         Some(recipe) => ("", generate(name, objects, recipe)),
         None => (
-            "talosctl cannot generate this configuration, so edit its file.\n\n",
+            "talosctl cannot generate this configuration, so edit its file, and copy that for a new machine.\n\n",
             String::new(),
         ),
     };

@@ -21,6 +21,7 @@ const KEYS: &[&[&str]] = &[
     &["certs", "k8sserviceaccount", "key"],
     &["secrets", "aescbcencryptionsecret"],
     &["secrets", "bootstraptoken"],
+    &["secrets", "encryptionconfig"],
     &["secrets", "secretboxencryptionsecret"],
     &["trustdinfo", "token"],
     // A machine configuration.

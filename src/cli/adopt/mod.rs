@@ -97,6 +97,16 @@ async fn write(
         screen.print_last(&[Line::step(Label::Failed, text)]);
     }
     let plan = written?;
+    screen.show_spinner("waiting for the controller to compare the machines");
+    let unmatched = Box::pin(adopt::unmatched(client, &plan)).await;
+    screen.clear_spinner();
+    if let Some(machine) = unmatched {
+        let text = format!(
+            "the controller has not compared {} yet. Until ichor machine list shows it as ready, a patch needs an acceptance",
+            machine.name
+        );
+        screen.print(&[Line::step(Label::Warning, text)])?;
+    }
     screen.print(&report::written(&plan))?;
     Ok(outcome(&plan))
 }

@@ -146,7 +146,10 @@ fn warn(backups: &[TalosEtcdBackup]) {
 pub async fn verify(args: &VerifyArgs) -> Result<Outcome> {
     let mut snapshot = args.snapshot.find(&args.kube).await?;
     let objects = Saved::text_of(&snapshot).await?;
-    let had_objects = snapshot.record.as_ref().is_some_and(|it| it.encrypted);
+    let had_objects = snapshot
+        .record
+        .as_ref()
+        .is_some_and(|record| record.snapshot.encrypted);
     ensure!(
         objects.is_some() || !had_objects,
         "the file with the secrets bundle and the objects of {} is missing; take another snapshot",

@@ -16,6 +16,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{file, names};
 use anyhow::{Result, ensure};
+use ichor_core::backup::KEYS_UNCHECKED;
 use ichor_crds::{AGE_IDENTITY_KEY, MachineRole, NodeAddress};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
@@ -222,7 +223,7 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
             .snapshot
             .record
             .as_ref()
-            .and_then(|it| Some(it.taken_at.as_ref()?.0)),
+            .and_then(|it| Some(it.snapshot.taken_at.as_ref()?.0)),
     )
     .unless(args.yes && recovery.unchecked.is_empty());
     plan.rows = vec![
@@ -246,6 +247,13 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
     let warnings: Vec<_> = loss
         .into_iter()
         .chain(recovery.unchecked.clone())
+        .chain(
+            recovery
+                .snapshot
+                .keys()
+                .is_none()
+                .then(|| KEYS_UNCHECKED.to_owned()),
+        )
         .map(|it| Line::step(Label::Warning, it))
         .collect();
     dialogue.screen.print(&warnings)?;

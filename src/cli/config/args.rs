@@ -104,6 +104,28 @@ Exit codes:
   1  something is refused
   2  wrong usage, or an error")]
     Migrate(MigrateArgs),
+    /// Write the complete secrets bundle from the configuration of a control plane.
+    ///
+    /// Unlike talosctl gen secrets, it keeps the names of encryption keys, further keys, and the issuers of service account tokens. It needs no
+    /// cluster, and replaces no file.
+    #[command(after_long_help = "Examples:
+  # From a saved configuration
+  ichor config bundle controlplane.yaml --out complete.yaml
+
+  # From a running control plane
+  talosctl -n 10.5.0.2 get machineconfig v1alpha1 -o jsonpath='{.spec}' | ichor config bundle - --out complete.yaml")]
+    Bundle(BundleArgs),
+}
+
+/// The flags of `ichor config bundle`.
+#[derive(Debug, Args)]
+pub struct BundleArgs {
+    /// The configuration of a control plane, or - for standard input.
+    #[arg(value_name = "FILE")]
+    pub config: PathBuf,
+    /// The new file for the bundle.
+    #[arg(long, value_name = "FILE")]
+    pub out: PathBuf,
 }
 
 /// Arguments of `ichor config migrate`.

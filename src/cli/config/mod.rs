@@ -2,6 +2,7 @@
 //! and `ichor config patch` makes one change at its end, so a signal ends them directly.
 
 mod args;
+mod bundle;
 mod forecast;
 mod migrate;
 mod patch;
@@ -31,6 +32,7 @@ use std::process::ExitCode;
 pub fn main(command: &ConfigCommand) -> ExitCode {
     let (ended, failure) = match command {
         ConfigCommand::Render(args) => (super::block_on(render::render(args)), 1),
+        ConfigCommand::Bundle(args) => (bundle::bundle(args), 1),
         ConfigCommand::Diff(args) => (super::block_on(diff(args)), 2),
         ConfigCommand::Validate(args) => (super::block_on(validate::validate(args)), 2),
         ConfigCommand::Migrate(args) => (super::block_on(migrate::migrate(args)), 2),

@@ -5,8 +5,9 @@ use crate::access::store::{Store, encrypt};
 use crate::access::{Managed, Source, owner};
 use crate::controller::restored::mark;
 use anyhow::{Result, anyhow};
-use ichor_core::backup::{objects_of, record_of};
+use ichor_core::backup::{Record, objects_of, record_of};
 use ichor_crds::{ActiveSnapshot, Snapshot, TalosEtcdBackup};
+use ichor_machineconfig::Keys;
 use tokio::sync::mpsc;
 
 impl Backups {
@@ -26,10 +27,8 @@ impl Backups {
                 .as_ref()
                 .map(|it| it.recipients.as_slice()),
         );
-        let owner = owner(
-            &cluster.bundle,
-            &*self.services.clusters.secrets(&cluster.object).await?,
-        )?;
+        let secrets = self.services.clusters.secrets(&cluster.object).await?;
+        let owner = owner(&cluster.bundle, &secrets)?;
         anyhow::ensure!(
             recipients.is_none_or(|it| !it.is_empty()),
             "spec.encryption has no recipient"
@@ -50,7 +49,7 @@ impl Backups {
             .machines
             .impact_of_restore(&cluster.name)
             .await;
-        let record = Snapshot {
+        let snapshot = Snapshot {
             lost_in_restore: impact.map(|it| it.for_record()),
             name: name.clone(),
             taken_at: active.started_at.clone(),
@@ -60,14 +59,18 @@ impl Backups {
             revision: content.revision,
             encrypted: recipients.is_some(),
             cluster_id: Some(owner.cluster_id),
-            encryption_key_hash: owner.key_hash,
+            encryption_key_hash: Keys::of_bundle(&secrets).encryption_hash(),
             talos_version,
             kubernetes_version,
+        };
+        let record = Record {
+            snapshot,
+            encryption: source.keys().await,
         };
         store
             .write(&record_of(name), serde_json::to_vec_pretty(&record)?)
             .await?;
-        Ok(record)
+        Ok(record.snapshot)
     }
 
     /// Removes the mark that this process has set. If it stays, the next leader holds all objects.

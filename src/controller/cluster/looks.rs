@@ -157,3 +157,17 @@ pub async fn cilium(
     };
     Ok((found.await.map_err(|it| it.to_string())?, control_plane))
 }
+
+/// Returns the names of the cluster's Nodes.
+pub async fn nodes(services: Arc<Services>, cluster: String) -> Result<Vec<String>, String> {
+    let cluster = services
+        .machines
+        .visited(&cluster)
+        .await
+        .map_err(ReadError::message)?;
+    services
+        .machines
+        .node_names(&cluster)
+        .await
+        .map_err(|error| error.to_string())
+}

@@ -18,11 +18,13 @@ use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::backup::wiped::{self, EtcdState};
 use ichor_core::cilium::{self, ControlPlane, Found};
-use ichor_core::cluster::{Secrets, add_health, affects_health, notices, report, versions};
+use ichor_core::cluster::{
+    Secrets, add_health, affects_health, notices, report, unmanaged, unmanaged_nodes, versions,
+};
 use ichor_core::cluster::{database, vip};
 use ichor_core::config::rotation;
 use ichor_core::git::{pruned, quiet, tools::Tool};
-use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
+use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash, node_of};
 use ichor_core::operations::{blocked, is_over, reboot_policy};
 use ichor_core::policies::{self, POLICIES};
 use ichor_core::support::text::remote;
@@ -53,6 +55,9 @@ const WORKERS: u16 = 1;
 #[group(id = "cluster")]
 pub struct Args {}
 
+/// Time between two readings of the Nodes, while some have no machine.
+const NODES_AGAIN: Duration = Duration::from_mins(1);
+
 /// Name of the controller in metrics.
 pub const NAME: &str = TalosCluster::NAME;
 
@@ -64,6 +69,7 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         move || metrics.count(&clusters.all())
     });
     let (manifests, cilium) = (Looks::new(), Looks::new());
+    let nodes = Looks::new();
     let reconciler = ClusterReconciler {
         api: manager.api(),
         events: manager.events.clone(),
@@ -74,6 +80,7 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
         new_operations: manager.api(),
         manifests: Arc::clone(&manifests),
         cilium: Arc::clone(&cilium),
+        nodes: Arc::clone(&nodes),
         known: Memory::default(),
         since: clock::now(),
         services: Arc::clone(services),
@@ -81,6 +88,7 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
     let waker = manager.add(Arc::new(reconciler), WORKERS);
     manifests.waker.get_or_init(|| waker.clone());
     cilium.waker.get_or_init(|| waker.clone());
+    nodes.waker.get_or_init(|| waker.clone());
     let has_advanced = |before: &TalosOperation, now: &TalosOperation| {
         is_over(before) != is_over(now)
             || EtcdState::after(before) != EtcdState::after(now)
@@ -134,6 +142,7 @@ fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
     versions(before) != versions(now)
         || affects_health(before, now)
         || old_etcd != new_etcd
+        || node_of(before) != node_of(now)
         || reboot_policy::affects_policy(before, now)
         || old_vips.ne(new_vips)
         || keys_hash(before) != keys_hash(now)
@@ -165,6 +174,7 @@ struct ClusterReconciler {
     new_operations: Api<TalosOperation>,
     manifests: Arc<Looks<Vec<ManifestObject>>>,
     cilium: Arc<Looks<(Found, ControlPlane)>>,
+    nodes: Arc<Looks<Vec<String>>>,
     /// The clusters that this process has seen without an automatic handover, and when it began.
     known: Memory<()>,
     since: Timestamp,
@@ -183,6 +193,7 @@ impl Reconciler for ClusterReconciler {
             // It was deleted, or cannot be decoded.
             self.manifests.forget(name);
             self.cilium.forget(name);
+            self.nodes.forget(name);
             self.known.forget(name);
             return Ok(Next::OnEvent);
         };
@@ -229,6 +240,9 @@ impl ClusterReconciler {
         let source = ichor_core::cluster::manifests::source(approved.iter().copied())
             .filter(|it| is_usable && cluster.is_managed() && is_running(it));
         let seen = source.and_then(|it| self.read_objects(&mut status, &cluster, it, &operations));
+        if source.is_some() && !cluster.spec.bootstrap {
+            self.read_nodes(&mut status, &cluster, &machines);
+        }
         let latest = match reboot_policy::unconfirmed(&cluster, &operations) {
             Some(name) => self.new_operations.get_opt(name).await?,
             None => None,
@@ -260,6 +274,9 @@ impl ClusterReconciler {
             || wiped::deleted_restore(&status).is_some()
         {
             again = again.min(self.services.recheck);
+        }
+        if unmanaged_nodes(&status).is_some() {
+            again = again.min(NODES_AGAIN);
         }
         let next = Next::After(again);
         status::write(&self.api, &self.events, &**cluster, status, next).await?;
@@ -326,6 +343,40 @@ impl ClusterReconciler {
         let state = digest((state, cluster.metadata.generation));
         let read = || looks::cilium(services(), name.clone(), source.clone());
         self.cilium.look(name.clone(), (state, again), read)
+    }
+
+    /// Reports the Nodes that an adoption has left out, or that have joined without Ichor.
+    fn read_nodes(
+        &self,
+        status: &mut TalosClusterStatus,
+        cluster: &TalosCluster,
+        machines: &[&TalosMachine],
+    ) {
+        let Some(own) = unmanaged::own_nodes(machines) else {
+            return;
+        };
+        let state = digest((&cluster.metadata.uid, &own));
+        let read = || looks::nodes(Arc::clone(&self.services), cluster.name_any());
+        if let Some(Ok(nodes)) = self
+            .nodes
+            .look(
+                cluster.name_any(),
+                (state, Self::nodes_interval(status)),
+                read,
+            )
+            .as_deref()
+        {
+            unmanaged::report(status, cluster, nodes, &own, clock::now());
+        }
+    }
+
+    /// Nodes are not watched, and the report must end soon after a person has deleted or reclaimed one.
+    fn nodes_interval(status: &TalosClusterStatus) -> Duration {
+        if unmanaged_nodes(status).is_some() {
+            NODES_AGAIN
+        } else {
+            AGAIN
+        }
     }
 
     /// Whether this process has seen the creation of the cluster, or has seen it without an automatic handover.

@@ -3,8 +3,7 @@
 use super::case::{Case, rule};
 use serde_json::{Value, json};
 
-const FIXED_NETWORK: &str =
-    "the networks of a cluster with machines cannot change; create another cluster";
+const FIXED_NETWORK: &str = "the networks of a cluster with machines cannot change; leave it with ichor cluster leave, edit the machines with talosctl, and adopt it again";
 
 const FIXED_BOOTSTRAP: &str = "bootstrap cannot change after creation; create another cluster";
 

@@ -27,6 +27,7 @@ const SHOWN_ELSEWHERE = [
   "RolloutBlocked",
   "VersionsDiffer",
   "ManifestsDiffer",
+  "UnmanagedNodes",
 ];
 
 export function ClusterPage({ name }: { name: string }): JSX.Element {

@@ -4,6 +4,7 @@ use super::state::{ChangeState, Failure, try_again};
 use super::{tries, verdict};
 use crate::cluster::vip;
 use crate::config::configuration::{Update, hash};
+use crate::config::encryption::COMPLETE_BUNDLE;
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
 use crate::machines::change::reboot::recorded;
 use crate::machines::change::settings::learned;
@@ -13,7 +14,7 @@ use crate::support::text::{LINE_MAX, listed, namespace_flag, shorten};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
 use ichor_machineconfig::network::virtual_addresses;
-use ichor_machineconfig::{Config, Effect};
+use ichor_machineconfig::{Config, Effect, Keys};
 use kube::ResourceExt;
 
 /// Maximum number of changes in a status.
@@ -35,16 +36,22 @@ pub(crate) fn is_drift(facts: &Facts, update: &Update) -> bool {
 }
 
 /// `BundleDiffers`: with other keys, a cluster cannot read its Secrets, or its members do not trust each other. Drift is corrected only while a
-/// control plane still has the keys of the bundle.
+/// control plane still has the keys of the bundle. Drift of the encryption or the issuers is never corrected, because Secrets and tokens may
+/// depend on it.
 pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
     let others = facts.control_planes.iter().map(|other| &***other);
     let is_rotated = keys_differ(facts.keys.as_deref(), others.chain([&facts.machine]));
-    if update.risks.keys.is_empty() || (is_drift(facts, update) && !is_rotated) {
+    let is_in_use = update
+        .risks
+        .keys
+        .iter()
+        .any(|field| Keys::protects_data(field));
+    if update.risks.keys.is_empty() || (is_drift(facts, update) && !is_rotated && !is_in_use) {
         return None;
     }
     let text = format!(
-        "Secret {} has other values than the machine for {}. Ichor never replaces keys: store the bundle that the cluster uses",
+        "Secret {} has other values than the machine for {}. Ichor never replaces keys: store the bundle that the cluster uses ({COMPLETE_BUNDLE}), or repair the machine with talosctl",
         facts.cluster.as_ref().ok()?.spec.secrets_bundle_ref.name,
         update.risks.keys.join(", ")
     );

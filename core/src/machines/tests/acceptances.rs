@@ -294,22 +294,52 @@ fn with_keys(number: u8, keys: &str) -> Stored {
 
 #[test]
 fn other_keys_are_sent_only_to_correct_drift_of_one_machine() {
-    for (is_drift, others, want) in [
-        (false, "bundle", reason::BUNDLE_DIFFERS),
-        (false, "other", reason::BUNDLE_DIFFERS),
-        (true, "other", reason::BUNDLE_DIFFERS),
-        (true, "bundle", reason::DRIFT_CORRECTED),
+    let token = "trustdinfo.token";
+    for (field, is_drift, others, want) in [
+        (token, false, "bundle", reason::BUNDLE_DIFFERS),
+        (token, false, "other", reason::BUNDLE_DIFFERS),
+        (token, true, "other", reason::BUNDLE_DIFFERS),
+        (token, true, "bundle", reason::DRIFT_CORRECTED),
+        (
+            "secrets.encryptionconfig",
+            true,
+            "bundle",
+            reason::BUNDLE_DIFFERS,
+        ),
     ] {
         let mut facts = member(joined("worker"), "", SYSCTL);
         let Comparison::Update(update) = &mut upkeep(&mut facts).comparison else {
             panic!("no update");
         };
-        update.risks.keys = vec!["trustdinfo.token"];
+        update.risks.keys = vec![field];
         let hash = update.rendered.hash().to_owned();
         facts.machine.status.get_or_insert_default().applied_hash = is_drift.then_some(hash);
         facts.keys = Some("bundle".to_owned());
         facts.control_planes = vec![with_keys(2, others)];
         assert_eq!(outcome(&facts).1, want, "{is_drift} {others}");
+    }
+}
+
+#[test]
+fn a_new_control_plane_needs_the_encryption_of_each_that_responds() {
+    for (role, responds, is_held) in [
+        ("controlplane", true, true),
+        ("controlplane", false, false),
+        ("worker", true, false),
+    ] {
+        let mut other = (**with_keys(2, "bundle")).clone();
+        let status = other.status.get_or_insert_default();
+        status.cluster_settings = vec![Acceptance::new("encryptionKeys", "0123456789ab")];
+        if !responds {
+            for condition in &mut status.conditions {
+                condition.reason = reason::TALOS_CONNECT_FAILED.to_owned();
+            }
+        }
+        let mut new = facts(machine(5, role), in_maintenance(5));
+        new.control_planes = vec![with_keys(3, "bundle"), stored(other)];
+        let differs = !matches!(plan(&new), Plan::Configure(_))
+            && ready(&reported(&new).status).1 == reason::BUNDLE_DIFFERS;
+        assert_eq!(differs, is_held, "{role} {responds}");
     }
 }
 

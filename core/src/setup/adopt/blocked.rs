@@ -29,8 +29,8 @@ pub enum Cause {
     Differs {
         /// The settings that differ.
         paths: Vec<String>,
-        /// Why no patch can set them.
-        why: &'static str,
+        /// The remedies.
+        why: String,
     },
     /// The stored objects do not give its configuration, but they would with more patches.
     Undescribed {

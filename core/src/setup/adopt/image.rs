@@ -21,7 +21,8 @@ pub(super) fn describe_cluster(spec: &mut TalosClusterSpec, model: &Member, memb
     spec.image_factory = factory
         .filter(|_| host != PUBLIC_FACTORY)
         .filter(is_plain)
-        .map(str::to_owned);
+        .map(str::to_owned)
+        .or(spec.image_factory.take());
     // A machine whose image cannot be named would inherit that of the cluster.
     let all_have_names = members.iter().all(|it| name(it, spec).is_some());
     if is_default(model) || !all_have_names {

@@ -6,8 +6,10 @@
 mod blocked;
 mod cluster;
 mod image;
+mod notes;
 mod own;
 mod patches;
+mod remedies;
 mod render;
 mod specs;
 #[cfg(test)]
@@ -18,6 +20,7 @@ pub use blocked::{Blocked, Cause};
 pub use own::OwnFile;
 pub use patches::Derived;
 
+use crate::config::lifetime::Lifetime;
 use crate::support::version::Minor;
 use ichor_crds::{
     ADOPTED, Acceptance, AccessMode, BootImage, IdentityMatch, MachineIdentity, MachineRole,
@@ -96,10 +99,10 @@ impl Input<'_> {
         stored.filter(|it| self.only_adds || it.is_managed())
     }
 
-    /// Returns the entries that allow an untested Talos after the adoption.
+    /// Returns `spec.accept` after the adoption. A consent to one change was given for other objects.
     fn accepted(&self) -> Vec<Acceptance> {
         let stored = self.stored.cluster.iter().flat_map(|it| &it.spec.accept);
-        let stored = stored.filter(|it| it.setting == Acceptance::UNTESTED_TALOS);
+        let stored = stored.filter(|entry| Lifetime::of(entry) == Lifetime::Standing);
         let given = self.untested_talos.filter(|_| self.fixed().is_none());
         let all: BTreeSet<&Acceptance> = stored.chain(given).collect();
         all.into_iter().cloned().collect()
@@ -168,7 +171,6 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
         return Err(blocked);
     };
     let (mut patches, mut notes) = own::keep(input, &renderer, &cluster, &members, fixed.is_none());
-    notes.extend(unknown_settings(input));
     // The settings that are derived are those that the files leave over.
     let files: Vec<_> = patches.iter().map(Derived::with_text).collect();
     let kept: Vec<_> = kept.iter().copied().chain(&files).collect();
@@ -184,6 +186,13 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
             Err(cause) => blocked.push(Blocked::of(member, cause)),
         }
     }
+    let describable: Vec<&Member> = described.iter().map(|one| one.member).collect();
+    notes.extend(notes::about(input, &describable));
+    notes.extend(
+        described
+            .iter_mut()
+            .filter_map(|one| specs::hold_if_outdated(&cluster, one)),
+    );
     let derived = patches::share(input, &kept, &mut described, fixed.is_none());
     let own = patches::by_machine(&derived);
     let mut machines = Vec::new();
@@ -192,7 +201,8 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     } in described
     {
         let own = own.get(&machine.name_any()).map_or(&[][..], Vec::as_slice);
-        let verified = renderer.verify(&cluster, member, &machine, own);
+        let verified = patches::check_sizes(member, own)
+            .and_then(|()| renderer.verify(&cluster, member, &machine, own));
         let cause = match verified {
             Ok(()) if input.only_adds && !own.is_empty() => Some(Cause::undescribed(own)),
             other => other.err(),
@@ -370,14 +380,4 @@ fn obstacle(
     (stored.spec.identity.compare(identity) != IdentityMatch::Same).then(|| {
         format!("TalosMachine {uuid} has another serial number or other MAC addresses; if parts were replaced, delete it")
     })
-}
-
-fn unknown_settings(input: &Input<'_>) -> Vec<String> {
-    let unknown = input.members.iter();
-    let unknown = unknown.flat_map(|it| it.config.unknown_settings());
-    let paths: BTreeSet<String> = unknown.map(|setting| setting.path).collect();
-    let notes = paths.into_iter().map(|path| {
-        format!("this version of Ichor does not know {path}. Machines keep it, but new machines do not get it")
-    });
-    notes.collect()
 }

@@ -79,6 +79,17 @@ struct Keeper<'a> {
 impl Keeper<'_> {
     /// Returns the patches for a file: usually one, and more if its machines are no single target.
     fn keep(&mut self, file: &OwnFile, priority: i32) -> Result<Vec<Derived>, String> {
+        if file.text.len() > patches::TEXT_MAX {
+            return Err(format!(
+                "a patch may have at most {} KiB",
+                patches::TEXT_MAX >> 10
+            ));
+        }
+        // talhelper substitutes variables, so its users double the dollar sign.
+        let file = &OwnFile {
+            text: file.text.replace("$$patch", "$patch"),
+            path: file.path.clone(),
+        };
         let patch = Patch::parse(&file.text).map_err(|it| it.without_names())?;
         let is_secret = self.may_be_secret(&patch) || has_secret_comment(&file.text);
         let (mut matched, mut settings) = (Vec::new(), HashSet::<Setting>::new());
@@ -147,7 +158,7 @@ impl Keeper<'_> {
             let patched = patch.apply_skipping(base.clone()).ok()?;
             Some(derive(&base, &patched))
         });
-        settings.is_none_or(|it| it.iter().any(Setting::may_be_secret))
+        settings.is_none_or(|it| it.iter().any(Setting::looks_secret))
     }
 }
 

@@ -2,7 +2,9 @@
 //! the patch of one machine.
 
 use super::topics::{self, ABSENT, LINKS, Reach};
-use super::{Described, Input};
+use super::{Cause, Described, Input, Member};
+use crate::support::text::listed;
+use ichor_crds::text::quoted;
 use ichor_crds::{
     ADOPTED, LocalReference, MachineRole, MachineTarget, PatchSecretRef, TalosCluster,
     TalosConfigPatch, TalosConfigPatchSpec, TalosMachine, node_name,
@@ -16,6 +18,8 @@ use std::fmt;
 const FIRST_PRIORITY: i32 = -100;
 /// The highest priority in the CRD.
 pub(super) const PRIORITY_MAX: i32 = 1000;
+/// Maximum size of a patch in bytes, also in a Secret.
+pub(super) const TEXT_MAX: usize = 512 << 10;
 /// Maximum number of machines in a target.
 const TARGET_MAX: usize = 256;
 
@@ -109,10 +113,25 @@ pub(super) fn share(
     };
     let roles = [MachineRole::ControlPlane, MachineRole::Worker].map(of_role);
     let mut groups: BTreeMap<Key, (Vec<usize>, Vec<Setting>)> = BTreeMap::new();
+    let deletions: Vec<Setting> = owners
+        .keys()
+        .flatten()
+        .filter(|setting| setting.is_deletion())
+        .cloned()
+        .collect();
     for (unit, machines) in owners {
-        let Some((topic, reach)) = unit.first().map(topics::of) else {
+        let Some((topic, mut reach)) = unit.first().map(topics::of) else {
             continue;
         };
+        // A new machine that keeps a default must not get its other form.
+        for deletion in &deletions {
+            if unit
+                .iter()
+                .any(|setting| !setting.is_deletion() && setting.is_other_form_of(deletion))
+            {
+                reach = reach.min(topics::of(deletion).1);
+            }
+        }
         let is_secret = unit.iter().any(Setting::may_be_secret);
         for (scope, machines) in scopes(&machines, reach, &roles) {
             let (level, topic) = match &scope {
@@ -142,6 +161,55 @@ pub(super) fn share(
     groups
         .map(|(key, (machines, settings))| writer.patch(&key, &machines, settings))
         .collect()
+}
+
+/// Fails if admission would refuse a patch of a member for its size.
+pub(super) fn check_sizes(member: &Member, patches: &[&Derived]) -> Result<(), Cause> {
+    let size = |patch: &Derived| {
+        patch
+            .secret
+            .as_ref()
+            .unwrap_or(&patch.object.spec.patch)
+            .len()
+    };
+    let Some(patch) = patches.iter().find(|patch| size(patch) > TEXT_MAX) else {
+        return Ok(());
+    };
+    let limit = format!(
+        "need a patch of {} KiB, and the limit is {} KiB",
+        size(patch).div_ceil(1024),
+        TEXT_MAX >> 10
+    );
+    let mut manifests = Vec::new();
+    for document in member.config.documents() {
+        let old = document.value()["cluster"]["inlineManifests"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        manifests.extend(old.filter_map(|manifest| manifest["name"].as_str()));
+        if document.kind() == "KubeInlineManifestConfig" {
+            manifests.extend(document.name());
+        }
+    }
+    let names: Vec<String> = manifests.iter().map(|name| quoted(name, 64)).collect();
+    Err(Cause::Other(
+        if patch
+            .paths
+            .iter()
+            .any(|path| path.to_lowercase().contains("inlinemanifest"))
+        {
+            format!(
+                "its inline manifests {} {limit}. Give each that fits as a file of its own with --patches. Manage larger ones with Helm or Git, and remove \
+             them with talosctl edit machineconfig, which deletes none of their objects",
+                listed(&names)
+            )
+        } else {
+            format!(
+                "its settings {} {limit}. Split them into smaller files, and give these with --patches",
+                listed(&patch.paths)
+            )
+        },
+    ))
 }
 
 /// Returns the priority after those of the cluster's patches that stay.

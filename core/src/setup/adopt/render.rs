@@ -1,16 +1,16 @@
 //! Renders a member from planned and stored objects, and compares the result with what it runs.
 
-use super::{Cause, Derived, Described, Input, Member, patches, specs};
-use crate::config::configuration::{ConfigurationError, Objects};
+use super::{Cause, Derived, Described, Input, Member, patches, remedies, specs};
+use crate::config::configuration::Objects;
 use crate::config::target::applies;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine};
-use ichor_machineconfig::{Config, Setting, derive, patch_text, protected_changes};
+use ichor_machineconfig::{
+    Circumstances, Config, Patch, Protected, Setting, contract_of, derive, patch_text,
+    protected_changes, sample,
+};
 use kube::ResourceExt;
 use std::collections::HashMap;
 
-const PROTECTED: &str = "No patch may change these: they come from the secrets bundle, the TalosCluster or its contract. Make them equal to those of the control planes with talosctl edit machineconfig";
-const NEWER: &str = "It was generated for Talos 1.14 or later, but the cluster's contract is older, and one TalosCluster cannot have both formats. Generate it again with talosctl gen config --with-secrets and the contract as --talos-version, and apply that";
-const OLDER: &str = "It was generated for Talos 1.13 or earlier, but the cluster's contract is newer, and one TalosCluster cannot have both formats. Generate it again with talosctl gen config --with-secrets and the contract as --talos-version, and apply that";
 const UNEXPRESSED: &str =
     "No patch gives these values. Change them with talosctl edit machineconfig";
 
@@ -130,44 +130,51 @@ impl<'a> Renderer<'a> {
         member: &Member,
         machine: &TalosMachine,
     ) -> Result<Vec<Setting>, Cause> {
-        let base = self.base(cluster, member, machine);
-        let base = base.map_err(|error| Cause::Other(error.to_string()))?;
-        Ok(derive(&base, &member.config))
+        let (base, target) = self.base(cluster, member, machine)?;
+        Ok(derive(&base, &target))
     }
 
+    /// Returns the render of a member without new patches, and what it runs. Both have the places of the contract, because patches apply
+    /// before the keys follow the machine [protect-values].
     fn base(
         &self,
         cluster: &TalosCluster,
         member: &Member,
         machine: &TalosMachine,
-    ) -> Result<Config, ConfigurationError> {
-        let objects = self.objects(cluster, machine);
-        objects.render(Some(&member.config), self.input.secrets)
+    ) -> Result<(Config, Config), Cause> {
+        let mut runs = member.config.clone();
+        if let Some(contract) = sample(contract_of(&cluster.spec), !runs.is_worker()) {
+            runs = runs.placed_like(&contract);
+        }
+        let base = self
+            .objects(cluster, machine)
+            .render(Some(&runs), self.input.secrets);
+        let base = base.map_err(|error| Cause::Other(error.to_string()))?;
+        let runs = member.config.clone().placed_like(&base);
+        Ok((base, runs))
     }
 
     fn compare(&self, objects: &Objects, member: &Member) -> Result<(), Cause> {
-        let error = match objects.update(&member.config, self.input.secrets) {
+        let other_cause = match objects.update(&member.config, self.input.secrets) {
             Ok(update) if update.differences.is_empty() => return Ok(()),
-            Ok(update) => {
-                let paths = update.differences.into_iter().map(|it| it.path).collect();
-                let why = UNEXPRESSED;
-                return Err(Cause::Differs { paths, why });
-            }
-            Err(error) => error,
+            Ok(update) => Cause::Differs {
+                paths: update.differences.into_iter().map(|it| it.path).collect(),
+                why: UNEXPRESSED.to_owned(),
+            },
+            Err(error) => Cause::Other(error.to_string()),
         };
-        let base = self.base(&objects.cluster, member, &objects.machine);
-        let base = base.map_err(|_| Cause::Other(error.to_string()))?;
-        let paths = protected_changes(&base, &member.config).into_iter();
-        let paths: Vec<_> = paths.map(ToString::to_string).collect();
-        if paths.is_empty() {
-            return Err(Cause::Other(error.to_string()));
+        let (base, runs) = self.base(&objects.cluster, member, &objects.machine)?;
+        let blocking = forbidden_changes(objects, &base, &runs);
+        let rendered = base.placed_like(&member.config);
+        let mut fields = protected_changes(&rendered, &member.config);
+        // The message names the places that the machine has.
+        fields.retain(|field| {
+            field.is_from_bundle() || blocking.iter().any(|other| other.name() == field.name())
+        });
+        if fields.is_empty() {
+            return Err(other_cause);
         }
-        let why = match [&member.config, &base].map(has_keys_in_documents) {
-            [true, false] => NEWER,
-            [false, true] => OLDER,
-            _ => PROTECTED,
-        };
-        Err(Cause::Differs { paths, why })
+        Err(remedies::of_protected(&fields, &member.config, &rendered))
     }
 
     fn objects(&self, cluster: &TalosCluster, machine: &TalosMachine) -> Objects {
@@ -190,8 +197,21 @@ impl<'a> Renderer<'a> {
     }
 }
 
-/// Since contract v1.14, the keys of Kubernetes are in documents of their own, and no patch may move them.
-fn has_keys_in_documents(config: &Config) -> bool {
-    let mut documents = config.documents().iter();
-    documents.any(|it| it.kind() == "KubeAPIServerCAConfig")
+/// Returns the protected fields that differ, except those that a patch for this machine may set, such as its host name.
+fn forbidden_changes(objects: &Objects, base: &Config, runs: &Config) -> Vec<&'static Protected> {
+    let stored = patches::trial(
+        &objects.cluster,
+        &objects.machine,
+        patch_text(&derive(base, runs)),
+    );
+    let Ok(trial) = Patch::parse(&stored.spec.patch).and_then(|patch| patch.try_on(base)) else {
+        return protected_changes(base, runs);
+    };
+    let forbidden = trial.forbidden(&Circumstances {
+        patch: &stored.spec,
+        cluster: Some(&objects.cluster.spec),
+        has_hostname: objects.machine.spec.hostname.is_some(),
+        may_read_bundle: true,
+    });
+    forbidden.iter().map(|change| change.field).collect()
 }

@@ -1,14 +1,14 @@
 //! Finds the specs of a cluster and of its machines in their configurations.
 
-use super::{Cause, Input, Member, image};
+use super::{Cause, Described, Input, Member, image};
 use crate::config::configuration::kubernetes_version;
-use crate::support::version::Minor;
+use crate::support::version::{Minor, is_older};
 use ichor_crds::{
     ADOPTED, Approval, CniProvider, CniSettings, DrainSettings, Install, LocalReference,
     MachineAddressing, MachineNetwork, MachineRole, Network, Route, TalosCluster, TalosClusterSpec,
-    TalosMachine, TalosMachineSpec, is_object_name, kubelet_may_set,
+    TalosMachine, TalosMachineSpec, UpgradePolicy, is_object_name, kubelet_may_set,
 };
-use ichor_machineconfig::{Config, is_label_key, is_label_value, network};
+use ichor_machineconfig::{Config, is_label_key, is_label_value, network, without_variant};
 use kube::ResourceExt;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
@@ -37,7 +37,7 @@ pub(super) const OF_CLUSTER: [fn(&mut TalosClusterSpec, &Config); 3] = [
 pub(super) const OF_MACHINE: [fn(&mut TalosMachineSpec, &Member, &SharedLabels); 3] = [
     |spec, member, _| spec.hostname = hostname(&member.config),
     |spec, member, _| spec.network = link(member),
-    |spec, member, shared| spec.labels = shared.others(member),
+    |spec, member, shared| spec.labels.extend(shared.others(member)),
 ];
 
 /// Returns a cluster without optional settings. It keeps the policies of the stored one.
@@ -60,18 +60,8 @@ pub(super) fn plain(
     let mut spec: TalosClusterSpec = serde_json::from_value(required).ok()?;
     spec.drain = Some(DrainSettings::of_new_cluster());
     spec.wait_for_storage = Some(true);
-    if let Some(stored) = input.stored.cluster.as_ref().map(|it| it.spec.clone()) {
-        spec.control_plane = stored.control_plane;
-        spec.drift_policy = stored.drift_policy;
-        spec.reboot_policy = stored.reboot_policy;
-        spec.drain = stored.drain;
-        spec.wait_for_storage = stored.wait_for_storage.or(spec.wait_for_storage);
-        spec.paused = stored.paused;
-        spec.power_cut = stored.power_cut;
-        spec.discovery = stored.discovery;
-        spec.cni = stored
-            .cni
-            .filter(|it| it.provider == Some(CniProvider::Cilium));
+    if let Some(stored) = &input.stored.cluster {
+        spec = with_stored(spec, stored.spec.clone());
     }
     let count = i32::try_from(control_planes.len()).ok()?;
     let limit = spec.control_plane.as_ref().and_then(|it| it.max);
@@ -90,6 +80,51 @@ pub(super) fn plain(
     Some(cluster)
 }
 
+/// Keeps all of a stored spec that no machine can tell, so that a new field is kept, too.
+fn with_stored(found: TalosClusterSpec, stored: TalosClusterSpec) -> TalosClusterSpec {
+    TalosClusterSpec {
+        endpoint: found.endpoint,
+        talos_version: found.talos_version,
+        kubernetes_version: found.kubernetes_version,
+        kubernetes_access: found.kubernetes_access,
+        contract_patches: None,
+        install_image: None,
+        schematic: None,
+        cert_sans: Vec::new(),
+        allow_scheduling_on_control_planes: None,
+        cni: stored
+            .cni
+            .filter(|cni| cni.provider == Some(CniProvider::Cilium)),
+        wait_for_storage: stored.wait_for_storage.or(found.wait_for_storage),
+        ..stored
+    }
+}
+
+/// Keeps the upgrade policy from starting for a machine that runs an older version than its cluster. Returns a note if it does.
+pub(super) fn hold_if_outdated(
+    cluster: &TalosCluster,
+    described: &mut Described<'_>,
+) -> Option<String> {
+    let Described {
+        member, machine, ..
+    } = described;
+    let spec = &cluster.spec;
+    let kubernetes = kubernetes_version(&member.config).map(without_variant);
+    let is_outdated = is_older(&member.talos_version, &spec.talos_version)
+        || kubernetes.is_some_and(|runs| is_older(runs, &spec.kubernetes_version));
+    if spec.upgrade_policy != Some(UpgradePolicy::Automatic)
+        || !is_outdated
+        || machine.has_upgrade_hold()
+    {
+        return None;
+    }
+    machine.spec.upgrade_hold = Some("it was adopted with an older version".to_owned());
+    Some(format!(
+        "{} runs an older version than the cluster, so it gets spec.upgradeHold. Remove that field to let the policy upgrade it",
+        member.name
+    ))
+}
+
 /// Returns the approved object of a member, without optional settings. It keeps the labels and the policies of the stored one.
 pub(super) fn machine(
     input: &Input<'_>,
@@ -105,6 +140,9 @@ pub(super) fn machine(
     })?;
     image::describe_machine(&mut install, member, &cluster.spec);
     let old = stored.map(|it| &it.spec);
+    // These labels are on the Node of a worker, and not in its configuration.
+    let mut labels = old.map(|spec| spec.labels.clone()).unwrap_or_default();
+    labels.retain(|key, _| member.role() == MachineRole::Worker && !kubelet_may_set(key));
     let spec = TalosMachineSpec {
         cluster_ref: Some(LocalReference::new(input.cluster)),
         approval: Approval::Approved,
@@ -118,7 +156,7 @@ pub(super) fn machine(
         paused: old.and_then(|it| it.paused),
         upgrade_hold: old.and_then(|it| it.upgrade_hold.clone()),
         power_cycle: old.and_then(|it| it.power_cycle),
-        labels: BTreeMap::new(),
+        labels,
         taints: Vec::new(),
         maintenance_fingerprint: None,
         adopted: true,

@@ -1,5 +1,9 @@
 //! Tests of plans, with configurations of Talos's own generator [adopt-what-runs].
 
+mod keys;
+mod layouts;
+mod settings;
+
 use super::*;
 use crate::config::configuration::Objects;
 use crate::config::target::applies;
@@ -346,30 +350,27 @@ fn a_machine_in_docker_is_told_what_it_lacks() {
 }
 
 #[test]
-fn the_control_planes_decide_between_the_formats_before_and_since_1_14() {
-    let renewed = |contract: &str, members: &[Member], number| {
-        let mut objects = newcomer(&adopted(members), number, "worker");
-        objects.cluster.spec.version_contract = Some(contract.to_owned());
-        Member {
-            config: objects.render(None, &secrets(members)).expect("rendered"),
-            ..member(number, contract, WORKER, &[])
+fn machines_of_the_formats_before_and_since_1_14_share_a_cluster() {
+    for (own, other) in [("v1.13", "v1.14"), ("v1.14", "v1.13")] {
+        for role in ["controlplane", "worker"] {
+            let mut members = vec![member(2, own, CP, &[])];
+            let mut objects = newcomer(&adopted(&members), 3, role);
+            objects.cluster.spec.version_contract = Some(other.to_owned());
+            members.push(Member {
+                config: objects.render(None, &secrets(&members)).expect("rendered"),
+                ..member(3, other, WORKER, &[])
+            });
+            let plan = layouts::adopted_without_keys_in_patches(&members);
+            assert!(
+                plan.notes.concat().contains("need both forms"),
+                "{own} {role}"
+            );
+            for role in ["controlplane", "worker"] {
+                newcomer(&plan, 9, role)
+                    .render_first(&secrets(&members))
+                    .expect(role);
+            }
         }
-    };
-    for (own, other, want) in [
-        ("v1.13", "v1.14", "generated for Talos 1.14 or later"),
-        ("v1.14", "v1.13", "generated for Talos 1.13 or earlier"),
-    ] {
-        let mut members = vec![member(2, own, CP, &[])];
-        let workers = [3, 4].map(|number| renewed(other, &members, number));
-        members.extend(workers);
-        let plan = try_plan(&members, &secrets(&members), &Stored::default(), false).expect(own);
-        assert_eq!(plan.cluster.spec.version_contract.as_deref(), Some(own));
-        assert_eq!((plan.machines.len(), plan.blocked.len()), (1, 2));
-        let text = plan.blocked[0].to_string();
-        assert!(
-            text.contains(want) && text.contains("--talos-version"),
-            "{text}"
-        );
     }
 }
 

@@ -1001,7 +1001,9 @@ spec:
             Leases and labels contain it
           rule: size(self.metadata.name) <= 63
         - fieldPath: .spec.network
-          message: the networks of a cluster with machines cannot change; create another cluster
+          message: >-
+            the networks of a cluster with machines cannot change; leave it with ichor
+            cluster leave, edit the machines with talosctl, and adopt it again
           rule: "!has(self.status) || !has(self.status.talosVersions) || size(self.status.talosVersions) == 0 || (has(self.spec.network) == has(oldSelf.spec.network) && (!has(self.spec.network) || self.spec.network == oldSelf.spec.network))"
     served: true
     storage: true

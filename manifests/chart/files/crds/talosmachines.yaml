@@ -422,7 +422,8 @@ spec:
               clusterSettings:
                 description: >-
                   Endpoint and pod network in the configuration of a control plane. A new machine
-                  gets other ones only with an acceptance.
+                  gets other ones only with an acceptance. Further entries are digests of the
+                  encryption and the token issuers that a new control plane must have.
                 items:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:

@@ -172,7 +172,7 @@ pub(super) fn immutable_networks(snapshot: &Snapshot) -> Vec<FieldError> {
     let changed = change.filter(|(new, old)| new.network != old.network);
     let mut machines = snapshot.findings.machines.iter();
     let refused = changed.filter(|_| machines.any(|machine| machine.is_approved()));
-    let why = "the networks of a cluster with machines cannot change; create another cluster";
+    let why = "the networks of a cluster with machines cannot change; leave it with ichor cluster leave, edit the machines with talosctl, and adopt it again";
     let error = refused.map(|_| FieldError::forbidden("spec.network", why));
     error.into_iter().collect()
 }

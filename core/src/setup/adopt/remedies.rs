@@ -1,0 +1,79 @@
+//! Names the protected settings that block a machine, and the edit that mends each. No edit changes the name or the value of a key.
+
+use super::Cause;
+use crate::config::encryption::COMPLETE_BUNDLE;
+use ichor_machineconfig::{Config, Keys, Protected};
+
+const EDIT: &str = "with talosctl edit machineconfig";
+
+/// Returns the cause for a machine that `runs` other values in these fields than the `rendered` ones.
+pub(super) fn of_protected(fields: &[&Protected], runs: &Config, rendered: &Config) -> Cause {
+    let replaced = Keys::of_config(runs).replaced_in(&Keys::of_config(rendered));
+    let mut remedies = Vec::new();
+    for field in fields {
+        let remedy = remedy(field, runs, &replaced);
+        if !remedies.contains(&remedy) {
+            remedies.push(remedy);
+        }
+    }
+    Cause::Differs {
+        paths: fields.iter().map(ToString::to_string).collect(),
+        why: remedies.join(". "),
+    }
+}
+
+/// `replaced` are the fields of the bundle that have other values on the machine.
+fn remedy(field: &Protected, runs: &Config, replaced: &[&str]) -> String {
+    let path = field.to_string();
+    let has_same = |part: &str| !replaced.iter().any(|other| other.starts_with(part));
+    let is_encryption = path.contains("Encryption");
+    let is_accounts =
+        ["cluster.serviceAccount", "KubeServiceAccountConfig"].contains(&path.as_str());
+    let is_for_control_planes = is_encryption
+        || is_accounts
+        || ["cluster.aggregatorCA", "cluster.etcd.ca"].contains(&path.as_str());
+    let accepts_other_ca = path.ends_with("acceptedCAs")
+        || (path == "KubeAPIServerCAConfig" && has_same("certs.k8s."))
+        || (path == "KubeAggregatorCAConfig" && has_same("certs.k8saggregator."));
+    if is_for_control_planes && runs.is_worker() {
+        format!("A worker does not use {path}, so remove it from this machine {EDIT}")
+    } else if is_encryption || (is_accounts && has_same("certs.k8sserviceaccount.")) {
+        format!(
+            "The secrets bundle must have the encryption keys and the token issuers as the control planes run them: {COMPLETE_BUNDLE}. Pass it as \
+             --bundle, or store it if the cluster has one. If the control planes differ, first add to each what it lacks, and rename or remove no key"
+        )
+    } else if accepts_other_ca {
+        format!(
+            "It accepts a CA that is not in the secrets bundle. Finish the rotation, or if nothing uses that CA, remove it from acceptedCAs {EDIT}"
+        )
+    } else if field.is_from_bundle() {
+        "It has other keys than the secrets bundle. Check --bundle. If only this machine differs, reset it and add it as a new one".to_owned()
+    } else if path == "machine.type" {
+        format!(
+            "Set machine.type to {} {EDIT}",
+            if runs.is_worker() {
+                "worker"
+            } else {
+                "controlplane"
+            }
+        )
+    } else if path.starts_with("machine.features.") {
+        format!("Set {path} to true {EDIT}")
+    } else if path.ends_with("hostname-override") {
+        format!(
+            "Give the machine the name of its Node as its host name, and remove hostname-override {EDIT}"
+        )
+    } else if path.ends_with("encryption-provider-config") || path.contains("service-account-") {
+        format!(
+            "Move the keys from the file of {path} into KubeEtcdEncryptionConfig or KubeServiceAccountConfig of Talos 1.14, with the same names and values, and remove the argument in the same edit"
+        )
+    } else if path.ends_with("hostname") {
+        "A stored patch gives it a host name that it does not run; take the machine out of that patch".to_owned()
+    } else if field.spec.is_some() {
+        format!(
+            "A cluster has one set of networks, so give it those of the first control plane {EDIT}"
+        )
+    } else {
+        format!("No patch may change whom Kubernetes trusts, so remove {path} {EDIT}")
+    }
+}

@@ -1,0 +1,59 @@
+//! `ichor config bundle` writes the complete secrets bundle of a control plane [protect-values].
+
+use super::args::BundleArgs;
+use crate::cli::objects::remark;
+use crate::runtime::file;
+use anyhow::{Context as _, anyhow, ensure};
+use ichor_machineconfig::{Config, Keys, Secrets};
+use std::io::Write as _;
+use std::path::Path;
+use std::process::ExitCode;
+
+/// Runs the command.
+pub fn bundle(args: &BundleArgs) -> anyhow::Result<ExitCode> {
+    let out = &args.out;
+    ensure!(
+        !file::is_standard_input(out),
+        "the bundle has secrets, and must go to a file; name one"
+    );
+    ensure!(
+        !out.exists(),
+        "{} exists, and may be the only copy of its keys; name a new file",
+        out.display()
+    );
+    let name = file::name(&args.config);
+    let config =
+        Config::parse(&file::input(&args.config, "machine configuration")?).map_err(|error| {
+            anyhow!(
+                "{name} is not a machine configuration: {}. See ichor config bundle --help",
+                error.without_names()
+            )
+        })?;
+    ensure!(
+        !config.is_worker(),
+        "{name} is not the configuration of a control plane, and only those have all keys"
+    );
+    let text = Keys::bundle_in(&config).map_err(|field| {
+        anyhow!("{name} has no {field}; use the whole configuration of a control plane")
+    })?;
+    let secrets =
+        Secrets::parse(&text).with_context(|| format!("the keys in {name} cannot be used"))?;
+    write_new(out, &text).with_context(|| format!("writing {}", out.display()))?;
+    remark(&format!(
+        "wrote {}. It has the keys of the cluster, and is NOT ENCRYPTED",
+        out.display()
+    ));
+    if secrets.has_entries() {
+        remark("it has encryption settings or token issuers that talosctl gen config ignores");
+    }
+    Ok(ExitCode::SUCCESS)
+}
+
+/// Only the owner can read the file.
+fn write_new(path: &Path, text: &str) -> anyhow::Result<()> {
+    let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+    file.write_all(text.as_bytes())?;
+    file.as_file().sync_all()?;
+    file.persist_noclobber(path)?;
+    Ok(())
+}
