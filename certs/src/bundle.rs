@@ -53,7 +53,7 @@ impl fmt::Display for Part {
 pub enum BundleError {
     /// The text is not YAML with the structure of a bundle.
     #[error(
-        "the secrets bundle is not a file of talosctl gen secrets{}; store the file unchanged",
+        "the secrets bundle is not a file of talosctl gen secrets{}; store the file unchanged. For a machine configuration, run ichor config bundle first",
         .line.map(|line| format!(" (line {line})")).unwrap_or_default()
     )]
     NotABundle {

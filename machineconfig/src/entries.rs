@@ -38,20 +38,20 @@ pub struct Issuers {
 impl Entries {
     /// Reads the entries of a bundle. `keys` are its secretbox key and its AES-CBC key.
     pub fn read<'a>(
-        text: impl Fn(&'static str) -> Option<&'a str>,
+        text: impl Fn(&'static str) -> Result<Option<&'a str>, Error>,
         keys: [Option<&str>; 2],
     ) -> Result<Self, Error> {
         let mut entries = Self::default();
-        if let Some(text) = text(ENCRYPTION) {
+        if let Some(text) = text(ENCRYPTION)? {
             entries.encryption = Some(read_encryption(text, keys)?);
         }
-        if let Some(url) = text(ISSUER) {
+        if let Some(url) = text(ISSUER)? {
             if !url.contains("://") || !fits("issuer", &json!({"issuerURL": url})) {
                 return Err(wrong(ISSUER, "is not a URL"));
             }
             entries.issuer = Some(url.to_owned());
         }
-        if let Some(text) = text(ACCEPTED) {
+        if let Some(text) = text(ACCEPTED)? {
             let accepted = unpacked(text).filter(|accepted| fits("accepted", accepted));
             entries.accepted = Some(accepted.ok_or(wrong(
                 ACCEPTED,

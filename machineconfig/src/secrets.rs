@@ -52,7 +52,7 @@ pub(crate) struct Pem {
 pub enum SecretsError {
     /// The text is not YAML.
     #[error("the secrets bundle cannot be read: {0}")]
-    Unreadable(#[from] Error),
+    Unreadable(Error),
     /// A secret is missing or empty.
     #[error(
         "the secrets bundle has no {field}; use a bundle of talosctl gen secrets, or create one from a control plane with ichor config bundle"
@@ -69,14 +69,21 @@ pub enum SecretsError {
     },
 }
 
+// As a source, the cause would be printed twice.
+impl From<Error> for SecretsError {
+    fn from(error: Error) -> Self {
+        Self::Unreadable(error)
+    }
+}
+
 impl Secrets {
     /// Parses a secrets bundle. The names of fields are compared without underscores and capitals, because other tools
     /// write them differently.
     pub fn parse(text: &str) -> Result<Self, SecretsError> {
         let bundle = Bundle(yaml::parse(text, MAX_NODES)?);
-        let secretbox = bundle.text("secrets.secretboxencryptionsecret");
-        let aescbc = bundle.text("secrets.aescbcencryptionsecret");
-        let entries = Entries::read(|field| bundle.text(field), [secretbox, aescbc])?;
+        let secretbox = bundle.optional("secrets.secretboxencryptionsecret")?;
+        let aescbc = bundle.optional("secrets.aescbcencryptionsecret")?;
+        let entries = Entries::read(|field| bundle.optional(field), [secretbox, aescbc])?;
         let [secretbox, aescbc] = entries
             .encryption
             .as_ref()
@@ -168,8 +175,24 @@ impl fmt::Debug for Secrets {
 struct Bundle(Vec<Node>);
 
 impl Bundle {
+    fn node(&self, field: &'static str) -> Option<&Node> {
+        field.split('.').try_fold(self.0.first()?, entry)
+    }
+
+    /// A mapping or a list is an error, because it must not count as absent.
+    fn optional(&self, field: &'static str) -> Result<Option<&str>, Error> {
+        if self
+            .node(field)
+            .is_some_and(|node| !node.is_null() && node.text().is_none())
+        {
+            let problem = "must be text, and not a mapping or a list";
+            return Err(Error::BundleEntry { field, problem });
+        }
+        Ok(self.text(field))
+    }
+
     fn text(&self, field: &'static str) -> Option<&str> {
-        let found = field.split('.').try_fold(self.0.first()?, entry)?;
+        let found = self.node(field)?;
         let text = found.text()?.trim();
         (!text.is_empty() && !found.is_null()).then_some(text)
     }

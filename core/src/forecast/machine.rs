@@ -175,6 +175,7 @@ impl<'a> Commit<'a> {
                 .unknown
                 .push(format!("the differences after the first {DIFFERENCES_MAX}"));
         }
+        omit_sample_keys(&mut change.settings);
         let effect = effect(&update.differences);
         let seen = Running {
             boot_id: Some(String::new()),
@@ -298,4 +299,14 @@ fn node_settings(was: &TalosMachine, machine: &TalosMachine) -> Vec<Setting> {
         sources: Vec::new(),
     };
     edited.into_iter().map(setting).collect()
+}
+
+/// In a migration, the encryption keys move into their document. The sample has two, and their lines would look like a loss.
+fn omit_sample_keys(settings: &mut Vec<Setting>) {
+    if settings
+        .iter()
+        .any(|setting| setting.path == "document KubeEtcdEncryptionConfig")
+    {
+        settings.retain(|setting| !setting.path.ends_with("EncryptionSecret"));
+    }
 }

@@ -47,7 +47,7 @@ pub struct AdoptArgs {
     /// Addresses of machines, instead of the endpoints and nodes of the talosconfig. The others are found through them.
     #[arg(long, value_name = "ADDRESS", value_delimiter = ',')]
     pub nodes: Vec<IpAddr>,
-    /// File of talosctl gen secrets. It replaces a talosconfig that has expired; with --nodes, none is needed [default: the secrets of a control plane].
+    /// File of talosctl gen secrets or of ichor config bundle. It replaces a talosconfig that has expired; with --nodes, none is needed [default: the secrets of a control plane].
     #[arg(long, value_name = "FILE")]
     pub bundle: Option<PathBuf>,
     /// "self" if Ichor runs in this cluster, otherwise "bundle" [default: "self" if the kubeconfig has the cluster's CA].

@@ -109,11 +109,9 @@ Exit codes:
     /// Unlike talosctl gen secrets, it keeps the names of encryption keys, further keys, and the issuers of service account tokens. It needs no
     /// cluster, and replaces no file.
     #[command(after_long_help = "Examples:
-  # From a saved configuration
-  ichor config bundle controlplane.yaml --out complete.yaml
-
   # From a running control plane
-  talosctl -n 10.5.0.2 get machineconfig v1alpha1 -o jsonpath='{.spec}' | ichor config bundle - --out complete.yaml")]
+  talosctl -n 10.5.0.2 get machineconfig v1alpha1 -o jsonpath='{.spec}' >controlplane.yaml
+  ichor config bundle controlplane.yaml --out complete.yaml")]
     Bundle(BundleArgs),
 }
 

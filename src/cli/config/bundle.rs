@@ -25,16 +25,16 @@ pub fn bundle(args: &BundleArgs) -> anyhow::Result<ExitCode> {
     let config =
         Config::parse(&file::input(&args.config, "machine configuration")?).map_err(|error| {
             anyhow!(
-                "{name} is not a machine configuration: {}. See ichor config bundle --help",
+                "{name} is not a machine configuration: {}. With talosctl get machineconfig, use -o jsonpath='{{.spec}}'",
                 error.without_names()
             )
         })?;
     ensure!(
         !config.is_worker(),
-        "{name} is not the configuration of a control plane, and only those have all keys"
+        "{name} is not the configuration of a control plane, and only those have all keys; check its machine.type"
     );
     let text = Keys::bundle_in(&config).map_err(|field| {
-        anyhow!("{name} has no {field}; use the whole configuration of a control plane")
+        anyhow!("{name} has no value for {field} of the bundle; use the whole configuration of a control plane that encrypts its Secrets")
     })?;
     let secrets =
         Secrets::parse(&text).with_context(|| format!("the keys in {name} cannot be used"))?;

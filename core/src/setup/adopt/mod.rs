@@ -11,6 +11,7 @@ mod own;
 mod patches;
 mod remedies;
 mod render;
+mod sizes;
 mod specs;
 #[cfg(test)]
 mod tests;
@@ -201,7 +202,7 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     } in described
     {
         let own = own.get(&machine.name_any()).map_or(&[][..], Vec::as_slice);
-        let verified = patches::check_sizes(member, own)
+        let verified = sizes::check(member, own)
             .and_then(|()| renderer.verify(&cluster, member, &machine, own));
         let cause = match verified {
             Ok(()) if input.only_adds && !own.is_empty() => Some(Cause::undescribed(own)),

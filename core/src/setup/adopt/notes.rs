@@ -14,6 +14,9 @@ pub(super) fn about(input: &Input<'_>, members: &[&Member]) -> Vec<String> {
         (!names.is_empty()).then(|| listed(&names))
     };
     let mut notes = unknown_settings(members);
+    if input.secrets.has_entries() && input.fixed().is_none() {
+        notes.push("the stored secrets bundle has encryption settings or token issuers that a file of talosctl gen secrets lacks. For a restore, keep a copy from ichor config bundle".to_owned());
+    }
     let encryption = input.secrets.encryption();
     if let Some(lacking) = names(&|config| lacks_key(config, &encryption)) {
         notes.push(format!(

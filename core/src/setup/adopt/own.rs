@@ -111,7 +111,12 @@ impl Keeper<'_> {
                     (candidate.objects, candidate.rendered) = (objects, rendered);
                     matched.push(index);
                 }
-                Err(error) if index == 0 => why = format!("it matches no machine ({error})"),
+                Err(error) if index == 0 => {
+                    why = format!(
+                        "it does not apply to the configuration of contract {} ({error})",
+                        contract_of(&self.cluster.spec)
+                    )
+                }
                 _ => {}
             }
         }

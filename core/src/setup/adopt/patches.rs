@@ -2,9 +2,7 @@
 //! the patch of one machine.
 
 use super::topics::{self, ABSENT, LINKS, Reach};
-use super::{Cause, Described, Input, Member};
-use crate::support::text::listed;
-use ichor_crds::text::quoted;
+use super::{Described, Input};
 use ichor_crds::{
     ADOPTED, LocalReference, MachineRole, MachineTarget, PatchSecretRef, TalosCluster,
     TalosConfigPatch, TalosConfigPatchSpec, TalosMachine, node_name,
@@ -161,55 +159,6 @@ pub(super) fn share(
     groups
         .map(|(key, (machines, settings))| writer.patch(&key, &machines, settings))
         .collect()
-}
-
-/// Fails if admission would refuse a patch of a member for its size.
-pub(super) fn check_sizes(member: &Member, patches: &[&Derived]) -> Result<(), Cause> {
-    let size = |patch: &Derived| {
-        patch
-            .secret
-            .as_ref()
-            .unwrap_or(&patch.object.spec.patch)
-            .len()
-    };
-    let Some(patch) = patches.iter().find(|patch| size(patch) > TEXT_MAX) else {
-        return Ok(());
-    };
-    let limit = format!(
-        "need a patch of {} KiB, and the limit is {} KiB",
-        size(patch).div_ceil(1024),
-        TEXT_MAX >> 10
-    );
-    let mut manifests = Vec::new();
-    for document in member.config.documents() {
-        let old = document.value()["cluster"]["inlineManifests"]
-            .as_array()
-            .into_iter()
-            .flatten();
-        manifests.extend(old.filter_map(|manifest| manifest["name"].as_str()));
-        if document.kind() == "KubeInlineManifestConfig" {
-            manifests.extend(document.name());
-        }
-    }
-    let names: Vec<String> = manifests.iter().map(|name| quoted(name, 64)).collect();
-    Err(Cause::Other(
-        if patch
-            .paths
-            .iter()
-            .any(|path| path.to_lowercase().contains("inlinemanifest"))
-        {
-            format!(
-                "its inline manifests {} {limit}. Give each that fits as a file of its own with --patches. Manage larger ones with Helm or Git, and remove \
-             them with talosctl edit machineconfig, which deletes none of their objects",
-                listed(&names)
-            )
-        } else {
-            format!(
-                "its settings {} {limit}. Split them into smaller files, and give these with --patches",
-                listed(&patch.paths)
-            )
-        },
-    ))
 }
 
 /// Returns the priority after those of the cluster's patches that stay.

@@ -39,8 +39,8 @@ fn remedy(field: &Protected, runs: &Config, replaced: &[&str]) -> String {
         format!("A worker does not use {path}, so remove it from this machine {EDIT}")
     } else if is_encryption || (is_accounts && has_same("certs.k8sserviceaccount.")) {
         format!(
-            "The secrets bundle must have the encryption keys and the token issuers as the control planes run them: {COMPLETE_BUNDLE}. Pass it as \
-             --bundle, or store it if the cluster has one. If the control planes differ, first add to each what it lacks, and rename or remove no key"
+            "The secrets bundle must have the encryption keys and the token issuers as the control planes run them. Leave out --bundle, \
+             or replace the stored bundle: {COMPLETE_BUNDLE}. If the control planes differ, first add to each what it lacks, and rename or remove no key"
         )
     } else if accepts_other_ca {
         format!(
@@ -69,6 +69,10 @@ fn remedy(field: &Protected, runs: &Config, replaced: &[&str]) -> String {
         )
     } else if path.ends_with("hostname") {
         "A stored patch gives it a host name that it does not run; take the machine out of that patch".to_owned()
+    } else if field.spec.is_some() && !has_networks(runs) {
+        format!(
+            "Without cluster.network or KubeNetworkConfig, Talos 1.14 has no networks and no CNI. Add cluster.network with the subnets that the cluster uses {EDIT}"
+        )
     } else if field.spec.is_some() {
         format!(
             "A cluster has one set of networks, so give it those of the first control plane {EDIT}"
@@ -76,4 +80,10 @@ fn remedy(field: &Protected, runs: &Config, replaced: &[&str]) -> String {
     } else {
         format!("No patch may change whom Kubernetes trusts, so remove {path} {EDIT}")
     }
+}
+
+fn has_networks(config: &Config) -> bool {
+    config.documents().iter().any(|document| {
+        document.kind() == "KubeNetworkConfig" || document.value()["cluster"]["network"].is_object()
+    })
 }

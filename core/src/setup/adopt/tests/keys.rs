@@ -124,7 +124,8 @@ fn a_migration_moves_the_keys_with_the_provider_identity_and_can_be_reverted() {
 
 #[test]
 fn the_change_of_a_lost_machine_is_recognized_in_the_places_that_it_has() {
-    let edits: [(Member, fn(&mut TalosCluster)); 2] = [
+    type Edit = fn(&mut TalosCluster);
+    let edits: [(Member, Edit); 2] = [
         (template(), |cluster| {
             cluster.spec.endpoint = "https://10.5.0.9:6443".to_owned();
         }),
@@ -217,11 +218,27 @@ fn a_wrong_entry_of_a_bundle_is_named_without_its_value() {
             "aHVudGVyOiAx",
             "accepted is not",
         ),
+        (
+            "secrets.encryptionconfig",
+            r#"{"resources": ["hunter"]}"#,
+            "encryptionconfig must be text",
+        ),
+        (
+            "certs.k8sserviceaccount.accepted",
+            r#"{"issuers": ["hunter"]}"#,
+            "accepted must be text",
+        ),
+        (
+            "certs.k8sserviceaccount.issuerurl",
+            r#"["https://hunter"]"#,
+            "issuerurl must be text",
+        ),
     ] {
         let mut edited = complete.clone();
         *field
             .split('.')
-            .fold(&mut edited, |parent, name| &mut parent[name]) = json!(value);
+            .fold(&mut edited, |parent, name| &mut parent[name]) =
+            serde_json::from_str(value).unwrap_or(json!(value));
         let text = Secrets::parse(&edited.to_string())
             .expect_err(field)
             .to_string();

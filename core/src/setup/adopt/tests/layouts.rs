@@ -263,11 +263,12 @@ fn a_refusal_names_only_what_blocks_and_the_edit_that_mends_it() {
     let argument = "cluster: {apiServer: {extraArgs: {kubelet-certificate-authority: /a}}}";
     let other_key = format!("cluster: {{secretboxEncryptionSecret: {OTHER_KEY}}}");
     let renamed = providers("{secretbox: {keys: [{name: key1, secret: KEY}]}}");
-    let cases: [(&str, &str, &[&str], &str); 8] = [
+    let cases: [(&str, &str, &[&str], &str); 9] = [
         ("v1.13", CP, &[&foreign, harmless], "in cluster.acceptedCAs. It accepts a CA that is not in the secrets bundle"),
         ("v1.13", CP, &["machine: {type: init}", harmless], "in machine.type. Set machine.type to controlplane"),
         ("v1.13", CP, &[argument, NETWORK], "in cluster.apiServer.extraArgs.kubelet-certificate-authority. No patch may"),
         ("v1.13", WORKER, &["cluster: {network: {podSubnets: [10.99.0.0/16]}}"], "in cluster.network.podSubnets. A cluster has one set"),
+        ("v1.13", CP, &["cluster: {network: {$patch: delete}}"], "Add cluster.network with the subnets"),
         ("v1.13", WORKER, &[&other_key], "in cluster.secretboxEncryptionSecret. A worker does not use"),
         ("v1.13", CP, &[&other_key], "rename or remove no key"),
         ("v1.14", CP, &[&renamed, &in_fields(&MOVABLE[..4], CP)], "in KubeEtcdEncryptionConfig. The secrets bundle must have"),
