@@ -83,3 +83,18 @@ fn a_secret_is_compared_or_unknown() {
         ("another bundle", bundle, |files| files.object("bundle")["data"]["bundle"] = json!("ENC[b]"), 1, &["whether Secret bundle still has the keys"]),
     ]);
 }
+
+#[test]
+fn a_migration_shows_no_loss_of_the_keys_of_the_sample() {
+    let mut old = Files::prod();
+    old.remove("kubelet");
+    old.spec("prod")["talosVersion"] = json!("v1.14.0");
+    let mut new = old.clone();
+    new.spec("prod")["versionContract"] = json!("v1.14");
+    let output = text(&compare(&old.sources(), &new.sources()).expect("a report"));
+    assert!(
+        output.contains("+ document KubeEtcdEncryptionConfig"),
+        "{output}"
+    );
+    assert!(!output.contains("EncryptionSecret"), "{output}");
+}
