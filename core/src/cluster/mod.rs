@@ -28,6 +28,7 @@ pub use versions::{add_versions, versions};
 pub use crate::config::reach::runs_ichor;
 
 use crate::Notice;
+use crate::config::encryption::COMPLETE_BUNDLE;
 use ichor_crds::conditions::{
     BOOTSTRAP_LOST, ETCD_WIPED, MAINS_POWER, PAUSED, READY, UNMANAGED_NODES, UPS_WARNING,
     cluster as reason,
@@ -70,7 +71,7 @@ pub fn report(cluster: &TalosCluster, secrets: Secrets, now: Timestamp) -> Talos
         Secrets::Differ(id) => {
             status.cluster_id = Some(id);
             let message = format!(
-                "Secret {} has other keys than the control planes, and Ichor sends them to no machine. Store the bundle that the cluster uses",
+                "Secret {} has other keys than the control planes, and Ichor sends them to no machine. Store the bundle that the cluster uses ({COMPLETE_BUNDLE})",
                 cluster.spec.secrets_bundle_ref.name
             );
             (false, reason::BUNDLE_DIFFERS, message)

@@ -1,5 +1,6 @@
 //! Reports the Nodes of a cluster that have no approved TalosMachine. They get no patch and no upgrade, and no shutdown reaches them.
 
+use crate::node::identity::has_uuid_of;
 use crate::node::membership::node_of;
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::conditions::UNMANAGED_NODES;
@@ -8,33 +9,31 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 
-/// Returns the Nodes of the approved machines; `None` while an adopted one has not been read, because any Node may be its own.
-pub fn own_nodes(machines: &[&TalosMachine]) -> Option<BTreeSet<String>> {
-    let mut nodes = BTreeSet::new();
-    for machine in machines.iter().filter(|machine| machine.is_approved()) {
-        let node = node_of(machine);
-        if node.is_none() && machine.spec.adopted {
-            return None;
-        }
-        nodes.extend(node);
-    }
-    Some(nodes)
+/// Returns the names of the Nodes that no approved machine has. `nodes` are names with system UUIDs. As in discovery, a Node without a UUID is
+/// no orphan (record 0136).
+pub fn strays(nodes: &[(String, String)], machines: &[&TalosMachine]) -> Vec<String> {
+    let approved = || machines.iter().filter(|machine| machine.is_approved());
+    let names: BTreeSet<String> = approved().filter_map(|machine| node_of(machine)).collect();
+    let is_stray = |(name, uuid): &&(String, String)| {
+        !uuid.is_empty()
+            && !names.contains(name)
+            && !approved().any(|machine| has_uuid_of(uuid, machine.spec.identity.system_uuid()))
+    };
+    nodes
+        .iter()
+        .filter(is_stray)
+        .map(|(name, _)| name.clone())
+        .collect()
 }
 
-/// Updates the condition `UnmanagedNodes`, for a cluster that has these `nodes`.
+/// Updates the condition `UnmanagedNodes`.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
-    nodes: &[String],
-    own: &BTreeSet<String>,
+    strays: &[String],
     now: Timestamp,
 ) {
-    let others: Vec<String> = nodes
-        .iter()
-        .filter(|node| !own.contains(*node))
-        .cloned()
-        .collect();
-    if others.is_empty() {
+    if strays.is_empty() {
         return status.conditions.retain(|one| one.type_ != UNMANAGED_NODES);
     }
     let flags = format!(
@@ -43,8 +42,8 @@ pub fn report(
         namespace_flag(cluster.metadata.namespace.as_deref())
     );
     let text = format!(
-        "these Nodes have no approved TalosMachine: {}. Keep them with ichor adopt {flags}, or wipe one with ichor machine reclaim ADDRESS {flags}",
-        listed(&others)
+        "these Nodes have no approved TalosMachine: {}. Keep one with ichor adopt {flags} --add-machine ADDRESS, or wipe it with ichor machine reclaim ADDRESS {flags}",
+        listed(strays)
     );
     condition(
         &mut status.conditions,

@@ -2,6 +2,7 @@
 
 use super::conflicts::is_over;
 use super::kinds::Request;
+use super::policy::is_being_adopted;
 use super::steps::window;
 use crate::cluster::database::{DEFAULT_QUOTA, unused};
 use crate::node::membership::is_running;
@@ -42,8 +43,9 @@ pub fn decide(
     now: Timestamp,
 ) -> Decision {
     let spec = &cluster.spec;
-    let is_wanted =
-        spec.defragment_policy == Some(DefragmentPolicy::Automatic) && spec.paused != Some(true);
+    let is_wanted = spec.defragment_policy == Some(DefragmentPolicy::Automatic)
+        && spec.paused != Some(true)
+        && !is_being_adopted(cluster);
     let is_calm =
         operations.iter().all(|it| is_over(it)) && control_planes.iter().all(|it| is_running(it));
     let last = status.last_automatic_defragment.as_ref();
@@ -122,7 +124,7 @@ mod tests {
         let mut cluster = json!(example.cluster);
         cluster["spec"]["defragmentPolicy"] = json!("automatic");
         cluster["status"] = json!({"etcd": etcd(512, 128, &[])});
-        for part in ["spec", "status"] {
+        for part in ["metadata", "spec", "status"] {
             for (field, value) in change[part].as_object().into_iter().flatten() {
                 cluster[part][field] = value.clone();
             }
@@ -152,6 +154,10 @@ mod tests {
             (json!({"spec": {"defragmentPolicy": null}}), "Nothing"),
             (json!({"spec": {"defragmentPolicy": "manual"}}), "Nothing"),
             (json!({"spec": {"paused": true}}), "Nothing"),
+            (
+                json!({"metadata": {"labels": {ichor_crds::ADOPTED: "prod"}}, "spec": {"manage": false}}),
+                "Nothing",
+            ),
             (json!({"isDown": true}), "Later"),
             (json!({"status": {"etcd": null}}), "Nothing"),
             (json!({"status": {"etcd": etcd(128, 32, &[])}}), "Nothing"),

@@ -225,8 +225,7 @@ pub fn decide(
         (Some(_), None) if cluster.spec.paused == Some(true) => {
             Some("the upgrade policy waits, because the cluster is paused".to_owned())
         }
-        // An adoption writes the cluster before its machines, whose own images and holds are still missing.
-        (Some(_), None) if cluster.labels().contains_key(ADOPTED) && !cluster.is_managed() => {
+        (Some(_), None) if is_being_adopted(cluster) => {
             Some("the upgrade policy waits, because ichor adopt has not finished".to_owned())
         }
         (Some(wish), None) => {
@@ -251,6 +250,11 @@ pub fn decide(
         handled,
         note: note.or(on_hold),
     }
+}
+
+/// An adoption writes the cluster before its machines, whose own images and holds are still missing. No policy starts until it has ended.
+pub(super) fn is_being_adopted(cluster: &TalosCluster) -> bool {
+    cluster.labels().contains_key(ADOPTED) && !cluster.is_managed()
 }
 
 /// Returns the upgrades that no `present` operation completes, and that the policy will start.

@@ -48,6 +48,16 @@ impl Census {
 }
 
 impl Nodes {
+    /// Lists the names and system UUIDs of the Nodes.
+    pub async fn identities(&self) -> Result<Vec<(String, String)>, AccessRefused> {
+        let keep = |node: Node| {
+            let uuid = bounded(&node.status.node_info.system_uuid, 64);
+            Some((bounded(&node.metadata.name, NAME_MAX), uuid))
+        };
+        self.list(NODES, ListParams::default(), NODES_MAX, keep)
+            .await
+    }
+
     /// Returns the quoted name of another Node than `node` that has the system UUID of a machine.
     pub(super) async fn find_twin(
         &self,
@@ -76,13 +86,7 @@ impl Nodes {
                 return Ok(None);
             }
         }
-        let keep = |it: Node| {
-            let uuid = bounded(&it.status.node_info.system_uuid, 64);
-            Some((bounded(&it.metadata.name, NAME_MAX), uuid))
-        };
-        let nodes = self
-            .list(NODES, ListParams::default(), NODES_MAX, keep)
-            .await?;
+        let nodes = self.identities().await?;
         let census = last.insert(Census {
             listed_at: now,
             counted_at: now,

@@ -140,6 +140,14 @@ impl Machines {
         self.kubernetes.nodes(cluster)?.names().await
     }
 
+    /// Lists the names and system UUIDs of the Nodes.
+    pub async fn node_identities(
+        &self,
+        cluster: &Managed,
+    ) -> Result<Vec<(String, String)>, AccessRefused> {
+        self.kubernetes.nodes(cluster)?.identities().await
+    }
+
     /// Reads the Node with this name.
     pub async fn node(
         &self,

@@ -13,14 +13,15 @@ const INTERVAL: Duration = Duration::from_millis(250);
 
 /// Returns the first machine that the controller has not compared in time. It compares no paused one.
 pub async fn unmatched<'a>(client: &Client, plan: &'a Plan) -> Option<&'a Adopted> {
-    for machine in &plan.machines {
-        let is_paused =
-            [plan.cluster.spec.paused, machine.object.spec.paused].contains(&Some(true));
-        if is_paused || timeout(PATIENCE, matched(client, machine)).await.is_err() {
+    let is_paused = |machine: &&Adopted| {
+        [plan.cluster.spec.paused, machine.object.spec.paused].contains(&Some(true))
+    };
+    for machine in plan.machines.iter().filter(|machine| !is_paused(machine)) {
+        if timeout(PATIENCE, matched(client, machine)).await.is_err() {
             return Some(machine);
         }
     }
-    None
+    plan.machines.iter().find(is_paused)
 }
 
 async fn matched(client: &Client, machine: &Adopted) {

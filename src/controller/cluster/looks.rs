@@ -158,8 +158,11 @@ pub async fn cilium(
     Ok((found.await.map_err(|it| it.to_string())?, control_plane))
 }
 
-/// Returns the names of the cluster's Nodes.
-pub async fn nodes(services: Arc<Services>, cluster: String) -> Result<Vec<String>, String> {
+/// Returns the names and system UUIDs of the cluster's Nodes.
+pub async fn nodes(
+    services: Arc<Services>,
+    cluster: String,
+) -> Result<Vec<(String, String)>, String> {
     let cluster = services
         .machines
         .visited(&cluster)
@@ -167,7 +170,7 @@ pub async fn nodes(services: Arc<Services>, cluster: String) -> Result<Vec<Strin
         .map_err(ReadError::message)?;
     services
         .machines
-        .node_names(&cluster)
+        .node_identities(&cluster)
         .await
         .map_err(|error| error.to_string())
 }

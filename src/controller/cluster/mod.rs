@@ -24,7 +24,7 @@ use ichor_core::cluster::{
 use ichor_core::cluster::{database, vip};
 use ichor_core::config::rotation;
 use ichor_core::git::{pruned, quiet, tools::Tool};
-use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash, node_of};
+use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::{blocked, is_over, reboot_policy};
 use ichor_core::policies::{self, POLICIES};
 use ichor_core::support::text::remote;
@@ -142,7 +142,6 @@ fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
     versions(before) != versions(now)
         || affects_health(before, now)
         || old_etcd != new_etcd
-        || node_of(before) != node_of(now)
         || reboot_policy::affects_policy(before, now)
         || old_vips.ne(new_vips)
         || keys_hash(before) != keys_hash(now)
@@ -174,7 +173,7 @@ struct ClusterReconciler {
     new_operations: Api<TalosOperation>,
     manifests: Arc<Looks<Vec<ManifestObject>>>,
     cilium: Arc<Looks<(Found, ControlPlane)>>,
-    nodes: Arc<Looks<Vec<String>>>,
+    nodes: Arc<Looks<Vec<(String, String)>>>,
     /// The clusters that this process has seen without an automatic handover, and when it began.
     known: Memory<()>,
     since: Timestamp,
@@ -352,10 +351,8 @@ impl ClusterReconciler {
         cluster: &TalosCluster,
         machines: &[&TalosMachine],
     ) {
-        let Some(own) = unmanaged::own_nodes(machines) else {
-            return;
-        };
-        let state = digest((&cluster.metadata.uid, &own));
+        // The Node of a removed machine may be gone, too.
+        let state = digest((&cluster.metadata.uid, machines.len()));
         let read = || looks::nodes(Arc::clone(&self.services), cluster.name_any());
         if let Some(Ok(nodes)) = self
             .nodes
@@ -366,7 +363,8 @@ impl ClusterReconciler {
             )
             .as_deref()
         {
-            unmanaged::report(status, cluster, nodes, &own, clock::now());
+            let strays = unmanaged::strays(nodes, machines);
+            unmanaged::report(status, cluster, &strays, clock::now());
         }
     }
 

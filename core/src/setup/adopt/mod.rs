@@ -194,6 +194,11 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
             .iter_mut()
             .filter_map(|one| specs::hold_if_outdated(&cluster, one)),
     );
+    notes.extend(
+        described
+            .iter()
+            .filter_map(|one| notes::dropped_taints(one, renderer.stored(one.member)?)),
+    );
     let derived = patches::share(input, &kept, &mut described, fixed.is_none());
     let own = patches::by_machine(&derived);
     let mut machines = Vec::new();

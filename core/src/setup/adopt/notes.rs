@@ -1,8 +1,9 @@
 //! What a person should know about machines that are adopted as they are.
 
-use super::{Input, Member};
+use super::{Described, Input, Member};
 use crate::config::encryption::lacks_key;
 use crate::support::text::listed;
+use ichor_crds::TalosMachine;
 use ichor_machineconfig::Config;
 use std::collections::BTreeSet;
 
@@ -39,6 +40,13 @@ pub(super) fn about(input: &Input<'_>, members: &[&Member]) -> Vec<String> {
         ));
     }
     notes
+}
+
+/// Taints are part of a configuration, so those that a machine does not run would change it.
+pub(super) fn dropped_taints(described: &Described<'_>, stored: &TalosMachine) -> Option<String> {
+    (described.machine.spec.taints != stored.spec.taints).then(|| {
+        format!("{} does not run the spec.taints of its TalosMachine, so they are removed. Set them again after the adoption", described.member.name)
+    })
 }
 
 fn has(config: &Config, kind: &str) -> bool {

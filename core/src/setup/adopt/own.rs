@@ -115,7 +115,7 @@ impl Keeper<'_> {
                     why = format!(
                         "it does not apply to the configuration of contract {} ({error})",
                         contract_of(&self.cluster.spec)
-                    )
+                    );
                 }
                 _ => {}
             }

@@ -74,9 +74,7 @@ fn remedy(field: &Protected, runs: &Config, replaced: &[&str]) -> String {
             "Without cluster.network or KubeNetworkConfig, Talos 1.14 has no networks and no CNI. Add cluster.network with the subnets that the cluster uses {EDIT}"
         )
     } else if field.spec.is_some() {
-        format!(
-            "A cluster has one set of networks, so give it those of the first control plane {EDIT}"
-        )
+        format!("A cluster has one set of networks, so give it those of the other machines {EDIT}")
     } else {
         format!("No patch may change whom Kubernetes trusts, so remove {path} {EDIT}")
     }

@@ -91,6 +91,18 @@ impl<'a> Renderer<'a> {
     ) -> Result<Described<'m>, Cause> {
         let mut machine = specs::machine(self.input, cluster, member, self.stored(member))?;
         let mut settings = self.settings(cluster, member, &machine)?;
+        if let Some(stored) = self
+            .stored(member)
+            .filter(|stored| !stored.spec.taints.is_empty())
+        {
+            let mut tainted = machine.clone();
+            tainted.spec.taints.clone_from(&stored.spec.taints);
+            if let Ok(fewer) = self.settings(cluster, member, &tainted)
+                && fewer.len() < settings.len()
+            {
+                (machine, settings) = (tainted, fewer);
+            }
+        }
         if !self.input.only_adds {
             for propose in specs::OF_MACHINE {
                 let mut other = machine.clone();

@@ -22,17 +22,19 @@ pub(super) fn check(member: &Member, patches: &[&Derived]) -> Result<(), Cause> 
         .any(|path| path.to_lowercase().contains("inlinemanifest"));
     let why = if has_manifests {
         format!(
-            "its inline manifests {} {limit}. Give each that fits as a file of its own with --patches, and name the files so that they sort in this \
+            "Its inline manifests {} {limit}. Give each that fits as a file of its own with --patches (not with --add-machine), and name the files so that they sort in this \
              order. Manage larger ones with Helm or Git, and remove them with talosctl edit machineconfig, which deletes none of their objects",
             listed(&manifests(&member.config))
         )
     } else {
         format!(
-            "its settings {} {limit}. Split them into smaller files, and give these with --patches",
-            listed(&patch.paths)
+            "These settings {limit}. Split them into smaller files, and give these with --patches (not with --add-machine)"
         )
     };
-    Err(Cause::Other(why))
+    Err(Cause::Differs {
+        paths: patch.paths.clone(),
+        why,
+    })
 }
 
 fn size(patch: &Derived) -> usize {

@@ -97,33 +97,54 @@ fn a_link_to_omni_gets_a_warning() {
 
 #[test]
 fn a_node_without_a_machine_is_named_with_both_remedies() {
-    let mut plan = adopted(&[member(2, "v1.13", CP, &[])]);
-    let machine = &mut plan.machines[0].object;
-    assert_eq!(unmanaged::own_nodes(&[machine]), None);
-    machine.status.get_or_insert_default().node_name = Some("m2".to_owned());
-    let own = unmanaged::own_nodes(&[machine]).expect("its Node");
-    let nodes = ["m2", "stray"].map(str::to_owned);
+    let plan = adopted(&[member(2, "v1.13", CP, &[])]);
+    let machine = &plan.machines[0].object;
+    let other = member(3, "v1.13", WORKER, &[]).identity.uuid;
+    let nodes = [
+        ("m2", machine.name_any()),
+        ("virtual", String::new()),
+        ("stray", other),
+    ];
+    let strays = unmanaged::strays(
+        &nodes.map(|(name, uuid)| (name.to_owned(), uuid)),
+        &[machine],
+    );
     let mut status = ichor_crds::TalosClusterStatus::default();
-    unmanaged::report(
-        &mut status,
-        &plan.cluster,
-        &nodes,
-        &own,
-        Timestamp::UNIX_EPOCH,
-    );
+    unmanaged::report(&mut status, &plan.cluster, &strays, Timestamp::UNIX_EPOCH);
     let text = &crate::cluster::notices(None, &status)[0].note;
-    assert!(
-        text.contains(": stray. Keep them with ichor adopt --cluster demo")
-            && text.contains("ichor machine reclaim"),
-        "{text}"
-    );
+    for part in [
+        ": stray. Keep one with ichor adopt --cluster demo",
+        "--add-machine ADDRESS",
+        "ichor machine reclaim",
+    ] {
+        assert!(text.contains(part), "{text}");
+    }
     assert!(crate::cluster::notices(Some(&status), &status).is_empty());
-    unmanaged::report(
-        &mut status,
-        &plan.cluster,
-        &nodes[..1],
-        &own,
-        Timestamp::UNIX_EPOCH,
-    );
+    unmanaged::report(&mut status, &plan.cluster, &[], Timestamp::UNIX_EPOCH);
     assert_eq!(status.conditions, []);
+}
+
+#[test]
+fn stored_taints_stay_if_the_machine_runs_them_and_are_named_otherwise() {
+    let taints = json!([{"key": "gpu", "effect": "NoSchedule"}]);
+    let patch = json!({"machine": {"kubelet": {"extraConfig": {"registerWithTaints": taints}}}})
+        .to_string();
+    for (patches, is_kept) in [(&[patch.as_str()][..], true), (&[], false)] {
+        let members = [
+            member(2, "v1.13", CP, &[]),
+            member(3, "v1.13", WORKER, patches),
+        ];
+        let mut stored = stored(&adopted(&members));
+        stored.cluster.as_mut().expect("a cluster").spec.manage = false;
+        stored.machines[1].spec.taints = serde_json::from_value(taints.clone()).expect("taints");
+        let plan = try_plan(&members, &secrets(&members), &stored, false).expect("a plan");
+        assert_eq!(
+            plan.machines[1].object.spec.taints.len(),
+            usize::from(is_kept)
+        );
+        assert_eq!(
+            plan.notes.iter().any(|note| note.contains("spec.taints")),
+            !is_kept
+        );
+    }
 }
