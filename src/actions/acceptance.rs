@@ -4,10 +4,15 @@ use super::conditions::if_true;
 use super::error::{ActionError, bounded};
 use super::find::machines_of;
 use super::object::{merge, siblings};
+use super::operation::{VOLUMES, as_administrator, in_time};
+use ichor_core::cluster::volumes::{Fate, Impact, Wipe};
+use ichor_core::config::consequences::{old_node, warning};
 use ichor_core::config::lifetime::Lifetime;
+use ichor_core::support::text::listed;
 use ichor_core::support::version::{Minor, NEWEST_TALOS};
 use ichor_crds::conditions::READY;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
+use ichor_machineconfig::contract_of;
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
@@ -159,6 +164,61 @@ pub async fn pending(
     Ok((cluster, pending))
 }
 
+/// Says what the changes break. The volumes of renamed Nodes are read with the rights of the user. Hidden characters are not escaped.
+pub async fn warnings(client: &Client, cluster: &TalosCluster, pending: &Pending) -> Vec<String> {
+    let mut texts = Vec::new();
+    let mut nodes = Vec::new();
+    for change in pending.changes.keys() {
+        texts.extend(warning(change, contract_of(&cluster.spec)));
+        nodes.extend(old_node(change).map(str::to_owned));
+    }
+    if nodes.is_empty() {
+        return texts;
+    }
+    // For Kubernetes, a renamed Node leaves with all its disks.
+    let wipe = Wipe {
+        nodes: nodes.iter().cloned().collect(),
+        fate: Fate::Removed,
+        ..Wipe::default()
+    };
+    let read = Box::pin(async {
+        let access = as_administrator(client, cluster).await?;
+        let drivers = &cluster.spec.external_storage_drivers;
+        anyhow::Ok(access.impact(&wipe, drivers).await?)
+    });
+    let impact = in_time(VOLUMES, read).await;
+    texts.extend(volume_warning(&nodes, impact));
+    texts
+}
+
+/// Names the volumes on old Nodes. `impact` is that of their removal, or why it could not be read.
+fn volume_warning(nodes: &[String], impact: Result<Impact, String>) -> Option<String> {
+    let nodes = listed(nodes);
+    let impact = match impact {
+        Ok(impact) => impact,
+        Err(why) => {
+            return Some(format!(
+                "The local volumes of {nodes} were not checked: {why}"
+            ));
+        }
+    };
+    let lists = [
+        impact.lost,
+        impact.stranded,
+        impact.moved,
+        impact.weakened,
+        impact.ceph,
+    ];
+    let names: BTreeSet<String> = lists.into_iter().flatten().collect();
+    if names.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "These volumes have or may have data on {nodes}, which a Node with a new name cannot use: {}",
+        Vec::from_iter(names).join(", ")
+    ))
+}
+
 /// Writes `spec.accept`, unless somebody has changed the spec since it was shown.
 pub async fn accept(
     client: &Client,
@@ -194,6 +254,27 @@ mod tests {
         let spec = json!({"approval": "Approved", "hostname": name, "identity": {"uuid": name}});
         let machine = json!({"metadata": {"name": name}, "spec": spec, "status": status});
         serde_json::from_value(machine).expect("a machine")
+    }
+
+    #[test]
+    fn the_volumes_of_an_old_node_are_named_or_said_to_be_unchecked() {
+        let nodes = ["node-1".to_owned()];
+        let local = Impact {
+            lost: vec!["shop/db".to_owned()],
+            stranded: vec!["shop/cache".to_owned()],
+            ..Impact::default()
+        };
+        for (impact, want) in [
+            (Ok(local), "cannot use: shop/cache, shop/db"),
+            (
+                Err("no answer".to_owned()),
+                "node-1 were not checked: no answer",
+            ),
+        ] {
+            let text = volume_warning(&nodes, impact).expect("a warning");
+            assert!(text.ends_with(want), "{text}");
+        }
+        assert_eq!(volume_warning(&nodes, Ok(Impact::default())), None);
     }
 
     #[test]

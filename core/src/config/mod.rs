@@ -3,6 +3,7 @@
 pub mod breaking;
 pub mod claims;
 pub mod configuration;
+pub mod consequences;
 pub mod content;
 pub mod encryption;
 pub mod etcd_quota;
@@ -10,6 +11,7 @@ pub mod fleet;
 pub mod image;
 pub mod install_settings;
 pub mod lifetime;
+mod lookup;
 pub mod migrate;
 pub mod patch_text;
 pub(crate) mod reach;

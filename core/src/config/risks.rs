@@ -1,5 +1,7 @@
 //! Finds the parts of a change that could cut off a machine or its cluster [accept-risky-changes] [try-network-changes].
 
+use super::consequences::{node_warning, old_node, token_warning};
+use super::lookup::{MAIN, find};
 use super::reach::{closed_to_pods, left_subnets, runs_ichor};
 use crate::support::text::hash;
 use ichor_crds::text::bounded;
@@ -10,8 +12,6 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-/// The kind of the document with `machine` and `cluster`.
-const MAIN: &str = "v1alpha1";
 /// The value of a setting that is removed, as in a diff.
 const NONE: &str = "(none)";
 
@@ -79,6 +79,8 @@ pub struct Risks {
     pub moves_to: Option<IpAddr>,
     /// Whether the firewall opens the Talos API to Pods again.
     pub opens_to_pods: bool,
+    /// What a new endpoint or a new name of the Node breaks, with the remedy.
+    pub warnings: Vec<String>,
 }
 
 impl Risks {
@@ -112,7 +114,15 @@ impl Risks {
             change(Acceptance::REMOVE_ADDRESS, &value, None)
         });
         let guarded = replaced.chain(removed);
-        let guarded = guarded.chain(renaming(machine, current, rendered));
+        let new_name = renaming(machine, current, rendered);
+        let mut warnings = Vec::from_iter(token_warning(current, rendered));
+        if let Some(new_name) = &new_name {
+            // If a forecast does not know the name of the Node, it assumes that of the object.
+            let assumed = machine.metadata.name.as_deref();
+            let known = old_node(new_name).filter(|name| Some(*name) != assumed);
+            warnings.push(node_warning(known));
+        }
+        let guarded = guarded.chain(new_name);
         let guarded = guarded.chain(kube_prism(current, rendered, concealed));
         let [was_closed, closed] =
             [current, rendered].map(|config| closed_to_pods(config, dialled));
@@ -141,6 +151,7 @@ impl Risks {
             unknown: unknown_changes(Some(current), rendered, concealed),
             moves_to,
             opens_to_pods: was_closed.is_some() && closed.is_none(),
+            warnings,
         }
     }
 
@@ -259,11 +270,6 @@ fn network_hash(config: &Config) -> String {
     // The order of the documents does not matter.
     let all: BTreeSet<String> = all.map(Value::to_string).collect();
     hash(&all.into_iter().collect::<String>())
-}
-
-fn find<'a>(config: &'a Config, kind: &str, pointer: &str) -> Option<&'a Value> {
-    let document = config.documents().iter().find(|it| it.kind() == kind)?;
-    document.value().pointer(pointer)
 }
 
 /// Returns the virtual addresses, and the static ones at which other machines can reach this one, with their links.

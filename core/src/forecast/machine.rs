@@ -176,6 +176,7 @@ impl<'a> Commit<'a> {
                 .push(format!("the differences after the first {DIFFERENCES_MAX}"));
         }
         omit_sample_keys(&mut change.settings);
+        change.warnings.clone_from(&update.risks.warnings);
         let effect = effect(&update.differences);
         let seen = Running {
             boot_id: Some(String::new()),

@@ -46,6 +46,9 @@ pub struct Change {
     pub accept: BTreeSet<Acceptance>,
     /// The settings that need an entry whose value only the controller can tell.
     pub accept_later: BTreeSet<String>,
+    /// What the change breaks, even if it is accepted.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub warnings: Vec<String>,
     /// What else holds the change.
     pub waits: Vec<String>,
     /// What cannot be predicted.

@@ -275,6 +275,7 @@ fn compare(
         .notes()
         .into_iter()
         .chain(entries)
+        .chain(risks.warnings.iter().cloned())
         .chain(reboot)
         .collect();
     Ok((shown, warnings))

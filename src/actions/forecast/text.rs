@@ -176,6 +176,7 @@ fn machines(report: &Report) -> Vec<String> {
                     .flat_map(|one| upgrade(one, change, cluster)),
             );
             lines.extend(change.settings.iter().map(setting));
+            lines.extend(change.warnings.iter().map(|text| format!("  ! {text}")));
             lines.extend(change.waits.iter().map(|why| format!("  held: {why}")));
             lines.extend(
                 change

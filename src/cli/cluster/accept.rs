@@ -64,6 +64,9 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
         return Ok(Outcome::Done);
     }
     screen.print(&diff(name, &pending))?;
+    for warning in acceptance::warnings(&client, &cluster, &pending).await {
+        screen.print(&[Line::step(Label::Warning, visible(&warning))])?;
+    }
     if args.print {
         Screen::new(false).print(&manifest(&pending))?;
         return Ok(Outcome::Done);

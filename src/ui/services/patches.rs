@@ -98,6 +98,10 @@ impl api::PatchService for Ui {
             .await
             .map_err(failed)?;
         let mut dialog = Dialog::new(&pending.accept);
+        if request.confirmation.as_option().is_none() {
+            let warnings = acceptance::warnings(&user.client, &cluster, &pending).await;
+            dialog.review.warnings = warnings.iter().map(|text| visible(text)).collect();
+        }
         if pending.changes.is_empty() {
             dialog.review.refusal =
                 format!("No machine of cluster {name} is waiting for an acceptance.");

@@ -10,7 +10,7 @@ use crate::machines::change::reboot::recorded;
 use crate::machines::change::settings::learned;
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
-use crate::support::text::{LINE_MAX, listed, namespace_flag, shorten};
+use crate::support::text::{LINE_MAX, lines, listed, namespace_flag, shorten};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
 use ichor_machineconfig::network::virtual_addresses;
@@ -79,7 +79,9 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
     if missing.is_empty() {
         return None;
     }
-    let missing = shorten(&listed(&missing), LINE_MAX);
+    let mut sentences = vec![shorten(&listed(&missing), LINE_MAX)];
+    sentences.extend(lines(&update.risks.warnings));
+    let missing = sentences.join(". ");
     let command = accept_command(cluster);
     let (reason, text) = if failed_try.as_ref().is_some_and(is_missing) {
         let staged = recorded(facts)
@@ -116,7 +118,7 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
         (reason::AWAITING_ACCEPTANCE, text)
     } else if has_record(facts) {
         let text = format!(
-            "this change could cut off the cluster: {missing}. Revert it, or accept it: {command}"
+            "this change could cut off the cluster: {missing}. Revert the change, or accept it: {command}"
         );
         (reason::AWAITING_ACCEPTANCE, text)
     } else {

@@ -2,8 +2,9 @@
 
 use super::upkeep::{ENV, SYSCTL, between, joined, member, objects, outcome, spec, upkeep};
 use super::*;
+use crate::config::consequences::warning;
 use ichor_crds::{Acceptance, RebootRecord, RiskyChange};
-use ichor_machineconfig::CONTRACTS;
+use ichor_machineconfig::{CONTRACTS, Patch};
 
 /// An edit of the objects.
 type Edit = fn(&mut Objects);
@@ -220,6 +221,71 @@ fn a_risky_change_waits_until_exactly_its_values_are_accepted() {
         spec(&mut facts).accept[0].value.push('0');
         assert_eq!(awaited(&facts), want, "{contract}");
     }
+}
+
+/// Returns the patch that a message advises.
+fn advised_patch(message: &str) -> Option<&str> {
+    message.get(message.find('{')?..=message.rfind('}')?)
+}
+
+#[test]
+fn the_advised_patch_keeps_tokens_valid_with_a_new_endpoint() {
+    let relocate: Edit =
+        |objects| objects.cluster.spec.endpoint = "https://10.5.0.7:6443".to_owned();
+    for contract in ["v1.9", "v1.13", "v1.14"] {
+        let facts = edited(contract, NOTHING, relocate);
+        let status = reported(&facts).status;
+        let pin = advised_patch(ready(&status).2).expect("a patch");
+        assert_eq!(pin.contains("KubeAPIServerConfig"), contract == "v1.14");
+        assert_eq!(pin.matches("https://10.5.0.1:6443").count(), 2, "{pin}");
+        let shown = warning(&status.awaiting_acceptance[0], contract).expect("a warning");
+        assert_eq!(advised_patch(&shown), Some(pin));
+
+        let parsed = Patch::parse(pin).expect("a patch");
+        let trial = parsed.try_on_sample(contract, true).expect("a sample");
+        let trial = trial.expect("it applies");
+        assert!(trial.protected.is_empty(), "{trial:?}");
+        assert!(trial.rejections.is_empty(), "{trial:?}");
+
+        let mut plain = objects(&facts.machine, "");
+        plain.cluster.spec.version_contract = Some(contract.to_owned());
+        let mut pinned = plain.clone();
+        patch(&mut pinned, pin);
+        let mut moved = pinned.clone();
+        relocate(&mut moved);
+        for (before, after) in [(&plain, &pinned), (&pinned, &moved), (&plain, &moved)] {
+            let risks = between(before, after).risks;
+            assert!(risks.keys.is_empty(), "{contract}: {risks:?}");
+            assert!(risks.warnings.is_empty(), "{contract}: {risks:?}");
+        }
+    }
+}
+
+#[test]
+fn the_advised_patch_leaves_a_custom_issuer_alone() {
+    let custom =
+        "cluster: {apiServer: {extraArgs: {service-account-issuer: 'https://id.example.com'}}}";
+    let audience =
+        r#"{cluster: {apiServer: {extraArgs: {api-audiences: "https://10.5.0.1:6443"}}}}"#;
+    for (role, text, want) in [
+        ("controlplane", custom, Some(audience)),
+        ("worker", "", None),
+    ] {
+        let before = objects(&joined(role), text);
+        let mut after = before.clone();
+        after.cluster.spec.endpoint = "https://10.5.0.7:6443".to_owned();
+        let message = between(&before, &after).risks.warnings.concat();
+        assert_eq!(advised_patch(&message), want, "{role}");
+    }
+}
+
+#[test]
+fn a_new_host_name_names_the_old_node() {
+    let rename: Edit = |objects| objects.machine.spec.hostname = Some("other".to_owned());
+    let status = reported(&edited("v1.13", NOTHING, rename)).status;
+    let shown = warning(&status.awaiting_acceptance[0], "v1.13").expect("a warning");
+    assert!(shown.ends_with("kubectl delete node node-1"), "{shown}");
+    assert!(ready(&status).2.contains(&shown), "{status:?}");
 }
 
 #[test]

@@ -51,6 +51,8 @@ fn settings_reboots_and_acceptances() {
         ("a pause", |files| files.spec("prod")["paused"] = json!(true), logging, 1, &["3 are held", "held: cluster prod is paused"]),
         ("the end of a pause", |files| files.spec("prod")["paused"] = json!(true), |files| files.spec("prod")["paused"] = json!(false), 1, &["unknown in prod", "spec.paused"]),
         ("a risk", nothing, |files| _ = files.patch("a", NO_PRISM), 1, &["1 acceptance is missing", r#"- {setting: "kubePrism", value: "off"}"#]),
+        ("a new endpoint", nothing, |files| files.spec("prod")["endpoint"] = json!("https://api.example.com:6443"), 1, &["! With the new endpoint", r#"api-audiences: "https://10.5.0.100:6443""#]),
+        ("a new host name", nothing, |files| files.spec("worker-1")["hostname"] = json!("db-1"), 1, &["kubectl delete node worker-1"]),
         ("an accepted risk", nothing, |files| { files.patch("a", NO_PRISM); accept(files); }, 1, &["5 of 5 machines change\n"]),
         ("a late acceptance", |files| _ = files.patch("a", NO_PRISM), accept, 1, &["some effects are unknown", "spec.accept"]),
         ("a pruned folder", nothing, |files| { files.remove("names"); files.remove("kubelet"); }, 1, &["# pruned: after the merge"]),

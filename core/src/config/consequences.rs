@@ -1,0 +1,118 @@
+//! Says what a new endpoint or a new name of a Node breaks, before a person accepts it [accept-risky-changes].
+
+use super::lookup::{MAIN, find};
+use super::patch_text::SPLIT_CONTRACT;
+use crate::support::version::Minor;
+use ichor_crds::text::bounded;
+use ichor_crds::{Acceptance, RiskyChange, is_object_name};
+use ichor_machineconfig::{Concealed, Config, network};
+use serde_json::{Value, json};
+
+/// The arguments of the API server that Talos sets to the endpoint, unless `extraArgs` has them (`control_plane_final.go`).
+const TOKEN_ARGUMENTS: [&str; 2] = [ISSUER, "api-audiences"];
+const ISSUER: &str = "service-account-issuer";
+const API_SERVER: &str = "KubeAPIServerConfig";
+const ACCOUNTS: &str = "KubeServiceAccountConfig";
+
+/// Where a configuration has the arguments of the API server.
+#[derive(Clone, Copy)]
+enum Format {
+    Legacy,
+    Document,
+}
+
+/// Returns the warning for a change in a status, which does not say whether issuer and audience are pinned.
+pub fn warning(change: &RiskyChange, contract: &str) -> Option<String> {
+    match change.setting.as_str() {
+        Acceptance::ENDPOINT => {
+            let format = if Minor::of_release(contract) < Minor::of_release(SPLIT_CONTRACT) {
+                Format::Legacy
+            } else {
+                Format::Document
+            };
+            let advice = pin_advice(change.current.as_deref()?, &TOKEN_ARGUMENTS, format);
+            Some(format!("{advice}. Skip this if both are pinned already"))
+        }
+        Acceptance::HOSTNAME => Some(node_warning(old_node(change))),
+        _ => None,
+    }
+}
+
+/// Returns the name of the Node that a change leaves behind, if it is known.
+pub fn old_node(change: &RiskyChange) -> Option<&str> {
+    let name = change.current.as_deref()?;
+    (change.setting == Acceptance::HOSTNAME && is_object_name(name)).then_some(name)
+}
+
+/// Ichor drains no Node while another Node has the same system UUID [never-by-name-alone].
+pub(super) fn node_warning(name: Option<&str>) -> String {
+    let name = name.unwrap_or("NAME");
+    format!(
+        "The old Node {name} stays with its local volumes, and fails the next upgrade. When the new Node is ready, delete the old Node: \
+         kubectl delete node {name}"
+    )
+}
+
+/// Warns if a control plane would reject the tokens that name its old endpoint. The patch leaves out an argument that is pinned.
+pub(super) fn token_warning(current: &Config, rendered: &Config) -> Option<String> {
+    let old = network::endpoint(current)?;
+    if rendered.is_worker() || network::endpoint(rendered)? == old {
+        return None;
+    }
+    let mut lost = TOKEN_ARGUMENTS.to_vec();
+    lost.retain(|argument| has_url(current, argument, old) && !has_url(rendered, argument, old));
+    if lost.is_empty() {
+        return None;
+    }
+    let format = find(rendered, API_SERVER, "").map_or(Format::Legacy, |_| Format::Document);
+    Some(pin_advice(old, &lost, format))
+}
+
+/// Whether the API server gets this URL in one of the [`TOKEN_ARGUMENTS`].
+fn has_url(config: &Config, argument: &str, url: &str) -> bool {
+    let extra = find(config, API_SERVER, "/extraArgs")
+        .or_else(|| find(config, MAIN, "/cluster/apiServer/extraArgs"));
+    if let Some(value) = extra.and_then(|arguments| arguments.get(argument)) {
+        return contains(value, url);
+    }
+    let Some(accounts) = find(config, ACCOUNTS, "") else {
+        return network::endpoint(config) == Some(url);
+    };
+    let is_issuer = contains(&accounts["issuer"]["issuerURL"], url);
+    let accepted = &accounts["accepted"];
+    if argument == ISSUER {
+        return is_issuer || contains(&accepted["issuers"], url);
+    }
+    accepted
+        .get("audiences")
+        .map_or(is_issuer, |audiences| contains(audiences, url))
+}
+
+fn contains(value: &Value, url: &str) -> bool {
+    match value {
+        Value::Array(items) => items.iter().any(|item| contains(item, url)),
+        Value::String(text) => text.split(',').any(|part| part == url),
+        _ => false,
+    }
+}
+
+/// The patch sets arguments in both formats, because no patch may change a `KubeServiceAccountConfig` [patches-keep-trust]. It is in
+/// flow style, so it stays valid when a message is wrapped.
+fn pin_advice(old: &str, arguments: &[&str], format: Format) -> String {
+    let shown = if Concealed::is_private(old) {
+        "OLD_URL"
+    } else {
+        old
+    };
+    let url = json!(bounded(shown, 512));
+    let entries = arguments.iter().map(|name| format!("{name}: {url}"));
+    let extra = format!("extraArgs: {{{}}}", entries.collect::<Vec<_>>().join(", "));
+    let patch = match format {
+        Format::Legacy => format!("{{cluster: {{apiServer: {{{extra}}}}}}}"),
+        Format::Document => format!("{{apiVersion: v1alpha1, kind: {API_SERVER}, {extra}}}"),
+    };
+    format!(
+        "With the new endpoint, every Pod's token becomes invalid, and Ichor's too if it runs in this cluster. First pin issuer and \
+         audience to the old URL, with the patch {patch} for the control planes. Keep any other issuer or audience that the cluster has"
+    )
+}
