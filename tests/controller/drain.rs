@@ -459,7 +459,12 @@ async fn a_node_that_may_belong_to_another_machine_is_only_named() -> Result<()>
 
     let other = "5a0e8d7c-1111-4222-8333-0000000000ff".parse()?;
     let refused = ground.nodes.own(ground.name, other).await;
-    ensure!(matches!(refused, Err(AccessRefused::NotOwn { .. })));
+    let Err(AccessRefused::NotOwn { why, .. }) = refused else {
+        anyhow::bail!("{refused:?}");
+    };
+    for part in [ground.uuid, "8333-0000000000ff", "--no-drain"] {
+        ensure!(why.contains(part), "{why}");
+    }
     let missing = ground.nodes.own("drain-missing", other).await;
     ensure!(matches!(missing, Err(AccessRefused::NoNode { .. })));
 

@@ -6,7 +6,7 @@ use super::twins::Freshness;
 use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
 use ichor_core::node::identity::has_uuid_of;
-use ichor_crds::text::bounded;
+use ichor_crds::text::{bounded, quoted};
 use ichor_crds::{NodeAddress, SystemUuid};
 use jiff::Timestamp;
 use kube::api::{DeleteParams, Preconditions};
@@ -114,7 +114,7 @@ impl Nodes {
         let proof = if has_uuid_of(&info.system_uuid, Some(machine)) {
             Proof::Uuid
         } else if machine.is_distinctive() {
-            return Err(self.not_own(name, "its system UUID does not identify the machine"));
+            return Err(self.not_own(name, &other_uuid(name, &info.system_uuid, machine)));
         } else {
             Proof::None
         };
@@ -212,6 +212,15 @@ impl Nodes {
             why: why.to_owned(),
         }
     }
+}
+
+/// The kubelet reports the kernel's UUID, which may differ from that of Talos. A deleted Node would then return with the same UUID.
+fn other_uuid(name: &str, reported: &str, machine: SystemUuid) -> String {
+    format!(
+        "its system UUID is {}, but the machine has {machine}. If this machine uses the Node, drain it yourself, and reboot or upgrade \
+         with --no-drain. If another machine uses it, change spec.hostname of one of them. If no machine uses it: kubectl delete node {name}",
+        quoted(reported, 64)
+    )
 }
 
 fn has_settings(node: &Node) -> bool {
