@@ -656,11 +656,10 @@ async fn record_0136_the_suggested_patch_unblocks_add_machine() -> Result<()> {
     let mut patch: Value = serde_saphyr::from_str(&output.out)?;
     patch["metadata"]["labels"] = json!({});
     admin.apply(&patch.to_string()).await?;
-    check_output(
-        &run(&admin, &add, "").await?,
-        0,
-        &["no machine was changed"],
-    )?;
+    let output = run(&admin, &add, "").await?;
+    let words = ["no machine was changed", "kind: TalosMachine"];
+    check_output(&output, 0, &words)?;
+    ensure!(output.out.is_empty(), "{output:?}");
     unchanged(&cluster).await
 }
 

@@ -10,6 +10,7 @@ use crate::actions::config::Access;
 use crate::actions::credentials::default_talosconfig;
 use crate::actions::error::bounded;
 use crate::actions::git_folder::documents;
+use crate::actions::gitops::manifest;
 use crate::actions::text::ichor_command;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
@@ -108,6 +109,13 @@ async fn write(
         screen.print(&[Line::step(Label::Warning, text)])?;
     }
     screen.print(&report::written(&plan))?;
+    if args.add_machine.is_some() {
+        for machine in &plan.machines {
+            let object = documents([manifest(&machine.object)])?;
+            let text = format!("\nIf the cluster is in Git, commit this object, too:\n{object}");
+            screen.print(&[Line::Plain(text)])?;
+        }
+    }
     Ok(outcome(&plan))
 }
 
