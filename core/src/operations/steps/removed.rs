@@ -8,16 +8,28 @@ use serde_json::Value;
 /// The metric in which an API server lists the deprecated APIs that were requested since its start.
 pub const METRIC: &str = "apiserver_requested_deprecated_apis{";
 
+const TABLE: &str = include_str!("removed.txt");
+
 /// Returns the names that this release removes.
 fn names(release: Minor, what: &str) -> impl Iterator<Item = &'static str> {
     let start = format!("{release} {what} ");
-    let lines = include_str!("removed.txt").lines();
+    let lines = TABLE.lines();
     lines
         .filter_map(move |line| line.strip_prefix(&start))
         .flat_map(str::split_whitespace)
 }
 
-/// Returns the flags, feature gates and admission plugins of a component that this release removes. With one of them, it does not start.
+/// Returns the feature gates that this release or an earlier one removes. The table has no gate that returns later.
+fn gates_removed_by(release: Minor) -> impl Iterator<Item = &'static str> {
+    let lines = TABLE.lines().filter_map(|line| line.split_once(" gate "));
+    lines
+        .filter(move |(version, _)| {
+            Minor::of_release(version).is_some_and(|minor| minor <= release)
+        })
+        .flat_map(|(_, gates)| gates.split_whitespace())
+}
+
+/// Returns the flags, feature gates and admission plugins of a component that this release no longer has. With one of them, it does not start.
 pub fn settings(component: Component, config: &Config, release: Minor) -> Vec<String> {
     let mut found = Vec::new();
     for settings in component.settings(config) {
@@ -29,7 +41,7 @@ pub fn settings(component: Component, config: &Config, release: Minor) -> Vec<St
         let old = names(release, component.name()).filter(|it| !flags[it].is_null());
         found.extend(old.map(|it| format!("the flag --{it}")));
         found.extend(
-            names(release, "gate")
+            gates_removed_by(release)
                 .filter(has_gate)
                 .map(|it| format!("the feature gate {it}")),
         );
@@ -127,6 +139,32 @@ mod tests {
                 want,
                 "{text}"
             );
+        }
+    }
+
+    #[test]
+    fn a_gate_is_found_from_the_release_that_removes_it() {
+        for (gate, minor, is_removed) in [
+            ("ElasticIndexedJob", 33, false),
+            ("ElasticIndexedJob", 34, true),
+            ("ElasticIndexedJob", 35, true),
+            ("StatefulSetStartOrdinal", 34, true),
+            ("StatefulSetStartOrdinal", 35, true),
+            ("AllowServiceLBStatusOnNonLB", 34, false),
+            ("AllowServiceLBStatusOnNonLB", 35, true),
+            ("DeclarativeValidationTakeover", 37, false),
+            // Patch releases have added it to 1.30, 1.31 and 1.32.
+            ("OrderedNamespaceDeletion", 32, false),
+            // It was in k8s.io/component-base.
+            ("ComponentSLIs", 35, true),
+            // Its constant has another name.
+            ("ExperimentalHostUserNamespaceDefaulting", 30, true),
+        ] {
+            let text =
+                format!("cluster: {{apiServer: {{extraArgs: {{feature-gates: {gate}=true}}}}}}");
+            let config = Config::parse(&text).expect("a configuration");
+            let found = settings(Component::ApiServer, &config, Minor::new(1, minor));
+            assert_eq!(found.len(), usize::from(is_removed), "{gate} {minor}");
         }
     }
 
