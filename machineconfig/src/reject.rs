@@ -7,6 +7,7 @@
 //! `tests/oracle` end at 1.13, so these tables contain the source files.
 
 mod addresses;
+mod exemptions;
 mod files;
 mod labels;
 mod machine;
@@ -77,6 +78,7 @@ pub fn findings_allowing(config: &Config, allowed: &Allowed) -> Vec<Finding> {
         found.extend(kernel_arguments(main));
     }
     for document in config.documents().iter().filter(|it| it.is_known()) {
+        exemptions::check(document, &mut found);
         labels::check(document, &mut found);
         machine::check(document, is_worker, &mut found);
         subnets::check(document, &mut found);

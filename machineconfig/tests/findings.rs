@@ -6,7 +6,9 @@
 )]
 
 use crate::common::{MAC, Objects, oracle};
-use ichor_machineconfig::{CONTRACTS, Config, Patch, Weight, findings, network, sample};
+use ichor_machineconfig::{
+    CONTRACTS, Config, Patch, Weight, derive, findings, network, patch_text, sample,
+};
 use serde_json::json;
 
 fn patched(contract: &str, control_plane: bool, text: &str) -> Config {
@@ -244,6 +246,36 @@ fn the_links_of_patches_must_be_usable() {
         let found = findings(&patched("v1.13", true, text));
         let weights: Vec<_> = found.iter().map(|it| it.weight).collect();
         assert_eq!(weights, Vec::from_iter(want), "{text}");
+    }
+}
+
+#[test]
+fn an_exemption_of_pod_security_must_not_be_repeated() {
+    #[rustfmt::skip]
+    let cases = [
+        ("PodSecurity", "namespaces: [kube-system, storage]", "Talos exempts it by default"),
+        ("PodSecurity", "namespaces: [a, a, a]", "exemptions.namespaces repeats"),
+        ("PodSecurity", "runtimeClasses: [a, b, a]", "exemptions.runtimeClasses repeats"),
+        ("PodSecurity", "usernames: [a, a]", "exemptions.usernames repeats"),
+        ("PodSecurity", "namespaces: [storage], usernames: [kube-system]", ""),
+        ("Other", "namespaces: [a, a]", ""),
+    ];
+    for (name, lists, want) in cases {
+        let plugin = format!("name: {name}, configuration: {{exemptions: {{{lists}}}}}");
+        let field = format!("cluster: {{apiServer: {{admissionControl: [{{{plugin}}}]}}}}");
+        let document = format!("KubeAdmissionControlConfig {plugin}");
+        for (contract, text) in [("v1.13", field), ("v1.14", document)] {
+            let config = patched(contract, true, &text);
+            check(&config, want, &text);
+            for finding in findings(&config) {
+                assert_eq!(finding.weight, Weight::Invalid, "{text}");
+            }
+            // The patch that adoption derives adds no repetition.
+            let base = sample(contract, true).unwrap();
+            let derived = patch_text(&derive(&base, &config));
+            let adopted = Patch::parse(&derived).unwrap().apply(&base).unwrap();
+            check(&adopted, want, &derived);
+        }
     }
 }
 

@@ -1,0 +1,43 @@
+//! Exemptions of Pod security. Talos accepts a repeated one, but kube-apiserver then exits
+//! (`admission/api/validation` in k8s.io/pod-security-admission).
+
+use super::{Finding, shown};
+use crate::config::Document;
+use crate::network::items;
+use crate::schema::MAIN;
+use serde_json::Value;
+use std::collections::BTreeSet;
+
+pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
+    let plugins = match document.kind() {
+        MAIN => items(&document.value()["cluster"]["apiServer"]["admissionControl"]),
+        "KubeAdmissionControlConfig" => std::slice::from_ref(document.value()),
+        _ => return,
+    };
+    let Some(plugin) = plugins
+        .iter()
+        .find(|plugin| plugin["name"] == "PodSecurity")
+    else {
+        return;
+    };
+    for list in ["namespaces", "runtimeClasses", "usernames"] {
+        for name in repeated(&plugin["configuration"]["exemptions"][list]) {
+            let reason = if list == "namespaces" && name == "kube-system" {
+                "Talos exempts it by default"
+            } else {
+                "each patch appends to the list"
+            };
+            // The text is the same in both formats, so that a migration does not see a new problem.
+            found.push(Finding::invalid(format!(
+                "PodSecurity: exemptions.{list} repeats {}, so the API server would not start; remove it from the patch, because {reason}",
+                shown(name)
+            )));
+        }
+    }
+}
+
+fn repeated(list: &Value) -> BTreeSet<&str> {
+    let mut seen = BTreeSet::new();
+    let names = items(list).iter().filter_map(Value::as_str);
+    names.filter(|name| !seen.insert(*name)).collect()
+}
