@@ -9,8 +9,10 @@ use ichor_crds::is_object_name;
 use serde::Deserialize;
 use std::collections::HashMap;
 
-/// The default of Longhorn's `node-drain-policy`. Each other value allows the drain, or moves the replica.
+/// The default of Longhorn's `node-drain-policy`.
 const BLOCKS: &str = "block-if-contains-last-replica";
+/// Blocks while the last replica runs. A drain stops the replica only if it evicts the Pod that uses the volume.
+const ALLOWS_STOPPED: &str = "allow-if-replica-is-stopped";
 
 /// What keeps a Node from being drained.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -74,9 +76,11 @@ impl Database {
 /// reboot. With the data locality `best-effort`, the replica follows its Pod.
 pub fn last_replicas(inventory: &Inventory, batches: &[Vec<String>]) -> Vec<Guard> {
     let mut settings = inventory.settings.iter();
-    if settings
-        .any(|setting| setting.metadata.name == "node-drain-policy" && setting.value != BLOCKS)
-    {
+    let policy = settings
+        .find(|setting| setting.metadata.name == "node-drain-policy")
+        .map_or(BLOCKS, |setting| setting.value.as_str());
+    // Each other policy allows the drain, or moves the replica.
+    if !matches!(policy, BLOCKS | ALLOWS_STOPPED) {
         return Vec::new();
     }
     let mut placed: HashMap<&String, Vec<&Replica>> = HashMap::new();
@@ -97,12 +101,13 @@ pub fn last_replicas(inventory: &Inventory, batches: &[Vec<String>]) -> Vec<Guar
     let guards = fixed.filter_map(|volume| {
         let replicas = placed.get(&volume.metadata.name)?;
         let last = replicas.iter().find(|replica| replica.is_healthy())?;
-        let has_all = |nodes: &Vec<String>| {
-            replicas
+        let is_blocked = |nodes: &Vec<String>| {
+            let has_all = replicas
                 .iter()
-                .all(|replica| nodes.contains(&replica.spec.node))
+                .all(|replica| nodes.contains(&replica.spec.node));
+            has_all && (policy == BLOCKS || volume.is_attached_outside(nodes))
         };
-        batches.iter().any(has_all).then(|| Guard {
+        batches.iter().any(is_blocked).then(|| Guard {
             node: last.node().to_owned(),
             object: Guarded::LastReplica(volume.claim()),
         })

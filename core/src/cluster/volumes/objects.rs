@@ -90,6 +90,8 @@ struct Placement {
 #[serde(default, rename_all = "camelCase")]
 struct VolumeStatus {
     state: String,
+    #[serde(rename = "currentNodeID")]
+    node: String,
     actual_size: i64,
     kubernetes_status: ClaimStatus,
 }
@@ -110,6 +112,11 @@ impl LonghornVolume {
             }
             claim => qualified(&claim.namespace, &claim.pvc_name),
         }
+    }
+
+    /// Whether it is attached to a Node that is not one of these.
+    pub(super) fn is_attached_outside(&self, nodes: &[String]) -> bool {
+        !self.status.node.is_empty() && !nodes.contains(&self.status.node)
     }
 
     pub(super) fn follows_its_pod(&self) -> bool {

@@ -402,3 +402,34 @@ fn only_a_last_replica_that_longhorn_keeps_in_place_guards_its_node() {
         );
     }
 }
+
+#[test]
+fn a_last_replica_keeps_running_for_a_pod_on_another_node() {
+    let stopped = "allow-if-replica-is-stopped";
+    let blocks = "block-if-contains-last-replica";
+    for (replicas, attached, policy, want) in [
+        ("a", "b", stopped, 1),
+        ("a", "d", stopped, 1),
+        ("b c", "a", stopped, 1),
+        ("a", "a", stopped, 0),
+        ("a", "", stopped, 0),
+        ("b", "c", stopped, 0),
+        ("a b", "d", stopped, 0),
+        ("a", "a", blocks, 1),
+        ("a", "b", blocks, 1),
+        ("a", "", blocks, 1),
+        ("a", "b", "block-for-eviction-if-contains-last-replica", 0),
+        ("a", "b", "always-allow", 0),
+    ] {
+        let volume = json!({"metadata": {"name": "pvc-1"}, "status": {"currentNodeID": attached}});
+        let setting = json!({"metadata": {"name": "node-drain-policy"}, "value": policy});
+        let inventory = Inventory {
+            volumes: vec![object(volume)],
+            settings: vec![object(setting)],
+            ..longhorn(replicas, &json!({}))
+        };
+        let batches: Vec<Vec<String>> = object(json!([["a"], ["b", "c"]]));
+        let found = guards::last_replicas(&inventory, &batches);
+        assert_eq!(found.len(), want, "{replicas}, {attached}, {policy}");
+    }
+}

@@ -186,7 +186,7 @@ fn of_guard(facts: &Facts<'_>, guard: &Guard) -> Option<Finding> {
         Guarded::LastReplica(claim) => (
             Acceptance::new(Acceptance::LAST_REPLICA, claim),
             format!(
-                "{node} has the last replica of {claim}, so Longhorn blocks its drain. Add a replica outside this batch, or set Longhorn's node-drain-policy to allow-if-replica-is-stopped"
+                "{node} has the last replica of {claim}, so Longhorn blocks its drain. Add a replica outside this batch, or set Longhorn's node-drain-policy to block-for-eviction-if-contains-last-replica (for a strict-local volume, to allow-if-replica-is-stopped)"
             ),
         ),
     };

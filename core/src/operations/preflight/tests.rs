@@ -234,7 +234,7 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
     let replica: fn(&mut Case) = |case| case.readings.guards = Ok(vec![Guard { node: "a".to_owned(), object: Guarded::LastReplica("shop/data".to_owned()) }]);
     vec![
         (with(by_policy(), database), "closedBudget=shop/db-primary", "enablePDB: false"),
-        (with(by_policy(), replica), "lastReplica=shop/data", "node-drain-policy"),
+        (with(by_policy(), replica), "lastReplica=shop/data", "node-drain-policy to block-for-eviction-if-contains-last-replica"),
         (with(by_policy().nodes("a", ""), database), "", ""),
         (with(Case::new(on_a("reset")), replica), "", ""),
         (with(by_policy(), |case| case.readings.guards = Err("403".to_owned())), "", "CloudNativePG"),
