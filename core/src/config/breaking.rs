@@ -9,13 +9,76 @@ struct Row {
     release: Minor,
     /// Where the setting may be: the kind of a document, and a path that passes through lists.
     places: &'static [(&'static str, &'static str)],
-    /// Tests a text there, or a key of a map.
+    /// Tests a text or a number there, or a key of a map.
     matches: fn(&str) -> bool,
+    /// Tests for another value there that solves the problem.
+    unless: Option<fn(&str) -> bool>,
     effect: &'static str,
     remedy: &'static str,
 }
 
-const TABLE: [Row; 5] = [
+const TABLE: [Row; 11] = [
+    // siderolabs/extensions#1220 was merged after v1.14.0-rc.1. Talos 1.13 has no EtcFileConfig.
+    Row {
+        release: Minor::new(1, 14),
+        places: &[("ExtensionServiceConfig", "name")],
+        matches: |name| name == "multipathd",
+        unless: None,
+        effect: "probably does not use the ExtensionServiceConfig multipathd, so that service waits",
+        remedy: "Once the machine runs this release, put its file into an EtcFileConfig with the name multipath.conf",
+    },
+    // A configuration does not show who scrapes etcd, so only its firewall is checked.
+    Row {
+        release: Minor::new(1, 14),
+        places: &[("NetworkRuleConfig", "portSelector.ports")],
+        matches: |ports| has_port(ports, 2379),
+        unless: Some(|ports| has_port(ports, 2383)),
+        effect: "moves etcd's metrics and HTTP API from port 2379 to 2383, which no NetworkRuleConfig covers",
+        remedy: "Add 2383 to the rule for 2379. If you scrape 2379, change that port too",
+    },
+    Row {
+        release: Minor::new(1, 14),
+        places: &[("v1alpha1", "cluster.etcd.image")],
+        matches: |image| image.contains(":v3.5.") || image.contains(":3.5."),
+        unless: None,
+        effect: "cannot start etcd 3.5",
+        remedy: "Set cluster.etcd.image to etcd 3.6 first",
+    },
+    // etcd refuses cipher suites with TLS 1.3. Talos reserves the other arguments (`services/etcd.go`).
+    Row {
+        release: Minor::new(1, 14),
+        places: &[("v1alpha1", "cluster.etcd.extraArgs")],
+        matches: |argument| {
+            matches!(
+                argument,
+                "cipher-suites"
+                    | "feature-gates"
+                    | "listen-client-http-urls"
+                    | "tls-min-version"
+                    | "watch-progress-notify-interval"
+            )
+        },
+        unless: None,
+        effect: "cannot start etcd with cipher-suites, feature-gates, listen-client-http-urls, tls-min-version or watch-progress-notify-interval",
+        remedy: "Remove them from cluster.etcd.extraArgs",
+    },
+    Row {
+        release: Minor::new(1, 14),
+        places: &[("v1alpha1", "cluster.etcd.extraArgs")],
+        matches: |argument| argument.starts_with("experimental-"),
+        unless: None,
+        effect: "has etcd 3.7 by default, which does not start with the arguments experimental-*",
+        remedy: "Remove them from cluster.etcd.extraArgs, or use their stable names",
+    },
+    // Talos reserves this argument (`k8s/control_plane_final.go`).
+    Row {
+        release: Minor::new(1, 14),
+        places: &[("v1alpha1", "cluster.apiServer.extraArgs")],
+        matches: |argument| argument == "tls-min-version",
+        unless: None,
+        effect: "requires TLS 1.3, and does not start the API server with the argument tls-min-version",
+        remedy: "Remove it from cluster.apiServer.extraArgs",
+    },
     Row {
         release: Minor::new(1, 15),
         places: &[
@@ -24,6 +87,7 @@ const TABLE: [Row; 5] = [
             ("KubeProxyConfig", "mode"),
         ],
         matches: |mode| mode == "ipvs",
+        unless: None,
         effect: "no longer loads the modules for kube-proxy's mode ipvs",
         remedy: "Use the mode nftables, or load ip_vs, ip_vs_rr and xt_ipvs on all machines",
     },
@@ -31,6 +95,7 @@ const TABLE: [Row; 5] = [
         release: Minor::new(1, 15),
         places: &[("ExtensionServiceConfig", "name")],
         matches: |name| name == "multipathd",
+        unless: None,
         effect: "does not use the ExtensionServiceConfig multipathd, so that service waits",
         remedy: "Put its file into an EtcFileConfig with the name multipath.conf",
     },
@@ -44,6 +109,7 @@ const TABLE: [Row; 5] = [
                     .skip(1)
                     .any(|part| matches!(part, "" | "." | ".."))
         },
+        unless: None,
         effect: "rejects a mountPath of an ExtensionServiceConfig, so the machine may not boot",
         remedy: "Write an absolute path without //, /./, /../ or a slash at its end",
     },
@@ -54,6 +120,7 @@ const TABLE: [Row; 5] = [
             ("v1alpha1", "cluster.apiServer.extraArgs"),
         ],
         matches: |argument| argument.starts_with("authentication-token-webhook-"),
+        unless: None,
         effect: "rejects the arguments authentication-token-webhook-* in a KubeAPIServerConfig",
         remedy: "Replace them with a KubeAuthenticationWebhookConfig",
     },
@@ -67,6 +134,7 @@ const TABLE: [Row; 5] = [
             file.lines()
                 .any(|line| line.trim_start().starts_with("[metrics]"))
         },
+        unless: None,
         effect: "ignores the section [metrics] for containerd",
         remedy: r#"Rename it to [plugins."io.containerd.server.v1.metrics"]"#,
     },
@@ -93,18 +161,18 @@ pub fn release_notes(release: Minor) -> String {
 
 /// Says what a release breaks in a configuration. The texts have none of its values.
 pub fn warnings(release: Minor, config: &Config) -> Vec<String> {
-    let applies = |row: &&Row| {
+    let finds = |row: &Row, matches: fn(&str) -> bool| {
         row.places.iter().any(|(kind, path)| {
             let mut documents = config.documents().iter();
-            documents.any(|document| {
-                document.kind() == *kind && has(document.value(), path, row.matches)
-            })
+            documents
+                .any(|document| document.kind() == *kind && has(document.value(), path, matches))
         })
     };
     let rows = TABLE
         .iter()
         .filter(|row| row.release == release)
-        .filter(applies);
+        .filter(|row| finds(row, row.matches))
+        .filter(|row| row.unless.is_none_or(|solves| !finds(row, solves)));
     rows.map(|row| format!("Talos {release} {}. {}", row.effect, row.remedy))
         .collect()
 }
@@ -116,13 +184,69 @@ fn has(value: &Value, path: &str, matches: fn(&str) -> bool) -> bool {
         Value::Object(fields) if path.is_empty() => fields.keys().any(|key| matches(key)),
         Value::Object(_) => has(&value[field], rest, matches),
         Value::String(text) => path.is_empty() && matches(text),
-        Value::Null | Value::Bool(_) | Value::Number(_) => false,
+        Value::Number(number) => path.is_empty() && matches(&number.to_string()),
+        Value::Null | Value::Bool(_) => false,
     }
+}
+
+/// Whether a port, or a range such as `2379-2380`, includes this port.
+fn has_port(range: &str, port: u16) -> bool {
+    let (low, high) = range.split_once('-').unwrap_or((range, range));
+    let number = |text: &str| text.trim().parse::<u16>().unwrap_or_default();
+    (number(low)..=number(high)).contains(&port)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ichor_machineconfig::{CONTRACTS, sample};
+
+    #[test]
+    fn no_release_breaks_a_default_configuration() {
+        for contract in CONTRACTS {
+            for is_control_plane in [true, false] {
+                let config = sample(contract, is_control_plane).expect("a sample");
+                for row in &TABLE {
+                    assert_eq!(warnings(row.release, &config), [""; 0], "{contract}");
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn the_settings_that_talos_1_14_breaks_are_found() {
+        let cluster = |text: &str| format!("{{version: v1alpha1, cluster: {{{text}}}}}");
+        let document = |text: &str| format!("{{apiVersion: v1alpha1, kind: {text}}}");
+        let rule = |ports: &str| {
+            document(&format!(
+                "NetworkRuleConfig, name: etcd, portSelector: {{ports: [{ports}], protocol: tcp}}"
+            ))
+        };
+        #[rustfmt::skip]
+        let cases = [
+            (document("ExtensionServiceConfig, name: multipathd"), "EtcFileConfig"),
+            (document("ExtensionServiceConfig, name: nut-client"), ""),
+            (rule("2379"), "2383"),
+            (rule("2379-2380"), "2383"),
+            (rule("2379-2380, 2383"), ""),
+            (rule("2000-3000"), ""),
+            (rule("2381"), ""),
+            (cluster("etcd: {image: 'example.com/etcd:v3.5.21'}"), "etcd 3.6"),
+            (cluster("etcd: {image: 'example.com/etcd:v3.6.5'}"), ""),
+            (cluster("etcd: {extraArgs: {cipher-suites: a}}"), "cipher-suites"),
+            (cluster("etcd: {extraArgs: {feature-gates: A=true}}"), "feature-gates"),
+            (cluster("etcd: {extraArgs: {experimental-max-learners: '2'}}"), "etcd 3.7"),
+            (cluster("etcd: {extraArgs: {listen-metrics-urls: 'http://0.0.0.0:2381'}}"), ""),
+            (cluster("apiServer: {extraArgs: {tls-min-version: VersionTLS13}}"), "API server"),
+            (cluster("proxy: {mode: ipvs}"), ""),
+        ];
+        for (text, want) in cases {
+            let config = Config::parse(&text).expect("a configuration");
+            let found = warnings(Minor::new(1, 14), &config);
+            assert_eq!(found.len(), usize::from(!want.is_empty()), "{text}");
+            assert!(found.concat().contains(want), "{found:?}");
+        }
+    }
 
     #[test]
     fn only_the_rows_of_the_release_that_apply_are_shown() {
@@ -168,7 +292,7 @@ mod tests {
                 want.is_none_or(|words| found[0].contains(words)),
                 "{found:?}"
             );
-            assert!(warnings(Minor::new(1, 14), &config).is_empty());
+            assert!(warnings(Minor::new(1, 13), &config).is_empty());
         }
     }
 }
