@@ -27,7 +27,7 @@ const LISTS: [&str; 17] = [
 
 fn main() -> Result<(), Box<dyn std::error::Error>> {
     println!("cargo:rerun-if-changed=proto");
-    let files = ["machine.proto", "cosi.proto", "specs.proto"];
+    let files = ["machine.proto", "cosi.proto", "specs.proto", "time.proto"];
     let mut descriptors = protox::compile(files, ["proto"])?;
     let files = descriptors.file.iter_mut();
     files

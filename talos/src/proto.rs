@@ -19,3 +19,8 @@ pub(crate) mod cosi {
 pub(crate) mod specs {
     tonic::include_proto!("specs");
 }
+
+#[allow(clippy::pedantic, clippy::all, missing_docs, dead_code)]
+pub(crate) mod time {
+    tonic::include_proto!("time");
+}

@@ -6,7 +6,9 @@ mod hardware;
 mod health;
 mod identity;
 mod image;
+mod kubelet;
 mod manifests;
+mod servers;
 mod storage;
 mod vitals;
 

@@ -7,12 +7,13 @@ use std::path::PathBuf;
 use prost::Message;
 
 const FOLDER: &str = "../../talos/proto";
-const FILES: [&str; 5] = [
+const FILES: [&str; 6] = [
     "common.proto",
     "machine.proto",
     "storage.proto",
     "cosi.proto",
     "specs.proto",
+    "time.proto",
 ];
 
 fn main() -> Result<(), Box<dyn Error>> {

@@ -25,6 +25,11 @@ pub mod specs {
     include!(concat!(env!("OUT_DIR"), "/specs.rs"));
 }
 
+#[allow(missing_docs, clippy::pedantic)]
+pub mod time {
+    include!(concat!(env!("OUT_DIR"), "/time.rs"));
+}
+
 /// Descriptors of all files in `talos/proto/`.
 ///
 /// If the embedded bytes cannot be decoded, the pool is empty. A unit test checks this.

@@ -24,6 +24,8 @@ pub struct Kubernetes {
     pub has_reserved_flag: bool,
     /// The version that the kubelet reports.
     pub kubelet: String,
+    /// The flags of the kubelet. It exits with one that it does not know, and only `no-such-flag` is such a flag here.
+    pub kubelet_flags: Value,
     /// The IDs of the manifests, with their objects. Of Talos's own, there is only a short form of kube-proxy's.
     pub manifests: Vec<(String, Vec<Value>)>,
 }
@@ -92,6 +94,10 @@ impl Kubernetes {
             pods: pods
                 .map(|(name, field, kind)| (name, image(&cluster[field], kind, name)))
                 .into(),
+            kubelet_flags: of_kind("KubeletConfig")
+                .next()
+                .unwrap_or(&main["machine"]["kubelet"])["extraArgs"]
+                .clone(),
             kubelet: tag
                 .trim_end_matches("-slim")
                 .trim_end_matches("-fat")

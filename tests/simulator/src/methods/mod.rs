@@ -18,7 +18,7 @@ use prost::Message;
 use tonic::Status;
 
 use crate::node::{Node, Sequence};
-use crate::proto::{common, machine};
+use crate::proto::{common, machine, time};
 use crate::roles;
 use crate::serve::{Reply, Request};
 
@@ -41,6 +41,7 @@ pub async fn handle(node: &Arc<Node>, request: &Request) -> Result<Reply, Status
         }
         "machine.LifecycleService" => Err(lifecycle::unsupported(node)),
         "machine.StorageService" | "storage.StorageService" => storage::handle(node, request),
+        "time.TimeService" if request.method() == "TimeCheck" => time_check(node, request),
         "cosi.resource.State" => cosi::handle(node, request),
         _ => Err(unknown(request)),
     }
@@ -109,6 +110,18 @@ async fn machine_service(node: &Arc<Node>, request: &Request) -> Result<Reply, S
         "Upgrade" => upgrade::upgrade(node, request),
         _ => Err(unknown(request)),
     }
+}
+
+fn time_check(node: &Node, request: &Request) -> Result<Reply, Status> {
+    let server = request.message::<time::TimeRequest>()?.server;
+    if node.read(|state| state.lacks_time_server) {
+        return Err(Status::unknown(format!(
+            "error querying NTP server {server:?}: i/o timeout"
+        )));
+    }
+    Ok(Reply::one(&time::TimeResponse {
+        messages: vec![time::Time::default()],
+    }))
 }
 
 fn unknown(request: &Request) -> Status {

@@ -35,6 +35,20 @@ impl NodeHandle {
             .change(|state| state.slots.next_installation = Boot::Hangs);
     }
 
+    /// Lets the Talos of a worker's next upgrade stay at stage `booting`, because the service of an extension waits.
+    pub fn stall_next_boot(&self) {
+        self.node
+            .change(|state| state.slots.next_installation = Boot::Stalls);
+    }
+
+    /// Sets whether its name servers and its time servers respond.
+    pub fn set_servers(&self, has_names: bool, has_time: bool) {
+        self.node.change(|state| {
+            state.lacks_name_server = !has_names;
+            state.lacks_time_server = !has_time;
+        });
+    }
+
     /// Restarts the machine, and chooses the entry of its boot menu that is not the default.
     pub fn boot_previous_entry(&self) {
         self.node.switch_off();

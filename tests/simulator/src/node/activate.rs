@@ -32,7 +32,7 @@ impl Node {
         }
         // The kubelet and the static Pods restart with their secrets.
         let has_other_secrets = before.accepted_kubernetes_cas != config.accepted_kubernetes_cas;
-        if has_other_secrets {
+        if has_other_secrets || before.kubernetes.kubelet_flags != config.kubernetes.kubelet_flags {
             self.change(|state| state.kubelet_restart = Some(timestamp()));
         }
         if self.read(|state| state.etcd_running) {

@@ -104,7 +104,7 @@ impl Node {
             let delay = node.read(|state| state.boot_delay);
             tokio::time::sleep(ms(node.shared.timings.boot) + delay).await;
             match boot {
-                Boot::Runs => node.start_services().await,
+                Boot::Runs | Boot::Stalls => node.start_services().await,
                 Boot::FallsBack => node.restart().await,
                 Boot::Hangs => {}
             }
@@ -150,7 +150,9 @@ impl Node {
             }
             self.change(|state| state.unmet.clear());
             tokio::time::sleep(ms(self.shared.timings.ready)).await;
-            self.change(|state| state.stage = Stage::Running);
+            if !self.read(|state| state.slots.has_waiting_service) {
+                self.change(|state| state.stage = Stage::Running);
+            }
             self.shared.kubelets.notify_one();
             return;
         }

@@ -39,6 +39,8 @@ impl Release {
 pub enum Boot {
     /// Talos starts.
     Runs,
+    /// Talos starts, but the service of an extension waits for ever.
+    Stalls,
     /// Talos fails, makes the other slot the default, and reboots.
     FallsBack,
     /// Nothing starts, and the slot stays the default.
@@ -59,6 +61,8 @@ pub struct Slots {
     pub next_installation: Boot,
     /// Whether a person chooses the other slot in the menu of the next boot.
     pub chooses_other: bool,
+    /// Whether the running Talos never ends its boot.
+    pub has_waiting_service: bool,
     /// The slot that boots by itself.
     default: Slot,
     other: Option<Slot>,
@@ -81,6 +85,7 @@ impl Slots {
             running,
             next_installation: Boot::Runs,
             chooses_other: false,
+            has_waiting_service: false,
             other: None,
         }
     }
@@ -110,8 +115,9 @@ impl Slots {
         let is_chosen = std::mem::take(&mut self.chooses_other);
         let slot = self.other.as_ref().filter(|_| is_chosen);
         let Slot { release, boot } = slot.unwrap_or(&self.default).clone();
+        self.has_waiting_service = boot == Boot::Stalls;
         match boot {
-            Boot::Runs => self.running = release,
+            Boot::Runs | Boot::Stalls => self.running = release,
             Boot::FallsBack => self.roll_back(),
             Boot::Hangs => {}
         }

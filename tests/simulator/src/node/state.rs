@@ -177,6 +177,10 @@ pub struct State {
     pub logs: Logs,
     /// Whether EPHEMERAL has no space left, so that the kubelet fails.
     pub disk_full: bool,
+    /// Whether its name servers do not respond.
+    pub lacks_name_server: bool,
+    /// Whether its time servers do not respond.
+    pub lacks_time_server: bool,
     /// What each boot takes beyond the time of its fleet.
     pub boot_delay: std::time::Duration,
     /// Whether etcd cannot start, as if its image could not be pulled.
@@ -278,6 +282,8 @@ impl State {
             kubelet_restart: None,
             logs: Logs::default(),
             disk_full: false,
+            lacks_name_server: false,
+            lacks_time_server: false,
             boot_delay: std::time::Duration::ZERO,
             etcd_held: false,
             etcd_files: false,
@@ -346,7 +352,11 @@ impl State {
 
     /// Returns whether the process of the kubelet has started.
     pub fn runs_kubelet(&self) -> bool {
-        self.runtime && self.kubelet_from <= Instant::now()
+        let exits = self
+            .config
+            .iter()
+            .any(|config| !config.kubernetes.kubelet_flags["no-such-flag"].is_null());
+        self.runtime && self.kubelet_from <= Instant::now() && !exits
     }
 
     /// Returns the ID of its cluster, which is empty in maintenance mode.

@@ -7,6 +7,7 @@ mod disks;
 mod network;
 mod pods;
 mod runtime;
+mod servers;
 mod storage;
 pub mod types;
 
@@ -99,6 +100,8 @@ pub fn list(node: &Node, namespace: &str, kind: &str) -> Vec<pb::Resource> {
         Some("VolumeStatuses" | "VolumeConfigs") => storage::drafts(node, kind),
         Some("StaticPods" | "StaticPodStatuses") => pods::drafts(node),
         Some("APIServerConfigs") => pods::settings(node),
+        Some("KubeletConfigs" | "KubeletSpecs") => pods::kubelet(node),
+        Some("DNSUpstreams" | "TimeStatuses" | "TimeServerStatuses") => servers::drafts(node),
         Some("Manifests") => pods::manifests(node),
         _ => runtime::drafts(node, kind),
     };
@@ -144,7 +147,7 @@ fn publish(node: &Node, draft: Draft) -> pb::Resource {
             version: version.to_string(),
             owner: draft.owner.to_owned(),
             phase: "running".to_owned(),
-            created: Some(shown.created),
+            created: Some(if version == 1 { updated } else { shown.created }),
             updated: Some(updated),
             finalizers: Vec::new(),
             labels: texts(draft.labels),

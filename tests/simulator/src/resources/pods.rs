@@ -69,6 +69,26 @@ pub fn settings(node: &Node) -> Vec<Draft> {
     draft.into_iter().collect()
 }
 
+/// The resources from which Talos starts the kubelet. Only their time is imitated.
+pub fn kubelet(node: &Node) -> Vec<Draft> {
+    let time = node.read(|state| state.kubelet_restart.unwrap_or_default());
+    let kinds = [
+        (
+            "KubeletConfigs.kubernetes.talos.dev",
+            "k8s.KubeletConfigController",
+        ),
+        (
+            "KubeletSpecs.kubernetes.talos.dev",
+            "k8s.KubeletSpecController",
+        ),
+    ];
+    let draft = |(kind, owner)| Draft {
+        changed: Some((1, time)),
+        ..Draft::new("k8s", kind, "kubelet", owner, &(), String::new())
+    };
+    kinds.map(draft).into()
+}
+
 #[derive(prost::Message)]
 struct Manifest {
     #[prost(message, repeated, tag = "1")]

@@ -50,7 +50,14 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
         "Services.v1alpha1.talos.dev" => services(node)
             .into_iter()
             .filter(|service| service.state == "Running")
-            .map(Service::draft)
+            .map(|service| Draft {
+                // Talos creates the resource anew at each start of a service.
+                changed: node
+                    .read(|state| state.kubelet_restart)
+                    .filter(|_| service.id == "kubelet")
+                    .map(|time| (1, time)),
+                ..service.draft()
+            })
             .collect(),
         _ => Vec::new(),
     }
@@ -343,6 +350,12 @@ pub fn services(node: &Node) -> Vec<Service> {
                 Some(message) => Service::failed("etcd", message),
                 None => Service::preparing("etcd"),
             },
+        });
+    }
+    if node.read(|state| state.slots.has_waiting_service) {
+        services.push(Service {
+            message: "Waiting for a file to exist",
+            ..Service::waiting("ext-qemu-guest-agent")
         });
     }
     if configured {
