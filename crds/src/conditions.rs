@@ -52,6 +52,12 @@ pub const LOCKED_OUT: &str = "LockedOut";
 pub const BOOTSTRAP_LOST: &str = "BootstrapLost";
 /// The last change of a TalosMachine has failed, and reaches no other machine. It is false from the end of that hold until the machine is healthy.
 pub const CHANGE_FAILED: &str = "ChangeFailed";
+/// The message lists the patches that still have a part of the failed change of a TalosMachine, separated by commas. Only present while it is true.
+pub const FAILED_PATCHES: &str = "FailedPatches";
+/// Ichor has powered off this worker, and has not seen it since. Only present while it is true.
+pub const POWERED_OFF: &str = "PoweredOff";
+/// Since a change of its servers, no name server or no time server of a TalosMachine responds. Only present while it is true.
+pub const SERVERS_UNREACHABLE: &str = "ServersUnreachable";
 /// A TalosMachine has staged a change that has failed on another machine. Only present while it is true.
 pub const UNSAFE_TO_REBOOT: &str = "UnsafeToReboot";
 /// The installer of a TalosMachine has failed on this boot, and may have written to the disk. Only present while it is true.
@@ -64,6 +70,12 @@ pub const AWAITING_POD_NETWORK: &str = "AwaitingPodNetwork";
 pub const PRUNED: &str = "Pruned";
 /// An upgrade or a rolling reboot of a TalosCluster has failed, or is held. Only present while it is true.
 pub const ROLLOUT_BLOCKED: &str = "RolloutBlocked";
+
+/// Reasons of the condition `Waiting` of machines, patches and storages.
+pub mod waiting {
+    /// A worker is off on purpose, so Flux and Argo CD need not wait for it.
+    pub const MACHINE_OFF: &str = "MachineOff";
+}
 
 /// Reasons of the condition `ChangeFailed`.
 pub mod change {
@@ -382,6 +394,8 @@ pub mod machine {
     pub const TRYING_NETWORK: &str = "TryingNetwork";
     /// The machine tries a change of the only API server, which Ichor confirms once that server works with it.
     pub const TRYING_API_SERVER: &str = "TryingAPIServer";
+    /// The only control plane of Ichor's own cluster runs new kubelet settings, which Talos reverts unless they work.
+    pub const TRYING_KUBELET: &str = "TryingKubelet";
 
     /// A change could cut off the cluster, so a person must accept it.
     pub const AWAITING_ACCEPTANCE: &str = "AwaitingAcceptance";

@@ -208,6 +208,14 @@ impl Sources {
             .map_err(|error| error.to_string())
     }
 
+    /// Returns the patches that have parts of the machine's last change; `None` if they cannot be rendered.
+    pub async fn patches_of_last_change(&self, machine: &TalosMachine) -> Option<Vec<String>> {
+        let objects = self.objects(machine).await.ok()?;
+        content::patches_of_last_change(&objects, &self.secrets)
+            .ok()
+            .map(Vec::from_iter)
+    }
+
     fn among(
         &self,
     ) -> Among<'_, impl Iterator<Item = &TalosConfigPatch> + Clone, impl Fn() -> Vec<Stored>> {

@@ -25,10 +25,30 @@ async fn a_change_goes_in_the_order_of_harm_and_stays_on_the_machine_that_it_kil
     cluster.all_have(&endpoint).await?;
     cluster.settled().await?;
 
+    worker.set_servers(true, false);
+    other.set_servers(false, true);
+    let servers = "{apiVersion: v1alpha1, kind: TimeSyncConfig, ntp: {servers: [ntp.invalid]}}";
     cluster
-        .patch("machine: {sysctls: {vm.order: \"1\"}}")
+        .patch(&format!(
+            "machine: {{sysctls: {{vm.order: \"1\"}}}}\n---\n{servers}"
+        ))
         .await?;
     cluster.all_have("vm.order").await?;
+    status_says(
+        "talosmachine",
+        &worker.uuid().to_lowercase(),
+        "no time server",
+    )
+    .await?;
+    status_says(
+        "talosmachine",
+        &other.uuid().to_lowercase(),
+        "no name server",
+    )
+    .await?;
+    worker.set_servers(true, true);
+    other.set_servers(true, true);
+    let with_servers = |patch: &str| format!("{patch}\n---\n{servers}");
     let times = [
         changed_at(&worker)?,
         changed_at(&other)?,
@@ -37,12 +57,15 @@ async fn a_change_goes_in_the_order_of_harm_and_stays_on_the_machine_that_it_kil
     ensure!(times.is_sorted(), "{times:?}");
 
     cluster.settled().await?;
-    cluster.patch("machine: {env: {KILLS: \"yes\"}}").await?;
+    cluster
+        .patch(&with_servers("machine: {env: {KILLS: \"yes\"}}"))
+        .await?;
     for node in cluster.fleet.nodes() {
         cluster.has_reason(node, REBOOT_REQUIRED).await?;
     }
     worker.power_off();
     cluster.wait_for_message(&other, "Do not reboot").await?;
+    status_says("talosconfigpatch", "gate", "Stalled").await?;
     let new = cluster.approve_another("gate-worker-2").await?;
     cluster
         .wait_for_message(&new, "has failed on machine gate-worker")
@@ -70,7 +93,7 @@ async fn a_change_goes_in_the_order_of_harm_and_stays_on_the_machine_that_it_kil
 
     // The worker stays down.
     cluster
-        .patch("machine: {sysctls: {vm.order: \"1\"}}")
+        .patch(&with_servers("machine: {sysctls: {vm.order: \"1\"}}"))
         .await?;
     eventually("the reboot and the new machine", async || {
         Ok((other.boot_id() != boot && has(&new, "vm.order")?).then_some(()))
@@ -88,4 +111,23 @@ fn changed_at(node: &NodeHandle) -> Result<jiff::Timestamp> {
     let mut calls = node.calls().into_iter();
     let last = calls.rfind(|call| call.name() == "ApplyConfiguration");
     Ok(last.context("a configuration")?.time)
+}
+
+async fn status_says(kind: &str, name: &str, text: &str) -> Result<()> {
+    let kubectl = ground().await?.plane.kubectl();
+    eventually(text, async || {
+        let status = kubectl
+            .run(&[
+                "get",
+                kind,
+                name,
+                "-n",
+                NAMESPACE,
+                "-o=jsonpath={.status.conditions}",
+            ])
+            .await?;
+        ensure!(status.contains(text), "{status}");
+        Ok(Some(()))
+    })
+    .await
 }

@@ -6,7 +6,7 @@ use super::reasons::wait_for_readings;
 use crate::machines::NewCluster;
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{
-    CHANGE_UNDONE, CONVERGED, REBOOT_REQUIRED, TRYING_API_SERVER, UNHEALTHY,
+    CHANGE_UNDONE, CONVERGED, REBOOT_REQUIRED, TRYING_API_SERVER, TRYING_KUBELET, UNHEALTHY,
 };
 use ichor_ground::ensure_eq;
 use ichor_simulator::Mode;
@@ -48,6 +48,25 @@ async fn a_bad_flag_of_the_only_api_server_is_reverted_and_a_good_one_stays() ->
     cluster.is_saved(&node, "goaway-chance").await?;
     cluster.has_reason(&node, CONVERGED).await?;
     ensure_eq!(sent(&node), [Mode::Try, Mode::NoReboot]);
+
+    node.forget_calls();
+    let kubelet = |name| {
+        format!(
+            "{}\n---\n{}",
+            flag("goaway-chance"),
+            flag(name).replace("KubeAPIServer", "Kubelet")
+        )
+    };
+    cluster
+        .patch_role("controlplane", &kubelet("no-such-flag"))
+        .await?;
+    cluster.has_reason(&node, TRYING_KUBELET).await?;
+    cluster.has_reason(&node, CHANGE_UNDONE).await?;
+    cluster
+        .patch_role("controlplane", &kubelet("max-pods"))
+        .await?;
+    cluster.is_saved(&node, "max-pods").await?;
+    ensure_eq!(sent(&node), [Mode::Try, Mode::Try, Mode::NoReboot]);
     Ok(())
 }
 

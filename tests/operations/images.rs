@@ -153,6 +153,94 @@ impl Adopted {
 }
 
 #[tokio::test]
+async fn a_worker_that_was_off_catches_up_and_an_upgrade_removes_what_stalls_its_boot() -> Result<()>
+{
+    let factory = ImageFactory::start().await?;
+    factory.add(BOARD, BOARD_TEXT);
+    let adopted = Adopted::start("stalls", &factory.url()).await?;
+    let worker = &adopted.cluster.fleet.nodes()[1];
+    let set = async |spec: Value| adopted.set("taloscluster", "stalls", spec).await;
+    let off = adopted
+        .ichor("machine power-off stalls-worker --cluster stalls --yes --watch")
+        .await?;
+    check_output(&off, 0, &["is powered off"])?;
+    set(json!({"upgradePolicy": "automatic", "talosVersion": "v1.13.10"})).await?;
+    adopted
+        .cluster_says("skips machines that are powered off")
+        .await?;
+    ensure_eq!(adopted.cluster.fleet.nodes()[0].talos_version(), "v1.13.10");
+    worker.power_on();
+    let good = format!(
+        "{}/nocloud-installer/{BOARD}:v1.13.10",
+        factory.url().replace("http://", "")
+    );
+    adopted.worker_gets(&good).await?;
+
+    worker.stall_next_boot();
+    let name = worker.uuid().to_lowercase();
+    let own = async |schematic: Value| {
+        adopted
+            .set(
+                "talosmachine",
+                &name,
+                json!({"install": {"schematic": schematic}}),
+            )
+            .await
+    };
+    let mut schematic: Value = serde_saphyr::from_str(BOARD_TEXT)?;
+    schematic["customization"]["systemExtensions"] =
+        json!({"officialExtensions": ["siderolabs/iscsi-tools"]});
+    own(schematic.to_string().into()).await?;
+    adopted
+        .operation_says("these services wait: ext-qemu-guest-agent")
+        .await?;
+    let kubectl = ground().await?.plane.kubectl();
+    let machine = format!("talosmachine/{name}");
+    kubectl
+        .run(&[
+            "wait",
+            &machine,
+            "--for=jsonpath={.status.stage}=booting",
+            "--timeout=2m",
+            "-n",
+            NAMESPACE,
+        ])
+        .await?;
+    set(json!({"accept": [{"setting": "removeFromImage", "value": "iscsi-tools"}]})).await?;
+    own(Value::Null).await?;
+    // The time limit of the boot is the same for all tests, so this one ends the operation itself.
+    let mut all = adopted
+        .operations
+        .list(&kube::api::ListParams::default())
+        .await?
+        .items;
+    all.retain(|operation| {
+        operation.spec.cluster_ref.name == "stalls"
+            && super::phase(operation) != OperationPhase::Completed
+    });
+    let stalled = all[0].metadata.name.as_deref().unwrap_or_default();
+    let failed = json!({"status": {"phase": "Paused", "failureReason": "overdue"}});
+    ensure!(
+        kubectl
+            .merge(
+                "talosoperation",
+                stalled,
+                &failed,
+                &["--subresource=status"]
+            )
+            .await?
+            .ok
+    );
+    adopted
+        .operations
+        .delete(stalled, &kube::api::DeleteParams::default())
+        .await?;
+    adopted.worker_gets(&good).await?;
+    ensure_eq!(worker.installs().len(), 3);
+    Ok(())
+}
+
+#[tokio::test]
 async fn adopted_machines_keep_their_schematic_until_the_spec_has_another() -> Result<()> {
     let factory = ImageFactory::start().await?;
     factory.add(BOARD, BOARD_TEXT);

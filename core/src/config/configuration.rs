@@ -310,6 +310,20 @@ impl Objects {
         differences.iter().filter(is_corrected).cloned().collect()
     }
 
+    /// Renders the configuration without patches, and then after each of them, with its name.
+    pub(super) fn layers(
+        &self,
+        secrets: &Secrets,
+    ) -> Result<Vec<(Option<String>, Config)>, ConfigurationError> {
+        let patches = self.parse_patches()?;
+        let layers = (0..=patches.len()).filter_map(|count| {
+            let applied = patches.split_at(count).0;
+            let config = self.render_with(None, secrets, applied).ok()?;
+            Some((applied.last().map(|(stored, _)| stored.name_any()), config))
+        });
+        Ok(layers.collect())
+    }
+
     /// Renders the configuration without the patches.
     pub fn render_unpatched(
         &self,

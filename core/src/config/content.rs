@@ -13,7 +13,7 @@ pub const ID_LENGTH: usize = 16;
 
 /// Renders what the objects declare for a machine whose configuration cannot be read. A real render follows that configuration in the places of
 /// its keys and networks, and in the provider `identity`. In another form, an unchanged setting would look corrected, and would reach the other
-/// machines. So this returns the form that still has the machine's last change, if there is one.
+/// machines. So this returns the form that has most of the machine's last change.
 pub fn declared(objects: &Objects, secrets: &Secrets) -> Result<Rendered, ConfigurationError> {
     let plain = objects.render(None, secrets)?;
     let status = objects.machine.status.as_ref();
@@ -25,10 +25,6 @@ pub fn declared(objects: &Objects, secrets: &Secrets) -> Result<Rendered, Config
     else {
         return Ok(usual);
     };
-    // Whatever is removed from one place is absent there in the other form, too.
-    if matches!(&change, Content::Parts(parts) if parts.iter().all(|part| part.after.is_none())) {
-        return Ok(usual);
-    }
     let models = ["v1.13", "v1.14"]
         .into_iter()
         .filter_map(|contract| sample(contract, !plain.is_worker()));
@@ -36,8 +32,51 @@ pub fn declared(objects: &Objects, secrets: &Secrets) -> Result<Rendered, Config
         .map(|model| plain.clone().placed_like(&model))
         .collect();
     forms.push(objects.render(None, &secrets.with_identity())?);
-    let mut forms = forms.iter().map(|form| Rendered::of_text(form.to_yaml()));
-    Ok(forms.find(|form| change.is_in(form)).unwrap_or(usual))
+    // Whatever is removed from one place is absent there in the other form, too.
+    let values_in = |form: &Rendered| match change.rest_in(form) {
+        Content::Parts(parts) => parts.iter().filter_map(|part| part.after).count(),
+        Content::Sections { .. } => 1,
+    };
+    let forms = forms.iter().map(|form| Rendered::of_text(form.to_yaml()));
+    Ok(forms.fold(usual, |best, form| {
+        if values_in(&form) > values_in(&best) {
+            form
+        } else {
+            best
+        }
+    }))
+}
+
+/// Returns the names of the patches from which the machine has the parts of its last change. A part belongs to the last patch that gives it
+/// its value.
+pub fn patches_of_last_change(
+    objects: &Objects,
+    secrets: &Secrets,
+) -> Result<BTreeSet<String>, ConfigurationError> {
+    let status = objects.machine.status.as_ref();
+    let record = status.and_then(|status| status.unproven_change.as_deref());
+    let Some(change) = record.map(Content::of_record) else {
+        return Ok(BTreeSet::new());
+    };
+    let pieces = match change {
+        Content::Parts(parts) => parts
+            .into_iter()
+            .map(|part| Content::Parts(vec![part]))
+            .collect(),
+        sections @ Content::Sections { .. } => vec![sections],
+    };
+    let mut sources = BTreeMap::new();
+    for (patch, config) in objects.layers(secrets)? {
+        let layer = Rendered::of_text(config.to_yaml());
+        for (index, piece) in pieces.iter().enumerate() {
+            if piece.is_in(&layer) {
+                sources.entry(index).or_insert_with(|| patch.clone());
+            } else {
+                sources.remove(&index);
+            }
+        }
+    }
+    Ok(sources.into_values().flatten().collect())
 }
 
 /// What a change consists of.
@@ -123,6 +162,53 @@ impl Content {
         }
     }
 
+    /// Returns the parts that a configuration still has. Whole sections remain all or not at all.
+    #[must_use]
+    pub fn rest_in(&self, rendered: &Rendered) -> Self {
+        match self {
+            Self::Parts(parts) => {
+                let rest = parts
+                    .iter()
+                    .filter(|part| rendered.value(part) == part.after);
+                Self::Parts(rest.cloned().collect())
+            }
+            Self::Sections { .. } if self.is_in(rendered) => self.clone(),
+            Self::Sections { .. } => Self::Parts(Vec::new()),
+        }
+    }
+
+    /// Whether a configuration has any of it. Nobody knows which part of a failed change is the bad one.
+    pub fn remains_in(&self, rendered: &Rendered) -> bool {
+        self.rest_in(rendered) != Self::Parts(Vec::new())
+    }
+
+    /// Takes over each edited part that the machine of an update runs already. A part that is reverted there is left out.
+    #[must_use]
+    pub fn as_edited_in(self, update: &Update) -> Self {
+        let Self::Parts(mut parts) = self else {
+            return self;
+        };
+        parts.retain_mut(|part| {
+            if update.running_value(part) == update.rendered.value(part) {
+                part.after = update.rendered.value(part);
+            }
+            part.before != part.after
+        });
+        Self::Parts(parts)
+    }
+
+    /// Returns the parts that the machine of an update does not run.
+    #[must_use]
+    pub fn missing_before(&self, update: &Update) -> Self {
+        let Self::Parts(parts) = self else {
+            return self.clone();
+        };
+        let missing = parts
+            .iter()
+            .filter(|part| update.running_value(part) != part.after);
+        Self::Parts(missing.cloned().collect())
+    }
+
     /// Whether a first configuration has any of it. A machine of another role may always have lacked what the change removes.
     pub fn reaches(&self, first: &Rendered, has_same_role: bool) -> bool {
         let is_there = |part: &Part| {
@@ -192,6 +278,12 @@ impl Content {
 }
 
 impl Update {
+    /// Returns the digest of what the machine runs at the place of a part.
+    fn running_value(&self, part: &Part) -> Option<u64> {
+        let changed = self.parts.iter().find(|new| new.place == part.place);
+        changed.map_or_else(|| self.rendered.value(part), |new| new.before)
+    }
+
     /// Returns one number for each part. It is the same on each machine that gets this part.
     pub fn marks(&self) -> impl Iterator<Item = u64> {
         self.parts.iter().map(mark)

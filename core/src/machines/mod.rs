@@ -11,6 +11,7 @@ mod inside;
 mod joining;
 pub mod patches;
 mod plan;
+mod power;
 mod rules;
 mod status;
 pub mod storages;
@@ -19,13 +20,16 @@ mod tests;
 mod upkeep;
 
 pub use crate::node::address::{addresses, is_spec_endpoint};
-pub use crate::node::membership::{condition_of, health, is_locked_out, is_running, node_of};
+pub use crate::node::membership::{
+    condition_of, health, is_locked_out, is_powered_off, is_running, node_of,
+};
 pub use change::reboot::reboot_since;
 pub use change::settings::first_settings_record;
 pub use change::tries::{
-    has_failed_try, is_trying, may_miss_try, tried_address, tries_api_server, try_record,
+    has_failed_try, is_trying, may_miss_try, tried_address, tries_api_server, tries_kubelet,
+    try_record,
 };
-pub use change::verdict::needs_render;
+pub use change::verdict::{needs_failed_patches, needs_render};
 pub use facts::comparison::{Comparison, Outcome, Upkeep};
 pub use facts::identity::{describe_new_hardware, has_other_parts, is_same, recognise};
 pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
@@ -37,6 +41,7 @@ pub use facts::{
 };
 pub use health::api_server::record_answers;
 pub use health::readiness::{NO_POD_NETWORK, needs_node};
+pub use health::servers::{Servers, needs_servers};
 pub(crate) use hold::Hold;
 pub use joining::bootstrap::needs_evidence;
 pub use joining::installation::{INSTALLER_HAS_RUN, describe_failed_installation};
@@ -46,6 +51,7 @@ pub use joining::record::{
 };
 pub use joining::versions::{install_image, kubernetes_version};
 pub use plan::{Connection, Plan, decide};
+pub(crate) use power::{is_left_off, staged_warning};
 pub use rules::{is_unwell, needs_edit};
 pub use status::report::{LONG_WAITS, Report};
 pub use status::{ONLY_WATCHED, first_status, notices};

@@ -32,7 +32,7 @@ pub enum Plan<M, C> {
     Bootstrap(Box<BootstrapPlan<C>>),
     /// Send a changed configuration, then write the status.
     Apply(Box<ApplyPlan<C>>),
-    /// Make a tried configuration permanent, then write the status.
+    /// Make the running configuration permanent, then write the status.
     Confirm(Box<ConfirmPlan<C>>),
 }
 
@@ -98,6 +98,7 @@ impl<M, C> From<Change<C>> for Plan<M, C> {
         match change {
             Change::None(report) => Self::Report(report),
             Change::Apply(plan) => Self::Apply(plan),
+            Change::Drop(plan) => Self::Confirm(plan),
         }
     }
 }

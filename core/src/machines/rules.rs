@@ -15,7 +15,7 @@ use crate::machines::joining::hardware;
 use crate::machines::joining::installation;
 use crate::machines::joining::order::{etcd_reason, is_joining, is_next, precedes};
 use crate::machines::joining::{bootstrap, rivals};
-use crate::machines::{Settings, keys_differ};
+use crate::machines::{Settings, keys_differ, power};
 use crate::node::calls::Cause;
 use crate::node::disks;
 use crate::node::health::{API_SERVER_LOG, API_SERVER_UNSEEN, ApiServer, Etcd};
@@ -29,10 +29,11 @@ use kube::ResourceExt;
 /// Returns the machine's hold; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Settings) -> Option<Hold>;
 
-const RULES: [Rule; 28] = [
+const RULES: [Rule; 29] = [
     approval,
     unique,
     cluster,
+    power::hold,
     identity,
     existing_cluster,
     contract,

@@ -10,9 +10,12 @@ mod health;
 mod inside;
 mod installations;
 mod joining;
+mod kubelets;
 mod messages;
 mod newer;
 mod order;
+mod parts;
+mod power;
 mod reboots;
 mod records;
 mod rollout;
@@ -132,6 +135,7 @@ fn in_maintenance(number: u8) -> Reading {
 
 fn runs(number: u8, etcd: Etcd) -> Reading {
     Reading::Running(Box::new(Running {
+        kubelet_healthy_since: None,
         image: None,
         has_etcd_partition: None,
         identity: identity(number),

@@ -1,6 +1,6 @@
 //! Reads from the status of a machine whether it is part of its cluster.
 
-use ichor_crds::conditions::{HEALTHY, LOCKED_OUT, READY, machine as reason, reclaim};
+use ichor_crds::conditions::{HEALTHY, LOCKED_OUT, POWERED_OFF, READY, machine as reason, reclaim};
 use ichor_crds::{TalosMachine, node_name};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 
@@ -84,6 +84,11 @@ pub(crate) fn is_silent(machine: &TalosMachine) -> bool {
         reason::IDENTITY_MISMATCH,
     ];
     ready(machine).is_some_and(|it| reasons.contains(&it.reason.as_str()))
+}
+
+/// Whether Ichor has powered off this worker, and has not seen it since [off-on-purpose].
+pub fn is_powered_off(machine: &TalosMachine) -> bool {
+    condition_of(machine, POWERED_OFF).is_some()
 }
 
 /// Whether the leader runs on the machine, and cannot reach it.

@@ -1,11 +1,11 @@
 //! Tells the reconciler of a machine what requests do to it.
 
 use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_on};
-use super::kinds::Kind;
+use super::kinds::{Kind, NodeAction, Request};
 use super::reboot_policy::is_policy_reboot;
 use crate::Parsed;
 use crate::reclaim::CompetingReclaim;
-use ichor_crds::{MachineReclaim, TalosMachine, TalosOperation};
+use ichor_crds::{MachineOperationPhase, MachineReclaim, TalosMachine, TalosOperation};
 use kube::ResourceExt;
 
 /// Whether a machine replaces another control plane of its cluster, and joins before that one leaves.
@@ -71,4 +71,32 @@ pub fn awaits<'a>(
     operation
         .and_then(|operation| operation.status.as_ref()?.failure_reason.as_ref())
         .is_none()
+}
+
+/// Whether a completed power-off has ended the boot on which a machine was seen last [off-on-purpose]. One of a release up to 0.5.0 lacks
+/// `warned`, and does not count: an upgrade that waits for that machine would start with the upgrade of Ichor.
+pub fn has_powered_off<'a>(
+    machine: &TalosMachine,
+    operations: impl IntoIterator<Item = &'a TalosOperation>,
+) -> bool {
+    let boot = machine
+        .status
+        .as_ref()
+        .and_then(|status| status.boot_id.as_ref());
+    let power_offs = operations.into_iter().filter(|operation| {
+        matches!(
+            Request::of(&operation.spec),
+            Request::Node(NodeAction::PowerOff, _)
+        )
+    });
+    let mut entries = power_offs
+        .flat_map(|operation| &operation.status)
+        .flat_map(|status| &status.machines);
+    boot.is_some()
+        && entries.any(|entry| {
+            entry.phase == MachineOperationPhase::Completed
+                && entry.warned == Some(true)
+                && entry.boot_id.as_ref() == boot
+                && entry.name == machine.name_any()
+        })
 }

@@ -68,6 +68,11 @@ impl<'a> Wish<'a> {
         };
         let free = machines.iter().filter(|it| hold(it).is_none());
         let free: Vec<_> = free.map(|it| Running::of(it)).collect();
+        // A worker that is off makes no step, but must still fit the others when it returns.
+        let counted = machines
+            .iter()
+            .filter(|machine| !machine.has_upgrade_hold());
+        let counted: Vec<_> = counted.map(|machine| Running::of(machine)).collect();
         let step = skew::next_step(product, &free, version);
         let next = Minor::of(step.as_ref().unwrap_or(version));
         let mut running = free.iter().filter_map(|it| it.version(product));
@@ -77,7 +82,7 @@ impl<'a> Wish<'a> {
             goals,
             step,
             is_downgrade: running.any(|it| is_older(version, it)),
-            is_compatible: next.is_none_or(|it| skew::refusals(product, &free, it).is_empty()),
+            is_compatible: next.is_none_or(|it| skew::refusals(product, &counted, it).is_empty()),
         }
     }
 
@@ -187,11 +192,8 @@ pub fn decide(
         }
     }
     remember(cluster, &joined, &mut handled, &wishes, operations);
-    let mut outdated = wishes.iter().flat_map(|it| it.goals.values()).flatten();
-    let on_hold = outdated.find(|it| hold(it).is_some()).map(|it| {
-        let name = it.label();
-        format!("the upgrade policy skips machines with spec.upgradeHold, such as {name}")
-    });
+    let outdated = wishes.iter().flat_map(|it| it.goals.values()).flatten();
+    let on_hold = outdated.copied().find_map(describe_skipped);
     for left in wishes.iter_mut().flat_map(|it| it.goals.values_mut()) {
         left.retain(|it| hold(it).is_none());
     }
@@ -250,6 +252,19 @@ pub fn decide(
         handled,
         note: note.or(on_hold),
     }
+}
+
+fn describe_skipped(machine: &TalosMachine) -> Option<String> {
+    hold(machine)?;
+    let which = if machine.has_upgrade_hold() {
+        "with spec.upgradeHold"
+    } else {
+        "that are powered off"
+    };
+    Some(format!(
+        "the upgrade policy skips machines {which}, such as {}",
+        machine.label()
+    ))
 }
 
 /// An adoption writes the cluster before its machines, whose own images and holds are still missing. No policy starts until it has ended.

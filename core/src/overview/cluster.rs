@@ -7,8 +7,8 @@ use crate::cluster::database::{is_nearly_full, percent_of_quota};
 use crate::cluster::defragment::CORRUPT;
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::conditions::{
-    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, READY, UNMANAGED_NODES,
-    UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
+    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, READY, SERVERS_UNREACHABLE,
+    UNMANAGED_NODES, UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
 };
 use ichor_crds::{EXTERNAL_BACKUP, EtcdAlarm, TalosCluster, YES};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -54,6 +54,8 @@ pub(super) struct Surroundings<'a> {
     pub(super) name: &'a str,
     /// Its approved machines.
     pub(super) machines: Vec<&'a MachineDigest>,
+    /// Those of them with a fault that no operation explains.
+    pub(super) broken: Vec<&'a MachineDigest>,
     /// `None` if the backups cannot be read.
     pub(super) has_backup: Option<bool>,
     pub(super) has_unfinished_operation: bool,
@@ -207,10 +209,39 @@ impl ClusterDigest {
                 ),
             ));
         }
+        if let Some(text) = around
+            .machines
+            .iter()
+            .find_map(|machine| machine.servers.as_ref())
+        {
+            let names = listed(&labels(|machine| machine.servers.is_some()));
+            all.push(waiting(SERVERS_UNREACHABLE, format!("{names}: {text}")));
+        }
+        let behind = || {
+            around
+                .machines
+                .iter()
+                .filter(|machine| self.differs_from(machine))
+        };
+        let silent = around
+            .broken
+            .iter()
+            .filter(|machine| machine.stops_upgrades && self.differs_from(machine));
+        let silent: Vec<String> = silent.map(|machine| machine.label.clone()).collect();
+        if !silent.is_empty() {
+            let text = format!(
+                "an upgrade stops at unreachable machines: {}. To skip one, set spec.upgradeHold of its TalosMachine",
+                listed(&silent)
+            );
+            all.push(waiting("UpgradeNeedsMachines", text));
+        }
         // An operation is listed by itself, and may end everything but a pause.
         let remains =
             |it: &&Assessment| !around.has_unfinished_operation || it.reason == reason::PAUSED;
         all.extend(self.differences.iter().filter(remains).cloned());
+        if behind().next().is_some() && behind().all(|machine| machine.is_left_off) {
+            all.retain(|advice| advice.reason != reason::VERSIONS_DIFFER);
+        }
         if around.has_unfinished_operation {
             return all;
         }
@@ -220,7 +251,7 @@ impl ClusterDigest {
                 "its Nodes are not ready until you install a CNI".to_owned(),
             ));
         }
-        let outdated = labels(|it| it.has_other_image);
+        let outdated = labels(|machine| machine.has_other_image && !machine.is_left_off);
         if !outdated.is_empty() && all.iter().all(|it| it.reason != reason::VERSIONS_DIFFER) {
             let text = format!(
                 "the specs have another image for {}. To see the difference: ichor machine show {} --cluster {name}{flag}",

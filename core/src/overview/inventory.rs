@@ -232,6 +232,11 @@ impl Inventory {
         let around = Surroundings {
             name,
             machines: self.members(name).map(|it| it.1).collect(),
+            broken: self
+                .levels(name, now)
+                .into_iter()
+                .filter_map(|(machine, level)| (level == Level::Broken).then_some(machine))
+                .collect(),
             has_backup: (!self.forbidden.contains(BACKUP)).then_some(has_backup),
             has_unfinished_operation: has(OPERATION, |level| level < Level::Working),
         };

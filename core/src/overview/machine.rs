@@ -4,15 +4,16 @@ use super::activities::{Activities, Activity, RESTART};
 use super::{Assessment, Level, SCHEDULED, minute};
 use crate::cluster::access::is_control_plane;
 use crate::cluster::skew::Running;
-use crate::machines::LONG_WAITS;
+use crate::machines::{LONG_WAITS, is_left_off, staged_warning};
 use crate::node::membership::{
     condition_of, has_joined, health, is_in_maintenance, is_ready, is_running, ready,
 };
 use crate::support::text::listed;
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
-    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, LOCKED_OUT, NEEDS_REBOOT, READY, STALLED,
-    VERSIONS_DIFFER, health::UNHEALTHY, machine as reason,
+    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF,
+    READY, SERVERS_UNREACHABLE, STALLED, VERSIONS_DIFFER, WAITING, health::UNHEALTHY,
+    machine as reason,
 };
 use ichor_crds::{Approval, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -25,7 +26,7 @@ pub(super) const AWAITS_APPROVAL: &str = "AwaitsApproval";
 pub(super) const UNREACHABLE: &str = "Unreachable";
 
 /// Ichor is changing the machine, or the machine waits for its turn.
-const IN_PROGRESS: [&str; 11] = [
+const IN_PROGRESS: [&str; 12] = [
     reason::AWAITING_CONTROL_PLANE,
     reason::CHANGE_PENDING,
     reason::CLUSTER_LOCK_HELD,
@@ -36,6 +37,7 @@ const IN_PROGRESS: [&str; 11] = [
     reason::OUTSIDE_WINDOW,
     reason::REBOOTING,
     reason::TRYING_API_SERVER,
+    reason::TRYING_KUBELET,
     reason::TRYING_NETWORK,
 ];
 /// A person must decide. Any other reason for which a machine is stalled is a fault.
@@ -89,6 +91,14 @@ pub struct MachineDigest {
     /// Whether they count for its cluster. Otherwise, they are those of its installation medium.
     pub(super) is_member: bool,
     pub(super) etcd: Etcd,
+    /// Whether it is a worker that is off on purpose.
+    pub(super) is_left_off: bool,
+    /// Whether it is a worker that is unreachable for an unknown reason, so that an upgrade would stop at it.
+    pub(super) stops_upgrades: bool,
+    /// The warning about its name servers or time servers.
+    pub(super) servers: Option<String>,
+    /// What a power-off means for its staged configuration.
+    staged: Option<&'static str>,
     /// Its state without operations, once its time is over.
     own: Assessment,
     /// Until this time, it counts as in progress.
@@ -131,6 +141,13 @@ impl MachineDigest {
             is_member: Running::joined(machine).is_some(),
             etcd: read_etcd(machine),
             deadline: deadline(machine, &own.reason),
+            is_left_off: is_left_off(machine),
+            stops_upgrades: own.reason == UNREACHABLE
+                && !is_left_off(machine)
+                && !is_control_plane(machine),
+            servers: condition_of(machine, SERVERS_UNREACHABLE)
+                .map(|warning| warning.message.clone()),
+            staged: staged_warning(machine),
             has_failed_change: is_true(machine, CHANGE_FAILED),
             own,
             boot_id: status.and_then(|it| it.boot_id.clone()),
@@ -167,10 +184,15 @@ impl MachineDigest {
                     unnoticed_until,
                 } => {
                     // With another boot ID, the machine has run since.
-                    if (is_silent || now < *unnoticed_until)
+                    if (is_silent || self.is_left_off || now < *unnoticed_until)
                         && self.boot_id.as_ref() == Some(boot_id)
                     {
-                        return Assessment::new(Level::PoweredOff, "PoweredOff", message);
+                        let warning = self.staged.map(|warning| format!(". But {warning}"));
+                        return Assessment::new(
+                            Level::PoweredOff,
+                            POWERED_OFF,
+                            format!("{message}{}", warning.unwrap_or_default()),
+                        );
                     }
                 }
                 Activity::InProgress { message } => explanation = Some(message),
@@ -220,6 +242,18 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         let text = "Ichor has not reported anything yet";
         return Assessment::new(Level::InProgress, "Unknown", text);
     };
+    if let Some(off) = condition_of(machine, WAITING).filter(|_| is_left_off(machine)) {
+        if is_true(machine, POWERED_OFF) {
+            return Assessment::new(Level::PoweredOff, POWERED_OFF, &off.message);
+        }
+        if ready.reason == reason::CURRENT_CONFIG_UNAVAILABLE
+            && !is_true(machine, CHANGE_FAILED)
+            && !is_true(machine, LOCKED_OUT)
+        {
+            return Assessment::new(Level::PoweredOff, UNREACHABLE, &off.message)
+                .called(UNREACHABLE);
+        }
+    }
     if ready.status == "True" {
         return Assessment::new(Level::Working, READY, &ready.message);
     }

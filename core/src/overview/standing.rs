@@ -26,8 +26,8 @@ impl Inventory {
     pub fn machine_standing(&self, name: &str, now: Timestamp) -> Standing {
         let state = self.machine(name, now);
         let health = match self.is_healthy(name, now) {
-            _ if state.level == Level::PoweredOff => "powered off",
             _ if state.reason == UNREACHABLE => "unreachable",
+            _ if state.level == Level::PoweredOff => "powered off",
             _ if state.reason == AWAITS_APPROVAL => "unconfigured",
             Some(true) => "healthy",
             Some(false) => "not healthy",

@@ -199,7 +199,7 @@ pub struct TryRecord {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub network_hash: Option<String>,
-    /// Whether it changes the only API server, which must then work with its new settings.
+    /// Whether it changes the only API server, which must then work with its new settings. It is false if only the kubelet of that control plane must.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_server: Option<bool>,
     /// Address at which the machine must answer, if the change moves it.

@@ -189,7 +189,7 @@ pub struct MachineOperationStatus {
     /// Completion time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
-    /// Whether the step has paused the operation with a warning, which a resume accepts.
+    /// Whether the step has paused the operation with a warning, which a resume accepts. For a power-off: whether rollouts may skip the machine.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub warned: Option<bool>,
     /// In a rollout: whether the step failed. The operation pauses when the other machines of the batch are done.

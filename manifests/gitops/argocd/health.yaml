@@ -25,7 +25,7 @@ data:
           return {status = "Progressing", message = "a change waits for the rest of its commit, or for its turn"}
         end
         local health = "Progressing"
-        if holds.Ready or holds.Complete or (reasons.OutsideMaintenanceWindow and holds.Healthy ~= false) then
+        if holds.Ready or holds.Complete or reasons.MachineOff or (reasons.OutsideMaintenanceWindow and holds.Healthy ~= false) then
           health = "Healthy"
         elseif holds.Paused or obj.spec.paused or obj.spec.suspend then
           health = "Suspended"

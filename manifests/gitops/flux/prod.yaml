@@ -36,7 +36,7 @@ spec:
     secretRef: {name: sops-age}
   wait: true
   timeout: 10m
-  # Flux applies no newer commit while it waits. So work for a later maintenance window is healthy, and whatever needs a person fails at once.
+  # Flux applies no newer commit while it waits. So work for a later maintenance window or for a worker that is off is healthy, and whatever needs a person fails at once.
   healthCheckExprs:
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosCluster
@@ -49,16 +49,17 @@ spec:
       status.conditions.exists(c, (c.type in ['Stalled', 'ChangeFailed'] && c.status == 'True') ||
       (c.type == 'Ready' && c.reason in ['RenderFailed', 'DryRunFailed']))
     current: >-
+      status.conditions.exists(c, c.reason == 'MachineOff') ||
       status.conditions.exists(c, c.type == 'Ready' && (c.status == 'True' ||
       (c.reason == 'OutsideMaintenanceWindow' && status.conditions.exists(h, h.type == 'Healthy' && h.status == 'True'))))
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosConfigPatch
     failed: status.conditions.exists(c, c.type == 'Stalled' || (c.type == 'Ready' && c.reason == 'RenderFailed'))
-    current: status.conditions.exists(c, (c.type == 'Ready' && c.status == 'True') || c.reason == 'OutsideMaintenanceWindow')
+    current: status.conditions.exists(c, (c.type == 'Ready' && c.status == 'True') || c.reason in ['OutsideMaintenanceWindow', 'MachineOff'])
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosStorage
     failed: status.conditions.exists(c, c.type == 'Stalled' || (c.type == 'Ready' && c.reason in ['Failed', 'SizeDiffers']))
-    current: status.conditions.exists(c, (c.type == 'Ready' && c.status == 'True') || c.reason == 'OutsideMaintenanceWindow')
+    current: status.conditions.exists(c, (c.type == 'Ready' && c.status == 'True') || c.reason in ['OutsideMaintenanceWindow', 'MachineOff'])
   - apiVersion: ichor.maesh.dev/v1alpha1
     kind: TalosEtcdBackup
     failed: status.conditions.exists(c, c.type == 'Ready' && c.status == 'False' && c.reason != 'ClusterNotFound')

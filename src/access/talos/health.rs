@@ -7,13 +7,44 @@ use crate::access::clusters::Managed;
 use crate::kit::Key;
 use crate::runtime::clock;
 use futures::future::join_all;
+use ichor_core::machines::Servers;
 use ichor_core::node::health::{ApiServer, Etcd, Health, Node};
 use ichor_core::node::readyz::{Probe, Question};
+use ichor_core::support::text::{field, listed};
 use ichor_crds::{MachineRole, TalosMachine};
 use jiff::Timestamp;
 use std::net::{IpAddr, SocketAddr};
 
 impl Machine {
+    /// Reads since when the kubelet has been healthy with the current settings.
+    pub async fn kubelet_healthy_since(&self) -> Result<Option<Timestamp>, ReadError> {
+        Ok(self.connection.kubelet_healthy_since().await?)
+    }
+
+    /// Lets the machine ask its name servers and time servers.
+    pub async fn servers(&self) -> Result<Servers, ReadError> {
+        Ok(if self.connection.lacks_name_server().await? {
+            Servers::NoNameServer
+        } else if self.connection.lacks_time_server().await? {
+            Servers::NoTimeServer
+        } else {
+            Servers::NoProblemFound
+        })
+    }
+
+    /// Names the services that have not come up. The conditions of Talos leave out those of extensions.
+    async fn waiting_services(&self) -> Option<String> {
+        let mut services = self.connection.service_states().await.ok()?;
+        services.retain(|service| {
+            !matches!(service.state.as_str(), "Running" | "Finished" | "Skipped")
+        });
+        let names: Vec<String> = services
+            .iter()
+            .filter_map(|service| field(&service.id, 64))
+            .collect();
+        (!names.is_empty()).then(|| format!(", and these services wait: {}", listed(&names)))
+    }
+
     /// Reads the health as far as Talos knows it.
     pub async fn health(&self, is_control_plane: bool) -> Result<Health, ReadError> {
         let mut health = self.description.health.clone();
@@ -113,9 +144,12 @@ impl Machines {
         let seen = &machine.description;
         let stage = seen.stage.as_deref().unwrap_or("unknown");
         if stage != "running" {
+            let waiting = Box::pin(machine.waiting_services())
+                .await
+                .unwrap_or_default();
             return Some(
                 seen.health
-                    .with_unmet(&format!("the machine is at stage {stage}")),
+                    .with_unmet(&format!("the machine is at stage {stage}{waiting}")),
             );
         }
         let is_control_plane = seen.role == Some(MachineRole::ControlPlane);

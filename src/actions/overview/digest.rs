@@ -8,6 +8,7 @@ use ichor_core::overview::{
     SCHEDULED, controller_not_known,
 };
 use ichor_core::{InPart, cluster::access};
+use ichor_crds::conditions::{CHANGE_FAILED, waiting::MACHINE_OFF};
 use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
 use ichor_crds::{
     MachineReclaim, OperationPhase, ReclaimPhase, TalosAccessRequest, TalosCluster,
@@ -265,9 +266,17 @@ pub fn assess_patch(patch: &TalosConfigPatch) -> Assessment {
         statuses.any(|it| it.machines.is_some() && it.configured_machines == it.machines);
     let level = match ready.reason.as_str() {
         reason::RENDER_FAILED | reason::CLUSTER_NOT_FOUND => Level::Broken,
+        CHANGE_FAILED => {
+            return Assessment::new(Level::Broken, CHANGE_FAILED, &ready.message).called("Failed");
+        }
         reason::EXISTING_CLUSTER => Level::Waiting,
         _ if ready.status == "True" || is_applied => {
             return Assessment::new(Level::Working, READY, "").called("Applied");
+        }
+        _ if let Some(off) =
+            if_true(conditions, WAITING).filter(|waiting| waiting.reason == MACHINE_OFF) =>
+        {
+            return Assessment::new(Level::Working, MACHINE_OFF, &off.message).called("Applied");
         }
         _ if if_true(conditions, WAITING).is_some() => {
             return Assessment::new(Level::InProgress, &ready.reason, &ready.message)

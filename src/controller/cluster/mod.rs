@@ -24,6 +24,7 @@ use ichor_core::cluster::{
 use ichor_core::cluster::{database, vip};
 use ichor_core::config::rotation;
 use ichor_core::git::{pruned, quiet, tools::Tool};
+use ichor_core::machines::is_powered_off;
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::{blocked, is_over, reboot_policy};
 use ichor_core::policies::{self, POLICIES};
@@ -141,6 +142,7 @@ fn running_changed(before: &TalosMachine, now: &TalosMachine) -> bool {
     let [old_etcd, new_etcd] = [before, now].map(|it| database::of_cluster(&[it]));
     versions(before) != versions(now)
         || affects_health(before, now)
+        || is_powered_off(before) != is_powered_off(now)
         || old_etcd != new_etcd
         || reboot_policy::affects_policy(before, now)
         || old_vips.ne(new_vips)

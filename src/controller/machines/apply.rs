@@ -99,7 +99,7 @@ pub async fn show_warnings(context: &Context, facts: &Facts, applied: Applied) -
     applied.answer
 }
 
-/// Makes a tried configuration permanent. This may be repeated, so the record stays until the machine has accepted it.
+/// Makes the running configuration permanent. This may be repeated, so the record stays until the machine has accepted it.
 pub async fn confirm(
     context: &Context,
     facts: &mut Facts,

@@ -37,7 +37,7 @@ pub struct MachineArgs {
     /// Time after which Talos reverts a change of links, routes or the firewall, unless Ichor has confirmed it on a new connection.
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
     pub machine_try_timeout: Duration,
-    /// The same for a change of the only API server of the cluster in which Ichor runs, unless that server works with it.
+    /// The same for a change of the only API server of the cluster in which Ichor runs, unless that server works with it. For the kubelet of that control plane, at most 270s are used.
     #[arg(long, value_name = "DURATION", default_value = "10m", value_parser = duration::parse)]
     pub machine_api_try_timeout: Duration,
     /// Time that Talos gets for such a change before Ichor connects again. At most half of --machine-try-timeout is used.

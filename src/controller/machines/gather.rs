@@ -9,13 +9,15 @@ use crate::kit::{Key, Kind, live};
 use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
+use ichor_core::config::image;
 use ichor_core::machines::{
     Connection, Evidence, Facts, Leader, Reading, Running, Stored, Trace, Trial, Waiting, is_new,
     is_same, is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence,
-    needs_node, needs_render, reboot_since, tried_address, tries_api_server,
+    needs_failed_patches, needs_node, needs_render, needs_servers, reboot_since, tried_address,
+    tries_api_server, tries_kubelet,
 };
 use ichor_core::node::calls::{Cause, ReadFailure};
-use ichor_core::operations::acting::{awaits, rebooted_on, replaces, request};
+use ichor_core::operations::acting::{awaits, has_powered_off, rebooted_on, replaces, request};
 use ichor_core::operations::awaits_endpoint;
 use ichor_core::operations::reboot_policy::{self, RebootProgress};
 use ichor_core::support::text::field;
@@ -109,12 +111,7 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
             facts.reading = Reading::Failed(failure(error)?);
         }
     }
-    if needs_render(&facts)
-        && let Ok(sources) = context.sources.stored(&cluster).await
-    {
-        // Without a render, the change does not count as corrected.
-        facts.uncompared = Box::pin(sources.declared(machine)).await.ok();
-    }
+    Box::pin(add_change(context, &mut facts, &cluster, &connection)).await;
     match &connection {
         Connection::Running(read) if needs_evidence(&facts, &context.settings) => {
             facts.evidence = Box::pin(evidence(context, &cluster, machine, read)).await?;
@@ -129,6 +126,26 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
     facts.edits_end_in = context.services.commits.wait(&cluster.name, read_at);
     facts.now = clock::now();
     Ok((facts, connection))
+}
+
+/// Adds what the verdict on the last change of a machine, and its warnings, need.
+async fn add_change(context: &Context, facts: &mut Facts, cluster: &Managed, connection: &ReadOn) {
+    if needs_render(facts)
+        && let Ok(sources) = context.sources.stored(cluster).await
+    {
+        // Without a render, the change does not count as corrected.
+        facts.uncompared = Box::pin(sources.declared(&facts.machine)).await.ok();
+    }
+    if needs_failed_patches(facts, &context.settings)
+        && let Ok(sources) = context.sources.stored(cluster).await
+    {
+        facts.failed_patches = Box::pin(sources.patches_of_last_change(&facts.machine)).await;
+    }
+    if let Connection::Running(read) = connection
+        && needs_servers(facts)
+    {
+        facts.servers = Box::pin(read.servers()).await.ok();
+    }
 }
 
 /// Returns the failure of a machine or of a cluster, which is part of the decision.
@@ -194,6 +211,9 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         tried_for: context.tried_for(machine),
         unsettled: context.unsettled(machine),
         uncompared: None,
+        failed_patches: None,
+        servers: None,
+        was_powered_off: has_powered_off(machine, operations().map(|operation| &**operation)),
         edits_end_in: None,
         owned_by_git: 0,
         keys: None,
@@ -338,12 +358,22 @@ async fn running(
         .as_ref()
         // A release that kept no record of images did not read the text of the schematic either.
         .filter(|it| it.boot_id == seen.boot_id && it.image_record.is_some());
-    let image = match on_this_boot.and_then(|it| it.running_image.clone()) {
-        // A machine that boots may not list its extensions yet.
-        None if seen.stage.as_deref() == Some("running") => {
-            Box::pin(read.image()).await.ok().map(Box::new)
+    let stage = seen.stage.as_deref();
+    // An image that was read at stage booting is read again at running.
+    let known_image = on_this_boot
+        .filter(|status| status.stage.as_deref() != Some("booting") || stage != Some("running"));
+    let image = match known_image.and_then(|status| status.running_image.clone()) {
+        None if matches!(stage, Some("booting" | "running")) => {
+            let read = Box::pin(read.image()).await.ok();
+            read.filter(|read| image::is_complete(read, stage))
+                .map(Box::new)
         }
         known => known,
+    };
+    let kubelet_healthy_since = if tries_kubelet(machine) {
+        Box::pin(read.kubelet_healthy_since()).await?
+    } else {
+        None
     };
     let has_etcd_partition = match on_this_boot.and_then(|it| it.has_etcd_partition) {
         None if is_control_plane && seen.stage.as_deref() == Some("running") => {
@@ -368,6 +398,7 @@ async fn running(
         Box::pin(machines.add_readyz(cluster, machine, address, &mut health)).await;
     }
     let reading = Running {
+        kubelet_healthy_since,
         image,
         has_etcd_partition,
         identity: seen.identity.clone(),

@@ -15,6 +15,7 @@ use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::machines::patches::{Seen, report_with_secret, secret_version, targets};
+use ichor_crds::conditions::CHANGE_FAILED;
 use ichor_crds::conditions::READY;
 use ichor_crds::conditions::machine::EXISTING_CLUSTER;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine};
@@ -91,11 +92,10 @@ impl Reconciler for PatchReconciler {
             clock::now(),
         );
         let next = Next::After(self.services.recheck);
-        // A patch without effect is shown as stalled, so that no tool waits for it.
-        let is_stalled = status
-            .conditions
-            .iter()
-            .any(|one| one.type_ == READY && one.reason == EXISTING_CLUSTER);
+        // A patch that has failed or has no effect is shown as stalled, so that no tool waits for it.
+        let is_stalled = status.conditions.iter().any(|one| {
+            one.type_ == READY && [EXISTING_CLUSTER, CHANGE_FAILED].contains(&one.reason.as_str())
+        });
         let shown = if is_stalled { Next::OnEvent } else { next };
         Box::pin(status::write(&self.api, &self.events, patch, status, shown)).await?;
         Ok(next)

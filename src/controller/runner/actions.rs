@@ -36,6 +36,12 @@ impl Runner<'_> {
                 then(task, drained)
             }
             Action::Uncordon(then) => then(task, Box::pin(self.uncordon(machine)).await),
+            Action::UncordonLast(mut progress) => {
+                if Box::pin(self.uncordon_last(machine)).await {
+                    progress.entry.cordoned = None;
+                }
+                *progress
+            }
             Action::DeleteNode(then) => {
                 let change = Box::pin(self.delete_node(machine)).await;
                 let mut left_in_longhorn = None;

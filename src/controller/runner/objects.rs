@@ -85,6 +85,19 @@ impl Runner<'_> {
         uncordon.await.unwrap_or_else(|refused| unchanged(&refused))
     }
 
+    /// Does the same if no other Node can run Pods. Returns whether the cordon is gone.
+    pub(super) async fn uncordon_last(&self, machine: &TalosMachine) -> bool {
+        let Some(name) = node_of(machine) else {
+            return false;
+        };
+        let Ok((nodes, node)) = self.own_node(machine, &name, None).await else {
+            return false;
+        };
+        let capacity = Box::pin(nodes.capacity(1)).await;
+        capacity.is_ok_and(|capacity| !capacity.has_healthy_beside(&[name]))
+            && nodes.uncordon(&node).await.is_ok()
+    }
+
     pub(super) async fn delete_node(&self, machine: &TalosMachine) -> Change {
         let Some(name) = node_of(machine) else {
             return Change::Done;

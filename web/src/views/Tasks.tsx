@@ -192,6 +192,14 @@ function adviseOnCluster(task: Task, cluster: Cluster, live: Live): Advice | und
         about: `It could cut off ${affected}.`,
         button: <Action {...acceptanceOf(name)} />,
       };
+    case "ChangeUndone":
+    case "ClusterTransitioning":
+      if (!members.some((machine) => machine.awaitsAcceptance && machine.state?.reason === reasonOf(item))) return undefined;
+      return {
+        title: "A failed change is held",
+        about: message.replace(/: ichor cluster accept .*$/, ": review it."),
+        button: <Action {...acceptanceOf(name)} />,
+      };
     case "RebootRequired":
       return {
         title: "A change waits for a reboot",

@@ -16,7 +16,7 @@ mod upgrade;
 
 pub use first::{check_first, first_installer, schematic_to_register};
 pub use installer::{Installer, Origin, PUBLIC_FACTORY, running_schematic, same_image};
-pub use record::update_record;
+pub use record::{is_complete, update_record};
 pub use schematic::{EMPTY_SCHEMATIC, Schematic};
 pub use shared::shared_schematic;
 pub use source::{Registration, Source, factory_url};

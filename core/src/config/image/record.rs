@@ -5,6 +5,7 @@ use super::source::Source;
 use super::upgrade::{Upgrade, running_arguments};
 use crate::config::install_settings::InstallSettings;
 use crate::support::text::field;
+use ichor_crds::BootImage;
 use ichor_crds::{ImageRecord, TalosClusterSpec, TalosMachine};
 
 /// Updates the record in the status of a machine after a new reading. `install` is from the configuration that it runs.
@@ -46,6 +47,12 @@ pub fn update_record(
     if runs_source(machine, cluster) {
         record_of(machine, &named).settled.clone_from(&named);
     }
+}
+
+/// Whether an image that was read at this stage can be trusted. A machine that boots may list only some of its extensions, but a schematic
+/// describes them all.
+pub fn is_complete(image: &BootImage, stage: Option<&str>) -> bool {
+    stage == Some("running") || (stage == Some("booting") && image.schematic.is_some())
 }
 
 fn record_of<'a>(machine: &'a mut TalosMachine, named: &str) -> &'a mut ImageRecord {

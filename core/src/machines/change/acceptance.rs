@@ -63,7 +63,8 @@ pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Optio
 pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let (cluster, update) = (facts.cluster.as_ref().ok()?, upkeep.update()?);
     let failed_try = tries::same_failed_try(facts, update);
-    let is_undone = verdict::judge(facts, settings) == ChangeState::Failed(Failure::Undone);
+    let is_undone = verdict::judge(facts, settings) == ChangeState::Failed(Failure::Undone)
+        && verdict::repeats_undone(facts, update);
     // A machine that has got the change back by hand only has to stay healthy.
     let undone = try_again(&facts.machine).filter(|_| is_undone && !update.differences.is_empty());
     let again = failed_try

@@ -2,16 +2,15 @@
 
 use super::acceptance::accept_command;
 use super::reboot::next_hash;
-use super::record::content;
-use super::state::{ChangeState, Failure, Release, try_again};
+use super::record::{content, describe};
+use super::state::{ChangeState, Failure, Release, failed_patches, try_again};
 use super::tries::{has_failed_try, running_hash, try_record};
-use super::verdict::{is_broken, is_wiped, judge};
+use super::verdict::{Arrival, arrival, is_broken, is_wiped, judge};
 use crate::config::configuration::{Rendered, Update};
 use crate::config::content::{Content, ID_LENGTH};
 use crate::machines::hold::{Hold, set_condition};
 use crate::machines::{Comparison, Facts, Settings};
 use crate::node::membership::{condition_of, is_ready, is_silent};
-use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::{CHANGE_FAILED, UNSAFE_TO_REBOOT, machine as reason};
 use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
 
@@ -57,7 +56,7 @@ pub(crate) fn of_update(facts: &Facts, settings: &Settings) -> Option<Hold> {
     // After a repair by hand, the machine needs a while to recover. It must not get its change back meanwhile.
     let was_repaired = ChangeState::of(&facts.machine).is_judged()
         && content(&facts.machine)
-            .is_some_and(|own| own.comes_with(update) && own.is_in(&update.rendered));
+            .is_some_and(|own| own.rest_in(&update.rendered).comes_with(update));
     (was_repaired || !is_broken(facts)).then(|| hold(facts, blocker, settings))
 }
 
@@ -89,6 +88,15 @@ pub fn of_boot<'a>(
             consent: try_again(machine),
         })
     })
+}
+
+/// Whether the machine has staged a failed change, and its objects no longer have all of that. If it has to wait for its new configuration,
+/// it drops the staged one meanwhile.
+pub(crate) fn has_staged_too_much(facts: &Facts, update: &Update) -> bool {
+    ChangeState::of(&facts.machine) == ChangeState::Staged
+        && arrival(facts) == Arrival::Pending
+        && of_boot(&facts.machine, others(facts)).is_some()
+        && content(&facts.machine).is_some_and(|staged| !staged.is_in(&update.rendered))
 }
 
 /// Sets or removes the condition `UnsafeToReboot`. After a revert, the failed machine forgets its change at once, while this machine may have
@@ -157,11 +165,18 @@ fn failed_change(
         Delivery::First(rendered) => failed.reaches(rendered, machine.spec.role == other.spec.role),
         Delivery::Boot(staged) => failed.overlaps(staged),
     };
+    let rest = match delivery {
+        Delivery::Update(update, _) if failed.remains_in(&update.rendered) => {
+            failed.rest_in(&update.rendered)
+        }
+        Delivery::Update(..) | Delivery::First(_) | Delivery::Boot(_) => failed,
+    };
+    let patches: Vec<String> = failed_patches(other).map(str::to_owned).collect();
     would_get.then(|| Blocker {
         reason: reason::CLUSTER_TRANSITIONING,
         cause: format!(
-            "a change of {} has failed on machine {}, {outcome}",
-            shorten(&listed(&Vec::from_iter(failed.paths())), LINE_MAX / 4),
+            "{} has failed on machine {}, {outcome}",
+            describe(&rest, &patches),
             other.label()
         ),
         consent: try_again(other),
@@ -232,7 +247,7 @@ fn hold(facts: &Facts, blocker: Blocker, settings: &Settings) -> Hold {
         .map(|_| " Do not reboot this machine, which has staged it.");
     let remedy = match (&blocker.consent, &facts.cluster) {
         (Some(_), Ok(cluster)) => format!(
-            "Revert or correct the change. If it is not the cause: {} --only tryAgain",
+            "Revert or correct all of the change. If it is not the cause: {} --only tryAgain",
             accept_command(cluster)
         ),
         (None, _) | (_, Err(_)) => "The condition of that machine says what to do".to_owned(),

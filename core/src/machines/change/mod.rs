@@ -15,4 +15,4 @@ mod state;
 pub(super) mod tries;
 pub(super) mod verdict;
 
-pub use state::{ChangeState, Failure, Release};
+pub use state::{ChangeState, Failure, Release, failed_patches};

@@ -1,23 +1,72 @@
 //! Writes a change into the status of its machine: its content into `unprovenChange`, and its verdict into the condition `ChangeFailed`.
 
 use super::reboot::recorded;
-use super::state::{ChangeState, Failure, Release, unproven};
-use super::tries::risks_only_api_server;
+use super::state::{
+    ChangeState, Failure, Release, failed_patches, unproven, was_corrected_in_part,
+};
+use super::tries::{risks_only_api_server, risks_only_kubelet};
 use super::verdict::{Arrival, arrival, has_verdict, is_broken, is_unwell, judge, revision};
 use crate::config::configuration::Update;
 use crate::config::content::Content;
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Settings, Upkeep};
+use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::time::as_stored;
-use ichor_crds::conditions::{CHANGE_FAILED, UNSAFE_TO_REBOOT, change as reason};
+use ichor_crds::conditions::{CHANGE_FAILED, FAILED_PATCHES, UNSAFE_TO_REBOOT, change as reason};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
+/// Maximum number of patches in the condition `FailedPatches`.
+const PATCHES_MAX: usize = 32;
+
+/// What an update means for the record of its machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+enum Edit {
+    /// It gets a verdict of its own. The parts of an earlier unproven change stay in the record, because either change may cause a fault.
+    New,
+    /// The machine works again after a failure, but has yet to stay healthy. The update may break it anew, so it joins the record, and the
+    /// verdict stays.
+    InRecovery,
+    /// The machine is broken, and keeps a part of its change, so the record and the verdict stay. A broken machine says nothing about the
+    /// update. If that joined the record, it would be held on other machines.
+    BesideFailure,
+    /// The machine is broken, and the update replaces its whole change. Only its parts in the same sections are recorded.
+    Correction,
+}
+
+impl Edit {
+    fn of(
+        facts: &Facts,
+        update: &Update,
+        earlier: &Content,
+        state: ChangeState,
+        failure: Option<Failure>,
+    ) -> Self {
+        // Without a new record, a try that Talos has undone would be sent again and again.
+        if state == ChangeState::Trying
+            && (risks_only_api_server(facts, update) || risks_only_kubelet(facts, update))
+        {
+            return Self::New;
+        }
+        let is_running_rest = earlier.remains_in(&update.rendered) && !earlier.comes_with(update);
+        match failure {
+            None if !is_broken(facts) => Self::New,
+            Some(Failure::Undone) if !earlier.is_in(&update.rendered) => Self::New,
+            // A record is either staged or on trial, so a staged update gets one when the verdict has ended.
+            Some(Failure::Lost | Failure::Unhealthy)
+                if !is_unwell(facts) && state != ChangeState::Staged =>
+            {
+                Self::InRecovery
+            }
+            Some(Failure::Unhealthy) if earlier.remains_in(&update.rendered) => Self::BesideFailure,
+            None | Some(_) if is_running_rest => Self::BesideFailure,
+            None | Some(_) => Self::Correction,
+        }
+    }
+}
+
 /// Records an update in `accepted`, which is the status for after Talos's answer, and has the latest verdict. Returns the status to write before
 /// the call. `state` is `Unanswered`, `Trying` or `Staged`.
-///
-/// The parts of an earlier unproven change stay, because either change may cause a fault. But a broken machine says nothing about other edits. If
-/// they became parts of its change, they would be held elsewhere, and their revert would count as its correction.
 pub(crate) fn note(
     accepted: &mut TalosMachineStatus,
     facts: &Facts,
@@ -36,53 +85,49 @@ pub(crate) fn note(
         }
         content => content,
     };
-    // Only this record keeps a reverted try of the API server from being repeated.
-    let needs_record = state == ChangeState::Trying && risks_only_api_server(facts, update);
     let verdict = judge(facts, settings);
-    let failure = verdict.failure();
-    // A machine that works again keeps its verdict until it has stayed healthy. An edit in that time may break it anew, and needs a record. A
-    // staged edit gets one when the verdict has ended.
-    let is_recovering = matches!(failure, Some(Failure::Lost | Failure::Unhealthy))
-        && !is_unwell(facts)
-        && state != ChangeState::Staged;
-    let is_broken = (is_broken(facts) || failure.is_some()) && !needs_record && !is_recovering;
-    let runs_it = failure == Some(Failure::Unhealthy) || !earlier.comes_with(update);
-    if is_broken && earlier.is_in(&update.rendered) && runs_it {
-        // If the process is killed now, the next one would wait for the trial of this edit before it judges.
-        if failure.is_some() {
-            show(&mut announced, facts, verdict);
+    let edit = Edit::of(facts, update, &earlier, state, verdict.failure());
+    let content = match edit {
+        Edit::New | Edit::InRecovery => earlier.followed_by(update),
+        Edit::Correction => earlier.followed_by(update).within(&earlier),
+        Edit::BesideFailure => {
+            // The verdict is stored before the call. If the process were killed in between, the next one would wait for the trial of this
+            // update before it judges, and other machines could stage the failed change meanwhile.
+            if verdict.failure().is_some() {
+                show(&mut announced, facts, verdict);
+            }
+            return announced;
         }
-        return announced;
-    }
-    let sum = earlier.followed_by(update);
-    let content = if is_broken { sum.within(&earlier) } else { sum };
+    };
+    // A revert ends the record only with its answer. If the call were lost after an earlier end, nothing would hold the change that still runs.
     let Some(mut record) = content.to_record() else {
-        accepted.unproven_change = None;
-        let released = ChangeState::Released(Release::Corrected);
-        show(
-            accepted,
-            facts,
-            if is_broken {
-                released
-            } else {
-                ChangeState::Settled
-            },
-        );
+        forget(accepted);
+        if edit == Edit::Correction {
+            show(accepted, facts, ChangeState::Released(Release::Corrected));
+        }
         return announced;
     };
     let boot = facts.running().and_then(|seen| seen.boot_id.clone());
     record.staged_on = boot.filter(|_| state == ChangeState::Staged);
+    // A staged change is noted in each reconcile. A new time would end its `tryAgain`, and would be a write each time.
     let is_still_staged = state == ChangeState::Staged
         && (&before.staged_on, &before.parts) == (&record.staged_on, &record.parts);
     let recorded_at = before.recorded_at.filter(|_| is_still_staged);
     record.recorded_at = recorded_at.or(Some(Time(as_stored(facts.now))));
     accepted.unproven_change = Some(Box::new(record.clone()));
+    // Only the status before the call names the configuration that it replaces. Without that, a lost call would look like a repair by hand.
     record.replaces =
         revision(facts).filter(|_| state == ChangeState::Unanswered && content.comes_with(update));
     announced.unproven_change = Some(Box::new(record));
-    if needs_record || !is_recovering {
+    if edit != Edit::InRecovery {
         for status in [accepted, &mut announced] {
-            set_condition(status, facts, CHANGE_FAILED, is_broken.then_some(RETRYING));
+            set_condition(
+                status,
+                facts,
+                CHANGE_FAILED,
+                (edit == Edit::Correction).then_some(RETRYING),
+            );
+            set_condition(status, facts, FAILED_PATCHES, None);
         }
     }
     announced
@@ -105,25 +150,16 @@ pub(crate) fn show(status: &mut TalosMachineStatus, facts: &Facts, state: Change
         | ChangeState::Trying
         | ChangeState::Staged
         | ChangeState::Settling => (has_verdict(facts) && is_unwell(facts)).then_some(RETRYING),
-        ChangeState::Failed(Failure::Undone) => Some((
-            true,
-            reason::UNDONE,
-            "the last change was undone, so no other machine gets it",
-        )),
-        ChangeState::Failed(Failure::Unhealthy) => Some((
-            true,
-            reason::UNHEALTHY,
-            "the machine has not stayed healthy with its last change, so no other machine gets it",
-        )),
-        ChangeState::Failed(Failure::Lost) => Some((
-            true,
-            reason::LOST,
-            "the machine has stopped answering after its last change, so no other machine gets it",
-        )),
+        ChangeState::Failed(failure) => return show_failure(status, facts, failure),
+        ChangeState::Released(Release::Corrected)
+            if was_corrected_in_part(&facts.machine) && status.unproven_change.is_some() =>
+        {
+            return;
+        }
         ChangeState::Released(Release::Corrected) => Some((
             false,
             reason::CORRECTED,
-            "the objects no longer have the change that has failed",
+            "the objects have no part of the failed change any more",
         )),
         ChangeState::Released(Release::Accepted) => Some((
             false,
@@ -132,18 +168,82 @@ pub(crate) fn show(status: &mut TalosMachineStatus, facts: &Facts, state: Change
         )),
     };
     set_condition(status, facts, CHANGE_FAILED, verdict);
+    set_condition(status, facts, FAILED_PATCHES, None);
+    show_arrival(status, facts, None);
+}
+
+fn show_failure(status: &mut TalosMachineStatus, facts: &Facts, failure: Failure) {
+    let stored = || failed_patches(&facts.machine).map(str::to_owned).collect();
+    let mut patches: Vec<String> = facts.failed_patches.clone().unwrap_or_else(stored);
+    patches.truncate(PATCHES_MAX);
+    let mut failed = content(&facts.machine).unwrap_or(Content::Parts(Vec::new()));
+    // The machine has got an edit of one part, and is still unhealthy. With the old value in the record, a later repair by hand would seem
+    // to have undone the edited part, and the fatal one would be sent again.
+    if let Some(update) = facts
+        .update()
+        .filter(|_| failure == Failure::Unhealthy && facts.edits_end_in.is_none())
+        && let Some((record, edited)) = status
+            .unproven_change
+            .as_mut()
+            .zip(failed.clone().as_edited_in(update).to_record())
+    {
+        record.parts = edited.parts;
+    }
+    if let Some(declared) = facts
+        .declared()
+        .filter(|declared| failed.remains_in(declared))
+    {
+        failed = failed.rest_in(declared);
+    }
+    let (reason, outcome) = match failure {
+        Failure::Undone => (reason::UNDONE, "it was undone"),
+        Failure::Unhealthy => (reason::UNHEALTHY, "the machine has not stayed healthy"),
+        Failure::Lost => (reason::LOST, "the machine has stopped responding"),
+    };
+    let text = format!(
+        "{} has failed, and no other machine gets it: {outcome}",
+        describe(&failed, &patches)
+    );
+    set_condition(status, facts, CHANGE_FAILED, Some((true, reason, &text)));
+    let names = patches.join(", ");
+    set_condition(
+        status,
+        facts,
+        FAILED_PATCHES,
+        (!patches.is_empty()).then_some((true, CHANGE_FAILED, &names)),
+    );
+    show_arrival(status, facts, Some(failure));
+}
+
+fn show_arrival(status: &mut TalosMachineStatus, facts: &Facts, failure: Option<Failure>) {
     if let Some(record) = &mut status.unproven_change {
-        record.undone = (state == ChangeState::Failed(Failure::Undone)).then_some(true);
+        record.undone = (failure == Some(Failure::Undone)).then_some(true);
         record
             .replaces
             .take_if(|_| arrival(facts) == Arrival::Arrived);
     }
 }
 
+/// Names the parts of a change, and their patches.
+pub(super) fn describe(change: &Content, patches: &[String]) -> String {
+    let short = |names: &[String]| shorten(&listed(names), LINE_MAX / 4);
+    let source = match patches {
+        [] => String::new(),
+        [_] => format!(" in patch {}", short(patches)),
+        [..] => format!(" in patches {}", short(patches)),
+    };
+    format!(
+        "a change of {}{source}",
+        short(&Vec::from_iter(change.paths()))
+    )
+}
+
 /// Ends the record.
 pub(crate) fn forget(status: &mut TalosMachineStatus) {
     status.unproven_change = None;
-    status.conditions.retain(|one| one.type_ != CHANGE_FAILED);
+    status
+        .conditions
+        .retain(|one| one.type_ != CHANGE_FAILED && one.type_ != FAILED_PATCHES);
 }
 
 /// Returns the content of the recorded change.

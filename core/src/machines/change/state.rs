@@ -3,7 +3,7 @@
 use super::tries::{has_failed_try, is_trying};
 use crate::config::risks::change;
 use crate::node::membership::condition_of;
-use ichor_crds::conditions::{CHANGE_FAILED, change as reason};
+use ichor_crds::conditions::{CHANGE_FAILED, FAILED_PATCHES, change as reason};
 use ichor_crds::{Acceptance, RiskyChange, TalosMachine, UnprovenChange};
 use kube::ResourceExt as _;
 
@@ -40,7 +40,7 @@ pub enum Failure {
 /// Why a failed change holds nothing.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Release {
-    /// The objects of its machine no longer have all of it.
+    /// The objects of its machine have no part of it any more.
     Corrected,
     /// A person has accepted `tryAgain`.
     Accepted,
@@ -91,6 +91,19 @@ impl ChangeState {
 /// Returns the record of the change with which a machine has not been healthy yet.
 pub(super) fn unproven(machine: &TalosMachine) -> Option<&UnprovenChange> {
     machine.status.as_ref()?.unproven_change.as_deref()
+}
+
+/// Whether a release up to 0.5.0 has released the change. An edit of any one part was enough there, and only its message shows this.
+pub(super) fn was_corrected_in_part(machine: &TalosMachine) -> bool {
+    condition_of(machine, CHANGE_FAILED).is_some_and(|verdict| {
+        verdict.message == "the objects no longer have the change that has failed"
+    })
+}
+
+/// Returns the names of the patches that still have parts of the failed change.
+pub fn failed_patches(machine: &TalosMachine) -> impl Iterator<Item = &str> {
+    let listed = condition_of(machine, FAILED_PATCHES).into_iter();
+    listed.flat_map(|condition| condition.message.split(", "))
 }
 
 /// Returns the acceptance that releases that change. The next attempt has another time, and so needs another acceptance.

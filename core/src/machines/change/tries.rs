@@ -1,23 +1,40 @@
 //! Determines the state of a machine's try from `status.networkTry` [try-network-changes]
 //! [try-the-only-api-server].
 
+use super::record::content;
 use crate::cluster::runs_ichor;
 use crate::config::configuration::Update;
+use crate::config::content::Content;
 use crate::config::risks::change;
 use crate::machines::Settings;
 use crate::machines::facts::comparison::Comparison;
 use crate::machines::facts::identity::is_same;
+use crate::machines::facts::pod_network::awaits_pod_network;
 use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::Hold;
 use crate::node::calls::Cause;
 pub use crate::node::calls::{is_trying, try_record};
+use crate::node::health::Node;
 use crate::node::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine};
+use std::time::Duration;
 
 /// The cause of a failed try. Ichor cannot tell whether the change or something else prevented the connection.
 pub(crate) const NOT_CONFIRMED: &str =
     "Ichor could not confirm a change of the network on a new connection in time";
+
+/// The starts of the paths of the kubelet's settings.
+const KUBELET_PATHS: [&str; 6] = [
+    "machine.kubelet",
+    "KubeletConfig",
+    "KubeCredentialProviderConfig",
+    "KubeNodeConfig: nodeIP",
+    "KubeNodeConfig: registerWithFQDN",
+    "KubeNodeConfig: skipNodeRegistration",
+];
+/// Time after which a kubelet that is not ready counts as broken.
+const KUBELET_START: Duration = Duration::from_secs(90);
 
 /// Whether the last try of the machine has ended without a confirmation.
 pub fn has_failed_try(machine: &TalosMachine) -> bool {
@@ -29,14 +46,58 @@ pub fn tries_api_server(machine: &TalosMachine) -> bool {
     try_record(machine).is_some_and(|record| record.api_server == Some(true))
 }
 
+/// Whether the last try of the machine needs a kubelet that works with new settings.
+pub fn tries_kubelet(machine: &TalosMachine) -> bool {
+    try_record(machine).is_some_and(|record| record.api_server.is_some())
+        && content(machine).is_some_and(|change| changes_kubelet(&change))
+}
+
 /// Whether a change could stop the only API server of the cluster in which Ichor runs. Ichor could not repair that.
 pub(crate) fn risks_only_api_server(facts: &Facts, update: &Update) -> bool {
+    is_only_control_plane(facts) && !update.risks.api_server.is_empty()
+}
+
+/// Whether a change could stop the kubelet of that control plane. The webhook and DNS would lose their endpoints, so no revert could arrive.
+///
+/// Talos must not undo a repair that works only in part. But for a while after a boot or a rollback, a good kubelet is not ready, either.
+pub(crate) fn risks_only_kubelet(facts: &Facts, update: &Update) -> bool {
+    if !is_only_control_plane(facts) || !update.parts.iter().any(|part| is_of_kubelet(&part.path)) {
+        return false;
+    }
+    let is_down = facts.running().is_some_and(|seen| {
+        seen.health
+            .unmet
+            .iter()
+            .any(|unmet| unmet.contains("kubelet"))
+            || !has_node(facts)
+    });
+    let last = content(&facts.machine).unwrap_or(Content::Parts(Vec::new()));
+    let was_undone = !last.missing_before(update).paths().is_empty();
+    let is_repair = is_down && !was_undone && facts.stopped_for >= KUBELET_START;
+    // A revert of the last change leaves no part, and is never undone.
+    !is_repair && changes_kubelet(&last.followed_by(update))
+}
+
+fn changes_kubelet(change: &Content) -> bool {
+    change.paths().iter().any(|path| is_of_kubelet(path))
+}
+
+/// Whether the Node is ready, or lacks only the first pod network.
+pub(crate) fn has_node(facts: &Facts) -> bool {
+    facts
+        .running()
+        .is_some_and(|seen| seen.health.node == Node::Ready)
+        || awaits_pod_network(facts)
+}
+
+fn is_of_kubelet(path: &str) -> bool {
+    KUBELET_PATHS.iter().any(|start| path.starts_with(start))
+}
+
+fn is_only_control_plane(facts: &Facts) -> bool {
     // One that was only approved serves nothing yet.
     let is_only = !facts.control_planes.iter().any(|other| has_joined(other));
-    facts.is_control_plane()
-        && is_only
-        && facts.cluster.as_ref().is_ok_and(runs_ichor)
-        && !update.risks.api_server.is_empty()
+    facts.is_control_plane() && is_only && facts.cluster.as_ref().is_ok_and(runs_ichor)
 }
 
 /// Returns the address to which the tried configuration moves the machine.

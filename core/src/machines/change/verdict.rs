@@ -1,17 +1,18 @@
 //! Judges the last change of a machine by its latest reading. What was not read leaves the state as it is.
 
 use super::reboot::next_hash;
-use super::state::{ChangeState, Failure, Release, try_again, unproven};
+use super::state::{ChangeState, Failure, Release, try_again, unproven, was_corrected_in_part};
 use super::tries::running_hash;
 use crate::config::configuration::Update;
 use crate::config::content::Content;
 use crate::machines::facts::identity::is_same;
 use crate::machines::facts::pod_network::awaits_pod_network;
-use crate::machines::{Comparison, Facts, Reading, Running, Settings, Trial};
-use crate::node::membership::{condition_of, health};
+use crate::machines::{Comparison, Facts, Reading, Running, Settings, Trial, power};
+use crate::node::membership::{condition_of, health, is_powered_off};
 use crate::support::time::elapsed;
 use ichor_crds::UnprovenChange;
 use ichor_crds::conditions::CHANGE_FAILED;
+use ichor_machineconfig::Effect;
 use k8s_openapi::jiff::Timestamp;
 
 /// Whether a change has taken effect at some time.
@@ -30,6 +31,10 @@ pub(crate) fn judge(facts: &Facts, settings: &Settings) -> ChangeState {
     if stored == ChangeState::Settled || matches!(facts.reading, Reading::Nothing) {
         return stored;
     }
+    // A worker that is off cannot have booted its change.
+    if stored == ChangeState::Staged && power::is_off(facts) {
+        return stored;
+    }
     // Half of a commit may lack the patch that has failed, and would look like its revert.
     let is_whole = facts.edits_end_in.is_none();
     if !is_whole && stored.failure().is_some() {
@@ -41,7 +46,12 @@ pub(crate) fn judge(facts: &Facts, settings: &Settings) -> ChangeState {
     let Some(record) = unproven(&facts.machine) else {
         return stored;
     };
-    let is_declared = || Some(Content::of_record(record).is_in(facts.declared()?));
+    let has_it = if was_corrected_in_part(&facts.machine) {
+        Content::is_in
+    } else {
+        Content::remains_in
+    };
+    let is_declared = || Some(has_it(&Content::of_record(record), facts.declared()?));
     let stays = matches!(
         stored,
         ChangeState::Trying | ChangeState::Released(Release::Accepted)
@@ -110,8 +120,26 @@ fn is_undone(facts: &Facts, record: &UnprovenChange, update: &Update) -> bool {
         .as_ref()
         .and_then(|status| status.applied_hash.as_deref());
     let was_edited = record.undone == Some(true) || applied == Some(update.rendered.hash());
-    let differs = content.comes_with(update) || (was_edited && content.shares_section(update));
-    differs && arrival(facts) == Arrival::Arrived && content.is_in(&update.rendered)
+    let differs = content.rest_in(&update.rendered).comes_with(update)
+        || (was_edited && content.shares_section(update) && content.is_in(&update.rendered));
+    differs && arrival(facts) == Arrival::Arrived
+}
+
+/// Whether an update would repeat what was undone on this machine, so that it needs `tryAgain` [repair-by-hand-wins].
+///
+/// After an edit of an undone part, the machine may get the other parts again, because its trial keeps all other machines waiting. A staged
+/// change has no trial: the others would stage it, too, and the reboot policy would begin with a control plane.
+pub(crate) fn repeats_undone(facts: &Facts, update: &Update) -> bool {
+    let Some(content) = unproven(&facts.machine).map(Content::of_record) else {
+        return false;
+    };
+    let has_trial = facts
+        .upkeep
+        .iter()
+        .any(|upkeep| upkeep.effect() == Effect::Immediate);
+    let is_edited = !content.missing_before(update).is_in(&update.rendered);
+    let repeats_part = content.rest_in(&update.rendered).comes_with(update);
+    content.is_in(&update.rendered) || (repeats_part && !(is_edited && has_trial))
 }
 
 /// Whether the machine works, and runs the parts of its change as the objects declare them.
@@ -187,6 +215,11 @@ pub fn needs_render(facts: &Facts) -> bool {
     ChangeState::of(&facts.machine).is_judged() && facts.declared().is_none()
 }
 
+/// Whether the patches of the last change must be found, which costs a render for each patch.
+pub fn needs_failed_patches(facts: &Facts, settings: &Settings) -> bool {
+    judge(facts, settings).failure().is_some()
+}
+
 pub(crate) fn arrival(facts: &Facts) -> Arrival {
     let record = unproven(&facts.machine);
     let compare = |recorded: &String, now: Option<&String>| match now {
@@ -241,6 +274,7 @@ fn is_up(seen: &Running) -> bool {
 
 /// Returns since when the condition `Healthy` has had this status. If it has another one, the reading is the first to show the new one.
 fn since(facts: &Facts, status: &str) -> Timestamp {
-    let same = health(&facts.machine).filter(|healthy| healthy.status == status);
+    let same = health(&facts.machine)
+        .filter(|healthy| healthy.status == status && !is_powered_off(&facts.machine));
     same.map_or(facts.now, |healthy| healthy.last_transition_time.0)
 }

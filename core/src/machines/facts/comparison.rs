@@ -56,9 +56,18 @@ impl Upkeep {
 
     /// Returns when the change takes effect. The dry run and the outcome on another machine take precedence over the table of effects.
     pub(crate) fn effect(&self) -> Effect {
+        if self.outcome == Some(Outcome::Rebooted) {
+            self.known_effect().max(Effect::Reboot)
+        } else {
+            self.known_effect()
+        }
+    }
+
+    /// Returns the same by the table and the dry run alone.
+    pub(crate) fn known_effect(&self) -> Effect {
         let differences = self.update().map(|update| &update.differences);
         let listed = effect(differences.map(Vec::as_slice).unwrap_or_default());
-        let reboots = self.dry_run == Some(Ok(true)) || self.outcome == Some(Outcome::Rebooted);
+        let reboots = self.dry_run == Some(Ok(true));
         if reboots {
             listed.max(Effect::Reboot)
         } else {

@@ -10,6 +10,7 @@ use crate::Parsed;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::install_settings::InstallSettings;
 use crate::machines::facts::comparison::Upkeep;
+use crate::machines::health::servers::Servers;
 use crate::node::calls::ReadFailure;
 use crate::node::disks::Disk;
 use crate::node::halt::Wait;
@@ -43,6 +44,8 @@ pub struct Facts {
     pub is_awaited: bool,
     /// The boot on which that request has rebooted the machine, if it is a reboot. Afterwards, it only waits for the machine's health.
     pub rebooted_on: Option<String>,
+    /// Whether a completed power-off has ended the boot in its status.
+    pub was_powered_off: bool,
     /// Where the reboot policy stands for it.
     pub policy_reboot: RebootProgress,
     /// Whether it replaces another control plane (`replaceControlPlane`).
@@ -77,6 +80,10 @@ pub struct Facts {
     pub owned_by_git: usize,
     /// What its objects declare, if its change has failed and it cannot be compared.
     pub uncompared: Option<Rendered>,
+    /// The patches that have parts of its change, if that has failed and they were rendered.
+    pub failed_patches: Option<Vec<String>>,
+    /// What its name servers and time servers do, if they were checked.
+    pub servers: Option<Servers>,
     /// Hash of the keys in the secrets bundle. `None` unless the machine would get other keys than it has.
     pub keys: Option<String>,
     /// The address where it was found, if it has moved (record 0086).
@@ -242,6 +249,8 @@ pub struct Running {
     pub node_name: Option<String>,
     /// Its configuration.
     pub configuration: Option<RunningConfiguration>,
+    /// Since when its kubelet has been healthy with its current settings. It is read only in a try of those.
+    pub kubelet_healthy_since: Option<Timestamp>,
     /// Its health.
     pub health: Health,
 }
@@ -315,6 +324,9 @@ impl Facts {
             edits_end_in: None,
             owned_by_git: 0,
             uncompared: None,
+            failed_patches: None,
+            servers: None,
+            was_powered_off: false,
             keys: None,
             moved_to: None,
             evidence: None,

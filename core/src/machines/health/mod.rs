@@ -2,3 +2,4 @@
 
 pub(super) mod api_server;
 pub(super) mod readiness;
+pub(super) mod servers;

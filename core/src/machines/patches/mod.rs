@@ -7,10 +7,12 @@ mod tests;
 
 use crate::config::patch_text::{other_contract, typo_warning};
 use crate::config::target::applies;
-use crate::machines::{Stored, configures_machines};
+use crate::machines::change::failed_patches;
+use crate::machines::{Stored, configures_machines, is_left_off};
 use crate::node::membership::{condition_of, is_in_maintenance, ready};
 use crate::support::text::listed;
-use ichor_crds::conditions::{NEEDS_REBOOT, READY, WAITING, machine as reason};
+use ichor_crds::conditions::waiting::MACHINE_OFF;
+use ichor_crds::conditions::{CHANGE_FAILED, NEEDS_REBOOT, READY, WAITING, machine as reason};
 use ichor_crds::{
     TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, TalosStorage, condition,
 };
@@ -117,7 +119,9 @@ pub fn report(
     let is_unread = |one: &Seen| one.verified.is_none() && is_ready(&one.machine);
     let other_contract = cluster.and_then(|it| other_contract(&patch.spec, &it.spec));
     let is_used = cluster.is_some_and(configures_machines) && other_contract.is_none();
-    if is_current && is_used && seen.iter().any(is_unread) {
+    // The first report of a spec names no failure, because the machine has yet to judge that edit.
+    let failure = failure(patch, seen).filter(|_| status.observed_generation == generation);
+    if is_current && is_used && failure.is_none() && seen.iter().any(is_unread) {
         return status;
     }
     let pending = seen.iter().filter(|one| !has_patch(one, patch));
@@ -137,6 +141,7 @@ pub fn report(
             reason::RENDER_FAILED,
             format!("the patch waits: {}", other_contract.unwrap_or_default()),
         ),
+        Some(true) if let Some(text) = failure => (CHANGE_FAILED, text),
         Some(true) if seen.is_empty() => {
             (READY, "no approved machine matches the target".to_owned())
         }
@@ -167,8 +172,21 @@ pub fn report(
     let waiting = seen
         .iter()
         .filter(|one| is_current && reason == WAITING && !has_patch(one, patch));
-    show_window(conditions, waiting.map(|one| &one.machine), generation, now);
+    show_wait(conditions, waiting.map(|one| &one.machine), generation, now);
     status
+}
+
+/// Says on which machine a part of the patch has failed. That machine may not be in Git, so Flux and Argo CD would not see its failure.
+fn failure(patch: &TalosConfigPatch, seen: &[Seen]) -> Option<String> {
+    let name = patch.metadata.name.as_deref()?;
+    let machines = seen.iter().map(|one| &one.machine);
+    let failed = machines.filter(|machine| failed_patches(machine).any(|failed| failed == name));
+    let machine = failed.min_by_key(|machine| machine.label())?;
+    Some(format!(
+        "on {}, {}",
+        machine.label(),
+        condition_of(machine, CHANGE_FAILED)?.message
+    ))
 }
 
 fn why_pending(patch: &TalosConfigPatch, seen: &[Seen]) -> String {
@@ -185,33 +203,29 @@ fn why_pending(patch: &TalosConfigPatch, seen: &[Seen]) -> String {
     }
 }
 
-/// Sets the condition `Waiting` if some machines lack an object, and all of them only wait for a maintenance window. The first report of a spec
+/// Sets the condition `Waiting` if some machines lack an object, and all of them only wait for a maintenance window, or are off. The first report of a spec
 /// passes none, because their reasons may be older than that spec.
-pub(super) fn show_window<'a>(
+pub(super) fn show_wait<'a>(
     conditions: &mut Vec<Condition>,
     lacking: impl Iterator<Item = &'a Stored>,
     generation: Option<i64>,
     now: Timestamp,
 ) {
-    let mut lacking = lacking.peekable();
-    if lacking.peek().is_some()
-        && lacking.all(|machine| {
-            ready(machine).is_some_and(|ready| ready.reason == reason::OUTSIDE_WINDOW)
-        })
-    {
-        let text = "the remaining machines wait for a maintenance window";
-        condition(
-            conditions,
-            WAITING,
-            true,
+    let (off, running): (Vec<_>, Vec<_>) = lacking.partition(|machine| is_left_off(machine));
+    let is_scheduled = |machine: &&Stored| {
+        ready(machine).is_some_and(|ready| ready.reason == reason::OUTSIDE_WINDOW)
+    };
+    let (reason, text) = if running.is_empty() && !off.is_empty() {
+        (MACHINE_OFF, "the remaining machines are off")
+    } else if !running.is_empty() && running.iter().all(is_scheduled) {
+        (
             reason::OUTSIDE_WINDOW,
-            text,
-            generation,
-            now,
-        );
+            "the remaining machines wait for a maintenance window",
+        )
     } else {
-        conditions.retain(|one| one.type_ != WAITING);
-    }
+        return conditions.retain(|one| one.type_ != WAITING);
+    };
+    condition(conditions, WAITING, true, reason, text, generation, now);
 }
 
 /// Whether a machine is known to have the current patch. One that is not ready may have drifted, or may need a reboot.

@@ -13,9 +13,11 @@ use crate::machines::facts::pod_network::{awaits_pod_network, note_pod_network};
 use crate::machines::facts::{Facts, Reading, configures_machines};
 use crate::machines::health::api_server::{record_answers, with_unchecked};
 use crate::machines::health::readiness::{NO_POD_NETWORK, show_health, show_leader};
+use crate::machines::health::servers::show_servers;
 use crate::machines::hold::{Hold, set_condition, set_ready};
 use crate::machines::inside::show_lockout;
 use crate::machines::joining::installation::show_failure;
+use crate::machines::power;
 use crate::machines::rules::pending;
 use crate::node::address::record_address;
 use crate::node::membership::{MAINTENANCE, ready};
@@ -93,7 +95,9 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         status.conditions.retain(|it| it.type_ != RECONCILING);
     }
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
+    power::show(&mut status, facts);
     show_health(&mut status, facts);
+    show_servers(&mut status, facts);
     show_pause(&mut status, facts);
     show_lockout(&mut status, facts);
     let cause = facts

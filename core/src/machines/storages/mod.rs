@@ -133,7 +133,7 @@ pub fn add_pending(
         set_ready(status, storage, (false, WAITING, &text), now);
     }
     let only_waits = before.is_some() && has_reason(status, WAITING);
-    patches::show_window(
+    patches::show_wait(
         &mut status.conditions,
         pending.filter(|_| only_waits),
         generation,

@@ -24,7 +24,7 @@ fn render(patch: &str) -> Rendered {
         .expect("a render")
 }
 
-fn silent(machine: TalosMachine, wanted: Option<&str>) -> Facts {
+pub(super) fn silent(machine: TalosMachine, wanted: Option<&str>) -> Facts {
     Facts {
         configuration: None,
         uncompared: wanted.map(render),
@@ -33,7 +33,7 @@ fn silent(machine: TalosMachine, wanted: Option<&str>) -> Facts {
     }
 }
 
-fn sick(machine: TalosMachine, runs: &str, wanted: &str) -> Facts {
+pub(super) fn sick(machine: TalosMachine, runs: &str, wanted: &str) -> Facts {
     let mut facts = member(machine, runs, wanted);
     running(&mut facts).health.node = Node::NotReady(None);
     facts.trial = Trial::Failed;

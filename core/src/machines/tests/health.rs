@@ -228,3 +228,27 @@ fn the_time_of_a_wait_does_not_include_a_closed_window() {
         assert_eq!(progress.last_transition_time.0, since, "{before}");
     }
 }
+
+#[test]
+fn servers_are_checked_after_their_change_and_while_their_warning_lasts() {
+    use super::undone::changed;
+    for (patch, is_checked) in [
+        ("machine: {time: {servers: [ntp.invalid]}}", true),
+        ("machine: {network: {nameservers: [192.0.2.53]}}", true),
+        ("machine: {sysctls: {a: b}}", false),
+    ] {
+        let mut facts = member(changed(patch), patch, patch);
+        assert_eq!(needs_servers(&facts), is_checked, "{patch}");
+        for (servers, warns) in [
+            (Some(Servers::NoTimeServer), true),
+            (None, true),
+            (Some(Servers::NoProblemFound), false),
+        ] {
+            facts.servers = servers;
+            let status = reported(&facts).status;
+            assert_eq!(ready(&status).0, "True");
+            facts.machine.status = Some(status);
+            assert_eq!(needs_servers(&facts), warns);
+        }
+    }
+}

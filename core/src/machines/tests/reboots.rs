@@ -424,3 +424,28 @@ fn what_prevents_a_change_at_the_last_moment_is_reported() {
         assert!(is_running(&seen), "{want}");
     }
 }
+
+#[test]
+fn the_policy_starts_no_reboot_only_because_another_machine_has_restarted() {
+    use super::upkeep::SYSCTL;
+    for (patch, is_due) in [(SYSCTL, false), (ENV, true)] {
+        let mut facts = member(joined("worker"), "", patch);
+        spec(&mut facts).reboot_policy = Some(ichor_crds::RebootPolicy::Rolling);
+        upkeep(&mut facts).outcome = Some(Outcome::Rebooted);
+        let plan = super::undone::sent(&facts);
+        assert!(plan.staged);
+        assert_eq!(
+            ready(&plan.report.status)
+                .2
+                .contains("another machine restarted"),
+            !is_due
+        );
+        assert_eq!(
+            plan.report
+                .status
+                .reboot
+                .and_then(|record| record.automatic),
+            is_due.then_some(true)
+        );
+    }
+}

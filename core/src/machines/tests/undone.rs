@@ -17,7 +17,7 @@ pub(super) fn sent(facts: &Facts) -> ApplyPlan<()> {
 }
 
 /// The only control plane of the cluster in which Ichor runs.
-fn only(machine: TalosMachine, wanted: &str) -> Facts {
+pub(super) fn only(machine: TalosMachine, wanted: &str) -> Facts {
     let mut facts = member(machine, "", wanted);
     spec(&mut facts).kubernetes_access = AccessMode::OwnCluster;
     facts

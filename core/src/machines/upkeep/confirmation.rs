@@ -1,4 +1,4 @@
-//! Tries a change of the network [try-network-changes], or of the only API server [try-the-only-api-server]. It is recorded, and sent in
+//! Tries a change of the network [try-network-changes], or of the API server or the kubelet of the only control plane [try-the-only-api-server]. It is recorded, and sent in
 //! Talos's mode TRY. It becomes permanent when Ichor confirms it on a new connection; otherwise Talos reverts it.
 //!
 //! While the record is open, the machine is not compared and gets no other call: it shows the tried configuration, and even a dry run would cancel
@@ -7,23 +7,28 @@
 use super::rules::changes;
 use crate::Next;
 use crate::config::configuration::Update;
+use crate::machines::change::ChangeState;
 use crate::machines::change::reboot::{postpone, unstage};
+use crate::machines::change::record::{forget, note};
 use crate::machines::change::tries::{
-    has_failed_try, risks_only_api_server, running_hash, runs_tried, tries_api_server,
+    has_failed_try, has_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
+    tries_api_server, tries_kubelet,
 };
-use crate::machines::change::{ChangeState, record::note};
 use crate::machines::hold::set_ready;
 use crate::machines::{Facts, Report, Settings, rules};
 use crate::node::address::record_address;
 use crate::node::health::{ApiServer, Node};
 use crate::node::readyz::Answer;
 use crate::support::time::{as_stored, elapsed};
-use ichor_crds::conditions::machine as reason;
+use ichor_crds::conditions::{UNSAFE_TO_REBOOT, machine as reason};
 use ichor_crds::{TalosMachineStatus, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::Duration;
 
-/// The confirmation of a tried configuration, with `C` as the new connection [same-connection].
+/// Maximum duration of a try of the kubelet's settings. Five minutes after a Node has become unreachable, Kubernetes evicts its Pods.
+const KUBELET_TRY_MAX: Duration = Duration::from_secs(270);
+
+/// The call that saves the running configuration for the next boot, with `C` as the new connection [same-connection].
 #[derive(Debug)]
 pub struct ConfirmPlan<C> {
     /// The connection.
@@ -36,20 +41,30 @@ pub struct ConfirmPlan<C> {
 
 /// Returns the time after which Talos must revert a change; `None` if the change is not tried.
 pub(super) fn timeout(facts: &Facts, update: &Update, settings: &Settings) -> Option<Duration> {
+    if risks_only_kubelet(facts, update) {
+        return Some(kubelet_timeout(settings));
+    }
     let network = update.risks.network.as_ref().map(|_| settings.try_timeout);
     let api_server = risks_only_api_server(facts, update).then_some(settings.api_try_timeout);
     network.max(api_server)
 }
 
+fn kubelet_timeout(settings: &Settings) -> Duration {
+    settings.api_try_timeout.min(KUBELET_TRY_MAX)
+}
+
 /// Returns the reason of a machine during this try, and what must work for its confirmation.
 fn describe(record: &TryRecord) -> (&'static str, &'static str) {
-    if record.api_server == Some(true) {
-        (
+    match record.api_server {
+        Some(true) => (
             reason::TRYING_API_SERVER,
             "its API server restarts with them, and Ichor can use it",
-        )
-    } else {
-        (reason::TRYING_NETWORK, "Ichor can still connect")
+        ),
+        Some(false) => (
+            reason::TRYING_KUBELET,
+            "its kubelet stays healthy with them",
+        ),
+        None => (reason::TRYING_NETWORK, "Ichor can still connect"),
     }
 }
 
@@ -65,7 +80,9 @@ pub(super) fn begin(
     let record = Box::new(TryRecord {
         config_hash: Some(update.rendered.hash().to_owned()),
         network_hash: update.risks.network.clone(),
-        api_server: risks_only_api_server(facts, update).then_some(true),
+        api_server: risks_only_api_server(facts, update)
+            .then_some(true)
+            .or(risks_only_kubelet(facts, update).then_some(false)),
         address: update.risks.moves_to.map(|it| it.to_string()),
         recorded_at: Some(Time(now)),
         deadline: now.checked_add(timeout).ok().map(Time),
@@ -116,6 +133,34 @@ fn has_new_api_server(facts: &Facts) -> bool {
     })
 }
 
+/// Whether the kubelet has stayed healthy with the tried settings. Kubernetes needs almost a minute to notice one that runs, but does not report.
+fn has_new_kubelet(facts: &Facts, settings: &Settings) -> bool {
+    let needed = settings.settle.min(kubelet_timeout(settings) / 4);
+    let since = facts.running().and_then(|seen| seen.kubelet_healthy_since);
+    since.is_some_and(|since| elapsed(since, facts.now) >= needed) && has_node(facts)
+}
+
+/// Drops the staged configuration of a machine. Talos has no call for that, so the machine gets what it runs.
+pub(super) fn drop_staged<C>(
+    facts: &Facts,
+    connection: C,
+    mut report: Report,
+    settings: &Settings,
+) -> ConfirmPlan<C> {
+    unstage(&mut report.status);
+    forget(&mut report.status);
+    report
+        .status
+        .conditions
+        .retain(|one| one.type_ != UNSAFE_TO_REBOOT);
+    report.next = Next::After(settings.watch);
+    ConfirmPlan {
+        connection,
+        hash: running_hash(facts).unwrap_or_default().to_owned(),
+        report,
+    }
+}
+
 /// Confirms the try if the machine runs it on a connection that was made after Talos had time to change the network.
 pub(in crate::machines) fn confirm<C>(
     facts: &Facts,
@@ -126,7 +171,10 @@ pub(in crate::machines) fn confirm<C>(
         return None;
     }
     let is_for_api_server = tries_api_server(&facts.machine);
-    if is_for_api_server && !has_new_api_server(facts) {
+    let is_for_kubelet = tries_kubelet(&facts.machine);
+    if (is_for_api_server && !has_new_api_server(facts))
+        || (is_for_kubelet && !has_new_kubelet(facts, settings))
+    {
         return None;
     }
     let (machine, now, hash) = (&facts.machine, facts.now, running_hash(facts)?.to_owned());
@@ -145,6 +193,8 @@ pub(in crate::machines) fn confirm<C>(
     }
     let text = if is_for_api_server {
         "the API server works, so its changed settings are now permanent"
+    } else if is_for_kubelet {
+        "the kubelet works, so its changed settings are now permanent"
     } else {
         "a new connection works, so the changed network settings are now permanent"
     };
@@ -176,8 +226,8 @@ pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
         record.failed = Some(true);
     }
     let (reason, condition) = describe(record);
-    if has_failed_try(&facts.machine) && runs_tried(facts) && tries_api_server(&facts.machine) {
-        let text = "the API server does not work with the tried settings, and Talos has not reverted them, as after a dry run of talosctl. \
+    if has_failed_try(&facts.machine) && runs_tried(facts) && record.api_server.is_some() {
+        let text = "the control plane does not work with the tried settings, and Talos has not reverted them, as after a dry run of talosctl. \
                     Reboot the machine with talosctl to return to its saved configuration";
         set_ready(
             &mut status,

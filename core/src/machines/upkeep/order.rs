@@ -65,7 +65,9 @@ fn rank(facts: &Facts, update: &Update) -> Rank {
     let mut unproven = machines.filter_map(content);
     let is_correction = update.differences.is_empty()
         || ChangeState::of(&facts.machine).is_judged()
-        || unproven.any(|change| change.is_touched_by(update) && !change.is_in(&update.rendered));
+        || unproven.any(|change| {
+            change.is_touched_by(update) && !change.rest_in(&update.rendered).comes_with(update)
+        });
     let holds_endpoint = facts
         .upkeep
         .as_ref()

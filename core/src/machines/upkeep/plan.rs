@@ -1,6 +1,6 @@
 //! Turns the next step for a running machine into a plan.
 
-use super::confirmation;
+use super::confirmation::{self, ConfirmPlan};
 use super::delay::{report_turn, with_health};
 use super::order::turn;
 use super::reboot::{awaited, is_automatic};
@@ -31,6 +31,8 @@ pub enum Change<C> {
     None(Box<Report>),
     /// Send a changed configuration.
     Apply(Box<ApplyPlan<C>>),
+    /// Replace the staged configuration with the running one.
+    Drop(Box<ConfirmPlan<C>>),
 }
 
 /// A changed configuration for a machine, with `C` as the connection on which the machine was just read [same-connection].
@@ -99,6 +101,12 @@ pub(in crate::machines) fn decide<C>(
         Step::Stage(update) => stage(facts, to, update, health, settings),
         Step::Staged(update) => Change::None(Box::new(staged(facts, update, health, settings).1)),
         Step::Turn(waited) => Change::None(Box::new(report_turn(facts, waited, settings))),
+        Step::Drop(hold) => {
+            let report = report(facts, Some(&with_health(health, hold)), runs, settings);
+            Change::Drop(Box::new(confirmation::drop_staged(
+                facts, to, report, settings,
+            )))
+        }
         Step::Wait(hold) => {
             let hold = with_health(health, hold);
             Change::None(Box::new(report(facts, Some(&hold), runs, settings)))
@@ -165,7 +173,7 @@ fn apply<C>(
     }))
 }
 
-/// `TryingNetwork` and `TryingAPIServer`.
+/// `TryingNetwork`, `TryingAPIServer` and `TryingKubelet`.
 fn try_out<C>(
     facts: &Facts,
     to: C,

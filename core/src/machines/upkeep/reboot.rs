@@ -18,6 +18,15 @@ pub(super) fn is_automatic(facts: &Facts) -> bool {
         && is_free
         && !was_requested(facts)
         && keeps_quorum(facts)
+        && !is_only_suspected(facts)
+}
+
+/// Whether the change is staged only because another machine has rebooted after it. Somebody may have restarted that one.
+fn is_only_suspected(facts: &Facts) -> bool {
+    facts
+        .upkeep
+        .iter()
+        .any(|upkeep| upkeep.effect() != upkeep.known_effect())
 }
 
 /// Whether etcd keeps its quorum while the machine reboots. If there is only one control plane, it does not matter.
@@ -66,6 +75,9 @@ pub(super) fn awaited(facts: &Facts, update: &Update, settings: &Settings) -> Ho
 fn reboot_required(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
     let why = if was_requested(facts) {
         "Ichor requested a reboot, but the machine kept running. Reboot it"
+    } else if is_only_suspected(facts) {
+        "another machine restarted right after it got this change, so the change is staged, and no policy reboots for it. If it has crashed that \
+         machine, revert it. Otherwise, reboot"
     } else if facts.cluster.as_ref().is_ok_and(is_rolling) && !keeps_quorum(facts) {
         "the new configuration requires a reboot, during which etcd has no quorum. Reboot the machine"
     } else {

@@ -27,6 +27,8 @@ pub(super) enum Step<'a> {
     Nothing,
     /// It waits.
     Wait(Hold),
+    /// It waits, and drops the failed change that it has staged.
+    Drop(Hold),
     /// It is waiting for another machine, whose change began this long ago.
     Turn(Duration),
     /// It gets a configuration that takes effect at once.
@@ -85,7 +87,14 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
         };
     }
     if let Some(hold) = obstacle(&RULES, facts, upkeep, settings) {
-        return Step::Wait(hold);
+        let drops = gate::has_staged_too_much(facts, update)
+            && may_replace_staged(facts, upkeep, settings)
+            && facts.edits_end_in.is_none();
+        return if drops {
+            Step::Drop(hold)
+        } else {
+            Step::Wait(hold)
+        };
     }
     if is_staged(facts, upkeep, update) {
         Step::Staged(update)
@@ -312,7 +321,7 @@ fn unread_boot(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Ho
     let update = upkeep.update()?;
     let may_be_undone = verdict::arrival(facts) == Arrival::Unknown
         && content(&facts.machine)
-            .is_some_and(|last| last.is_in(&update.rendered) && last.comes_with(update));
+            .is_some_and(|last| last.rest_in(&update.rendered).comes_with(update));
     let cannot_stage = facts.running()?.boot_id.is_none() && upkeep.effect() == Effect::Reboot;
     let text = "Ichor cannot read the boot ID of the machine, so it does not change the machine";
     (may_be_undone || cannot_stage)
@@ -325,7 +334,7 @@ fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold
         && matches!(facts.trial, Trial::Watched(_))
         && (verdict::arrival(facts) == Arrival::Arrived
             || ChangeState::of(&facts.machine) == ChangeState::Unanswered)
-        && content(&facts.machine)?.is_in(&upkeep.update()?.rendered);
+        && content(&facts.machine)?.remains_in(&upkeep.update()?.rendered);
     let text = "the machine must stay healthy with its last change before it stages the next one";
     waits.then(|| Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.watch))
 }

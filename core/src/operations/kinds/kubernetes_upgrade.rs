@@ -73,11 +73,25 @@ impl Planner for Stage<'_> {
             .iter()
             .filter(|it| rollout::hold(it).is_some());
         held.find_map(|machine| {
-            let runs = machine.status.as_ref().and_then(|it| it.kubernetes_version.as_deref());
+            let runs = machine
+                .status
+                .as_ref()
+                .and_then(|it| it.kubernetes_version.as_deref());
             let behind = runs.and_then(Minor::of).map(|it| it.behind(target));
-            let may_stay = if is_control_plane(machine) { behind == Some(0) } else { behind.is_none_or(|it| it <= 3) };
+            let may_stay = if is_control_plane(machine) {
+                behind == Some(0)
+            } else {
+                behind.is_none_or(|it| it <= 3)
+            };
             let name = machine.label();
-            (!may_stay).then(|| format!("{name} has an upgradeHold, and would be too old for Kubernetes {target}. Remove the hold, or the machine"))
+            let (state, remedy) = if machine.has_upgrade_hold() {
+                ("has an upgradeHold", "Remove the hold, or the machine")
+            } else {
+                ("is powered off", "Power it on, or remove it")
+            };
+            (!may_stay).then(|| {
+                format!("{name} {state}, and would be too old for Kubernetes {target}. {remedy}")
+            })
         })
     }
 

@@ -24,6 +24,10 @@ impl Planner for &RollingReboot {
         drained(Step::Reboot, self.no_drain)
     }
 
+    fn hold(&self, machine: &TalosMachine) -> Option<String> {
+        rollout::off(machine)
+    }
+
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
         rollout::result("were rebooted", machines)
     }

@@ -2,7 +2,7 @@
 
 use super::Cluster;
 use crate::cluster::manifests::source;
-use crate::node::membership::node_of;
+use crate::node::membership::{is_powered_off, node_of};
 use crate::support::text::listed;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineRole, TalosCluster, TalosMachine,
@@ -57,14 +57,20 @@ pub fn is_control_plane(machine: &TalosMachine) -> bool {
     machine.spec.role == Some(MachineRole::ControlPlane)
 }
 
-/// Skips a machine with `upgradeHold`.
+/// Says why an upgrade skips a machine.
 pub fn hold(machine: &TalosMachine) -> Option<String> {
     let why = machine
         .spec
         .upgrade_hold
         .as_ref()
-        .filter(|it| !it.is_empty())?;
-    Some(format!("upgradeHold: {why}"))
+        .filter(|why| !why.is_empty());
+    why.map(|why| format!("upgradeHold: {why}"))
+        .or_else(|| off(machine))
+}
+
+/// Skips a worker that Ichor has powered off [off-on-purpose].
+pub(super) fn off(machine: &TalosMachine) -> Option<String> {
+    is_powered_off(machine).then(|| "it is powered off".to_owned())
 }
 
 /// Counts the machines that are `done`, and names those that need a look.

@@ -30,7 +30,7 @@ use ichor_crds::Acceptance;
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order of a plan. The data comes last, next to the question.
-const CHECKS: [Check; 20] = [
+const CHECKS: [Check; 21] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -47,6 +47,7 @@ const CHECKS: [Check; 20] = [
     images::ignored_arguments,
     images::lost_parts,
     staged::failed_changes,
+    staged::power_offs,
     drain::last_healthy_node,
     drain::closed_budgets,
     drain::guarded,

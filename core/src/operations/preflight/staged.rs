@@ -2,6 +2,8 @@
 
 use super::{Facts, Finding, Hold, Readings, by_machine};
 use crate::machines::change::gate;
+use crate::machines::staged_warning;
+use crate::operations::steps::Step;
 use ichor_crds::Acceptance;
 
 /// Only the step `Reboot` counts. A shutdown and a restore have none, and must never wait for a patch.
@@ -19,4 +21,16 @@ pub(super) fn failed_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         let consent = blocker.consent.map_or_else(by_name, |again| again.acceptance());
         Some((machine.label(), Finding::warning(text).holding(Hold::UntilAccepted(vec![consent]))))
     }))
+}
+
+/// No revert reaches a machine that is off.
+pub(super) fn power_offs(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let batches = facts.plan.batches.iter();
+    let stopping = batches.filter(|batch| batch.steps.contains(&Step::PowerOff));
+    let machines = stopping.flat_map(|batch| &batch.machines);
+    by_machine(
+        machines.filter_map(|machine| {
+            Some((machine.label(), Finding::warning(staged_warning(machine)?)))
+        }),
+    )
 }

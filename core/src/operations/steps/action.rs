@@ -38,6 +38,8 @@ pub enum Action<F> {
     },
     /// Take back the cordon of the machine's Node.
     Uncordon(Then<Change, F>),
+    /// Do the same if no other Node can run Pods. DNS, Flux and Argo CD must run to bring the revert for a boot that is not healthy.
+    UncordonLast(Box<Progress<F>>),
     /// Delete the machine's Node, and then its node in Longhorn if that was evacuated.
     DeleteNode(Then<NodeDeletion, F>),
     /// Delete the TalosMachine.

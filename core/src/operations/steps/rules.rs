@@ -4,7 +4,7 @@ use super::action::{Action, Decision};
 use super::declaration::{Declaration, Lock};
 use super::error::StepError;
 use super::reader::{Proof, Reader};
-use super::task::{Progress, Task};
+use super::task::{Progress, State, Task};
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{Method, Order};
 use crate::node::presence::Presence;
@@ -63,6 +63,11 @@ pub(super) trait CallingStep: Sync {
 
     /// Decides whether the call has worked [verify-the-effect].
     fn judge<F>(&self, task: &Task, evidence: Self::Evidence) -> Result<Progress<F>, StepError>;
+
+    /// Whether the machine is back on a new boot, healthy or not.
+    fn has_booted(_evidence: &Self::Evidence) -> bool {
+        false
+    }
 
     /// Whether the call of a deleted operation has had its effect, so that its lock can be released [hold-lock-until-gone]. `etcd` is what the
     /// other control planes list.
@@ -194,7 +199,15 @@ impl<S: CallingStep, F: Proof> Rules<F> for Calling<'_, S> {
         if self.awaits_effect(task) {
             let evidence = self.0.read_effect(task, reader).await?;
             task.now = reader.now();
-            return self.0.judge(task, evidence).map(Action::from);
+            let may_take_pods = S::has_booted(&evidence) && task.entry.cordoned == Some(true);
+            let progress = self.0.judge(task, evidence)?;
+            return Ok(
+                if may_take_pods && matches!(progress.state, State::Watching) {
+                    Action::UncordonLast(Box::new(progress))
+                } else {
+                    progress.into()
+                },
+            );
         }
         let facts = self.0.read(task, reader).await?;
         task.now = reader.now();

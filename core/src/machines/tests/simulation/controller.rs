@@ -1,6 +1,7 @@
 //! Does for a machine of the simulation what its reconciler does.
 
 use super::world::World;
+use crate::machines::change::ChangeState;
 use crate::machines::tests::{
     SETTINGS, connection, facts, failure, in_maintenance, machine, running, runs, stored,
 };
@@ -8,6 +9,7 @@ use crate::machines::*;
 use crate::node::calls::Cause;
 use crate::node::health::{Etcd, Node};
 use crate::operations::{acting, reboot_policy};
+use crate::support::time::elapsed;
 use ichor_crds::{MachineRole, TalosMachine, TalosMachineStatus};
 use kube::ResourceExt as _;
 use std::time::{Duration, Instant};
@@ -42,12 +44,27 @@ impl World {
     }
 
     pub fn restart(&mut self) {
+        for machine in &mut self.machines {
+            machine.stale = None;
+        }
         self.controller.rollout = Rollout::resumed(self.objects(), self.now(), self.instant());
     }
 
     pub fn reconcile(&mut self, index: usize) {
         let facts = self.gather(index);
-        match decide(&facts, connection(&facts.reading), &LIMITS) {
+        let plan = decide(&facts, connection(&facts.reading), &LIMITS);
+        // With a stale object, the first write has a conflict. A call that needs no record is sent all the same.
+        if self.machines[index].stale.take().is_some() {
+            if let Plan::Confirm(_) = plan {
+                self.confirm(index);
+            }
+            return;
+        }
+        match plan {
+            Plan::Confirm(plan) => {
+                self.confirm(index);
+                self.write(index, plan.report.status);
+            }
             Plan::Report(report) => self.write(index, report.status),
             Plan::Apply(plan) => self.apply(index, &facts, *plan),
             Plan::Configure(plan) => {
@@ -59,8 +76,24 @@ impl World {
                 machine.saved = wanted;
                 self.boot(index, false);
             }
-            other @ (Plan::Bootstrap(_) | Plan::Confirm(_)) => panic!("{other:?}"),
+            other @ Plan::Bootstrap(_) => panic!("{other:?}"),
         }
+    }
+
+    fn confirm(&mut self, index: usize) {
+        self.log.push(format!("{:?} confirm {index}", self.elapsed));
+        let now = self.instant();
+        let machine = &mut self.machines[index];
+        machine.saved = machine.runs;
+        machine.rollback = None;
+        self.controller
+            .rollout
+            .mark_sent(&machine.object.name_any(), now);
+    }
+
+    fn cached(&self, index: usize) -> &TalosMachine {
+        let machine = &self.machines[index];
+        machine.stale.as_ref().unwrap_or(&machine.object)
     }
 
     fn gather(&mut self, index: usize) -> Facts {
@@ -94,10 +127,11 @@ impl World {
 
     fn stored_facts(&self, index: usize) -> Facts {
         thread_local!(static EMPTY: Facts = Facts { configuration: None, ..facts(machine(1, "worker"), Reading::Nothing) });
-        let machine = &self.machines[index].object;
+        let machine = self.cached(index);
         let others = |selects: fn(&TalosMachine) -> bool| {
             let others = self
-                .objects()
+                .existing()
+                .map(|other| self.cached(other))
                 .filter(|other| other.metadata.name != machine.metadata.name);
             others
                 .filter(|other| selects(other))
@@ -110,6 +144,10 @@ impl World {
         Facts {
             now: self.now(),
             machine: machine.clone(),
+            was_powered_off: acting::has_powered_off(machine, &self.power_offs),
+            tried_for: try_record(machine)
+                .and_then(|record| record.recorded_at.as_ref())
+                .map_or(Duration::ZERO, |at| elapsed(at.0, self.now())),
             cluster: Ok(self.cluster.clone()),
             control_planes: others(|other| other.spec.role == Some(MachineRole::ControlPlane)),
             unsettled: others(change::gate::concerns_others),
@@ -133,7 +171,7 @@ impl World {
         let fails = self.fault(40);
         let machine = &mut self.machines[index];
         let number = u8::try_from(index + 1).expect("a small cluster");
-        if fails || machine.runs.kill() {
+        if fails || machine.is_silent() {
             facts.reading = Reading::Failed(failure(Cause::Unreachable));
         } else if machine.is_installed {
             facts.reading = runs(
@@ -164,6 +202,7 @@ impl World {
 
     fn write(&mut self, index: usize, mut status: TalosMachineStatus) {
         let now = self.now();
+        let is_late = self.fault(15);
         let machine = &mut self.machines[index];
         self.controller
             .rollout
@@ -173,8 +212,16 @@ impl World {
         if record.is_none() && machine.saved == machine.runs {
             machine.recent.clear();
         }
+        if is_late && machine.stale.is_none() && machine.object.status.as_ref() != Some(&status) {
+            self.log.push(format!("{:?} stale {index}", self.elapsed));
+            machine.stale = Some(machine.object.clone());
+        }
+        let was_staged = ChangeState::of(&machine.object) == ChangeState::Staged;
         machine.object.status = Some(status);
+        let blames_power_off =
+            machine.is_off && was_staged && ChangeState::of(&machine.object) != ChangeState::Staged;
         let is_explained = !is_undone || machine.is_disturbed;
+        self.require(!blames_power_off, "a power-off has judged a staged change");
         self.require(
             is_explained,
             "a change counts as undone, but nothing has undone it",
@@ -189,9 +236,15 @@ impl World {
         {
             return self.write(index, report_turn(facts, waited, &LIMITS).status);
         }
-        self.announce(index);
+
         if let Some(status) = plan.announced {
             self.write(index, status);
+        }
+        let wanted = self.wanted(index);
+        let machine = &mut self.machines[index];
+        machine.recent.extend(wanted.parts_since(machine.runs));
+        if plan.timeout.is_some() {
+            self.controller.rollout.expect_try(&machine.object);
         }
         if self.fault(30) {
             self.log.push(format!("killed before the call to {index}"));
@@ -199,13 +252,17 @@ impl World {
             self.machines[index].has_lost_call = true;
             return self.restart();
         }
-        let wanted = self.wanted(index);
         self.check_spread(index, wanted, if plan.staged { "stage" } else { "apply" });
         let machine = &mut self.machines[index];
-        machine.recent.extend(wanted.changed(machine.runs));
-        machine.saved = wanted;
+        let rollback = plan
+            .timeout
+            .map(|timeout| (self.elapsed + timeout, machine.runs));
+        if rollback.is_none() {
+            machine.saved = wanted;
+        }
         if !plan.staged {
-            self.activate(index, false);
+            self.activate(index, wanted, false);
+            self.machines[index].rollback = rollback;
             self.controller
                 .rollout
                 .mark_sent(&facts.machine.name_any(), now);

@@ -8,6 +8,7 @@ mod operations;
 mod patches;
 mod world;
 
+pub(super) use operations::completed_power_off;
 use patches::{Setting, Value};
 use world::{Event, World};
 
@@ -155,4 +156,46 @@ fn consent_or_a_removal_lets_a_change_reach_one_more_machine() {
         world.run(LONG);
         assert_eq!(world.broken().len(), broken, "{event:?}");
     }
+}
+
+#[test]
+fn an_edit_of_the_harmless_part_of_a_commit_does_not_spread_the_fatal_one() {
+    for setting in [Setting::Sysctl, Setting::Env] {
+        for value in [Value::Kills, Value::Sickens] {
+            let mut world = World::new(1);
+            for event in [
+                Event::Rolling(true),
+                Event::Commit(setting, value),
+                Event::Commit(setting, value),
+            ] {
+                world.happen(event);
+                world.run(LONG);
+            }
+            assert_eq!(world.broken().len(), 1);
+            world.happen(Event::Edit(setting, Value::Absent));
+            world.converge();
+            assert_eq!(world.cluster.spec.accept, [], "a full revert");
+        }
+    }
+}
+
+#[test]
+fn a_worker_that_is_off_holds_no_reboot_and_no_upgrade() {
+    let mut world = World::new(0);
+    for event in [
+        Event::Edit(Setting::Env, Value::Good),
+        Event::PowerOff(3),
+        Event::Upgrade,
+    ] {
+        world.happen(event);
+        world.run(LONG);
+    }
+    world.converge();
+    let upgraded: Vec<_> = world
+        .machines
+        .iter()
+        .map(|machine| machine.is_upgraded)
+        .collect();
+    assert_eq!(upgraded, [true, true, true, false, true]);
+    assert_eq!(world.cluster.spec.accept, []);
 }

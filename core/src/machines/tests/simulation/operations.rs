@@ -13,7 +13,7 @@ use crate::operations::{
     is_over,
 };
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
-use ichor_crds::{EtcdMemberView, MachineOperationPhase, TalosOperation};
+use ichor_crds::{EtcdMemberView, MachineOperationPhase, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 use serde_json::json;
 use std::time::Duration;
@@ -32,6 +32,27 @@ impl World {
             let spec = json!({"clusterRef": {"name": "prod"}, "kind": "talosUpgrade", "talosUpgrade": block});
             let spec = serde_json::from_value(spec).expect("a spec");
             self.operations.push(TalosOperation::new("upgrade", spec));
+        }
+    }
+
+    /// Lets an operation switch a machine off. It wakes the reconciler of the machine at its start and at its end.
+    pub fn power_off(&mut self, index: usize) {
+        let machine = &self.machines[index];
+        if !machine.exists || machine.is_silent() || self.request(index).is_some() {
+            return;
+        }
+        let has_faults = std::mem::take(&mut self.has_faults);
+        self.machines[index].stale = None;
+        self.machines[index].hides_boot = false;
+        self.reconcile(index);
+        self.has_faults = has_faults;
+        let machine = &mut self.machines[index];
+        machine.is_off = machine.is_installed && !machine.is_silent();
+        if machine.is_off {
+            self.power_offs.push(completed_power_off(
+                &machine.object,
+                &machine.boot.to_string(),
+            ));
         }
     }
 
@@ -149,7 +170,7 @@ impl World {
         };
         fake.report.is_control_plane = index < 3;
         VERSIONS[usize::from(machine.is_upgraded)].clone_into(&mut fake.report.version);
-        if machine.runs.kill() || !machine.is_installed {
+        if machine.is_silent() || !machine.is_installed {
             fake = fake.failing(Cause::Unreachable);
         }
         succeeded(task, decided(task, &fake))
@@ -183,4 +204,14 @@ pub fn is_working(operation: &TalosOperation) -> bool {
     let mut entries = status.flat_map(|status| &status.machines);
     entries.any(|entry| entry.phase == MachineOperationPhase::InProgress)
         && !preflight::is_held(operation)
+}
+
+pub fn completed_power_off(machine: &TalosMachine, boot: &str) -> TalosOperation {
+    let name = machine.name_any();
+    let operation = json!({
+        "metadata": {"name": "off"},
+        "spec": {"clusterRef": {"name": "prod"}, "kind": "powerOff", "node": {"name": name, "machine": name}},
+        "status": {"phase": "Completed", "machines": [{"name": name, "phase": "Completed", "bootID": boot, "warned": true}]},
+    });
+    serde_json::from_value(operation).expect("an operation")
 }

@@ -17,6 +17,8 @@ pub enum Setting {
     Label,
     /// It cures a machine that another setting sickens.
     Remedy,
+    /// It is sent in try mode.
+    Link,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
@@ -32,8 +34,10 @@ pub enum Value {
 
 /// The value of each setting.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
-pub struct Patches(pub [Value; 5]);
+pub struct Patches(pub [Value; 6]);
 
+/// The index of a setting, and its value.
+pub type Part = (usize, Value);
 type Role = &'static str;
 
 thread_local! {
@@ -62,6 +66,15 @@ impl Patches {
         (0..self.0.len()).filter(move |at| self.0[*at] != before.0[*at])
     }
 
+    /// Returns the same with their values.
+    pub fn parts_since(self, before: Self) -> impl Iterator<Item = Part> {
+        self.changed(before).map(move |at| (at, self.0[at]))
+    }
+
+    pub fn have(self, (at, value): Part) -> bool {
+        self.0[at] == value
+    }
+
     pub fn render(self, role: Role) -> Rendered {
         let render = || {
             self.objects(role)
@@ -78,11 +91,22 @@ impl Patches {
 
     fn objects(self, role: Role) -> Objects {
         let mut machine = json!({});
-        let fields = ["sysctls", "env", "certSANs", "nodeLabels", "sysfs"];
+        let fields = [
+            "sysctls",
+            "env",
+            "certSANs",
+            "nodeLabels",
+            "sysfs",
+            "network",
+        ];
         for (field, value) in fields.into_iter().zip(self.0) {
             let text = format!("{value:?}").to_lowercase();
             match (field, value) {
                 (_, Value::Absent) => {}
+                ("network", _) => {
+                    machine[field] =
+                        json!({"interfaces": [{"interface": "eth9", "mtu": 1500 + value as u16}]});
+                }
                 ("certSANs", _) => machine[field] = json!([text]),
                 _ => machine[field] = json!({"key": text}),
             }

@@ -2,12 +2,14 @@
 
 use super::controller::{Controller, LIMITS};
 use super::operations::is_working;
-use super::patches::{Patches, Setting, Value};
+use super::patches::{Part, Patches, Setting, Value};
 use crate::machines::change::{self, ChangeState};
 use crate::machines::tests::{cluster, configured, machine, now, ready};
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::support::seeded_tests::Random;
-use ichor_crds::{RebootPolicy, RiskyChange, TalosCluster, TalosMachine, TalosOperation};
+use ichor_crds::{
+    Acceptance, RebootPolicy, RiskyChange, TalosCluster, TalosMachine, TalosOperation,
+};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,6 +22,10 @@ const CONTROL_PLANE: &str = "controlplane";
 #[derive(Clone, Copy, Debug)]
 pub enum Event {
     Edit(Setting, Value),
+    /// A commit has this setting, and edits the label, too.
+    Commit(Setting, Value),
+    /// An operation switches a worker off.
+    PowerOff(usize),
     Pause(bool),
     Rolling(bool),
     /// A person removes the bad settings from a broken machine.
@@ -39,6 +45,11 @@ pub enum Event {
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Machine {
     pub object: TalosMachine,
+    /// What the store of the controller shows, while it lacks the last write.
+    pub stale: Option<TalosMachine>,
+    /// When Talos ends its try, and what it runs then.
+    pub rollback: Option<(Duration, Patches)>,
+    pub is_off: bool,
     pub role: &'static str,
     pub exists: bool,
     pub is_installed: bool,
@@ -51,19 +62,25 @@ pub struct Machine {
     /// The version of its configuration.
     pub version: u64,
     /// The settings that it has got since its last change was proven.
-    pub recent: BTreeSet<usize>,
+    pub recent: Vec<Part>,
     /// Whether somebody else than Ichor has changed or rebooted it, or a call was lost.
     pub is_disturbed: bool,
     pub has_lost_call: bool,
     failure: Option<Failure>,
 }
 
-/// A change that has broken a machine, and that the objects still have.
+impl Machine {
+    pub fn is_silent(&self) -> bool {
+        self.is_off || self.runs.kill()
+    }
+}
+
+/// What has really broken a machine.
 struct Failure {
-    patches: Patches,
-    settings: BTreeSet<usize>,
-    /// The edits that the machine got before the verdict. They belong to the change, too.
-    joined: Vec<(usize, Value)>,
+    /// The bad settings, for as long as the objects have them.
+    fatal: Vec<Part>,
+    /// Whether another setting of its change was edited since. The failed machine gets every edit.
+    is_edited: bool,
     /// Rounds since then in which no operation waited for the machine.
     age: usize,
     is_by_operation: bool,
@@ -79,6 +96,7 @@ pub struct World {
     patches: Patches,
     pub machines: Vec<Machine>,
     pub operations: Vec<TalosOperation>,
+    pub power_offs: Vec<TalosOperation>,
     pub controller: Controller,
     pub log: Vec<String>,
 }
@@ -96,6 +114,7 @@ impl World {
             patches: Patches::default(),
             machines: Vec::new(),
             operations: Vec::new(),
+            power_offs: Vec::new(),
             controller: Controller::new(),
             log: Vec::new(),
         };
@@ -121,7 +140,10 @@ impl World {
             saved: Patches::default(),
             boot: u32::from(number) * 1000,
             version: 1,
-            recent: BTreeSet::new(),
+            recent: Vec::new(),
+            stale: None,
+            rollback: None,
+            is_off: false,
             is_disturbed: false,
             has_lost_call: false,
             failure: None,
@@ -162,7 +184,7 @@ impl World {
             [Value::Absent, Value::Good, Value::Sickens, Value::Kills][self.random.below(4)];
         let or_absent = |other| if value.is_bad() { other } else { Value::Absent };
         let index = self.random.below(self.machines.len());
-        match self.random.below(26) {
+        match self.random.below(34) {
             0..3 => Event::Edit(Setting::Sysctl, value),
             3..7 => Event::Edit(Setting::Env, value),
             7 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
@@ -176,6 +198,11 @@ impl World {
             20 => Event::AddMachine,
             21..23 => Event::Upgrade,
             23 => Event::HideBoot(index),
+            24..26 => Event::Commit(Setting::Sysctl, value),
+            26..28 => Event::Commit(Setting::Env, value),
+            28 => Event::Edit(Setting::Link, or_absent(Value::Kills)),
+            29 => Event::Edit(Setting::Link, or_absent(Value::Good)),
+            30..32 => Event::PowerOff(index.max(3)),
             _ => Event::Restart,
         }
     }
@@ -185,6 +212,16 @@ impl World {
         let broken = self.broken().pop();
         match event {
             Event::Edit(setting, value) => self.patches.0[setting as usize] = value,
+            Event::Commit(setting, value) => {
+                self.patches.0[setting as usize] = value;
+                let label = &mut self.patches.0[Setting::Label as usize];
+                *label = if *label == Value::Good {
+                    Value::Absent
+                } else {
+                    Value::Good
+                };
+            }
+            Event::PowerOff(index) => self.power_off(index),
             Event::Pause(is_paused) => self.cluster.spec.paused = Some(is_paused),
             Event::Rolling(is_rolling) => {
                 self.cluster.spec.reboot_policy = is_rolling.then_some(RebootPolicy::Rolling);
@@ -201,9 +238,7 @@ impl World {
                 self.boot(index, false);
             }
             Event::Accept => {
-                let statuses = self.objects().flat_map(|object| &object.status);
-                let awaited = statuses.flat_map(|status| &status.awaiting_acceptance);
-                self.cluster.spec.accept = awaited.map(RiskyChange::acceptance).collect();
+                self.accept(|_| true);
                 for machine in &mut self.machines {
                     machine.failure = None;
                 }
@@ -216,30 +251,36 @@ impl World {
         self.end_failures();
     }
 
+    fn accept(&mut self, selects: fn(&Acceptance) -> bool) {
+        let statuses = self.objects().flat_map(|object| &object.status);
+        let awaited = statuses.flat_map(|status| &status.awaiting_acceptance);
+        let entries: Vec<_> = awaited
+            .map(RiskyChange::acceptance)
+            .filter(selects)
+            .collect();
+        self.cluster.spec.accept.extend(entries);
+    }
+
     fn repair(&mut self, index: usize) {
         let machine = &mut self.machines[index];
         let repaired = |value: Value| if value.is_bad() { Value::Absent } else { value };
         machine.runs = Patches(machine.runs.0.map(repaired));
         machine.saved = machine.runs;
+        machine.rollback = None;
         machine.version += 1;
         machine.is_disturbed = true;
     }
 
-    /// A failure ends with a correction, with its machine, and when that is healthy with the change.
+    /// A failure ends with the last fatal setting, with its machine, and when that is healthy with the setting.
     fn end_failures(&mut self) {
         for machine in &mut self.machines {
             machine.failure.take_if(|failure| {
-                let is_in = |patches: Patches| {
-                    let mut changed = patches.changed(failure.patches);
-                    !changed.any(|setting| failure.settings.contains(&setting))
-                };
-                let is_cured = is_in(machine.runs) && !machine.runs.harm();
-                let has_all = is_in(self.patches)
-                    && failure
-                        .joined
-                        .iter()
-                        .all(|(setting, value)| self.patches.0[*setting] == *value);
-                !machine.exists || !has_all || is_cured
+                failure.is_edited |= machine.recent.iter().any(|part| !self.patches.have(*part));
+                let is_cured = |part: Part| machine.runs.have(part) && !machine.runs.harm();
+                failure
+                    .fatal
+                    .retain(|part| self.patches.have(*part) && !is_cured(*part));
+                !machine.exists || failure.fatal.is_empty()
             });
         }
     }
@@ -248,6 +289,13 @@ impl World {
     pub fn run(&mut self, rounds: usize) {
         for _ in 0..rounds {
             self.elapsed += ROUND;
+            for machine in &mut self.machines {
+                if let Some((_, before)) = machine.rollback.take_if(|(at, _)| *at <= self.elapsed) {
+                    machine.runs = before;
+                    machine.version += 1;
+                    machine.is_disturbed = true;
+                }
+            }
             let mut turns: Vec<_> = self.existing().map(Some).chain([None; 3]).collect();
             while !turns.is_empty() {
                 match turns.swap_remove(self.random.below(turns.len())) {
@@ -257,7 +305,10 @@ impl World {
                 self.end_failures();
             }
             for index in 0..self.machines.len() {
-                let is_awaited = self.request(index).is_some();
+                let machine = &self.machines[index];
+                let is_awaited = self.request(index).is_some()
+                    || machine.rollback.is_some()
+                    || machine.stale.is_some();
                 if let Some(failure) = &mut self.machines[index].failure {
                     failure.age += usize::from(!is_awaited);
                 }
@@ -267,42 +318,27 @@ impl World {
 
     pub fn boot(&mut self, index: usize, is_by_operation: bool) {
         self.machines[index].boot += 1;
-        self.activate(index, is_by_operation);
+        self.machines[index].is_off = false;
+        self.activate(index, self.machines[index].saved, is_by_operation);
     }
 
-    /// Lets a machine run what it has saved.
-    pub fn activate(&mut self, index: usize, is_by_operation: bool) {
+    /// Lets a machine run a configuration.
+    pub fn activate(&mut self, index: usize, next: Patches, is_by_operation: bool) {
         let machine = &mut self.machines[index];
-        let breaks = !machine.runs.harm() && machine.saved.harm();
-        machine.runs = machine.saved;
-        machine.version += 1;
-        if breaks && machine.failure.is_none() && !machine.recent.is_empty() {
+        if !machine.runs.harm() && next.harm() && machine.failure.is_none() {
+            let parts = next.parts_since(machine.runs);
             machine.failure = Some(Failure {
-                patches: machine.runs,
-                settings: machine.recent.clone(),
-                joined: Vec::new(),
+                fatal: parts
+                    .filter(|part| part.1.is_bad() && machine.recent.contains(part))
+                    .collect(),
+                is_edited: false,
                 age: 0,
                 is_by_operation,
             });
         }
-    }
-
-    /// Notes that Ichor records the wanted configuration for a machine.
-    pub fn announce(&mut self, index: usize) {
-        let wanted = self.wanted(index);
-        let machine = &mut self.machines[index];
-        let is_judged = ChangeState::of(&machine.object).is_judged();
-        if let Some(failure) = machine
-            .failure
-            .as_mut()
-            .filter(|failure| failure.age < NOTICED && !is_judged)
-        {
-            failure.joined.extend(
-                wanted
-                    .changed(machine.runs)
-                    .map(|setting| (setting, wanted.0[setting])),
-            );
-        }
+        machine.runs = next;
+        machine.rollback = None;
+        machine.version += 1;
     }
 
     /// Requires that a machine that works does not get the bad part of a change that has failed.
@@ -310,13 +346,18 @@ impl World {
         self.log
             .push(format!("{:?} {way} {index}: {next:?}", self.elapsed));
         let runs = self.machines[index].runs;
-        for failure in self.machines.iter().flat_map(|other| &other.failure) {
+        for (other, machine) in self.machines.iter().enumerate() {
+            let Some(failure) = machine
+                .failure
+                .as_ref()
+                .filter(|failure| other != index || !failure.is_edited)
+            else {
+                continue;
+            };
             let is_known = failure.age >= NOTICED || (failure.is_by_operation && way == "policy");
-            let gets_it = next.changed(runs).any(|setting| {
-                next.0[setting].is_bad()
-                    && failure.settings.contains(&setting)
-                    && next.0[setting] == failure.patches.0[setting]
-            });
+            let gets_it = next
+                .parts_since(runs)
+                .any(|part| failure.fatal.contains(&part));
             self.require(
                 !(is_known && gets_it && !runs.harm() && next.harm()),
                 &format!("a failed change has spread: {way}"),
@@ -347,7 +388,12 @@ impl World {
     /// Reverts or corrects each bad setting, and requires that this gets through. Dead machines stay dead.
     pub fn correct_everything(&mut self) {
         let values = [Value::Absent, Value::Good];
-        for (setting, choices) in [(Setting::Sysctl, 2), (Setting::Env, 2), (Setting::Name, 1)] {
+        for (setting, choices) in [
+            (Setting::Sysctl, 2),
+            (Setting::Env, 2),
+            (Setting::Name, 1),
+            (Setting::Link, 2),
+        ] {
             if self.patches.0[setting as usize].is_bad() {
                 let value = values[self.random.below(choices)];
                 self.happen(Event::Edit(setting, value));
@@ -364,6 +410,8 @@ impl World {
             let dead = (0..3)
                 .filter(|index| self.machines[*index].runs.kill())
                 .count();
+            // A change of the network cannot be tried together with one that needs a reboot.
+            self.accept(|entry| entry.setting != Acceptance::TRY_AGAIN);
             if round % 30 == 0 {
                 self.decide_for_ichor(dead);
             }
@@ -371,7 +419,7 @@ impl World {
                 let machine = &self.machines[index];
                 let guards_quorum = (dead > 0 && machine.role == CONTROL_PLANE) || dead == 3;
                 let has_it = [machine.runs, machine.saved] == [self.wanted(index); 2];
-                machine.runs.kill() || guards_quorum || (has_it && machine.is_installed)
+                machine.is_silent() || guards_quorum || (has_it && machine.is_installed)
             };
             if self.existing().all(is_done) {
                 return;
@@ -380,16 +428,26 @@ impl World {
         self.require(false, "a correction does not get through");
     }
 
-    /// Two cases need a person, as the reference says.
+    /// Three cases need a person, as the reference says.
     fn decide_for_ichor(&mut self, dead_control_planes: usize) {
         // After a reboot, a call that was recorded but never sent looks like a repair by hand.
         let is_undone = |machine: &Machine| {
             ChangeState::of(&machine.object).failure() == Some(change::Failure::Undone)
         };
-        if self
-            .machines
-            .iter()
-            .any(|machine| machine.has_lost_call && is_undone(machine))
+        // The machine cannot show that the rest of its failed change is harmless.
+        let cannot_prove = |machine: &Machine| {
+            // The name of a link is a part, too.
+            let keeps_link =
+                |at: usize| at == Setting::Link as usize && self.patches.0[at] != Value::Absent;
+            let has_rest = machine
+                .recent
+                .iter()
+                .any(|part| self.patches.have(*part) || keeps_link(part.0));
+            has_rest && (machine.runs.harm() || machine.is_off || is_undone(machine))
+        };
+        let mut machines = self.machines.iter();
+        if machines
+            .any(|machine| (machine.has_lost_call && is_undone(machine)) || cannot_prove(machine))
         {
             self.happen(Event::Accept);
         }

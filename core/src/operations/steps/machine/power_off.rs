@@ -2,6 +2,7 @@
 
 use super::stop::{require_stoppable, required_boot_id};
 use crate::cluster::etcd::Etcd;
+use crate::machines::staged_warning;
 use crate::node::calls::{Cause, Method, Order, Power, ReadFailure};
 use crate::node::effect::{Call, Effect};
 use crate::node::presence::Presence;
@@ -75,7 +76,7 @@ impl CallingStep for PowerOff {
                 if silent_for.min(task.waited) >= task.limits.silence
                     && Step::PowerOff.was_requested(&task.entry) =>
             {
-                Ok(task.finished(None).into())
+                Ok(finished(task).into())
             }
             Facts::Silent { failure, .. } => Err(failure.into()),
             Facts::Running {
@@ -112,7 +113,7 @@ impl CallingStep for PowerOff {
             }
             // "a brief network loss does not count" (record 0067).
             Effect::Away if sighting.silent_for >= task.limits.silence => {
-                return Ok(task.finished(None));
+                return Ok(finished(task));
             }
             Effect::NotBegun => Pending::NotBegun,
             Effect::Begun(_) => Pending::Stopping,
@@ -124,4 +125,11 @@ impl CallingStep for PowerOff {
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, _: &Etcd) -> bool {
         is_back(entry, presence)
     }
+}
+
+fn finished<F>(task: &Task) -> Progress<F> {
+    let note = staged_warning(&task.machine).map(|warning| format!("But {warning}"));
+    let mut progress = task.finished(note.as_deref());
+    progress.entry.warned = Some(true);
+    progress
 }

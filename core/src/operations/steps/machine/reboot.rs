@@ -2,7 +2,7 @@
 
 use super::returned::{has_returned, returned, unhealthy};
 use super::stop::{cycles_power, require_staged_boot, require_stoppable, required_boot_id};
-use super::upgrade::{IF_IT_HANGS, Software, installation};
+use super::upgrade::{IF_A_SERVICE_WAITS, IF_IT_HANGS, Software, installation};
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{Cause, EtcdAnswer, InstallCall, Method, Order, Power, Stage};
 use crate::node::effect::{Call, Effect};
@@ -46,6 +46,8 @@ pub(in crate::operations::steps) struct Machine<F> {
 pub(in crate::operations::steps) enum Evidence {
     /// The machine runs on a new boot, with this result of the health check.
     Back { problem: Option<String> },
+    /// The machine is on a new boot, and has not finished it for this reason.
+    Booting(String),
     /// Something answers, but its identity or a certificate is wrong. The text has the remedy.
     Unusable(String),
     /// It is not back yet, and this answers at its address.
@@ -119,20 +121,22 @@ impl CallingStep for Reboot {
                 return Ok(Evidence::Unusable(failure.message));
             }
         }
-        if !matches!(
-            effect,
-            Effect::Rebooted {
-                stage: Stage::Running,
-                ..
-            }
-        ) {
+        let Effect::Rebooted { stage, .. } = effect else {
             return Ok(Evidence::Awaited(presence));
-        }
+        };
         let problem = match reader.connect(task).await? {
             Contact::Made(connection) => connection.problem().await?,
             Contact::Failed(failure) => Some(failure.message),
         };
-        Ok(Evidence::Back { problem })
+        Ok(match problem {
+            _ if stage == Stage::Running => Evidence::Back { problem },
+            Some(why) => Evidence::Booting(why),
+            None => Evidence::Awaited(presence),
+        })
+    }
+
+    fn has_booted(evidence: &Evidence) -> bool {
+        matches!(evidence, Evidence::Back { .. } | Evidence::Booting(_))
     }
 
     fn judge<F>(&self, task: &Task, evidence: Evidence) -> Result<Progress<F>, StepError> {
@@ -141,6 +145,21 @@ impl CallingStep for Reboot {
                 problem: Some(problem),
             } => return unhealthy(task, &problem),
             Evidence::Back { problem: None } => return Ok(settled(task)),
+            Evidence::Booting(why) => {
+                let remedy = if task.terms.upgrade.is_some() {
+                    IF_A_SERVICE_WAITS
+                } else {
+                    ""
+                };
+                let text = Pending::Starting.text(task, &format!(": {why}{remedy}"));
+                let text = text.map_err(StepError::Fail)?;
+                // In a usual boot, the reason changes every few seconds.
+                return Ok(task.watching(if task.waited < task.limits.observe {
+                    text
+                } else {
+                    &why
+                }));
+            }
             // A machine that starts may not have found its time server yet.
             Evidence::Unusable(why) if task.waited < task.limits.overdue => {
                 return Ok(task.watching(&why));

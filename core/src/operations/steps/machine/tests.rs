@@ -347,3 +347,35 @@ fn a_machine_that_returns_with_another_uuid_or_a_wrong_clock_is_not_called_missi
         assert!(got.starts_with(want), "{cause:?}: {got}");
     }
 }
+
+#[test]
+fn a_boot_that_is_not_healthy_may_take_pods_and_its_failure_says_why() {
+    let fake = |presence| Fake {
+        presence,
+        problem: Some("ext-agent waits".to_owned()),
+        ..Fake::new()
+    };
+    for (presence, cordoned, want) in [
+        (running("boot-2", Stage::Booting), true, true),
+        (running("boot-2", Stage::Running), true, true),
+        (running("boot-2", Stage::Running), false, false),
+        (running("boot-1", Stage::Running), true, false),
+        (Presence::Silence, true, false),
+    ] {
+        let mut task = recorded(Step::Reboot, "Reboot", SOON);
+        task.entry.cordoned = Some(cordoned);
+        task.entry.was_healthy = Some(true);
+        let action = decided(&task, &fake(presence.clone()));
+        assert_eq!(
+            matches!(action, Action::UncordonLast(_)),
+            want,
+            "{presence:?}"
+        );
+    }
+    let late = recorded(Step::Reboot, "Reboot", LIMITS.overdue);
+    let why = outcome(&made(&late, &fake(running("boot-2", Stage::Booting))));
+    assert!(
+        why.starts_with("fails") && why.ends_with("ext-agent waits"),
+        "{why}"
+    );
+}

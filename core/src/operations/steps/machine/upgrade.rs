@@ -27,6 +27,10 @@ pub const IF_IT_HANGS: &str = "If its console shows that the new Talos hangs, re
                                Then run talosctl rollback, which switches the default entry and reboots. Resume only when the machine boots \
                                the old version by itself, or the installer overwrites the Talos that works";
 
+/// The way out of a new image whose boot does not end.
+pub(super) const IF_A_SERVICE_WAITS: &str = ". If an extension causes this, configure it, and resume the operation. Or revert the schematic, and cancel the operation, so that a \
+    new upgrade removes it";
+
 /// Whether this version of Talos has only the older call, which always drains the Node.
 pub fn always_drains(version: &str) -> bool {
     Minor::of(version).is_some_and(|minor| minor < LIFECYCLE)
@@ -72,7 +76,12 @@ impl Software {
         let status = task.machine.status.as_ref();
         let last_installed = status.and_then(|status| status.installation.as_deref());
         let last_image = status.and_then(|status| status.running_image.as_deref());
-        let had_schematic = last_image.is_some_and(|image| image.schematic.is_some());
+        // While the machine boots, its status has an image only if that has a schematic.
+        let record = status.and_then(|status| status.image_record.as_ref());
+        let had_schematic = last_image.map_or_else(
+            || record.is_some_and(|record| record.installed_schematic.is_some()),
+            |image| image.schematic.is_some(),
+        );
         let mut software = Self {
             goal: goal.upgrade.clone(),
             version: report.version.clone(),

@@ -44,6 +44,7 @@ pub(crate) fn decided<F: Proof + Sync + Clone>(task: &Task, fake: &Fake<F>) -> A
 pub(crate) fn succeeded<F>(task: &Task, action: Action<F>) -> Progress<F> {
     match action {
         Action::None(progress)
+        | Action::UncordonLast(progress)
         | Action::MoveReplicas { progress, .. }
         | Action::RecordCas { progress, .. }
         | Action::RequestSnapshots { progress, .. } => *progress,

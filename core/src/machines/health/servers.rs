@@ -1,0 +1,62 @@
+//! Warns if a change has left a machine without name servers or time servers. Talos stays ready then, so the health check passes.
+
+use crate::machines::change::ChangeState;
+use crate::machines::change::record::content;
+use crate::machines::hold::set_condition;
+use crate::machines::{Facts, Trial, is_same};
+use crate::node::membership::condition_of;
+use ichor_crds::TalosMachineStatus;
+use ichor_crds::conditions::SERVERS_UNREACHABLE;
+
+/// The starts of the paths of these servers.
+const PATHS: [&str; 4] = [
+    "machine.network.nameservers",
+    "machine.time",
+    "ResolverConfig",
+    "TimeSyncConfig",
+];
+
+/// The result of a check of the servers of a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Servers {
+    /// One of each kind responds, or Talos cannot tell.
+    NoProblemFound,
+    /// No name server responds.
+    NoNameServer,
+    /// Time sync is on, and no time server responds.
+    NoTimeServer,
+}
+
+/// Whether the servers are checked now: when a change of them has passed its trial, and while the warning lasts. A check at each reading of
+/// the trial would exceed the rate limits of public time servers.
+pub fn needs_servers(facts: &Facts) -> bool {
+    let machine = &facts.machine;
+    let is_of_servers = |path: &String| PATHS.iter().any(|start| path.starts_with(start));
+    let were_changed = ChangeState::of(machine) != ChangeState::Staged
+        && content(machine).is_some_and(|change| change.paths().iter().any(is_of_servers));
+    facts
+        .running()
+        .is_some_and(|seen| is_same(machine, &seen.identity))
+        && facts.trial == Trial::Passed
+        && (were_changed || condition_of(machine, SERVERS_UNREACHABLE).is_some())
+}
+
+/// Sets or removes the condition `ServersUnreachable`. It names no server, because a Secret may have set them.
+pub(crate) fn show_servers(status: &mut TalosMachineStatus, facts: &Facts) {
+    let text = match facts.servers {
+        None if facts.waiting().is_none() => return,
+        None | Some(Servers::NoProblemFound) => None,
+        Some(Servers::NoNameServer) => Some(
+            "no name server of the machine responds, so it cannot pull images, and Flux or Argo CD may not get a revert. Suspend that tool, and correct the servers with kubectl",
+        ),
+        Some(Servers::NoTimeServer) => Some(
+            "no time server of the machine responds, so its next boot may hang. Correct the servers before it reboots",
+        ),
+    };
+    set_condition(
+        status,
+        facts,
+        SERVERS_UNREACHABLE,
+        text.map(|text| (true, SERVERS_UNREACHABLE, text)),
+    );
+}

@@ -1,0 +1,85 @@
+//! Recognizes a worker that is off on purpose [off-on-purpose].
+
+use super::change::reboot::record;
+use super::hold::{Hold, set_condition};
+use super::{Facts, Reading, Settings, is_same};
+use crate::node::calls::Cause;
+use crate::node::membership::{condition_of, is_in_maintenance, is_powered_off};
+use ichor_crds::conditions::waiting::MACHINE_OFF;
+use ichor_crds::conditions::{HEALTHY, POWERED_OFF, WAITING, machine as reason};
+use ichor_crds::{TalosMachine, TalosMachineStatus};
+
+/// Whether Ichor has powered off the worker, and the reading does not show it either.
+pub(super) fn is_off(facts: &Facts) -> bool {
+    let is_expected = is_powered_off(&facts.machine)
+        || (facts.was_powered_off && !is_in_maintenance(&facts.machine));
+    is_expected
+        && !facts.is_control_plane()
+        && (is_absent(facts) || matches!(facts.reading, Reading::Nothing))
+}
+
+/// Another machine may have got its address from DHCP.
+fn is_absent(facts: &Facts) -> bool {
+    matches!(&facts.reading, Reading::Failed(failure) if failure.cause == Cause::Unreachable)
+        || facts
+            .identity()
+            .is_some_and(|seen| !is_same(&facts.machine, seen))
+}
+
+/// Whether nothing needs to wait for the worker: Ichor has powered it off, or it is unreachable and has an `upgradeHold`.
+pub(crate) fn is_left_off(machine: &TalosMachine) -> bool {
+    condition_of(machine, WAITING).is_some_and(|waiting| waiting.reason == MACHINE_OFF)
+}
+
+/// Returns the warning for a machine that is switched off with a staged configuration.
+pub(crate) fn staged_warning(machine: &TalosMachine) -> Option<&'static str> {
+    record(machine)?.config_hash.as_ref()?;
+    Some(
+        "when it is powered on, it boots its staged configuration, even if that is reverted or fails on another machine meanwhile",
+    )
+}
+
+fn describe(facts: &Facts) -> String {
+    let warning = staged_warning(&facts.machine).map(|warning| format!(". But {warning}"));
+    format!(
+        "the machine is powered off. Rollouts skip it, and it catches up when it returns{}",
+        warning.unwrap_or_default()
+    )
+}
+
+/// `CurrentConfigUnavailable`, so that its alerts stay.
+pub(super) fn hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
+    is_off(facts).then(|| {
+        Hold::time(
+            reason::CURRENT_CONFIG_UNAVAILABLE,
+            describe(facts),
+            settings.recheck,
+        )
+    })
+}
+
+/// Sets or removes the conditions `PoweredOff` and `Waiting`. It must run before `Healthy` is set: a machine that returns gets a new time
+/// there. With the time of its power-off, its staged change would fail in the first second of its boot.
+pub(super) fn show(status: &mut TalosMachineStatus, facts: &Facts) {
+    let off = is_off(facts).then(|| describe(facts));
+    if off.is_none() && is_powered_off(&facts.machine) {
+        status.conditions.retain(|one| one.type_ != HEALTHY);
+    }
+    set_condition(
+        status,
+        facts,
+        POWERED_OFF,
+        off.as_deref().map(|text| (true, POWERED_OFF, text)),
+    );
+    let is_held = facts.machine.has_upgrade_hold() && !facts.is_control_plane() && is_absent(facts);
+    let held =
+        is_held.then_some("the machine is unreachable and has an upgradeHold, so upgrades skip it");
+    set_condition(
+        status,
+        facts,
+        WAITING,
+        off.as_deref()
+            .or(held)
+            .map(|text| (true, MACHINE_OFF, text)),
+    );
+}

@@ -1,0 +1,108 @@
+//! Tests try mode for the kubelet of the only control plane [try-the-only-api-server].
+
+use super::undone::{only, sent};
+use super::upkeep::{ENV, joined, member, outcome, spec};
+use super::*;
+use crate::node::health::Node;
+
+const FLAG: &str = "machine: {kubelet: {extraArgs: {max-podz: '200'}}}";
+
+fn break_kubelet(facts: &mut Facts, seconds: u64) {
+    running(facts).health.node = Node::NotReady(None);
+    facts.stopped_for = Duration::from_secs(seconds);
+}
+
+fn trying() -> Facts {
+    let mut facts = only(joined("controlplane"), FLAG);
+    let plan = sent(&facts);
+    facts.machine.status = plan.announced;
+    facts.upkeep = None;
+    facts.tried_for = SETTINGS.try_delay;
+    plan.configuration.hash().clone_into(
+        &mut running(&mut facts)
+            .configuration
+            .get_or_insert_default()
+            .hash,
+    );
+    facts
+}
+
+#[test]
+fn kubelet_settings_are_tried_for_less_than_five_minutes() {
+    let cases: [(&str, &str, Change, bool); 6] = [
+        ("a flag", "", |_| {}, true),
+        (
+            "with the API server",
+            "cluster: {apiServer: {extraArgs: {v: '2'}}}",
+            |_| {},
+            true,
+        ),
+        ("with a reboot", ENV, |_| {}, false),
+        (
+            "Ichor is outside",
+            "",
+            |facts| spec(facts).kubernetes_access = AccessMode::Bundle,
+            false,
+        ),
+        (
+            "just after a boot",
+            "",
+            |facts| break_kubelet(facts, 5),
+            true,
+        ),
+        ("a repair", "", |facts| break_kubelet(facts, 600), false),
+    ];
+    for (what, other, change, is_tried) in cases {
+        let mut facts = only(joined("controlplane"), &format!("{FLAG}\n---\n{other}"));
+        change(&mut facts);
+        assert_eq!(
+            sent(&facts).timeout,
+            is_tried.then_some(Duration::from_secs(270)),
+            "{what}"
+        );
+    }
+}
+
+#[test]
+fn they_are_confirmed_when_the_kubelet_has_stayed_healthy() {
+    for (seconds, node, want) in [
+        (Some(60), Node::Ready, true),
+        (Some(5), Node::Ready, false),
+        (None, Node::Ready, false),
+        (Some(60), Node::NotReady(None), false),
+    ] {
+        let mut facts = trying();
+        running(&mut facts).kubelet_healthy_since =
+            seconds.map(|seconds| now() - SignedDuration::from_secs(seconds));
+        running(&mut facts).health.node = node;
+        match plan(&facts) {
+            Plan::Confirm(plan) if want => {
+                facts.machine.status = Some(plan.report.status);
+                let revert = Facts {
+                    cluster: facts.cluster,
+                    ..member(facts.machine, FLAG, "")
+                };
+                assert_eq!(sent(&revert).timeout, None);
+            }
+            Plan::Report(report) if !want => {
+                assert_eq!(ready(&report.status).1, reason::TRYING_KUBELET)
+            }
+            other => panic!("{seconds:?}: {other:?}"),
+        }
+    }
+}
+
+#[test]
+fn after_a_rollback_they_need_consent_and_a_correction_is_tried_again() {
+    let mut facts = trying();
+    facts.reading = runs(1, Etcd::Member);
+    facts.now += SignedDuration::from_mins(5);
+    facts.machine.status = Some(reported(&facts).status);
+    assert_eq!(
+        outcome(&only(facts.machine.clone(), FLAG)).1,
+        reason::CHANGE_UNDONE
+    );
+    let mut corrected = only(facts.machine, &FLAG.replace('z', "x"));
+    break_kubelet(&mut corrected, 280);
+    assert!(sent(&corrected).timeout.is_some());
+}

@@ -1,0 +1,112 @@
+//! Tests workers that are off [off-on-purpose].
+
+use super::gate::{judged, lost, silent};
+use super::simulation::completed_power_off;
+use super::undone::changed;
+use super::upkeep::{ENV, SYSCTL, joined, member, objects};
+use super::*;
+use crate::machines::change::{ChangeState, Failure};
+use crate::operations::acting::has_powered_off;
+
+/// Returns a machine that has been silent for an hour. Its operation was deleted meanwhile.
+fn after_an_hour(machine: TalosMachine, was_powered_off: bool) -> Facts {
+    let quiet = |machine| Facts {
+        trial: Trial::Passed,
+        ..silent(machine, None)
+    };
+    let mut facts = quiet(judged(Facts {
+        was_powered_off,
+        ..quiet(machine)
+    }));
+    facts.now += SignedDuration::from_hours(1);
+    facts
+}
+
+#[test]
+fn the_silence_after_a_power_off_is_no_verdict() {
+    let failed = ChangeState::Failed(Failure::Lost);
+    for (machine, was_powered_off, want) in [
+        (changed(ENV), true, ChangeState::Staged),
+        (changed(ENV), false, failed),
+        (lost(SYSCTL), true, failed),
+    ] {
+        let machine = judged(after_an_hour(machine, was_powered_off));
+        assert_eq!(
+            (ChangeState::of(&machine), is_powered_off(&machine)),
+            (want, was_powered_off)
+        );
+        let status = machine.status.unwrap_or_default();
+        assert_eq!(ready(&status).1, reason::CURRENT_CONFIG_UNAVAILABLE);
+        assert_eq!(
+            ready(&status).2.contains("boots its staged"),
+            want == ChangeState::Staged
+        );
+    }
+    assert!(!is_powered_off(&judged(after_an_hour(
+        joined("controlplane"),
+        true
+    ))));
+}
+
+#[test]
+fn a_worker_that_returns_has_time_to_boot() {
+    let mut facts = member(judged(after_an_hour(changed(ENV), true)), ENV, ENV);
+    running(&mut facts).boot_id = Some("another".to_owned());
+    running(&mut facts).stage = Some("booting".to_owned());
+    for (seconds, want) in [
+        (7200, ChangeState::Settling),
+        (5, ChangeState::Settling),
+        (600, ChangeState::Failed(Failure::Unhealthy)),
+    ] {
+        facts.now += SignedDuration::from_secs(seconds);
+        facts.machine = judged(facts.clone());
+        assert_eq!(
+            (
+                ChangeState::of(&facts.machine),
+                is_powered_off(&facts.machine)
+            ),
+            (want, false)
+        );
+    }
+}
+
+#[test]
+fn only_a_power_off_of_this_release_on_the_last_boot_counts() {
+    let mut machine = joined("worker");
+    machine.status.get_or_insert_default().boot_id = Some("last".to_owned());
+    for (boot, warned, want) in [
+        ("last", Some(true), true),
+        ("older", Some(true), false),
+        ("last", None, false),
+    ] {
+        let mut operation = completed_power_off(&machine, boot);
+        operation.status.get_or_insert_default().machines[0].warned = warned;
+        assert_eq!(has_powered_off(&machine, [&operation]), want);
+    }
+}
+
+#[test]
+fn no_patch_waits_for_a_worker_that_is_off_on_purpose() {
+    for (was_powered_off, hold, want) in [
+        (true, None, true),
+        (false, Some("summer"), true),
+        (false, None, false),
+    ] {
+        let mut machine = joined("worker");
+        machine.spec.upgrade_hold = hold.map(str::to_owned);
+        let mut patch = objects(&machine, SYSCTL).patches.remove(0);
+        let seen = [patches::Seen {
+            machine: stored(judged(after_an_hour(machine, was_powered_off))),
+            verified: None,
+        }];
+        patch.status = Some(patches::report(&patch, Some(&cluster()), &seen, now()));
+        let status = patches::report(&patch, Some(&cluster()), &seen, now());
+        assert_eq!(
+            status
+                .conditions
+                .iter()
+                .any(|one| one.reason == "MachineOff"),
+            want
+        );
+    }
+}
