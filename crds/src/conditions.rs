@@ -56,6 +56,8 @@ pub const CHANGE_FAILED: &str = "ChangeFailed";
 pub const FAILED_PATCHES: &str = "FailedPatches";
 /// Ichor has powered off this worker, and has not seen it since. Only present while it is true.
 pub const POWERED_OFF: &str = "PoweredOff";
+/// The reason of a machine, patch or storage that waits only for a worker that is off on purpose. Flux and Argo CD need not wait for it.
+pub const MACHINE_OFF: &str = "MachineOff";
 /// Since a change of its servers, no name server or no time server of a TalosMachine responds. Only present while it is true.
 pub const SERVERS_UNREACHABLE: &str = "ServersUnreachable";
 /// A TalosMachine has staged a change that has failed on another machine. Only present while it is true.
@@ -70,12 +72,6 @@ pub const AWAITING_POD_NETWORK: &str = "AwaitingPodNetwork";
 pub const PRUNED: &str = "Pruned";
 /// An upgrade or a rolling reboot of a TalosCluster has failed, or is held. Only present while it is true.
 pub const ROLLOUT_BLOCKED: &str = "RolloutBlocked";
-
-/// Reasons of the condition `Waiting` of machines, patches and storages.
-pub mod waiting {
-    /// A worker is off on purpose, so Flux and Argo CD need not wait for it.
-    pub const MACHINE_OFF: &str = "MachineOff";
-}
 
 /// Reasons of the condition `ChangeFailed`.
 pub mod change {

@@ -1,5 +1,7 @@
 //! The few fields of a Kubernetes Node that say what can run on it.
 
+use crate::node::membership::{is_powered_off, node_of};
+use ichor_crds::TalosMachine;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -104,6 +106,17 @@ pub struct Capacity {
 }
 
 impl Capacity {
+    /// Leaves out the Nodes of workers that Ichor has powered off. Nobody repairs them, so no drain waits for them [off-on-purpose].
+    #[must_use]
+    pub fn without_off<'a>(mut self, machines: impl IntoIterator<Item = &'a TalosMachine>) -> Self {
+        let off = machines
+            .into_iter()
+            .filter(|machine| is_powered_off(machine));
+        let nodes: Vec<String> = off.filter_map(node_of).collect();
+        self.sick.retain(|node| !nodes.contains(node));
+        self
+    }
+
     /// Whether another Node could take the Pods of these now.
     pub fn has_healthy_beside(&self, nodes: &[String]) -> bool {
         self.healthy.iter().any(|node| !nodes.contains(node))

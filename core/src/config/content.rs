@@ -197,6 +197,35 @@ impl Content {
         Self::Parts(parts)
     }
 
+    /// Adds the keys and list items that an update puts in the place of edited parts. They may be just as bad.
+    #[must_use]
+    pub fn with_replacements(self, update: &Update) -> Self {
+        let edited = self.edited_paths(&update.rendered);
+        let Self::Parts(mut parts) = self else {
+            return self;
+        };
+        for new in update.parts.iter().filter(|new| edited.contains(&new.path)) {
+            if parts.len() < ENTRIES_MAX && parts.iter().all(|part| part.place != new.place) {
+                parts.push(new.clone());
+            }
+        }
+        Self::Parts(parts)
+    }
+
+    /// Returns the paths of the parts that a configuration no longer has.
+    pub fn edited_paths(&self, rendered: &Rendered) -> BTreeSet<String> {
+        match self {
+            Self::Parts(parts) => {
+                let edited = parts
+                    .iter()
+                    .filter(|part| rendered.value(part) != part.after);
+                edited.map(|part| part.path.clone()).collect()
+            }
+            Self::Sections { .. } if self.is_in(rendered) => BTreeSet::new(),
+            Self::Sections { .. } => self.paths(),
+        }
+    }
+
     /// Returns the parts that the machine of an update does not run.
     #[must_use]
     pub fn missing_before(&self, update: &Update) -> Self {

@@ -261,6 +261,15 @@ fn api_server_changes(differences: &[Difference]) -> Vec<RiskyChange> {
     changed.map(of_difference).collect()
 }
 
+/// Whether the path of a part is one of the network or of the API server.
+pub(crate) fn is_of_network_or_api_server(path: &str) -> bool {
+    let mut starts = NETWORK_KINDS
+        .iter()
+        .chain(&NETWORK_FIELDS)
+        .chain(&API_SERVER_PATHS);
+    starts.any(|start| path.starts_with(start))
+}
+
 fn network_hash(config: &Config) -> String {
     let pointers = NETWORK_FIELDS.map(|field| format!("/{}", field.replace('.', "/")));
     let fields = pointers.iter().filter_map(|it| find(config, MAIN, it));

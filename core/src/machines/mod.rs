@@ -36,12 +36,12 @@ pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
 pub use facts::moved::{may_have_moved, other_addresses};
 pub use facts::{
     ControlPlaneSettings, Discovered, Evidence, Facts, Leader, Reading, RebootProgress, Running,
-    RunningConfiguration, Stored, Trace, Trial, Waiting, configures_machines, is_rolling,
+    RunningConfiguration, Servers, Stored, Trace, Trial, Waiting, configures_machines, is_rolling,
     lacks_configuration,
 };
 pub use health::api_server::record_answers;
 pub use health::readiness::{NO_POD_NETWORK, needs_node};
-pub use health::servers::{Servers, needs_servers};
+pub use health::servers::needs_servers;
 pub(crate) use hold::Hold;
 pub use joining::bootstrap::needs_evidence;
 pub use joining::installation::{INSTALLER_HAS_RUN, describe_failed_installation};

@@ -1,12 +1,10 @@
 //! Recognizes a worker that is off on purpose [off-on-purpose].
 
-use super::change::reboot::record;
 use super::hold::{Hold, set_condition};
 use super::{Facts, Reading, Settings, is_same};
 use crate::node::calls::Cause;
 use crate::node::membership::{condition_of, is_in_maintenance, is_powered_off};
-use ichor_crds::conditions::waiting::MACHINE_OFF;
-use ichor_crds::conditions::{HEALTHY, POWERED_OFF, WAITING, machine as reason};
+use ichor_crds::conditions::{HEALTHY, MACHINE_OFF, POWERED_OFF, WAITING, machine as reason};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 
 /// Whether Ichor has powered off the worker, and the reading does not show it either.
@@ -33,7 +31,13 @@ pub(crate) fn is_left_off(machine: &TalosMachine) -> bool {
 
 /// Returns the warning for a machine that is switched off with a staged configuration.
 pub(crate) fn staged_warning(machine: &TalosMachine) -> Option<&'static str> {
-    record(machine)?.config_hash.as_ref()?;
+    machine
+        .status
+        .as_ref()?
+        .reboot
+        .as_ref()?
+        .config_hash
+        .as_ref()?;
     Some(
         "when it is powered on, it boots its staged configuration, even if that is reverted or fails on another machine meanwhile",
     )

@@ -55,6 +55,8 @@ struct Wish<'a> {
     is_downgrade: bool,
     /// Whether the next version works with what the machines run of the other product.
     is_compatible: bool,
+    /// The same without the workers that are off.
+    fits_running: bool,
 }
 
 impl<'a> Wish<'a> {
@@ -81,6 +83,8 @@ impl<'a> Wish<'a> {
             version,
             goals,
             step,
+            fits_running: next
+                .is_some_and(|minor| skew::refusals(product, &free, minor).is_empty()),
             is_downgrade: running.any(|it| is_older(version, it)),
             is_compatible: next.is_none_or(|it| skew::refusals(product, &counted, it).is_empty()),
         }
@@ -88,6 +92,17 @@ impl<'a> Wish<'a> {
 
     fn both(cluster: &'a TalosCluster, machines: &[&'a TalosMachine]) -> [Self; 2] {
         [Product::Talos, Product::Kubernetes].map(|it| Self::new(it, cluster, machines))
+    }
+
+    fn describe_wait(&self) -> String {
+        let why = if self.is_downgrade {
+            "never downgrades"
+        } else if self.fits_running {
+            "waits, because a worker that is powered off would be too old. Power it on, or set its spec.upgradeHold"
+        } else {
+            "waits, because Talos and Kubernetes would be incompatible"
+        };
+        format!("the upgrade policy {why}")
     }
 
     /// Returns the goal of its step. It is kept only until the oldest machines have made that.
@@ -191,6 +206,7 @@ pub fn decide(
             handled.push(record(goal, &[]));
         }
     }
+    leave_stalled_boots(&mut handled, &wishes);
     remember(cluster, &joined, &mut handled, &wishes, operations);
     let outdated = wishes.iter().flat_map(|it| it.goals.values()).flatten();
     let on_hold = outdated.copied().find_map(describe_skipped);
@@ -208,15 +224,8 @@ pub fn decide(
     let is_stopped = unfinished.is_none() && next.is_some_and(|wish| !is_new(wish, &handled));
     let (mut start, flag) = (None, namespace_flag(cluster.metadata.namespace.as_deref()));
     let note = match (next, unfinished) {
-        (None, _) => open.next().map(|wish| {
-            let why = if wish.is_downgrade {
-                "never downgrades"
-            } else {
-                "waits, because Talos and Kubernetes would be incompatible"
-            };
-            format!("the upgrade policy {why}")
-        }),
-        (Some(_), Some(other)) => Some(format!(
+        (None, _) => open.next().map(Wish::describe_wait),
+(Some(_), Some(other)) => Some(format!(
             "an operation is not finished (ichor operation show {}{flag})",
             other.name_any()
         )),
@@ -340,6 +349,35 @@ fn was_refused_before(cluster: &TalosCluster) -> bool {
                 .iter()
                 .any(|text| it.message.contains(text))
     })
+}
+
+/// Releases up to 0.5.0 have read no image at stage `booting`, and have recorded the goal of such a machine as reached. Now that its image is
+/// read, it would look like one that has joined late. An upgrade of Ichor starts no operation, so the difference waits for a person.
+fn leave_stalled_boots(handled: &mut [AutomaticUpgrade], wishes: &[Wish<'_>]) {
+    for wish in wishes {
+        let is_stalled = |machine: &&&TalosMachine| {
+            talos(machine) == Some(wish.version)
+                && machine
+                    .status
+                    .iter()
+                    .any(|status| status.stage.as_deref() == Some("booting"))
+        };
+        for record in handled
+            .iter_mut()
+            .filter(|record| record.operation.is_none() && record.last_joined_at.is_none())
+        {
+            let stalled = wish
+                .goals
+                .get(&record.goal)
+                .into_iter()
+                .flatten()
+                .filter(is_stalled);
+            record.last_joined_at = stalled
+                .filter_map(|machine| joined_at(machine))
+                .max()
+                .cloned();
+        }
+    }
 }
 
 /// Updates the records from the operations. The process that has created one may not have written the status.

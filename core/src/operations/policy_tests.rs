@@ -425,3 +425,25 @@ fn a_corrected_image_ends_the_failed_upgrade_and_starts_another() {
     world.operations[0].status.get_or_insert_default().phase = OperationPhase::Completed;
     assert_eq!(world.reconcile(), "TalosUpgrade");
 }
+
+#[test]
+fn a_revert_upgrades_a_stalled_boot_unless_an_earlier_release_has_seen_it() {
+    for (was_unread, want) in [(false, "TalosUpgrade"), (true, "does not start again")] {
+        let mut world = World::new(OLD, OLD);
+        world.cluster.spec.install_image =
+            Some(format!("f.example/installer/{}:v1.13.9", "a".repeat(64)));
+        let status = world.machines[1].status.get_or_insert_default();
+        status.stage = Some("booting".to_owned());
+        status.joined_at = Some(Time(crate::operations::tests::at(0)));
+        let mut image = status.running_image.take().expect("an image");
+        if was_unread {
+            assert_eq!(world.reconcile(), "");
+        }
+        image.schematic = Some("b".repeat(64));
+        world.machines[1]
+            .status
+            .get_or_insert_default()
+            .running_image = Some(image);
+        assert!(world.reconcile().contains(want), "{want}");
+    }
+}

@@ -39,7 +39,9 @@ impl Nodes {
             Box::pin(self.obstacles(&drains, &settings))
         );
         (
-            capacity.map_err(|refused| refused.to_string()),
+            capacity
+                .map(|capacity| capacity.without_off(facts.machines))
+                .map_err(|refused| refused.to_string()),
             obstacles.map_err(|refused| refused.to_string()),
         )
     }

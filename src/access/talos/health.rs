@@ -7,6 +7,7 @@ use crate::access::clusters::Managed;
 use crate::kit::Key;
 use crate::runtime::clock;
 use futures::future::join_all;
+use ichor_core::cluster::nodes::Capacity;
 use ichor_core::machines::Servers;
 use ichor_core::node::health::{ApiServer, Etcd, Health, Node};
 use ichor_core::node::readyz::{Probe, Question};
@@ -109,6 +110,15 @@ impl Machines {
             .as_administrator(cluster)?
             .heartbeat(node)
             .await
+    }
+
+    /// Leaves out the Nodes of the workers of a cluster that are powered off.
+    pub fn without_off(&self, cluster: &str, capacity: Capacity) -> Capacity {
+        if capacity.sick.is_empty() {
+            return capacity;
+        }
+        let stored = self.store.find(&Key::Cluster(cluster.to_owned()));
+        capacity.without_off(stored.iter().map(|machine| &***machine))
     }
 
     /// Names a server that must work before an operation disrupts this machine, and does not.

@@ -8,7 +8,7 @@ use ichor_core::overview::{
     SCHEDULED, controller_not_known,
 };
 use ichor_core::{InPart, cluster::access};
-use ichor_crds::conditions::{CHANGE_FAILED, waiting::MACHINE_OFF};
+use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF};
 use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
 use ichor_crds::{
     MachineReclaim, OperationPhase, ReclaimPhase, TalosAccessRequest, TalosCluster,

@@ -11,10 +11,10 @@ use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
 use ichor_core::config::image;
 use ichor_core::machines::{
-    Connection, Evidence, Facts, Leader, Reading, Running, Stored, Trace, Trial, Waiting, is_new,
-    is_same, is_trying, lacks_configuration, may_have_moved, needs_comparison, needs_evidence,
-    needs_failed_patches, needs_node, needs_render, needs_servers, reboot_since, tried_address,
-    tries_api_server, tries_kubelet,
+    Connection, Evidence, Facts, Leader, Reading, Running, Servers, Stored, Trace, Trial, Waiting,
+    is_new, is_same, is_trying, lacks_configuration, may_have_moved, needs_comparison,
+    needs_evidence, needs_failed_patches, needs_node, needs_render, needs_servers, reboot_since,
+    tried_address, tries_api_server, tries_kubelet,
 };
 use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::operations::acting::{awaits, has_powered_off, rebooted_on, replaces, request};
@@ -144,7 +144,11 @@ async fn add_change(context: &Context, facts: &mut Facts, cluster: &Managed, con
     if let Connection::Running(read) = connection
         && needs_servers(facts)
     {
-        facts.servers = Box::pin(read.servers()).await.ok();
+        facts.servers = Some(
+            Box::pin(read.servers())
+                .await
+                .unwrap_or(Servers::NotChecked),
+        );
     }
 }
 

@@ -46,6 +46,9 @@ pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task])
             Ok(nodes) => Box::pin(nodes.for_drains(&facts)).await,
             Err(refused) => (Err(refused.to_string()), Err(refused.to_string())),
         };
+        readings.capacity = readings
+            .capacity
+            .map(|capacity| machines.without_off(name, capacity));
         let guards = async {
             machines
                 .administrator(name, None)

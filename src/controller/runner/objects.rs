@@ -32,6 +32,7 @@ impl Runner<'_> {
             let (nodes, node) = self.own_node(&task.machine, name, lock).await?;
             let node = node.on_boot(boot_id);
             let capacity = Box::pin(nodes.capacity(own.len())).await?;
+            let capacity = self.services.machines.without_off(self.cluster, capacity);
             if task.reboots() && !capacity.has_any_beside(&own) {
                 let administrator = self
                     .services

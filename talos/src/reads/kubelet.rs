@@ -10,8 +10,10 @@ use crate::meter::MESSAGE_LIMIT;
 use crate::proto::cosi::Resource;
 use crate::proto::specs;
 use crate::resource::{Type, decode};
+use ipnet::IpNet;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
+use std::net::IpAddr;
 
 const SETTINGS: Type = Type {
     namespace: "k8s",
@@ -47,10 +49,26 @@ impl Connection {
     /// Since when the kubelet has been healthy with the settings of the running configuration, by the clock of the node; `None` if it is not.
     /// This requires os:admin.
     pub async fn kubelet_healthy_since(&self) -> Result<Option<Timestamp>, TalosError> {
+        let filters = self
+            .specs("k8s", "NodeIPConfigs.kubernetes.talos.dev")
+            .await?;
+        let picked = self.specs("k8s", "NodeIPs.kubernetes.talos.dev").await?;
         // The order is that in which Talos writes them. Otherwise, an old spec or service could pass for the result of newer settings.
         let settings = self.resource(SETTINGS, ID, LIMIT).await?;
         let spec = self.resource(SPEC, ID, LIMIT).await?;
         let service = self.resource(SERVICES, ID, MESSAGE_LIMIT).await?;
+        let has_own_address = settings
+            .as_ref()
+            .and_then(content)
+            .is_some_and(|settings| !settings["extraArgs"]["node-ip"].is_null());
+        if !has_own_address
+            && filters
+                .iter()
+                .zip(&picked)
+                .any(|(filter, picked)| !allows(filter, picked))
+        {
+            return Ok(None);
+        }
         Ok(settings
             .zip(spec)
             .zip(service)
@@ -58,13 +76,38 @@ impl Connection {
     }
 }
 
+fn content(resource: &Resource) -> Option<Value> {
+    serde_saphyr::from_str(&resource.spec.as_ref()?.yaml_spec).ok()
+}
+
+/// Whether the addresses of the Node are in `validSubnets`. If no address is, Talos keeps the old ones until its next boot.
+fn allows(filter: &Value, picked: &Value) -> bool {
+    let subnets = || {
+        filter["validSubnets"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(Value::as_str)
+    };
+    let addresses = picked["addresses"].as_array().into_iter().flatten();
+    addresses
+        .filter_map(|address| address.as_str()?.parse::<IpAddr>().ok())
+        .all(|address| {
+            let last_match = subnets().rfind(|entry| {
+                let subnet = entry.trim_start_matches('!');
+                subnet.parse() == Ok(address)
+                    || subnet
+                        .parse::<IpNet>()
+                        .is_ok_and(|net| net.contains(&address))
+            });
+            last_match.is_some_and(|entry| !entry.starts_with('!'))
+        })
+}
+
 /// Talos deletes the resource of a service whenever that stops, and updates it when its health changes.
 fn healthy_since(settings: &Resource, spec: &Resource, service: Resource) -> Option<Timestamp> {
     let time = |time: prost_types::Timestamp| Timestamp::new(time.seconds, time.nanos).ok();
     let updated = |resource: &Resource| time(resource.metadata.as_ref()?.updated?);
-    let content = |resource: &Resource| {
-        serde_saphyr::from_str::<Value>(&resource.spec.as_ref()?.yaml_spec).ok()
-    };
     let is_current =
         updated(spec)? >= updated(settings)? || reflects(&content(spec)?, &content(settings)?);
     let has_restarted = time(service.metadata.as_ref()?.created?)? >= updated(spec)?;
@@ -136,6 +179,23 @@ mod tests {
                 proto_spec: state.encode_to_vec(),
                 yaml_spec: yaml.to_owned(),
             }),
+        }
+    }
+
+    #[test]
+    fn the_address_of_the_node_must_be_in_the_new_subnets() {
+        for (subnets, want) in [
+            ("0.0.0.0/0", true),
+            ("10.5.0.2", true),
+            ("10.50.0.0/24", false),
+            ("10.5.0.0/24 !10.5.0.2/32", false),
+        ] {
+            let filter = serde_json::json!({"validSubnets": Vec::from_iter(subnets.split(' '))});
+            assert_eq!(
+                allows(&filter, &serde_json::json!({"addresses": ["10.5.0.2"]})),
+                want,
+                "{subnets}"
+            );
         }
     }
 

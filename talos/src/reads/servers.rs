@@ -79,7 +79,7 @@ impl Connection {
         self.call("TimeCheck", self.usual(), check).await
     }
 
-    async fn specs(
+    pub(super) async fn specs(
         &self,
         namespace: &'static str,
         name: &'static str,

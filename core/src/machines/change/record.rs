@@ -27,8 +27,8 @@ enum Edit {
     /// The machine works again after a failure, but has yet to stay healthy. The update may break it anew, so it joins the record, and the
     /// verdict stays.
     InRecovery,
-    /// The machine is broken, and keeps a part of its change, so the record and the verdict stay. A broken machine says nothing about the
-    /// update. If that joined the record, it would be held on other machines.
+    /// The machine is broken, and keeps a part of its change, so the verdict stays. Only what replaces an edited part joins the record: a
+    /// broken machine says nothing about other settings, and they would be held on other machines.
     BesideFailure,
     /// The machine is broken, and the update replaces its whole change. Only its parts in the same sections are recorded.
     Correction,
@@ -95,6 +95,16 @@ pub(crate) fn note(
             // update before it judges, and other machines could stage the failed change meanwhile.
             if verdict.failure().is_some() {
                 show(&mut announced, facts, verdict);
+            }
+            // Replacements are recorded only with the answer. After a lost call, they would look undone.
+            if let Some((record, sum)) = accepted
+                .unproven_change
+                .as_mut()
+                .zip(earlier.with_replacements(update).to_record())
+                && (verdict.failure() == Some(Failure::Unhealthy)
+                    || state == ChangeState::Unanswered)
+            {
+                record.parts = sum.parts;
             }
             return announced;
         }
@@ -232,10 +242,14 @@ pub(super) fn describe(change: &Content, patches: &[String]) -> String {
         [_] => format!(" in patch {}", short(patches)),
         [..] => format!(" in patches {}", short(patches)),
     };
-    format!(
-        "a change of {}{source}",
-        short(&Vec::from_iter(change.paths()))
-    )
+    let only_removes =
+        matches!(change, Content::Parts(parts) if parts.iter().all(|part| part.after.is_none()));
+    let what = if only_removes {
+        "a removal from"
+    } else {
+        "a change of"
+    };
+    format!("{what} {}{source}", short(&Vec::from_iter(change.paths())))
 }
 
 /// Ends the record.

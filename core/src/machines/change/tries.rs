@@ -1,11 +1,10 @@
 //! Determines the state of a machine's try from `status.networkTry` [try-network-changes]
 //! [try-the-only-api-server].
 
-use super::record::content;
 use crate::cluster::runs_ichor;
 use crate::config::configuration::Update;
 use crate::config::content::Content;
-use crate::config::risks::change;
+use crate::config::risks::{change, is_of_network_or_api_server};
 use crate::machines::Settings;
 use crate::machines::facts::comparison::Comparison;
 use crate::machines::facts::identity::is_same;
@@ -49,7 +48,7 @@ pub fn tries_api_server(machine: &TalosMachine) -> bool {
 /// Whether the last try of the machine needs a kubelet that works with new settings.
 pub fn tries_kubelet(machine: &TalosMachine) -> bool {
     try_record(machine).is_some_and(|record| record.api_server.is_some())
-        && content(machine).is_some_and(|change| changes_kubelet(&change))
+        && changes_kubelet(&last_change(machine))
 }
 
 /// Whether a change could stop the only API server of the cluster in which Ichor runs. Ichor could not repair that.
@@ -71,11 +70,24 @@ pub(crate) fn risks_only_kubelet(facts: &Facts, update: &Update) -> bool {
             .any(|unmet| unmet.contains("kubelet"))
             || !has_node(facts)
     });
-    let last = content(&facts.machine).unwrap_or(Content::Parts(Vec::new()));
+    let last = last_change(&facts.machine);
     let was_undone = !last.missing_before(update).paths().is_empty();
     let is_repair = is_down && !was_undone && facts.stopped_for >= KUBELET_START;
     // A revert of the last change leaves no part, and is never undone.
     !is_repair && changes_kubelet(&last.followed_by(update))
+}
+
+fn last_change(machine: &TalosMachine) -> Content {
+    let record = machine
+        .status
+        .as_ref()
+        .and_then(|status| status.unproven_change.as_deref());
+    record.map_or(Content::Parts(Vec::new()), Content::of_record)
+}
+
+/// Whether a part with this path is sent to the only control plane in try mode.
+pub(super) fn is_tried(path: &str) -> bool {
+    is_of_kubelet(path) || is_of_network_or_api_server(path)
 }
 
 fn changes_kubelet(change: &Content) -> bool {
@@ -94,7 +106,7 @@ fn is_of_kubelet(path: &str) -> bool {
     KUBELET_PATHS.iter().any(|start| path.starts_with(start))
 }
 
-fn is_only_control_plane(facts: &Facts) -> bool {
+pub(super) fn is_only_control_plane(facts: &Facts) -> bool {
     // One that was only approved serves nothing yet.
     let is_only = !facts.control_planes.iter().any(|other| has_joined(other));
     facts.is_control_plane() && is_only && facts.cluster.as_ref().is_ok_and(runs_ichor)

@@ -1,8 +1,8 @@
 //! Judges the last change of a machine by its latest reading. What was not read leaves the state as it is.
 
-use super::reboot::next_hash;
+use super::reboot::{next_hash, recorded};
 use super::state::{ChangeState, Failure, Release, try_again, unproven, was_corrected_in_part};
-use super::tries::running_hash;
+use super::tries::{is_only_control_plane, is_tried, running_hash};
 use crate::config::configuration::Update;
 use crate::config::content::Content;
 use crate::machines::facts::identity::is_same;
@@ -122,7 +122,19 @@ fn is_undone(facts: &Facts, record: &UnprovenChange, update: &Update) -> bool {
     let was_edited = record.undone == Some(true) || applied == Some(update.rendered.hash());
     let differs = content.rest_in(&update.rendered).comes_with(update)
         || (was_edited && content.shares_section(update) && content.is_in(&update.rendered));
-    differs && arrival(facts) == Arrival::Arrived
+    // A failed machine does not run the replacements that it has staged.
+    let has_staged_edit = ChangeState::of(&facts.machine).is_judged()
+        && record.undone.is_none()
+        && recorded(facts).is_some()
+        && recorded(facts) == next_hash(facts)
+        && next_hash(facts) != running_hash(facts)
+        && facts
+            .machine
+            .status
+            .iter()
+            .flat_map(|status| &status.reboot)
+            .all(|staged| staged.boot_id != record.staged_on);
+    differs && arrival(facts) == Arrival::Arrived && !has_staged_edit
 }
 
 /// Whether an update would repeat what was undone on this machine, so that it needs `tryAgain` [repair-by-hand-wins].
@@ -137,7 +149,13 @@ pub(crate) fn repeats_undone(facts: &Facts, update: &Update) -> bool {
         .upkeep
         .iter()
         .any(|upkeep| upkeep.effect() == Effect::Immediate);
-    let is_edited = !content.missing_before(update).is_in(&update.rendered);
+    // The edit of a label must not take down the only control plane again.
+    let edited = content
+        .missing_before(update)
+        .edited_paths(&update.rendered);
+    let is_edited = edited
+        .iter()
+        .any(|path| is_tried(path) || !is_only_control_plane(facts));
     let repeats_part = content.rest_in(&update.rendered).comes_with(update);
     content.is_in(&update.rendered) || (repeats_part && !(is_edited && has_trial))
 }

@@ -10,7 +10,6 @@ use crate::Parsed;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::install_settings::InstallSettings;
 use crate::machines::facts::comparison::Upkeep;
-use crate::machines::health::servers::Servers;
 use crate::node::calls::ReadFailure;
 use crate::node::disks::Disk;
 use crate::node::halt::Wait;
@@ -115,6 +114,19 @@ pub enum Trial {
     Watched(Duration),
     /// The machine was ready before, and is not ready now.
     Failed,
+}
+
+/// The result of a check of the servers of a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Servers {
+    /// One of each kind responds, or Talos cannot tell.
+    NoProblemFound,
+    /// No name server responds.
+    NoNameServer,
+    /// Time sync is on, and no time server responds.
+    NoTimeServer,
+    /// The check has failed.
+    NotChecked,
 }
 
 /// Where the reboot policy stands for one machine.

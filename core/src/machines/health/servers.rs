@@ -3,7 +3,7 @@
 use crate::machines::change::ChangeState;
 use crate::machines::change::record::content;
 use crate::machines::hold::set_condition;
-use crate::machines::{Facts, Trial, is_same};
+use crate::machines::{Facts, Servers, Trial, is_same};
 use crate::node::membership::condition_of;
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::SERVERS_UNREACHABLE;
@@ -15,17 +15,6 @@ const PATHS: [&str; 4] = [
     "ResolverConfig",
     "TimeSyncConfig",
 ];
-
-/// The result of a check of the servers of a machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Servers {
-    /// One of each kind responds, or Talos cannot tell.
-    NoProblemFound,
-    /// No name server responds.
-    NoNameServer,
-    /// Time sync is on, and no time server responds.
-    NoTimeServer,
-}
 
 /// Whether the servers are checked now: when a change of them has passed its trial, and while the warning lasts. A check at each reading of
 /// the trial would exceed the rate limits of public time servers.
@@ -48,6 +37,9 @@ pub(crate) fn show_servers(status: &mut TalosMachineStatus, facts: &Facts) {
         None | Some(Servers::NoProblemFound) => None,
         Some(Servers::NoNameServer) => Some(
             "no name server of the machine responds, so it cannot pull images, and Flux or Argo CD may not get a revert. Suspend that tool, and correct the servers with kubectl",
+        ),
+        Some(Servers::NotChecked) => Some(
+            "the check of the new name servers or time servers has failed, and is repeated. Do not reboot the machine yet",
         ),
         Some(Servers::NoTimeServer) => Some(
             "no time server of the machine responds, so its next boot may hang. Correct the servers before it reboots",

@@ -11,8 +11,9 @@ use crate::machines::change::failed_patches;
 use crate::machines::{Stored, configures_machines, is_left_off};
 use crate::node::membership::{condition_of, is_in_maintenance, ready};
 use crate::support::text::listed;
-use ichor_crds::conditions::waiting::MACHINE_OFF;
-use ichor_crds::conditions::{CHANGE_FAILED, NEEDS_REBOOT, READY, WAITING, machine as reason};
+use ichor_crds::conditions::{
+    CHANGE_FAILED, MACHINE_OFF, NEEDS_REBOOT, READY, WAITING, machine as reason,
+};
 use ichor_crds::{
     TalosCluster, TalosConfigPatch, TalosConfigPatchStatus, TalosMachine, TalosStorage, condition,
 };

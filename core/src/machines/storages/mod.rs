@@ -5,9 +5,11 @@ mod tests;
 
 use crate::Notice;
 use crate::config::target::applies;
+use crate::machines::is_left_off;
 use crate::machines::{Stored, patches};
 use crate::node::calls::{Cause, ReadFailure};
 use crate::support::text::{field, listed, shorten};
+use ichor_crds::conditions::MACHINE_OFF;
 use ichor_crds::conditions::storage::SIZE_DIFFERS;
 use ichor_crds::conditions::{FAILED, READY, WAITING, machine as reason, reclaim::UNREACHABLE};
 use ichor_crds::{
@@ -116,11 +118,11 @@ pub fn add_pending(
     };
     let pending = machines
         .iter()
-        .filter(|seen| !has_it(seen))
+        .filter(|seen| !has_it(seen) && !is_left_off(&seen.machine))
         .map(|seen| &seen.machine);
     let mut names: Vec<String> = pending.clone().map(|machine| machine.label()).collect();
     names.sort_unstable();
-    if has_reason(status, READY) && !names.is_empty() {
+    if (has_reason(status, READY) || has_reason(status, MACHINE_OFF)) && !names.is_empty() {
         let text = format!(
             "machines are not known to have this spec: {}",
             listed(&names)
@@ -293,8 +295,12 @@ fn conclude(seen: &[Seen], machines: &[MachineVolumes]) -> (bool, &'static str, 
         let text = "the storage does not apply to any approved, running machine";
         return (false, reason::NOT_RUNNING, text.to_owned());
     }
-    let unread = seen.iter().zip(machines);
-    let unread = unread.filter(|(one, _)| one.volumes.is_err());
+    let (off, on): (Vec<_>, Vec<_>) = seen
+        .iter()
+        .zip(machines)
+        .partition(|(one, _)| is_left_off(&one.machine));
+    let machines = &on.iter().map(|(_, volumes)| *volumes).collect::<Vec<_>>();
+    let unread = on.iter().filter(|(one, _)| one.volumes.is_err());
     let unread = unread.map(|(_, machine)| label(machine).to_owned());
     for (names, reason, text) in [
         (
@@ -318,6 +324,13 @@ fn conclude(seen: &[Seen], machines: &[MachineVolumes]) -> (bool, &'static str, 
             SIZE_DIFFERS,
             "volumes are outside minSize and maxSize; see their messages in status.machines",
         ),
+        (
+            off.iter()
+                .map(|(_, volumes)| label(volumes).to_owned())
+                .collect(),
+            MACHINE_OFF,
+            "machines are off, and their last reports are shown",
+        ),
     ] {
         if !names.is_empty() {
             return (false, reason, format!("{text}: {}", listed(&names)));
@@ -328,7 +341,7 @@ fn conclude(seen: &[Seen], machines: &[MachineVolumes]) -> (bool, &'static str, 
 }
 
 /// Names the selected volumes with their machines.
-fn named(machines: &[MachineVolumes], select: fn(&MachineVolume) -> bool) -> Vec<String> {
+fn named(machines: &[&MachineVolumes], select: fn(&MachineVolume) -> bool) -> Vec<String> {
     let names = machines.iter().flat_map(|machine| {
         let volumes = machine.volumes.iter();
         let volumes = volumes.filter(move |volume| select(volume));

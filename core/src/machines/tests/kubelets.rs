@@ -106,3 +106,19 @@ fn after_a_rollback_they_need_consent_and_a_correction_is_tried_again() {
     break_kubelet(&mut corrected, 280);
     assert!(sent(&corrected).timeout.is_some());
 }
+
+#[test]
+fn the_edit_of_a_label_does_not_repeat_an_undone_try() {
+    let commit =
+        |flag: &str, zone: &str| format!("{flag}\n---\nmachine: {{nodeLabels: {{zone: {zone}}}}}");
+    let mut facts = only(joined("controlplane"), &commit(FLAG, "a"));
+    facts.machine.status = sent(&facts).announced;
+    facts.now += SignedDuration::from_mins(5);
+    facts.machine.status = Some(reported(&facts).status);
+    for (wanted, is_held) in [(commit(FLAG, "b"), true), (commit("", "a"), false)] {
+        assert_eq!(
+            outcome(&only(facts.machine.clone(), &wanted)).1 == reason::CHANGE_UNDONE,
+            is_held
+        );
+    }
+}

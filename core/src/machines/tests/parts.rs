@@ -143,3 +143,21 @@ fn only_the_patch_with_the_failed_part_is_named_and_fails() {
     });
     assert_eq!(Vec::from_iter(reasons), ["Waiting", CHANGE_FAILED]);
 }
+
+#[test]
+fn a_bad_correction_under_another_key_is_held_too() {
+    let commit = with_label(SYSCTL, "a");
+    let renamed = SYSCTL.replace("vm.", "vn.");
+    let wanted = with_label(&renamed, "a");
+    let mut facts = sick(
+        judged(sick(changed(&commit), &commit, &commit)),
+        &commit,
+        &wanted,
+    );
+    facts.machine.status = Some(sent(&facts).report.status);
+    assert!(is_held(
+        &judged(sick(facts.machine, &wanted, &renamed)),
+        "",
+        &renamed
+    ));
+}

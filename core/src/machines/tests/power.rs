@@ -110,3 +110,29 @@ fn no_patch_waits_for_a_worker_that_is_off_on_purpose() {
         );
     }
 }
+
+#[test]
+fn no_storage_waits_for_it_either() {
+    let volume =
+        json!({"name": "data", "diskSelector": {"match": "!system_disk"}, "minSize": "1GiB"});
+    let spec = serde_json::from_value(json!({"clusterRef": {"name": "prod"}, "volumes": [volume]}));
+    let storage = ichor_crds::TalosStorage::new("data", spec.expect("a spec"));
+    for (was_powered_off, want) in [(true, "MachineOff"), (false, "Unreachable")] {
+        let machine = stored(judged(after_an_hour(joined("worker"), was_powered_off)));
+        let seen = storages::Seen {
+            machine: machine.clone(),
+            volumes: Err(failure(Cause::Unreachable)),
+        };
+        let mut status = storages::report(&storage, vec![seen], now());
+        storages::add_pending(
+            &mut status,
+            &storage,
+            &[patches::Seen {
+                machine,
+                verified: None,
+            }],
+            now(),
+        );
+        assert_eq!(status.conditions[0].reason, want);
+    }
+}
