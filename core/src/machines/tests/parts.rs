@@ -156,7 +156,7 @@ fn a_bad_correction_under_another_key_is_held_too() {
     );
     facts.machine.status = Some(sent(&facts).report.status);
     assert!(is_held(
-        &judged(sick(facts.machine, &wanted, &renamed)),
+        &judged(silent(judged(sick(facts.machine, &wanted, &wanted)), Some(&renamed))),
         "",
         &renamed
     ));
