@@ -34,7 +34,7 @@ enum Open {
     List,
 }
 
-/// Returns the text with the same lines, but only with keys, booleans, harmless comments, and the values of fields that are never secret.
+/// Returns the text with the same lines, but only with keys, booleans, and the values of fields that are never secret.
 pub(super) fn redacted(text: &str) -> String {
     // A typo may turn a part of a password into a key.
     let has_typo = Typos::of(text).first().is_some();
@@ -108,83 +108,28 @@ fn hide(text: &str) -> String {
     lines.collect::<Vec<_>>().join("\n")
 }
 
-/// Hides the comments that may have a former password: those in or beside a private field, and those that look like a credential or a setting.
+/// Hides every comment, because no rule can recognize a password in free text.
 fn hide_comments(text: &str) -> String {
-    let lines: Vec<&str> = text.split('\n').collect();
-    let is_comment = |line: &str| code_of(line).trim().is_empty();
-    // A block is one line of YAML, or all lines between two of them.
-    let mut blocks = lines
-        .chunk_by(|one, next| is_comment(one) && is_comment(next))
-        .peekable();
-    // The indentation of the private field that the last line of YAML belongs to.
-    let mut private: Option<usize> = None;
-    let mut shown = Vec::new();
-    while let Some(block) = blocks.next() {
-        let mut is_hidden = block
-            .iter()
-            .filter_map(|line| line.split_once('#'))
-            .any(|(_, comment)| may_be_secret(comment));
-        if let [line] = block
-            && !is_comment(line)
-        {
-            let indent = indent_of(line) + usize::from(line.trim_start().starts_with("- "));
-            private = private
-                .filter(|outer| *outer < indent)
-                .or(has_private_field(line).then_some(indent));
-        } else {
-            is_hidden |= blocks
-                .peek()
-                .is_some_and(|next| next.iter().copied().any(has_private_field));
-        }
-        shown.extend(block.iter().map(|line| match line.split_once('#') {
-            Some((code, _)) if is_hidden || private.is_some() => {
-                format!("{code}# {}", Concealed::HIDDEN)
-            }
-            Some(_) | None => (*line).to_owned(),
-        }));
-    }
-    shown.join("\n")
-}
-
-fn code_of(line: &str) -> &str {
-    line.split('#').next().unwrap_or(line)
-}
-
-fn has_private_field(line: &str) -> bool {
-    code_of(line)
-        .split([' ', ':', '{', ',', '"', '\''])
-        .any(Concealed::is_private_field)
-}
-
-fn may_be_secret(comment: &str) -> bool {
-    let first = comment.trim_start_matches('#').split_whitespace().next();
-    let is_setting =
-        first.is_some_and(|word| word == "-" || word.ends_with(':')) || comment.contains('=');
-    is_setting
-        || Concealed::is_private(comment)
-        || comment
-            .split([' ', ':', ',', '"'])
-            .any(Concealed::names_credential)
+    let lines = text.split('\n').map(|line| match line.split_once('#') {
+        Some((code, _)) => format!("{code}# {}", Concealed::HIDDEN),
+        None => line.to_owned(),
+    });
+    lines.collect::<Vec<_>>().join("\n")
 }
 
 #[cfg(test)]
 mod tests {
     #[test]
-    fn comments_and_kinds_are_shown_unless_they_may_be_secret() {
+    fn kinds_are_shown_and_comments_are_hidden() {
         for (text, is_shown) in [
-            ("a: b # for ZEBRA", true),
             ("a: {configuration: {apiVersion: ZEBRA/v1}}", true),
             ("pods: [{kind: ZEBRA}]", true),
-            ("password: a # was ZEBRA", false),
-            ("# was ZEBRA\ntoken: a", false),
-            ("env:\n  A: b # was ZEBRA", false),
-            ("token: a\n# was ZEBRA", false),
-            ("# ZEBRA\n# until May\napiUrl: a", false),
-            ("env:\n  A: b\nc: d # for ZEBRA", true),
-            ("# A: ZEBRA\na: b", false),
-            ("# content: |\n#   ZEBRA\na: b", false),
-            ("# see https://a.example.com/ZEBRA\na: b", false),
             ("labels: {psk: ZEBRA}", false),
+            ("# docker login -u bob -p ZEBRA\na: b", false),
+            ("a: b # for ZEBRA", false),
+            ("hostname: a # ZEBRA", false),
+            ("a: | # ZEBRA\n  b", false),
+            ("a: b\n#ZEBRA", false),
         ] {
             assert_eq!(super::redacted(text).contains("ZEBRA"), is_shown, "{text}");
         }

@@ -186,7 +186,7 @@ fn a_part_in_the_old_format_needs_the_version_of_its_image() {
 #[test]
 fn the_report_has_no_secrets() {
     for text in [
-        "machine:\n  # the password was hunter2\n  kubelet:\n    extraArgs: {image: hunter2, b: [\"hunter2\"]} # c: hunter2\n  env: {A: 'hunter2 # x'}\n",
+        "machine:\n  # docker login -u bob -p hunter2\n  kubelet:\n    extraArgs: {image: hunter2, b: [\"hunter2\"]} # c: hunter2\n  env: {A: 'hunter2 # x'}\n",
         "machine:\n  nodeLabels: {a: b}\n  files:\n    - content: |\n        hunter2: hunter2\n        # hunter2\n",
         "machine:\n  kubelet: {extraArgs: {token: a,hunter2}}\n",
         "machine:\n  kubelet:\n    token:hunter2: a\n",
@@ -197,7 +197,7 @@ fn the_report_has_no_secrets() {
         assert!(!format!("{report:?}").contains("hunter2"), "{report:?}");
     }
     let (_, report) = moved(&[file("a.yaml", BEFORE)], &options(&[]));
-    for line in ["+kind: KubeletConfig", "+    maxPods: (hidden) # not more"] {
+    for line in ["+kind: KubeletConfig", "+    maxPods: (hidden) # (hidden)"] {
         assert!(report.diff.contains(line), "{}", report.diff);
     }
 }
