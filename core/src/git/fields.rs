@@ -4,6 +4,7 @@
 //! `.` for the parent itself.
 
 use super::tools::{Tool, is_ichor};
+use crate::support::applied::LAST_APPLIED;
 use serde_json::{Map, Value};
 
 /// Removes the claims of Ichor's programs on the fields that a tool applies. Returns whether there were any.
@@ -37,9 +38,19 @@ pub fn outside_git(object: &Value) -> Vec<String> {
         .as_array()
         .into_iter()
         .flatten();
+    let applied = entries
+        .clone()
+        .find_map(|entry| applied_by_client(object, entry))
+        .unwrap_or_default();
     let claims = entries.map(|entry| (is_own(entry), &entry["fieldsV1"]));
     let mut found = Vec::new();
-    collect(object, "", &claims.collect::<Vec<_>>(), &mut found);
+    collect(
+        object,
+        &applied,
+        "",
+        &claims.collect::<Vec<_>>(),
+        &mut found,
+    );
     // Admission keeps the identity of a machine as it is, and the file of a patch always has its text.
     found.retain(|path| {
         (path.starts_with("/spec/") || path.starts_with("/metadata/labels"))
@@ -49,15 +60,35 @@ pub fn outside_git(object: &Value) -> Vec<String> {
     found
 }
 
-/// Each claim says whether it is Ichor's, and has its tree for this value.
-fn collect(value: &Value, path: &str, claims: &[(bool, &Value)], found: &mut Vec<String>) {
-    if !claims.iter().any(|(is_own, _)| *is_own) {
+/// Returns the file that the tool of this entry has applied on the client side, as Argo CD does by default. Such a tool owns only the fields
+/// whose values it has changed.
+fn applied_by_client(object: &Value, entry: &Value) -> Option<Value> {
+    let annotations = &entry["fieldsV1"]["f:metadata"]["f:annotations"];
+    if Tool::of_manager(manager(entry)).is_none()
+        || annotations[format!("f:{LAST_APPLIED}")].is_null()
+    {
+        return None;
+    }
+    serde_json::from_str(object["metadata"]["annotations"][LAST_APPLIED].as_str()?).ok()
+}
+
+/// Each claim says whether it is Ichor's, and has its tree for this value. `applied` is the same place in the file of [`applied_by_client`].
+fn collect(
+    value: &Value,
+    applied: &Value,
+    path: &str,
+    claims: &[(bool, &Value)],
+    found: &mut Vec<String>,
+) {
+    // Client-side apply merges maps, and replaces whole lists.
+    let is_replaced = !applied.is_null() && !applied.is_object();
+    if is_replaced || !claims.iter().any(|(is_own, _)| *is_own) {
         return;
     }
-    if claims.iter().all(|(is_own, _)| *is_own) {
+    if applied.is_null() && claims.iter().all(|(is_own, _)| *is_own) {
         return found.push(path.to_owned());
     }
-    let mut visit = |name: String, child: &Value, names_it: &dyn Fn(&str) -> bool| {
+    let mut visit = |name: &str, child: &Value, names_it: &dyn Fn(&str) -> bool| {
         let below = claims.iter().filter_map(|(is_own, tree)| {
             Some((
                 *is_own,
@@ -66,22 +97,21 @@ fn collect(value: &Value, path: &str, claims: &[(bool, &Value)], found: &mut Vec
         });
         collect(
             child,
-            &format!("{path}/{name}"),
+            &applied[name],
+            &format!("{path}/{}", name.replace('~', "~0").replace('/', "~1")),
             &below.collect::<Vec<_>>(),
             found,
         );
     };
     for (name, field) in value.as_object().into_iter().flatten() {
-        visit(name.replace('~', "~0").replace('/', "~1"), field, &|key| {
-            key.strip_prefix("f:") == Some(name)
-        });
+        visit(name, field, &|key| key.strip_prefix("f:") == Some(name));
     }
     for (index, item) in value
         .as_array()
         .into_iter()
         .flat_map(|items| items.iter().enumerate().rev())
     {
-        visit(index.to_string(), item, &|key| names_item(key, item));
+        visit(&index.to_string(), item, &|key| names_item(key, item));
     }
 }
 

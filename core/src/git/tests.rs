@@ -1,6 +1,7 @@
 use super::pruned::Folder;
 use super::quiet::Burst;
 use super::*;
+use crate::support::applied::LAST_APPLIED;
 use ichor_crds::TalosCluster;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};
@@ -157,6 +158,25 @@ fn fields_outside_git_are_listed_from_the_last_item_to_the_first() {
             "/spec/volumes/1"
         ]
     );
+}
+
+#[test]
+fn fields_that_a_tool_applies_on_the_client_side_are_in_git() {
+    let spec = json!({"drain": {"force": true, "timeout": "1m"}, "endpoint": "a", "names": ["a"]});
+    let own = json!({"f:drain": {"f:force": {}, "f:timeout": {}}, "f:endpoint": {}, "f:names": {r#"v:"a""#: {}}});
+    let partial = json!({"drain": {"timeout": "1m"}, "endpoint": "b", "names": []});
+    let key = format!("f:{LAST_APPLIED}");
+    let claims = json!({"f:metadata": {"f:annotations": {key: {}}}, "f:spec": {}});
+    for (manager, file, want) in [
+        ("argocd-controller", &spec, ""),
+        ("argocd-controller", &partial, "/spec/drain/force"),
+        ("kubectl", &spec, "/spec/drain /spec/endpoint /spec/names"),
+    ] {
+        let text = json!({"spec": file}).to_string();
+        let entries = json!([entry("ichor-cli", "Update", &own), {"manager": manager, "operation": "Update", "fieldsV1": claims}]);
+        let object = json!({"metadata": {"annotations": {LAST_APPLIED: text}, "managedFields": entries}, "spec": spec});
+        assert_eq!(fields::outside_git(&object).join(" "), want, "{manager}");
+    }
 }
 
 #[test]
