@@ -17,32 +17,41 @@ type check struct{ Kind, InProgress, Failed, Current string }
 
 // printHealth prints a line for each object: its kind, and the verdicts of Flux and of Argo CD.
 func printHealth(folder string, objects []map[string]any) error {
-	var kustomization struct {
-		Spec struct{ HealthCheckExprs []check }
-	}
-	if err := readLast(filepath.Join(folder, "flux/prod.yaml"), &kustomization); err != nil {
-		return err
-	}
-	var settings struct{ Data map[string]string }
-	if err := readLast(filepath.Join(folder, "argocd/health.yaml"), &settings); err != nil {
-		return err
-	}
-	var scripts map[string]map[string]string
-	if err := yaml.Unmarshal([]byte(settings.Data["resource.customizations"]), &scripts); err != nil {
+	checks, script, err := readChecks(folder)
+	if err != nil {
 		return err
 	}
 	for _, object := range objects {
-		flux, err := fluxHealth(kustomization.Spec.HealthCheckExprs, object)
+		flux, err := fluxHealth(checks, object)
 		if err != nil {
 			return err
 		}
-		argo, err := argoHealth(scripts["ichor.maesh.dev/*"]["health.lua"], object)
+		argo, _, err := argoHealth(script, object)
 		if err != nil {
 			return err
 		}
 		fmt.Println(object["kind"], flux, argo)
 	}
 	return nil
+}
+
+// readChecks returns the expressions for Flux and the script for Argo CD.
+func readChecks(folder string) ([]check, string, error) {
+	var kustomization struct {
+		Spec struct{ HealthCheckExprs []check }
+	}
+	if err := readLast(filepath.Join(folder, "flux/prod.yaml"), &kustomization); err != nil {
+		return nil, "", err
+	}
+	var settings struct{ Data map[string]string }
+	if err := readLast(filepath.Join(folder, "argocd/health.yaml"), &settings); err != nil {
+		return nil, "", err
+	}
+	var scripts map[string]map[string]string
+	if err := yaml.Unmarshal([]byte(settings.Data["resource.customizations"]), &scripts); err != nil {
+		return nil, "", err
+	}
+	return kustomization.Spec.HealthCheckExprs, scripts["ichor.maesh.dev/*"]["health.lua"], nil
 }
 
 // readLast decodes the last document of a file.
@@ -91,15 +100,17 @@ func evaluate(expression string, object map[string]any) (bool, error) {
 	return err == nil && result.Value() == true, err
 }
 
-func argoHealth(script string, object map[string]any) (string, error) {
+// argoHealth returns the status and the message. It uses the interpreter of Argo CD, without the libraries that Argo CD withholds.
+func argoHealth(script string, object map[string]any) (string, string, error) {
 	state := lua.NewState(lua.Options{SkipOpenLibs: true})
 	defer state.Close()
 	lua.OpenBase(state)
 	state.SetGlobal("obj", toLua(state, object))
 	if err := state.DoString(script); err != nil {
-		return "", err
+		return "", "", err
 	}
-	return state.GetField(state.Get(-1), "status").String(), nil
+	result := state.Get(-1)
+	return state.GetField(result, "status").String(), state.GetField(result, "message").String(), nil
 }
 
 func toLua(state *lua.LState, value any) lua.LValue {

@@ -20,7 +20,7 @@ const gap = time.Second
 
 // A commit replaces the objects of a folder.
 type commit struct {
-	// Argo selects the order, the field manager and the annotations of Argo CD.
+	// Argo selects the field manager, the annotations and the default order of Argo CD. With PruneLast, its order is that of Flux.
 	Argo     bool
 	Force    bool
 	Old, New []*unstructured.Unstructured

@@ -1,14 +1,11 @@
 package chart
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"regexp"
-	"strings"
 	"testing"
-
-	lua "github.com/yuin/gopher-lua"
-	"sigs.k8s.io/yaml"
 )
 
 // The examples install this version of the chart, with values that it accepts.
@@ -31,45 +28,18 @@ func TestGitOpsExamplesFitTheChart(t *testing.T) {
 	}
 }
 
-// Runs the script with the interpreter of Argo CD, and without the libraries that it withholds.
-func TestHealthCheckOfArgoCD(t *testing.T) {
+// These settings keep half of a commit from the machines, and let a revert through [whole-commits].
+func TestArgoCDPrunesLastAndRetriesTheNewestCommit(t *testing.T) {
 	t.Parallel()
-	var patch, customizations object
-	if err := yaml.Unmarshal(file(t, "manifests/gitops/argocd/health.yaml"), &patch); err != nil {
-		t.Fatal(err)
-	}
-	if err := yaml.Unmarshal([]byte(patch.at("data", "resource.customizations").(string)), &customizations); err != nil {
-		t.Fatal(err)
-	}
-	script := customizations.at("ichor.maesh.dev/*", "health.lua").(string)
-	status := func(generation string, conditions ...string) string {
-		var all []string
-		for _, condition := range conditions {
-			kind, holds, _ := strings.Cut(condition, "=")
-			all = append(all, `{type = "`+kind+`", status = "`+holds+`", reason = "Why", message = "text"}`)
-		}
-		return "status = {observedGeneration = " + generation + ", conditions = {" + strings.Join(all, ", ") + "}}"
-	}
-	for fields, want := range map[string]string{
-		"":                        "Progressing Ichor has not",
-		status("1", "Ready=True"): "Progressing Ichor has not",
-		status("2", "Ready=True"): "Healthy Why: text",
-		status("2", "Ready=False", "Reconciling=True"):               "Progressing Why: text",
-		status("2", "Ready=False", "Stalled=True"):                   "Degraded Why: text",
-		status("2", "Ready=False", "Stalled=True", "Paused=True"):    "Suspended",
-		status("2", "Ready=False") + ", spec = {paused = true}":      "Suspended",
-		status("2", "Complete=True"):                                 "Healthy",
-		status("2", "Complete=False", "Failed=True", "Stalled=True"): "Degraded",
+	argo := objects(t, string(file(t, "manifests/gitops/argocd/applications.yaml")))["Application talos-prod"]
+	for _, row := range [][2]any{
+		{argo.at("spec", "source", "directory", "recurse"), "true"},
+		{argo.at("spec", "syncPolicy", "retry", "refresh"), "true"},
+		{argo.at("spec", "syncPolicy", "retry", "backoff"), "map[duration:5s factor:1]"},
+		{argo.at("spec", "syncPolicy", "syncOptions"), "[ServerSideApply=true PruneLast=true ApplyOutOfSyncOnly=true PrunePropagationPolicy=background]"},
 	} {
-		state := lua.NewState(lua.Options{SkipOpenLibs: true})
-		lua.OpenBase(state)
-		if err := state.DoString("obj = {metadata = {generation = 2}, spec = {}, " + fields + "}\n" + script); err != nil {
-			t.Fatal(err)
+		if fmt.Sprint(row[0]) != row[1] {
+			t.Errorf("got %v, want %v", row[0], row[1])
 		}
-		result := state.Get(-1)
-		if got := state.GetField(result, "status").String() + " " + state.GetField(result, "message").String(); !strings.HasPrefix(got, want) {
-			t.Errorf("%s: %s", fields, got)
-		}
-		state.Close()
 	}
 }
