@@ -3,6 +3,7 @@
 
 mod installer;
 mod render;
+mod roles;
 mod secret;
 #[cfg(test)]
 mod tests;

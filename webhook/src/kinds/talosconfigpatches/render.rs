@@ -1,6 +1,7 @@
 //! Judges a patch by the configurations of the machines that it targets. Without any, it is judged by machines that may
 //! come [declare-in-any-order].
 
+use super::roles::Roles;
 use super::{Snapshot, text_field, trial};
 use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
@@ -99,12 +100,12 @@ fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Op
         return Some(cluster.judge([&old, &new], machines));
     }
     let roles = [MachineRole::ControlPlane, MachineRole::Worker].into_iter();
-    let roles = roles.filter(|role| {
-        target
-            .and_then(|it| it.role)
-            .is_none_or(|only| only == *role)
-    });
+    let targeted = Roles::of(spec, &findings.sources);
+    let roles = roles.filter(|role| targeted.may_be(*role));
     let verdicts = roles.filter_map(|role| judge_future(&cluster, [&old, &new], target, role));
+    if targeted == Roles::Unknown {
+        return verdicts.min_by_key(|verdict| verdict.refusals.len());
+    }
     verdicts.reduce(|mut all, other| {
         all.skipped.retain(|it| other.skipped.contains(it));
         all.merge(other);

@@ -2,6 +2,7 @@
 //! accepted CA, token, cluster ID or secret, encryption secret or service account key [patches-keep-trust], nor
 //! contradict the specs of Ichor [patches-keep-specs].
 
+use super::roles::Roles;
 use super::text_field;
 use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
@@ -53,6 +54,9 @@ struct Candidate<'a> {
     circumstances: Circumstances<'a>,
     /// The role of the targeted machines; `None` for both.
     role: Option<MachineRole>,
+    /// The roles for which a rejection by Talos counts. All else is tested for each role that the target allows, because a
+    /// listed machine may return in another role, and the controller does not repeat every rule.
+    roles: Roles,
     /// The patches that a targeted machine may get before this one, in their order. Few trials require to parse them.
     earlier: Vec<(&'a TalosConfigPatchSpec, OnceCell<Option<Patch>>)>,
 }
@@ -73,6 +77,7 @@ impl<'a> Candidate<'a> {
                 may_read_bundle: true,
             },
             role: role_of(spec),
+            roles: Roles::Both,
             earlier: Vec::new(),
         }
     }
@@ -106,6 +111,7 @@ impl<'a> Candidate<'a> {
         let cluster = findings.cluster.as_ref().and_then(ClusterLookup::found);
         let mut candidate = Self::read(spec, allowed, cluster.map(|it| &it.spec));
         candidate.earlier = earlier.collect();
+        candidate.roles = Roles::of(spec, &findings.sources);
         candidate.circumstances.has_hostname = spec.only_machine().is_some_and(|name| {
             let mut machines = findings.sources.machines.iter();
             machines
@@ -149,7 +155,7 @@ pub(super) fn patch<'a>(
     for contract in contracts.iter().copied().rev() {
         let (defects, trials) = new_defects(contract, &new, old.as_ref());
         if defects.is_empty() {
-            findings.notes.get_or_init(|| Notes::of(&trials));
+            findings.notes.get_or_init(|| Notes::of(&trials, new.roles));
             return Ok(Some(contract));
         }
         reasons.get_or_insert(defects);
@@ -167,9 +173,13 @@ pub(super) fn patch<'a>(
 }
 
 impl Notes {
-    fn of(trials: &Trials) -> Self {
+    fn of(trials: &Trials, roles: Roles) -> Self {
         let mut fields = trials.iter().flat_map(|(_, trial)| &trial.protected);
-        let worker = trials.iter().find(|(role, _)| *role == WORKER);
+        let worker = if roles.may_be(MachineRole::Worker) {
+            trials.iter().find(|(role, _)| *role == WORKER)
+        } else {
+            None
+        };
         Self {
             grants_api_access: fields.any(|it| it.is_api_access()),
             worker_taint: worker.and_then(|(_, trial)| trial.node.taints.first().cloned()),
@@ -253,7 +263,7 @@ fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Trials) {
         Ok(patch) => patch,
         Err(error) => return (vec![Defect::Unreadable(error.clone())], Vec::new()),
     };
-    let (mut defects, mut trials) = (Vec::new(), Vec::new());
+    let mut results = Vec::new();
     for (name, role) in ROLES {
         if candidate.role.is_some_and(|only| only != role) {
             continue;
@@ -263,7 +273,19 @@ fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Trials) {
         let Some(result) = patch.try_after(candidate.earlier(role), contract, control_plane) else {
             return (vec![Defect::NoSample(contract.to_owned())], Vec::new());
         };
-        let trial = match result {
+        results.push((name, role, result));
+    }
+    let may_fit = candidate.roles == Roles::Unknown
+        && results.iter().any(|(.., result)| {
+            result
+                .as_ref()
+                .is_ok_and(|trial| trial.rejections.is_empty())
+        });
+    let mut defects = Vec::new();
+    let mut trials = Vec::new();
+    for (name, role, result) in results {
+        let control_plane = role == MachineRole::ControlPlane;
+        let mut trial = match result {
             Ok(trial) => trial,
             Err(error) => {
                 let text = format!("contract {contract}: {error}");
@@ -271,6 +293,9 @@ fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Trials) {
                 continue;
             }
         };
+        if may_fit || !candidate.roles.may_be(role) {
+            trial.rejections.clear();
+        }
         let forbidden = trial.forbidden(&candidate.circumstances);
         // A forbidden field may not be set at all, so the message does not suggest a document for it.
         let rejections = trial.rejections.iter().filter(|it| match it {
@@ -279,7 +304,7 @@ fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Trials) {
             }
             Rejection::ControlPlaneOnly { .. } => true,
         });
-        let rejections = rejections.map(|it| format!("contract {contract}: {it}"));
+        let rejections = rejections.map(|rejection| describe(contract, rejection));
         for text in rejections.chain(trial.node.problems(control_plane)) {
             let defect = Defect::Rejected(text);
             if !defects.contains(&defect) {
@@ -290,6 +315,17 @@ fn trial(contract: &str, candidate: &Candidate<'_>) -> (Vec<Defect>, Trials) {
         trials.push((name, trial));
     }
     (defects, trials)
+}
+
+/// Flux tests each object of a commit before it stores any, so a removal in another patch comes too late.
+fn describe(contract: &str, rejection: &Rejection) -> String {
+    let advice = match rejection {
+        Rejection::Both {
+            documented: false, ..
+        } => ". If the same commit removes it in another patch, put both edits into one patch",
+        Rejection::Both { .. } | Rejection::ControlPlaneOnly { .. } => "",
+    };
+    format!("contract {contract}: {rejection}{advice}")
 }
 
 /// Warns that machines wait for the cluster to get the contract of the patch [contract-with-patches].

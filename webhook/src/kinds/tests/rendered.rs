@@ -328,3 +328,27 @@ async fn a_patch_may_name_one_machine_and_repeat_the_networks() {
         check(&create(stub("v1.13", &[]), &patch("p", &text)).await, want);
     }
 }
+
+/// [declare-in-any-order]
+#[tokio::test]
+async fn a_patch_for_listed_machines_must_fit_their_roles() {
+    let scheduler = document("KubeSchedulerConfig", "extraArgs: {v: '5'}");
+    let stored = [machine(CP, "cp-1"), worker("10.5.0.7/24", &json!([]))];
+    #[rustfmt::skip]
+    let cases = [
+        (vec![CP], scheduler.as_str(), ""),
+        (vec![OTHER], scheduler.as_str(), ""),
+        (vec![CP, NEW], scheduler.as_str(), "on a worker"),
+        (vec![OTHER, NEW], scheduler.as_str(), "on a worker"),
+        (vec![OTHER], "machine: {kubelet: {}}", "use only the document"),
+        (vec![OTHER], "machine: {files: [{op: create, path: /opt/a}]}", "is outside /var"),
+        (vec![OTHER], "machine: {token: x}", "remove machine.token"),
+    ];
+    for (machines, text, want) in cases {
+        let new = with(
+            patch("p", text),
+            &[("/spec/target", json!({"machines": machines}))],
+        );
+        create(stub("v1.14", &stored), &new).await.check(want);
+    }
+}
