@@ -1,7 +1,8 @@
 //! Does to the old objects what a tool and the API server would do with a commit.
 
 use super::Report;
-use super::state::{CLUSTER, MACHINE, Objects, State, called, cluster_of};
+use super::state::{CLUSTER, MACHINE, Objects, PATCH, State, called, cluster_of};
+use super::warnings::{Edited, Warnings};
 use ichor_core::git::tools::{TOOLS, Tool};
 use ichor_core::support::schema::{Mistake, Schemas};
 use ichor_core::support::text::listed;
@@ -18,12 +19,13 @@ pub(super) async fn apply(
     new: &State,
     schemas: &mut Schemas,
     settings: &Settings,
+    warnings: &mut Warnings,
     report: &mut Report,
 ) -> Objects {
     let mut applied = old.objects.clone();
     let mut edited = Vec::new();
     // Flux tests each object before it applies the first one.
-    let admission = DryRun::new(settings.clone(), old.objects.values());
+    let before = DryRun::new(settings.clone(), old.objects.values());
     for (key, file) in &new.objects {
         let stored = old.objects.get(key).unwrap_or(&Value::Null);
         if ["spec", "metadata"]
@@ -39,13 +41,18 @@ pub(super) async fn apply(
             ));
         }
         let mut object = merged(file, stored);
-        let answer = admission.admit(stored, &mut object).await;
+        let answer = before.admit(stored, &mut object).await;
+        let alone = answer.as_ref().ok().cloned();
         let mistakes = answer
             .err()
             .unwrap_or_else(|| schemas.check_update(stored, &object));
         refuse(report, file, &mistakes);
         if object["spec"] != stored["spec"] {
-            edited.push((stored, file));
+            edited.push(Edited {
+                stored,
+                file,
+                alone,
+            });
         }
         applied.insert(key.clone(), object);
     }
@@ -62,20 +69,18 @@ pub(super) async fn apply(
             );
         }
     }
+    let admission = DryRun::new(settings.clone(), applied.values());
     if !report.refused.is_empty() {
+        explain_order(&admission, &edited, report).await;
         return applied;
     }
     // Two new objects may conflict with each other.
-    let admission = DryRun::new(settings.clone(), applied.values());
-    for (stored, file) in edited {
+    for edit in &edited {
+        let Edited { stored, file, .. } = *edit;
         match admission.admit(stored, &mut merged(file, stored)).await {
             // Admission has no Secrets here, so it misses each.
             Ok(_) if file["spec"]["secretRef"].is_object() => {}
-            Ok(warnings) => report.warnings.extend(
-                warnings
-                    .iter()
-                    .map(|text| format!("{}: {text}", called(file))),
-            ),
+            Ok(texts) => warnings.add(edit, &texts, &before, &pruned).await,
             Err(mistakes) => refuse(report, file, &mistakes),
         }
     }
@@ -86,6 +91,22 @@ pub(super) async fn apply(
         }
     }
     applied
+}
+
+/// Names the refused patches that `admission` accepts among the new objects.
+async fn explain_order(admission: &DryRun, edited: &[Edited<'_>], report: &mut Report) {
+    for edit in edited {
+        if edit.alone.is_some() || edit.file["kind"] != PATCH {
+            continue;
+        }
+        let mut object = merged(edit.file, edit.stored);
+        if admission.admit(edit.stored, &mut object).await.is_ok() {
+            report.notes.insert(format!(
+                "{} is valid only after another edit of this commit, but admission checks it against the stored objects. Put both edits into one patch, or commit the other edit first",
+                called(edit.file)
+            ));
+        }
+    }
 }
 
 /// Removes the objects that the tool would delete, and returns them. Names those that the files lack, unless the commit itself shows that.

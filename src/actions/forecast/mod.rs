@@ -9,6 +9,7 @@ mod state;
 #[cfg(test)]
 mod tests;
 mod text;
+mod warnings;
 
 pub use state::State;
 pub use text::{markdown, text};
@@ -29,7 +30,7 @@ pub struct Report {
     pub refused: BTreeSet<String>,
     /// The edits whose effect is not known, and that concern no single cluster.
     pub unknown: BTreeSet<String>,
-    /// The warnings of admission.
+    /// The warnings of admission that the commit adds.
     pub warnings: BTreeSet<String>,
     /// What the files lack, and what was not read as Flux reads it.
     pub notes: BTreeSet<String>,
@@ -86,6 +87,14 @@ pub async fn forecast(
                 .insert(format!("the effect of {name}; see the notes"));
         }
     }
+    // Stored objects do not tell which files have changed, so each disputed one counts.
+    report
+        .unknown
+        .extend(new.disputes.changed_since(&old.disputes));
+    if new.disputes.needs_recursion {
+        let text = "subfolders are applied, which under Argo CD requires directory.recurse: true";
+        report.assumptions.push(text.to_owned());
+    }
     for request in &new.requests {
         if !old.requests.iter().any(|known| {
             state::key(known) == state::key(request) && known["spec"] == request["spec"]
@@ -96,9 +105,11 @@ pub async fn forecast(
             ));
         }
     }
-    let applied = apply::apply(&old, &new, schemas, settings, &mut report).await;
+    let mut warnings = warnings::Warnings::default();
+    let applied = apply::apply(&old, &new, schemas, settings, &mut warnings, &mut report).await;
     if report.refused.is_empty() {
         sides::compare(&old, &new, &applied, &mut report)?;
     }
+    warnings.report(&mut report);
     Ok(report)
 }

@@ -3,7 +3,9 @@
 use super::Report;
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::of_kind;
-use crate::actions::validate::{Source, load_objects, secrets_in};
+use crate::actions::validate::{
+    Disputes, Source, load_objects, read_as_flux, secret_names, secrets_in,
+};
 use anyhow::{Result, ensure};
 use ichor_core::config::patch_text::contract_of;
 use ichor_core::forecast::running_status;
@@ -15,6 +17,7 @@ use kube::api::{ApiResource, DynamicObject, ListParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::PathBuf;
 
 pub(super) const CLUSTER: &str = "TalosCluster";
 pub(super) const MACHINE: &str = "TalosMachine";
@@ -35,16 +38,29 @@ pub struct State {
     pub(super) requests: Vec<Value>,
     /// See [`Loaded::opaque`](crate::actions::validate::Loaded::opaque).
     pub(super) opaque: BTreeMap<String, String>,
+    pub(super) disputes: Disputes,
     pub(super) notes: Vec<String>,
     /// Whether it comes from an API server.
     pub(super) is_stored: bool,
     /// Whether it may be all that a tool applies. Single files are only a part of that.
-    pub is_whole: bool,
+    pub(super) is_whole: bool,
 }
 
 impl State {
     /// Reads the files that a tool would apply.
-    pub fn of_files(sources: &[Source], schemas: &mut Schemas, namespace: &str) -> Result<Self> {
+    pub fn of_paths(paths: &[PathBuf], schemas: &mut Schemas, namespace: &str) -> Result<Self> {
+        let mut state = Self::of_files(&read_as_flux(paths)?, schemas, namespace)?;
+        let secrets: Vec<&str> = state.objects.values().flat_map(secret_names).collect();
+        state.disputes = Disputes::of(paths, namespace, &secrets)?;
+        state.is_whole = paths.iter().any(|path| !path.is_file());
+        Ok(state)
+    }
+
+    pub(super) fn of_files(
+        sources: &[Source],
+        schemas: &mut Schemas,
+        namespace: &str,
+    ) -> Result<Self> {
         let loaded = load_objects(schemas, sources, namespace)?;
         for object in &loaded.objects {
             let own = &object["metadata"]["namespace"];

@@ -1,8 +1,9 @@
 //! Finds and reads the files to check.
 
-use super::kustomization::Selection;
+use super::kustomization::CommonMetadata;
 use super::paths::{canonical, has_objects, is_hidden};
 use super::report::{Problem, Severity};
+use super::selection::Selection;
 use super::skipped;
 use crate::runtime::file::{input_bytes, is_standard_input, name};
 use anyhow::{Context as _, Result, ensure};
@@ -28,6 +29,20 @@ pub struct Source {
     pub text: Result<String, Problem>,
     /// Whether a kustomization leaves it out. It is then only searched for keys.
     pub is_unlisted: bool,
+    /// What kustomizations set on its objects.
+    pub(super) metadata: CommonMetadata,
+}
+
+impl Source {
+    /// Creates a file that no kustomization affects.
+    pub fn new(name: String, text: Result<String, Problem>) -> Self {
+        Self {
+            name,
+            text,
+            is_unlisted: false,
+            metadata: CommonMetadata::default(),
+        }
+    }
 }
 
 /// Like [`read_as_flux`], but ignores kustomizations that list no object of Ichor, as at the root of a repository.
@@ -57,11 +72,12 @@ pub fn read_as_flux(paths: &[PathBuf]) -> Result<Vec<Source>> {
         let text = read_text(path).with_context(|| format!("reading {}", name(path)))?;
         sources.push(Source {
             is_unlisted: !selection.has(path),
+            metadata: selection.metadata(path).cloned().unwrap_or_default(),
             ..source(path, text)
         });
     }
-    for (path, note) in selection.notes {
-        sources.push(source(&path, Err(Problem::new(Severity::Note, 1, note))));
+    for (path, problem) in selection.notes.into_iter().chain(selection.warnings) {
+        sources.push(source(&path, Err(problem)));
     }
     sources.extend(others.iter().filter_map(|it| inspect_other(it, &seen)));
     Ok(sources)
@@ -149,12 +165,7 @@ fn walk(folder: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
 }
 
 fn source(path: &Path, text: Result<String, Problem>) -> Source {
-    let name = name(path.strip_prefix(".").unwrap_or(path));
-    Source {
-        name,
-        text,
-        is_unlisted: false,
-    }
+    Source::new(name(path.strip_prefix(".").unwrap_or(path)), text)
 }
 
 /// A file that cannot be decoded is an error only if it may have objects of Ichor.

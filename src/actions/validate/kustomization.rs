@@ -1,148 +1,247 @@
-//! Finds the files of a folder that Flux applies. Only a plain list of local `resources` is followed, because all else needs kustomize itself.
+//! Reads one kustomization. Only local `resources`, labels and annotations are followed, because all else needs kustomize itself.
 
 use super::document;
-use super::paths::{canonical, has_extension, has_objects, is_hidden};
-use crate::runtime::file::{self, name};
-use ichor_crds::GROUP;
-use serde_json::Value;
+use super::paths::{canonical, mentions};
+use crate::runtime::file;
+use ichor_crds::text::quoted;
+use serde_json::{Map, Value};
 use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 
 const NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
-/// The fields that change no machine.
-const PLAIN: [&str; 5] = ["apiVersion", "kind", "metadata", "namespace", "resources"];
+/// The fields that are followed, or that change no machine.
+const PLAIN: &str = "apiVersion buildMetadata commonAnnotations commonLabels kind labels metadata namespace resources sortOptions";
+/// The other fields that kustomize knows, in any letter case (`api/types/kustomization.go`).
+const OTHERS: &str = "bases components configMapGenerator configurations crds generatorOptions generators helmChartInflationGenerator \
+    helmCharts helmGlobals imageTags images namePrefix nameSuffix openapi patches patchesJson6902 patchesStrategicMerge replacements \
+    replicas secretGenerator transformers validators vars";
 /// Such an object applies a folder that no list names.
 const FLUX_KUSTOMIZATION: &str = "kustomize.toolkit.fluxcd.io/v";
 
-/// What the kustomizations of some folders select.
-#[derive(Default)]
-pub struct Selection {
-    /// The selected files, by their canonical paths.
-    files: BTreeMap<PathBuf, PathBuf>,
-    folders: HashSet<PathBuf>,
-    /// The kustomizations that are not followed, each with a note.
-    pub notes: Vec<(PathBuf, String)>,
+/// A kustomization that is followed.
+pub(super) struct Kustomization {
+    pub(super) resources: Vec<PathBuf>,
+    pub(super) metadata: CommonMetadata,
+    /// Whether it sets nothing. Kustomize refuses that, but Flux excuses it in the folder that it applies.
+    pub(super) is_empty: bool,
 }
 
-impl Selection {
-    /// Selects these files, and those in these folders.
-    pub fn of(paths: &[PathBuf]) -> std::io::Result<Self> {
-        let mut selection = Self::default();
-        for path in paths {
-            selection.add(path, true)?;
-        }
-        Ok(selection)
+/// Why a kustomization is not followed.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum Obstacle {
+    #[error("this kustomization does not build, because {0}")]
+    Broken(String),
+    #[error("this kustomization {0}")]
+    NeedsKustomize(String),
+}
+
+/// What kustomizations set on all their objects.
+#[derive(Clone, Debug, Default)]
+pub struct CommonMetadata {
+    pub(super) namespace: Option<String>,
+    labels: Map<String, Value>,
+    annotations: Map<String, Value>,
+}
+
+impl CommonMetadata {
+    /// Adds the values of an outer kustomization, which take precedence.
+    pub(super) fn within(mut self, outer: &Self) -> Self {
+        self.namespace = outer.namespace.clone().or(self.namespace);
+        self.labels.extend(outer.labels.clone());
+        self.annotations.extend(outer.annotations.clone());
+        self
     }
 
-    /// Whether a file is selected.
-    pub fn has(&self, path: &Path) -> bool {
-        self.files.contains_key(&canonical(path))
-    }
-
-    /// Returns the selected files that `found` lacks. A list may name any file, also outside its folder.
-    pub fn beyond(&self, found: &[PathBuf]) -> Vec<PathBuf> {
-        let known: HashSet<PathBuf> = found.iter().map(|path| canonical(path)).collect();
-        let missing = self.files.iter().filter(|(real, _)| !known.contains(*real));
-        missing.map(|(_, path)| path.clone()).collect()
-    }
-
-    /// `is_named` says that the user has named this path, or a path whose lists lead to it.
-    fn add(&mut self, path: &Path, is_named: bool) -> std::io::Result<()> {
-        if !path.is_dir() {
-            self.files.insert(canonical(path), path.to_owned());
-            return Ok(());
-        }
-        if !self.folders.insert(canonical(path)) {
-            return Ok(());
-        }
-        let Some(kustomization) = find(path) else {
-            return self.add_entries(path);
+    /// Sets the labels and annotations. The namespace is not set, because the `targetNamespace` of Flux may replace it again.
+    pub(super) fn set_on(&self, object: &mut Value) {
+        let Some(Value::Object(metadata)) = object.get_mut("metadata") else {
+            return;
         };
-        match resources(path, &kustomization) {
-            Ok(resources) => resources
-                .iter()
-                .try_for_each(|resource| self.add(resource, is_named)),
-            Err(why) => {
-                self.add_entries(path)?;
-                // A repository has many kustomizations of other projects.
-                if is_named
-                    || self
-                        .files
-                        .values()
-                        .any(|file| file.starts_with(path) && mentions(file, GROUP))
-                {
-                    let note = format!(
-                        "this kustomization {why}. The folder is read without it. To read what Flux applies, pipe kubectl kustomize {} to the command, with the path -",
-                        name(path)
-                    );
-                    self.notes.push((kustomization, note));
-                }
-                Ok(())
+        for (field, pairs) in [("labels", &self.labels), ("annotations", &self.annotations)] {
+            if !pairs.is_empty()
+                && let Value::Object(own) =
+                    metadata.entry(field).or_insert(Value::Object(Map::new()))
+            {
+                own.extend(pairs.clone());
             }
         }
     }
+}
 
-    fn add_entries(&mut self, folder: &Path) -> std::io::Result<()> {
-        for entry in folder.read_dir()? {
-            let path = entry?.path();
-            if has_objects(&path) || (path.is_dir() && !path.is_symlink() && !is_hidden(&path)) {
-                self.add(&path, false)?;
+/// Returns the kustomization of a folder.
+pub(super) fn find(folder: &Path) -> Option<PathBuf> {
+    all_in(folder).into_iter().next()
+}
+
+pub(super) fn is_kustomization(path: &Path) -> bool {
+    NAMES.iter().any(|name| path.ends_with(name))
+}
+
+/// Reads the kustomization in this file.
+pub(super) fn read(path: &Path) -> Result<Kustomization, Obstacle> {
+    let folder = path.parent().unwrap_or(path);
+    let content = parse(path).map_err(Obstacle::Broken)?;
+    check(folder, &content).map_err(Obstacle::Broken)?;
+    let unfollowed = |why: &str| Err(Obstacle::NeedsKustomize(why.to_owned()));
+    let mut is_empty = true;
+    for (field, value) in pairs(&content) {
+        if value.is_null() {
+            continue;
+        }
+        if !PLAIN.split(' ').any(|plain| plain == field) {
+            return unfollowed(&format!("has the field {}", quoted(&field, 32)));
+        }
+        is_empty &= field == "apiVersion" || field == "kind";
+    }
+    let mut labels = Map::new();
+    for entry in items(&content["labels"]) {
+        if !entry["fields"].is_null() {
+            return unfollowed("writes labels to other fields");
+        }
+        labels.extend(pairs(&entry["pairs"]));
+    }
+    labels.extend(pairs(&content["commonLabels"]));
+    let mut resources = Vec::new();
+    for entry in texts(&content["resources"]) {
+        let resource = folder.join(entry);
+        if !resource.exists() {
+            return unfollowed("has a resource that is no local file or kustomization");
+        }
+        if mentions(&resource, FLUX_KUSTOMIZATION) {
+            return unfollowed("lists a Kustomization of Flux");
+        }
+        resources.push(resource);
+    }
+    let metadata = CommonMetadata {
+        namespace: content["namespace"].as_str().map(str::to_owned),
+        labels,
+        annotations: pairs(&content["commonAnnotations"]),
+    };
+    Ok(Kustomization {
+        resources,
+        metadata,
+        is_empty,
+    })
+}
+
+/// Returns the local files that a kustomization names in any field, also through other kustomizations.
+pub(super) fn named_files(kustomization: &Path) -> Vec<PathBuf> {
+    let mut found = BTreeMap::new();
+    let mut pending = vec![kustomization.to_owned()];
+    while let Some(path) = pending.pop() {
+        if !path.is_file() || found.contains_key(&canonical(&path)) {
+            continue;
+        }
+        if is_kustomization(&path)
+            && let Ok(content) = parse(&path)
+        {
+            let entries = texts(&content).into_iter().map(without_key);
+            for entry in entries.filter(|entry| Path::new(entry).is_relative()) {
+                let named = path.with_file_name(entry);
+                pending.push(find(&named).unwrap_or(named));
             }
         }
-        Ok(())
+        found.insert(canonical(&path), path);
     }
+    found.remove(&canonical(kustomization));
+    found.into_values().collect()
 }
 
-fn find(folder: &Path) -> Option<PathBuf> {
-    NAMES
-        .iter()
-        .map(|name| folder.join(name))
-        .find(|path| path.is_file())
+fn all_in(folder: &Path) -> Vec<PathBuf> {
+    let paths = NAMES.iter().map(|name| folder.join(name));
+    paths.filter(|path| path.is_file()).collect()
 }
 
-/// Returns the entries of a plain list. The error completes "this kustomization".
-fn resources(folder: &Path, kustomization: &Path) -> Result<Vec<PathBuf>, String> {
-    let text = file::read(kustomization).map_err(|_| "cannot be read")?;
+fn parse(path: &Path) -> Result<Value, String> {
+    let text = file::read(path).map_err(|_| "it cannot be read")?;
     let documents: Result<Vec<_>, _> = document::read(&text).collect();
-    let documents = documents.map_err(|_| "is not valid YAML")?;
-    let fields = documents
-        .iter()
-        .find_map(|document| document.value.as_object())
-        .ok_or("is empty")?;
-    if let Some((field, _)) = fields
-        .iter()
-        .find(|(field, value)| !PLAIN.contains(&field.as_str()) && !value.is_null())
-    {
-        return Err(format!(
-            "has the field {}",
-            ichor_crds::text::quoted(field, 32)
-        ));
-    }
-    let entries = match fields.get("resources") {
-        Some(Value::Array(entries)) => entries.as_slice(),
-        Some(Value::Null) => &[],
-        Some(_) | None => return Err("has no list of resources".to_owned()),
-    };
-    let mut seen = HashSet::new();
-    let resolve = |entry: &Value| {
-        let entry = entry.as_str().ok_or("has a resource that is no path")?;
-        let path = folder.join(entry);
-        if path.is_file() && mentions(&path, FLUX_KUSTOMIZATION) {
-            Err("lists a Kustomization of Flux".to_owned())
-        } else if path.is_file() || find(&path).is_some() {
-            seen.insert(canonical(&path))
-                .then_some(path)
-                .ok_or_else(|| format!("does not build, because it lists {entry} twice"))
-        } else if has_extension(&path) && !entry.contains(':') {
-            Err(format!("does not build, because {entry} is missing"))
-        } else {
-            // The URL of a repository may have a token.
-            Err("has a resource that is no local file or kustomization".to_owned())
-        }
-    };
-    entries.iter().map(resolve).collect()
+    let documents = documents.map_err(|_| "it is not valid YAML")?;
+    let mut values = documents.into_iter().map(|document| document.value);
+    values
+        .find(Value::is_object)
+        .ok_or_else(|| "it is empty".to_owned())
 }
 
-fn mentions(path: &Path, words: &str) -> bool {
-    file::read(path).is_ok_and(|text| text.contains(words))
+/// Finds the usual reasons for which kustomize fails.
+fn check(folder: &Path, content: &Value) -> Result<(), String> {
+    if all_in(folder).len() > 1 {
+        return Err("its folder has a second one".to_owned());
+    }
+    for field in pairs(content).keys() {
+        let mut known = PLAIN.split(' ').chain(OTHERS.split(' '));
+        if !known.any(|name| name.eq_ignore_ascii_case(field)) {
+            return Err(format!("the field {} is unknown", quoted(field, 32)));
+        }
+    }
+    for field in ["resources", "bases", "components", "labels", "patches"] {
+        if !content[field].is_null() && !content[field].is_array() {
+            return Err(format!("{field} is not a list"));
+        }
+    }
+    let mut seen = HashSet::new();
+    for entry in items(&content["resources"]) {
+        let entry = entry.as_str().ok_or("a resource is not a path")?;
+        if !is_remote(entry) && !seen.insert(canonical(&folder.join(entry))) {
+            return Err(format!("it lists {entry} twice"));
+        }
+    }
+    for entry in required_paths(content) {
+        let path = folder.join(entry);
+        if !path.exists() && !is_remote(entry) {
+            return Err(format!("{entry} is missing"));
+        }
+        if path.is_dir() && find(&path).is_none() {
+            return Err(format!("the folder {entry} has no kustomization"));
+        }
+    }
+    Ok(())
+}
+
+fn required_paths(content: &Value) -> Vec<&str> {
+    let mut paths = Vec::new();
+    for field in ["resources", "bases", "components", "patchesStrategicMerge"] {
+        paths.extend(texts(&content[field]));
+    }
+    for field in [
+        "patches",
+        "patchesJson6902",
+        "replacements",
+        "configMapGenerator",
+        "secretGenerator",
+    ] {
+        for item in items(&content[field]) {
+            paths.extend(texts(&item["path"]));
+            paths.extend(texts(&item["envs"]));
+            paths.extend(texts(&item["files"]).into_iter().map(without_key));
+        }
+    }
+    paths
+}
+
+/// Also true for inline YAML. No message repeats such an entry, because it may have a token.
+fn is_remote(entry: &str) -> bool {
+    entry.contains([':', '@', '?']) || entry.starts_with("github.com/")
+}
+
+/// A generator names a file as `PATH` or `KEY=PATH`.
+fn without_key(entry: &str) -> &str {
+    entry.split_once('=').map_or(entry, |(_, path)| path)
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().map(Vec::as_slice).unwrap_or_default()
+}
+
+fn pairs(map: &Value) -> Map<String, Value> {
+    map.as_object().cloned().unwrap_or_default()
+}
+
+/// Returns the texts at any depth, which the parser has limited.
+fn texts(value: &Value) -> Vec<&str> {
+    match value {
+        Value::String(text) => vec![text.as_str()],
+        Value::Array(list) => list.iter().flat_map(texts).collect(),
+        Value::Object(fields) => fields.values().flat_map(texts).collect(),
+        Value::Null | Value::Bool(_) | Value::Number(_) => Vec::new(),
+    }
 }

@@ -94,7 +94,7 @@ pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) 
         .findings
         .iter()
         .filter(|it| !skipped::is_about_secrecy(&it.text));
-    loaded.opaque = opaque(sources, &objects, &unread.clone().collect::<Vec<_>>());
+    loaded.opaque = opaque(sources, &unread.clone().collect::<Vec<_>>());
     loaded.warnings = unread
         .map(|it| format!("{}:{} is not used: {}", it.file, it.line, it.text))
         .collect();
@@ -107,21 +107,8 @@ pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) 
     Ok(loaded)
 }
 
-/// A kustomization that is not followed may use any file.
-fn opaque(
-    sources: &[Source],
-    objects: &[Object<'_>],
-    unread: &[&Finding],
-) -> BTreeMap<String, String> {
-    let mut problems = sources
-        .iter()
-        .filter_map(|source| source.text.as_ref().err());
-    let needs_kustomize = problems.any(|problem| problem.severity == Severity::Note);
-    let understood: HashSet<&str> = objects.iter().map(|object| object.file).collect();
-    let is_opaque = |name: &str| {
-        unread.iter().any(|finding| finding.file == name)
-            || (needs_kustomize && !understood.contains(name))
-    };
+fn opaque(sources: &[Source], unread: &[&Finding]) -> BTreeMap<String, String> {
+    let is_opaque = |name: &str| unread.iter().any(|finding| finding.file == name);
     let files = sources
         .iter()
         .filter(|source| !source.is_unlisted && is_opaque(&source.name));
@@ -136,11 +123,24 @@ pub fn secrets_in(source: &Source) -> impl Iterator<Item = Value> {
     let values = texts
         .flat_map(|text| document::read(text).flatten())
         .map(|document| document.value);
-    values.filter(|value| {
+    let secrets = values.filter(|value| {
         value["kind"]
             .as_str()
             .is_some_and(|kind| kind.ends_with("Secret"))
-    })
+    });
+    secrets.map(without_line_breaks)
+}
+
+/// The API server ignores line breaks in base64, and kustomize writes them.
+fn without_line_breaks(mut secret: Value) -> Value {
+    if let Some(Value::Object(data)) = secret.get_mut("data") {
+        for value in data.values_mut() {
+            if let Value::String(text) = value {
+                text.retain(|sign| sign != '\n' && sign != '\r');
+            }
+        }
+    }
+    secret
 }
 
 /// Returns the decrypted Secrets of patches.

@@ -1,6 +1,7 @@
 //! Checks files with objects of Ichor, without a cluster and without secrets: each object against its CRD, then by admission with all others
 //! stored, and last the configuration of each machine.
 
+mod disputes;
 mod document;
 mod files;
 mod kustomization;
@@ -9,15 +10,18 @@ mod machines;
 mod paths;
 mod report;
 mod secrecy;
+mod selection;
 mod single;
 mod skipped;
+mod sourceignore;
 #[cfg(test)]
 mod tests;
 
+pub use disputes::Disputes;
 pub use files::{ENCRYPTED, Source, UNLISTED, find_files, read, read_as_flux, unread_patches};
-pub use kustomization::Selection;
 pub use load::{Loaded, load, load_objects, secret_names, secrets_in};
 pub use report::{Finding, Problem, Report, Severity};
+pub use selection::Selection;
 pub use single::check_object;
 
 use anyhow::{Result, ensure};
@@ -33,6 +37,14 @@ use std::collections::{BTreeMap, HashMap};
 const OBJECTS_MAX: usize = 5_000;
 /// The kinds that ask for something once. Their admission depends on the state of machines.
 const REQUESTS: [&str; 3] = ["MachineReclaim", "TalosAccessRequest", "TalosOperation"];
+/// How admission's warning about access to the Talos API begins.
+pub const API_ACCESS: &str = "the patch decides which Pods may use the Talos API";
+/// Parts of the warnings of admission that a healthy cluster may keep for ever. They are notes, so that it passes `--strict`.
+const LASTING: [&str; 3] = [
+    API_ACCESS,
+    "is a vendor default that many boards share",
+    "this cluster can never get contract",
+];
 
 /// Checks the objects in the files.
 pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> {
@@ -124,11 +136,14 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
             Err(it) if is_own => report.add(Severity::Error, file, it.line, it.why),
             Err(it) if it.is_too_large => {}
             Err(it) => report.add(Severity::Warning, file, it.line, it.why),
-            Ok(document) if skipped::is_checked(&document.value) => objects.push(Object {
-                file,
-                document,
-                has_errors: false,
-            }),
+            Ok(mut document) if skipped::is_checked(&document.value) => {
+                source.metadata.set_on(&mut document.value);
+                objects.push(Object {
+                    file,
+                    document,
+                    has_errors: false,
+                });
+            }
             Ok(document) => {
                 if let Some(why) = skipped::warning(&document.value) {
                     report.add(Severity::Warning, file, document.line(""), why);
@@ -272,7 +287,12 @@ async fn warn(
             ""
         };
         let (path, text) = field.unwrap_or((whole, &note));
-        report.about(Severity::Warning, object, path, text);
+        let severity = if LASTING.iter().any(|part| text.contains(*part)) {
+            Severity::Note
+        } else {
+            Severity::Warning
+        };
+        report.about(severity, object, path, text);
     }
 }
 

@@ -11,7 +11,7 @@ pub enum Severity {
     Error,
     /// Ichor would accept it, but a person should look.
     Warning,
-    /// It says how the files were read, and changes no exit code.
+    /// It says how the files were read, or what may be intended. It changes no exit code.
     Note,
 }
 

@@ -42,11 +42,7 @@ spec:
 ";
 
 fn files(cluster: &str, machine: &str, patch: &str) -> Vec<Source> {
-    let source = |(name, text): (&str, &str)| Source {
-        name: name.to_owned(),
-        text: Ok(text.to_owned()),
-        is_unlisted: false,
-    };
+    let source = |(name, text): (&str, &str)| Source::new(name.to_owned(), Ok(text.to_owned()));
     [("cluster", cluster), ("machine", machine), ("patch", patch)]
         .map(source)
         .into()
@@ -102,6 +98,7 @@ async fn each_mistake_is_reported_at_its_line() {
         ("ichor.maesh.dev/v1alpha1\nkind: TalosConfigPatch", "v1alpha1\nkind: TalosConfigPach", &[("patch:3 Error", "apiVersion"), ("patch:4 Error", "did you mean")]),
         ("  bootstrap", "  network: {podSubnets: ['::ffff:10.9.0.0/112']}\n  bootstrap", &[("cluster:10 Error", "podSubnets")]),
         ("  bootstrap", "\tbootstrap", &[("cluster:10 Error", "a tab")]),
+        ("uuid: 4c4c", "uuid: 4C4C", &[("machine:1 Error", "must be equal"), ("machine:7 Error", "spec.identity.uuid: must be a lower-case UUID")]),
         ("  hostname", "  hostnam", &[("machine:10 Error", "did you mean \"hostname\"?")]),
         ("v1.13.5", "1.13", &[("cluster:6 Error", "such as v1.")]),
         ("https://10.5.0.2:6443", "10.5.0.2:6443", &[("cluster:5 Error", "https URL")]),
@@ -122,6 +119,31 @@ async fn each_mistake_is_reported_at_its_line() {
     for (old, new, want) in cases {
         let [cluster, machine, patch] = [CLUSTER, MACHINE, PATCH].map(|it| it.replace(old, new));
         assert_found(&findings(&files(&cluster, &machine, &patch)).await, want);
+    }
+}
+
+#[tokio::test]
+async fn what_a_healthy_cluster_may_keep_is_a_note() {
+    let time = "time:\n        servers: [time.example.com]";
+    let access =
+        "features: {kubernetesTalosAPIAccess: {enabled: true, allowedRoles: ['os:reader']}}";
+    let control_plane = MACHINE.replace("worker", "controlplane");
+    #[rustfmt::skip]
+    let cases = [
+        (time, access, API_ACCESS),
+        ("4c4c4544-0042-3510-8052-b4c04f463131", "03000200-0400-0500-0006-000700080009", "vendor default"),
+    ];
+    for (old, new, want) in cases {
+        let sources = files(
+            CLUSTER,
+            &control_plane.replace(old, new),
+            &PATCH.replace(old, new),
+        );
+        let report = validate(&sources, Settings::new("ichor-system"))
+            .await
+            .expect("a report");
+        let is_noted = report.notes.iter().any(|note| note.text.contains(want));
+        assert!(is_noted && report.findings.is_empty(), "{report:#?}");
     }
 }
 

@@ -3,7 +3,6 @@
 use super::args::{DiffArgs, ForecastFormat};
 use super::print;
 use crate::actions::forecast::{self, State};
-use crate::actions::validate;
 use crate::runtime::{encode, file};
 use anyhow::{Context as _, Result, ensure};
 use ichor_core::support::schema::Schemas;
@@ -20,15 +19,8 @@ pub(super) async fn forecast(args: &DiffArgs) -> Result<ExitCode> {
         "only one path can be standard input; save the other side as a file"
     );
     let mut schemas = Schemas::default();
-    let mut read = |paths: &[PathBuf]| {
-        State::of_files(
-            &validate::read_as_flux(paths)?,
-            &mut schemas,
-            &connect.namespace,
-        )
-    };
-    let mut new = read(&args.objects).context("NEW (--objects) cannot be used")?;
-    new.is_whole = args.objects.iter().any(|path| !path.is_file());
+    let mut read = |paths: &[PathBuf]| State::of_paths(paths, &mut schemas, &connect.namespace);
+    let new = read(&args.objects).context("NEW (--objects) cannot be used")?;
     // A commit may empty a folder.
     if !args.against.is_empty() && !args.objects.iter().all(|path| path.is_dir()) {
         new.require_objects()?;

@@ -1,7 +1,10 @@
-//! A folder means what Flux makes of it.
+//! A folder means what Flux and Argo CD make of it.
 
 use super::*;
 use crate::actions::validate::{self, Severity};
+
+const TOP: &str = "kustomization.yaml";
+const BELOW: &str = "more/kustomization.yml";
 
 /// Reads a folder with the cluster in `prod.yaml`, a patch in `more/time.yaml`, and these files.
 fn folder(files: &[(&str, &str)]) -> Vec<Source> {
@@ -23,8 +26,6 @@ fn folder(files: &[(&str, &str)]) -> Vec<Source> {
 
 #[test]
 fn a_plain_list_is_followed() {
-    const TOP: &str = "kustomization.yaml";
-    const BELOW: &str = "more/kustomization.yml";
     #[rustfmt::skip]
     let rows = [
         ("no list", vec![], true, "flux envsubst"),
@@ -88,4 +89,113 @@ fn files_as_people_save_them_give_the_same_diff() {
         |sources: &[Source]| text(&compare(&Files::prod().sources(), sources).expect("a report"));
     assert!(output(&clean).contains("a.example.com -> b.example.com"));
     assert_eq!(output(&clean), output(&other));
+}
+
+/// Writes a repository. Its folder `prod` has a cluster with one machine in `prod.yaml`, and these files.
+fn repository(files: &[(&str, &str)]) -> tempfile::TempDir {
+    let root = tempfile::tempdir().expect("a folder");
+    let mut cluster = Files::prod();
+    cluster.0.truncate(2);
+    let objects = cluster.text();
+    for (name, text) in [("prod.yaml", objects.as_str()), ("../.git", "")]
+        .iter()
+        .chain(files)
+    {
+        let path = root.path().join("prod").join(name);
+        std::fs::create_dir_all(path.parent().expect("a parent")).expect("folders");
+        std::fs::write(path, text).expect("a file");
+    }
+    root
+}
+
+#[test]
+fn a_change_that_the_tools_read_differently_is_unknown() {
+    let mut files = Files(Vec::new());
+    files.patch("a", "machine: {sysctls: {vm.a: '1'}}");
+    let patch: &str = &files.0[0].to_string();
+    files.spec("a")["target"] = json!({"selector": {"matchLabels": {"rack": "r1"}}});
+    let racked: &str = &files.text();
+    let skipped: &str = &format!("# +argocd:skip-file-rendering\n{patch}");
+    let secret = "{apiVersion: v1, kind: Secret, metadata: {name: bundle}}";
+    let plain = (TOP, "resources: [prod.yaml]");
+    let placed = (TOP, "resources: [prod.yaml]\nnamespace: ichor-system");
+    let labelled = (
+        TOP,
+        "resources: [prod.yaml, a.yaml]\nlabels: [{pairs: {rack: r1}}]",
+    );
+    // A name, the files of both sides, of OLD and of NEW, whether a machine may change, and a part of the output.
+    #[rustfmt::skip]
+    let rows = [
+        ("a subfolder", vec![], vec![("a.yaml", patch)], vec![("more/a.yaml", patch)], false, "recurse: true"),
+        ("JSON", vec![], vec![("a.yaml", patch)], vec![("a.json", patch)], true, "a.json, because Flux finds only"),
+        ("a Secret", vec![], vec![("a.yaml", secret)], vec![("a.YAML", secret)], true, "a.YAML, because Flux finds only"),
+        ("unchanged JSON", vec![("a.json", patch)], vec![], vec![("renovate.json", "{}")], false, ""),
+        ("listed JSON", vec![], vec![("a.yaml", patch)], vec![("a.json", patch), (TOP, "resources: [prod.yaml, a.json]")], false, ""),
+        ("ignored", vec![("a.yaml", patch)], vec![], vec![(".sourceignore", "a.yaml")], true, "a.yaml, because a .sourceignore"),
+        ("ignored from above", vec![("../.sourceignore", "old/")], vec![("a.yaml", patch)], vec![("old/a.yaml", patch)], true, ".sourceignore"),
+        ("others are ignored", vec![], vec![], vec![("../.sourceignore", "/*\n!/prod")], false, ""),
+        ("hidden", vec![], vec![], vec![(".archive/a.yaml", patch)], true, "apply hidden files"),
+        ("hidden and unlisted", vec![plain], vec![], vec![(".archive/a.yaml", patch)], false, ""),
+        ("unlisted below", vec![(BELOW, "resources: []")], vec![], vec![("more/a.yaml", patch)], true, "Argo CD ignores"),
+        ("skipped", vec![], vec![("a.yaml", patch)], vec![("a.yaml", skipped)], true, "only Argo CD skips"),
+        ("Jsonnet", vec![], vec![], vec![("a.jsonnet", "[]")], true, "Jsonnet"),
+        ("another namespace", vec![], vec![placed], vec![(TOP, "resources: [prod.yaml]\nnamespace: talos")], true, "another namespace"),
+        ("no namespace", vec![], vec![placed], vec![plain], true, "the namespace of the objects"),
+        ("Ichor's namespace", vec![], vec![plain], vec![placed], false, ""),
+        ("a component", vec![(TOP, "resources: [prod.yaml]\ncomponents: [../c]"), ("../c/Kustomization", "kind: Component\npatches: [{path: p.yaml}]")],
+            vec![("../c/p.yaml", "a: 1")], vec![("../c/p.yaml", "a: 2")], true, "p.yaml, because Ichor cannot follow"),
+        ("a generator", vec![(TOP, "resources: [prod.yaml]\nsecretGenerator: [{name: a, files: [patch=../a.txt]}]")],
+            vec![("../a.txt", "1")], vec![("../a.txt", "2")], true, "a.txt, because"),
+        ("another project", vec![(BELOW, "namePrefix: a")], vec![], vec![("more/a.yaml", "kind: Pod")], false, ""),
+        ("labels keep the list", vec![("a.yaml", patch)], vec![(TOP, "resources: [prod.yaml]\nlabels: [{pairs: {rack: r1}}]")], vec![labelled], true, "+ machine.sysctls"),
+        ("labels select", vec![("a.yaml", racked)], vec![], vec![labelled], true, "+ machine.sysctls"),
+        ("no build", vec![], vec![plain], vec![(TOP, "resources: [prod.yaml, gone.yaml]")], true, "does not build"),
+    ];
+    for (name, both, old, new, differs, part) in rows {
+        let old = repository(&[both.clone(), old].concat());
+        let new = repository(&[both, new].concat());
+        let report = compare_with(
+            State::of_paths,
+            &[old.path().join("prod")],
+            &[new.path().join("prod")],
+        )
+        .expect(name);
+        let output = text(&report);
+        assert!(
+            report.differs() == differs && !report.has_errors() && output.contains(part),
+            "{name}: {output}"
+        );
+        assert_ne!(output.contains("No machine changes"), differs, "{name}");
+    }
+}
+
+#[tokio::test]
+async fn a_kustomization_that_cannot_build_is_a_warning() {
+    #[rustfmt::skip]
+    let rows = [
+        ("resources: [prod.yaml, 'https://example.com/a']\nnamePrefix: a", ("a.txt", ""), ""),
+        ("resources: [prod.yaml, gone]\nnamePrefix: a", ("a.txt", ""), "gone is missing"),
+        ("resource: [prod.yaml]", ("a.txt", ""), "is unknown"),
+        ("resources: prod.yaml", ("a.txt", ""), "not a list"),
+        ("resources: [prod.yaml]", ("Kustomization", ""), "a second one"),
+        ("resources: [prod.yaml, more]", ("more/a.yaml", ""), "has no kustomization"),
+        ("resources: [prod.yaml, more]", (BELOW, "resources:"), "it is empty"),
+        ("resources: [prod.yaml, more]", (BELOW, "resources: [..]"), "already included"),
+        ("components: [../c]", ("../c/Kustomization", "patches: [{path: p.yaml}]"), "p.yaml is missing"),
+    ];
+    for (top, other, want) in rows {
+        let root = repository(&[(TOP, top), other, ("prod.yaml", "")]);
+        let sources = validate::read(&[root.path().join("prod")]).expect("files");
+        let report = validate::validate(&sources, Settings::new(NAMESPACE))
+            .await
+            .expect("a report");
+        assert!(
+            report.count(Severity::Warning) == usize::from(!want.is_empty())
+                && report
+                    .findings
+                    .iter()
+                    .all(|finding| finding.text.contains(want)),
+            "{top}: {report:#?}"
+        );
+    }
 }

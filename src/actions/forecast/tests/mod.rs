@@ -1,5 +1,6 @@
 //! A cluster of three control planes and two workers, as files.
 
+mod admission;
 mod commits;
 mod folders;
 #[path = "../../../../webhook/src/kinds/tests/mistyped.rs"]
@@ -97,11 +98,7 @@ impl Files {
     }
 
     fn sources(&self) -> Vec<Source> {
-        vec![Source {
-            name: "prod.yaml".to_owned(),
-            text: Ok(self.text()),
-            is_unlisted: false,
-        }]
+        vec![Source::new("prod.yaml".to_owned(), Ok(self.text()))]
     }
 }
 
@@ -110,10 +107,18 @@ fn schematic(extension: &str) -> String {
 }
 
 fn compare(old: &[Source], new: &[Source]) -> Result<Report> {
+    compare_with(State::of_files, old, new)
+}
+
+fn compare_with<T>(
+    read: impl Fn(&[T], &mut Schemas, &str) -> Result<State>,
+    old: &[T],
+    new: &[T],
+) -> Result<Report> {
     thread_local!(static SCHEMAS: RefCell<Schemas> = RefCell::default());
     SCHEMAS.with_borrow_mut(|schemas| {
-        let old = State::of_files(old, schemas, NAMESPACE)?;
-        let new = State::of_files(new, schemas, NAMESPACE)?;
+        let old = read(old, schemas, NAMESPACE)?;
+        let new = read(new, schemas, NAMESPACE)?;
         let runtime = tokio::runtime::Builder::new_current_thread()
             .enable_all()
             .build()?;

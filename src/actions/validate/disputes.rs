@@ -1,0 +1,232 @@
+//! Finds the files that Flux, Argo CD and Ichor would read differently. The effect of a change to one is unknown [forecast-has-no-rules].
+//!
+//! The rules are those of `scanManifests` in fluxcd/pkg, and of `findManifests` in Argo CD with the shipped Application.
+
+use super::kustomization::{self, is_kustomization};
+use super::paths::{all_files, is_hidden};
+use super::selection::{Selection, inputs};
+use super::sourceignore::may_be_ignored;
+use crate::runtime::file::{input_bytes, name};
+use anyhow::{Context as _, Result};
+use ichor_core::support::text::{hash, listed};
+use ichor_crds::GROUP;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::path::{Path, PathBuf};
+
+const UNFOLLOWED: &str =
+    "Ichor cannot follow the kustomization; compare the output of kubectl kustomize";
+const HIDDEN: &str = "Flux and Argo CD apply hidden files and folders, which Ichor skips";
+const IGNORED: &str = "a .sourceignore hides files only from Flux";
+
+/// The files of one side of a commit on which the tools disagree.
+#[derive(Default)]
+pub struct Disputes {
+    files: BTreeSet<Dispute>,
+    /// Whether a kustomization sets the namespace of Ichor's objects.
+    sets_namespace: bool,
+    /// Whether Argo CD finds some objects only with `recurse: true`.
+    pub needs_recursion: bool,
+}
+
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Dispute {
+    why: &'static str,
+    /// The path from the named folder, which is the same on both sides.
+    file: String,
+    digest: String,
+}
+
+/// A folder that the user has named.
+struct Folder<'a> {
+    root: &'a Path,
+    selection: Selection,
+    has_kustomization: bool,
+    namespace: &'a str,
+    secrets: &'a [&'a str],
+}
+
+impl Disputes {
+    /// Searches the folders among these paths. `namespace` is that of Ichor, and `secrets` are the names of the Secrets that its objects use.
+    pub fn of(paths: &[PathBuf], namespace: &str, secrets: &[&str]) -> Result<Self> {
+        let mut disputes = Self::default();
+        for root in paths.iter().filter(|path| path.is_dir()) {
+            let folder = Folder {
+                root,
+                selection: Selection::of(std::slice::from_ref(root))?,
+                has_kustomization: kustomization::find(root).is_some(),
+                namespace,
+                secrets,
+            };
+            disputes.add_files(&folder)?;
+            disputes.add_unfollowed(&folder)?;
+        }
+        Ok(disputes)
+    }
+
+    /// Describes what a commit changes of these files, with a line for each reason.
+    pub fn changed_since(&self, old: &Self) -> Vec<String> {
+        let mut changed: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
+        for dispute in self.files.symmetric_difference(&old.files) {
+            changed
+                .entry(dispute.why)
+                .or_default()
+                .insert(dispute.file.clone());
+        }
+        let mut lines = Vec::new();
+        for (why, files) in changed {
+            let names = listed(&Vec::from_iter(files));
+            lines.push(format!("the effect of {names}, because {why}"));
+        }
+        if old.sets_namespace && !self.sets_namespace {
+            lines.push(
+                "the namespace of the objects, because no kustomization sets it any longer"
+                    .to_owned(),
+            );
+        }
+        lines
+    }
+
+    fn add_files(&mut self, folder: &Folder<'_>) -> Result<()> {
+        let mut files = all_files(folder.root);
+        files.extend(folder.selection.beyond(&files));
+        for file in files.iter().filter(|file| folder.may_be_applied(file)) {
+            let text = text_of(file)?;
+            let why = if is_kustomization(file) {
+                folder.about_kustomization(file)
+            } else if is_jsonnet(file) {
+                Some("only Argo CD evaluates Jsonnet")
+            } else if folder.concerns_ichor(&text) {
+                self.sets_namespace |= folder.namespace_of(file).is_some();
+                self.needs_recursion |=
+                    !folder.has_kustomization && file.parent() != Some(folder.root);
+                folder.about_objects(file, &text)
+            } else {
+                None
+            };
+            self.files
+                .extend(why.map(|why| folder.dispute(why, file, &text)));
+        }
+        Ok(())
+    }
+
+    /// Such a kustomization may rewrite any object, so even an edit that Ichor understands may have another effect.
+    fn add_unfollowed(&mut self, folder: &Folder<'_>) -> Result<()> {
+        for kustomization in &folder.selection.unfollowed {
+            let mut noted = folder.selection.notes.iter();
+            let mut concerns_ichor = noted.any(|(path, _)| path == kustomization);
+            let mut found = Vec::new();
+            for file in inputs(kustomization) {
+                let text = text_of(&file)?;
+                concerns_ichor |= folder.concerns_ichor(&text);
+                found.push(folder.dispute(UNFOLLOWED, &file, &text));
+            }
+            if concerns_ichor {
+                self.files.extend(found);
+            }
+        }
+        for (file, _) in &folder.selection.warnings {
+            self.files
+                .insert(folder.dispute("it does not build", file, &text_of(file)?));
+        }
+        Ok(())
+    }
+}
+
+impl Folder<'_> {
+    fn may_be_applied(&self, file: &Path) -> bool {
+        let is_manifest = ["yaml", "yml", "json"].contains(&extension(file)) || is_jsonnet(file);
+        self.selection.has(file)
+            || is_kustomization(file)
+            || (is_manifest && !self.has_kustomization)
+    }
+
+    fn concerns_ichor(&self, text: &str) -> bool {
+        let has_secret = text.contains("Secret") || text.contains("secretGenerator");
+        text.contains(GROUP)
+            || (has_secret && self.secrets.iter().any(|secret| text.contains(*secret)))
+    }
+
+    fn about_kustomization(&self, file: &Path) -> Option<&'static str> {
+        if !self.has_kustomization && self.hides(file) {
+            return Some(HIDDEN);
+        }
+        may_be_ignored(file).then_some(IGNORED)
+    }
+
+    fn about_objects(&self, file: &Path, text: &str) -> Option<&'static str> {
+        if may_be_ignored(file) {
+            Some(IGNORED)
+        } else if file.is_symlink() {
+            Some("Flux leaves symbolic links out of its copy of the repository")
+        } else if self
+            .namespace_of(file)
+            .is_some_and(|own| own != self.namespace)
+        {
+            Some(
+                "a kustomization sets another namespace than Ichor's; correct it, or name Ichor's namespace with -n",
+            )
+        } else if text.contains("config.kubernetes.io/local-config") {
+            Some("kustomize drops an object with the annotation local-config")
+        } else if self.has_kustomization {
+            // Both tools run kustomize, and read only what it lists.
+            None
+        } else {
+            self.about_search(file, text)
+        }
+    }
+
+    /// Without a kustomization at the root, each tool searches the folder in its own way.
+    fn about_search(&self, file: &Path, text: &str) -> Option<&'static str> {
+        let is_excluded = name(file).ends_with(".sops.yaml") && text.contains(GROUP);
+        if self.hides(file) {
+            Some(HIDDEN)
+        } else if !self.selection.has(file) {
+            Some("Argo CD ignores the kustomization of a subfolder")
+        } else if !["yaml", "yml"].contains(&extension(file)) {
+            Some("Flux finds only files that end with .yaml or .yml")
+        } else if is_excluded || text.contains("+argocd:skip-file-rendering") {
+            Some("only Argo CD skips *.sops.yaml and files with +argocd:skip-file-rendering")
+        } else {
+            None
+        }
+    }
+
+    fn hides(&self, file: &Path) -> bool {
+        self.relative(file).ancestors().any(is_hidden)
+    }
+
+    fn namespace_of(&self, file: &Path) -> Option<&str> {
+        self.selection.metadata(file)?.namespace.as_deref()
+    }
+
+    fn relative<'f>(&self, file: &'f Path) -> &'f Path {
+        file.strip_prefix(self.root).unwrap_or(file)
+    }
+
+    fn dispute(&self, why: &'static str, file: &Path, text: &str) -> Dispute {
+        Dispute {
+            why,
+            file: name(self.relative(file)),
+            digest: hash(&format!("{:?} {text}", self.selection.metadata(file))),
+        }
+    }
+}
+
+fn extension(file: &Path) -> &str {
+    file.extension().and_then(OsStr::to_str).unwrap_or_default()
+}
+
+fn is_jsonnet(file: &Path) -> bool {
+    ["jsonnet", "libsonnet"].contains(&extension(file))
+}
+
+/// Reads any file for a search and a digest. Without its zeros, ASCII is the same in every encoding.
+fn text_of(file: &Path) -> Result<String> {
+    let bytes = input_bytes(file).with_context(|| format!("reading {}", name(file)))?;
+    Ok(bytes
+        .into_iter()
+        .filter(|byte| *byte != 0)
+        .map(char::from)
+        .collect())
+}

@@ -1,0 +1,162 @@
+//! Finds the files of a folder that its kustomizations select.
+
+use super::kustomization::{self, CommonMetadata, Obstacle, is_kustomization, named_files};
+use super::paths::{all_files, canonical, has_objects, is_hidden, mentions};
+use super::report::{Problem, Severity};
+use crate::runtime::file::name;
+use ichor_crds::GROUP;
+use std::collections::{BTreeMap, HashSet};
+use std::io;
+use std::path::{Path, PathBuf};
+
+/// What the kustomizations of some folders select.
+#[derive(Default)]
+pub struct Selection {
+    /// The selected files, by their canonical paths.
+    files: BTreeMap<PathBuf, (PathBuf, CommonMetadata)>,
+    folders: HashSet<PathBuf>,
+    /// The kustomizations that are not followed, including those of other projects.
+    pub(super) unfollowed: Vec<PathBuf>,
+    /// Those of them that concern Ichor, each with the reason.
+    pub notes: Vec<(PathBuf, Problem)>,
+    /// The other kustomizations that do not build.
+    pub(super) warnings: Vec<(PathBuf, Problem)>,
+}
+
+/// One run of kustomize.
+#[derive(Default)]
+struct Build {
+    /// Whether the user has named the path at which it starts.
+    is_named: bool,
+    /// Its resources so far, each with its namespace.
+    resources: HashSet<(PathBuf, Option<String>)>,
+}
+
+impl Build {
+    /// A repository has many kustomizations of other projects.
+    fn concerns_ichor(&self, kustomization: &Path) -> bool {
+        self.is_named
+            || inputs(kustomization)
+                .iter()
+                .any(|file| mentions(file, GROUP))
+    }
+}
+
+impl Selection {
+    /// Selects these files, and those in these folders.
+    pub fn of(paths: &[PathBuf]) -> io::Result<Self> {
+        let mut selection = Self::default();
+        for path in paths {
+            let mut build = Build {
+                is_named: true,
+                ..Build::default()
+            };
+            selection.add(path, &CommonMetadata::default(), &mut build)?;
+        }
+        Ok(selection)
+    }
+
+    /// Whether a file is selected.
+    pub fn has(&self, path: &Path) -> bool {
+        self.metadata(path).is_some()
+    }
+
+    /// Returns the selected files that `found` lacks. A list may name any file, also outside its folder.
+    pub fn beyond(&self, found: &[PathBuf]) -> Vec<PathBuf> {
+        let known: HashSet<PathBuf> = found.iter().map(|path| canonical(path)).collect();
+        let missing = self.files.iter().filter(|(real, _)| !known.contains(*real));
+        missing.map(|(_, (path, _))| path.clone()).collect()
+    }
+
+    /// Returns what the kustomizations set on the objects of a selected file.
+    pub(super) fn metadata(&self, path: &Path) -> Option<&CommonMetadata> {
+        self.files
+            .get(&canonical(path))
+            .map(|(_, metadata)| metadata)
+    }
+
+    fn add(&mut self, path: &Path, outer: &CommonMetadata, build: &mut Build) -> io::Result<()> {
+        if !path.is_dir() {
+            self.files
+                .insert(canonical(path), (path.to_owned(), outer.clone()));
+            return Ok(());
+        }
+        if !self.folders.insert(canonical(path)) {
+            return Ok(());
+        }
+        let Some(file) = kustomization::find(path) else {
+            return self.add_entries(path, outer);
+        };
+        let list = match kustomization::read(&file) {
+            Ok(list) => list,
+            Err(obstacle) => {
+                if build.concerns_ichor(&file) {
+                    self.explain(path, &file, &obstacle);
+                }
+                self.unfollowed.push(file);
+                return self.add_entries(path, outer);
+            }
+        };
+        if list.is_empty && build.concerns_ichor(&file) {
+            let why = "it is empty; write resources: []".to_owned();
+            self.warn(&file, &Obstacle::Broken(why));
+        }
+        let metadata = list.metadata.within(outer);
+        let key = |resource: &Path| (canonical(resource), metadata.namespace.clone());
+        build.resources.insert(key(path));
+        for resource in &list.resources {
+            if !build.resources.insert(key(resource)) && build.concerns_ichor(&file) {
+                let why = format!("{} is already included", name(resource));
+                self.warn(&file, &Obstacle::Broken(why));
+            }
+            self.add(resource, &metadata, build)?;
+        }
+        Ok(())
+    }
+
+    fn add_entries(&mut self, folder: &Path, outer: &CommonMetadata) -> io::Result<()> {
+        for entry in folder.read_dir()? {
+            let path = entry?.path();
+            if has_objects(&path) || (path.is_dir() && !path.is_symlink() && !is_hidden(&path)) {
+                self.add(&path, outer, &mut Build::default())?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Says why a kustomization is not followed, and which of its bases and components do not build.
+    fn explain(&mut self, folder: &Path, file: &Path, obstacle: &Obstacle) {
+        let text = format!("{obstacle}. The folder is read without it");
+        let problem = match obstacle {
+            Obstacle::Broken(_) => Problem::new(Severity::Warning, 1, text),
+            Obstacle::NeedsKustomize(_) => {
+                let advised = format!(
+                    "{text}. To read what Flux applies, pipe kubectl kustomize {} to the command, with the path -",
+                    name(folder)
+                );
+                Problem::new(Severity::Note, 1, advised)
+            }
+        };
+        self.notes.push((file.to_owned(), problem));
+        for part in named_files(file) {
+            if is_kustomization(&part)
+                && let Err(broken @ Obstacle::Broken(_)) = kustomization::read(&part)
+            {
+                self.warn(&part, &broken);
+            }
+        }
+    }
+
+    fn warn(&mut self, file: &Path, obstacle: &Obstacle) {
+        let problem = Problem::new(Severity::Warning, 1, obstacle.to_string());
+        self.warnings.push((file.to_owned(), problem));
+    }
+}
+
+/// Returns the files that a kustomization may use. A plugin or a chart may read files of its folder that it does not name.
+pub(super) fn inputs(kustomization: &Path) -> Vec<PathBuf> {
+    let mut files = all_files(kustomization.parent().unwrap_or(kustomization));
+    files.retain(|file| file.extension().is_none_or(|extension| extension != "md"));
+    files.extend(named_files(kustomization));
+    files
+}

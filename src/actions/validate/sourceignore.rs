@@ -1,0 +1,114 @@
+//! Tells whether a `.sourceignore` hides a file from Flux. The patterns are those of Git, and the last one that matches decides.
+
+use super::paths::canonical;
+use std::path::Path;
+
+/// The signs of character classes and escapes, which are not interpreted.
+const SPECIAL: [char; 2] = ['[', '\\'];
+
+/// Reads the patterns of each folder from the file up to the root of its repository.
+pub(super) fn may_be_ignored(file: &Path) -> bool {
+    let file = canonical(file);
+    for folder in file.ancestors().skip(1) {
+        if let Ok(bytes) = std::fs::read(folder.join(".sourceignore"))
+            && let Ok(relative) = file.strip_prefix(folder)
+            && let Some(is_ignored) = decide(&String::from_utf8_lossy(&bytes), relative)
+        {
+            return is_ignored;
+        }
+        if folder.join(".git").exists() {
+            break;
+        }
+    }
+    false
+}
+
+/// Returns `None` if no pattern matches. In doubt, the file counts as ignored.
+fn decide(patterns: &str, file: &Path) -> Option<bool> {
+    let lines = patterns.lines().rev().map(str::trim_end);
+    let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    lines.find_map(|line| match line.strip_prefix('!') {
+        Some(kept) => (!kept.contains(SPECIAL) && matches_path(kept, file)).then_some(false),
+        None => matches_path(line, file).then_some(true),
+    })
+}
+
+/// Whether a pattern matches a file, or a folder above it.
+fn matches_path(pattern: &str, file: &Path) -> bool {
+    let mut parts: Vec<&str> = pattern.split('/').filter(|part| !part.is_empty()).collect();
+    if !pattern.trim_end_matches('/').contains('/') {
+        parts.insert(0, "**");
+    }
+    if pattern.ends_with('/') {
+        parts.push("*");
+    }
+    parts.push("**");
+    let names: Vec<&str> = file
+        .iter()
+        .map(|name| name.to_str().unwrap_or_default())
+        .collect();
+    matches_all(&parts, &names, "**", matches_name)
+}
+
+fn matches_name(pattern: &str, name: &str) -> bool {
+    let signs: Vec<char> = match pattern.split_once(SPECIAL) {
+        Some((start, _)) => start.chars().chain(['*']).collect(),
+        None => pattern.chars().collect(),
+    };
+    let letters: Vec<char> = name.chars().collect();
+    matches_all(&signs, &letters, '*', |sign, letter| {
+        sign == '?' || sign == letter
+    })
+}
+
+/// Matches a sequence without backtracking. `star` stands for any number of items.
+fn matches_all<T: Copy + PartialEq>(
+    pattern: &[T],
+    items: &[T],
+    star: T,
+    fits: impl Fn(T, T) -> bool,
+) -> bool {
+    // The numbers of items that the pattern so far can match, in ascending order.
+    let mut ends: Vec<usize> = vec![0];
+    for &part in pattern {
+        let Some(&shortest) = ends.first() else {
+            return false;
+        };
+        ends = if part == star {
+            (shortest..=items.len()).collect()
+        } else {
+            let fitting = ends
+                .into_iter()
+                .filter(|&end| end < items.len() && fits(part, items[end]));
+            fitting.map(|end| end + 1).collect()
+        };
+    }
+    ends.contains(&items.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_last_matching_pattern_decides() {
+        for (patterns, want) in [
+            ("# time.yaml\n\n*.md", None),
+            ("t?me.*\r\n", Some(true)),
+            ("prod/", Some(true)),
+            ("time.yaml/", None),
+            ("/prod", None),
+            ("prod/time.yaml", None),
+            ("talos/**/*.yaml", Some(true)),
+            ("/*\n!/talos/", Some(false)),
+            ("!/talos/\n/*", Some(true)),
+            ("ti[lm]e.yaml\n![ab]", Some(true)),
+        ] {
+            assert_eq!(
+                decide(patterns, Path::new("talos/prod/time.yaml")),
+                want,
+                "{patterns}"
+            );
+        }
+    }
+}
