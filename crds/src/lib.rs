@@ -188,30 +188,51 @@ pub fn is_request_id(text: &str) -> bool {
 /// Optional fields are not nullable. The API server then removes an explicit null, so that `has()` in CEL rules is true
 /// only for a real value.
 pub fn all_crds() -> Vec<(&'static str, CustomResourceDefinition)> {
-    [
-        ("talosclusters.yaml", TalosCluster::crd()),
-        ("talosmachines.yaml", TalosMachine::crd()),
-        ("talosconfigpatches.yaml", TalosConfigPatch::crd()),
-        ("talosoperations.yaml", TalosOperation::crd()),
-        ("talosetcdbackups.yaml", TalosEtcdBackup::crd()),
-        ("talosstorages.yaml", TalosStorage::crd()),
-        ("machinereclaims.yaml", MachineReclaim::crd()),
-        ("talosaccessrequests.yaml", TalosAccessRequest::crd()),
-    ]
-    .into_iter()
-    .map(|(file, mut crd)| {
-        for version in &mut crd.spec.versions {
-            if let Some(schema) = version
-                .schema
-                .as_mut()
-                .and_then(|schema| schema.open_api_v3_schema.as_mut())
-            {
-                forbid_null(schema);
-            }
+    let crds = KINDS
+        .iter()
+        .map(|(_, file, derive)| (*file, without_null(derive())));
+    crds.collect()
+}
+
+/// The name of every kind with that of its resource, such as `TalosCluster` and `talosclusters`.
+pub fn kind_names() -> impl Iterator<Item = (&'static str, &'static str)> {
+    KINDS
+        .iter()
+        .map(|&(name, file, _)| (name, file.trim_end_matches(".yaml")))
+}
+
+/// One of [`all_crds`], by the name of its kind. Each takes milliseconds to build, so a command asks only for those that it needs.
+pub fn crd_of(kind: &str) -> Option<CustomResourceDefinition> {
+    let (.., derive) = KINDS.iter().find(|(name, ..)| *name == kind)?;
+    Some(without_null(derive()))
+}
+
+type DeriveCrd = fn() -> CustomResourceDefinition;
+
+/// The name, the file and the CRD of each kind.
+#[rustfmt::skip]
+const KINDS: &[(&str, &str, DeriveCrd)] = &[
+    ("TalosCluster", "talosclusters.yaml", TalosCluster::crd),
+    ("TalosMachine", "talosmachines.yaml", TalosMachine::crd),
+    ("TalosConfigPatch", "talosconfigpatches.yaml", TalosConfigPatch::crd),
+    ("TalosOperation", "talosoperations.yaml", TalosOperation::crd),
+    ("TalosEtcdBackup", "talosetcdbackups.yaml", TalosEtcdBackup::crd),
+    ("TalosStorage", "talosstorages.yaml", TalosStorage::crd),
+    ("MachineReclaim", "machinereclaims.yaml", MachineReclaim::crd),
+    ("TalosAccessRequest", "talosaccessrequests.yaml", TalosAccessRequest::crd),
+];
+
+fn without_null(mut crd: CustomResourceDefinition) -> CustomResourceDefinition {
+    for version in &mut crd.spec.versions {
+        if let Some(schema) = version
+            .schema
+            .as_mut()
+            .and_then(|schema| schema.open_api_v3_schema.as_mut())
+        {
+            forbid_null(schema);
         }
-        (file, crd)
-    })
-    .collect()
+    }
+    crd
 }
 
 /// Removes `nullable` from a schema and its children.

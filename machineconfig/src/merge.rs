@@ -60,8 +60,13 @@ fn pointed(ty: &Type, left: Value, right: Value, whole: bool, path: &str) -> Mer
 fn structs(name: &str, left: Value, right: Option<Value>, path: &str) -> Result<Value, Error> {
     let (mut left, mut right) = (object(left), right.map(object).unwrap_or_default());
     for (key, field) in schema::fields(name) {
-        let (old, new) = (left.remove(key), right.remove(key));
-        if let Some(value) = merge(&field.ty, old, new, field.replace, &below(path, key))? {
+        let old = left.remove(key);
+        let merged = match (&field.ty, right.remove(key)) {
+            // A patch leaves out most fields, and building their paths would take most of the time.
+            (Type::Pointer(_) | Type::Text | Type::List(_) | Type::Map(_), None) => old,
+            (ty, new) => merge(ty, old, new, field.replace, &below(path, key))?,
+        };
+        if let Some(value) = merged {
             left.insert(key.clone(), value);
         }
     }

@@ -1,12 +1,12 @@
 //! The size limits of each resource, from the schema of its CRD.
 
 use super::{MAX_ANNOTATION_BYTES, MAX_OWNERS, MAX_SPEC_VALUES};
-use ichor_crds::{VERSION, all_crds};
+use ichor_crds::{VERSION, crd_of, kind_names};
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };
 use std::collections::BTreeMap;
-use std::sync::LazyLock;
+use std::sync::{LazyLock, OnceLock};
 
 /// The limits of a value and its children. Types are checked when the object is decoded.
 #[derive(Debug, Default)]
@@ -33,26 +33,30 @@ pub(super) struct Limits {
 
 static ANY: LazyLock<Limits> = LazyLock::new(Limits::default);
 
-static RESOURCES: LazyLock<BTreeMap<String, Limits>> = LazyLock::new(|| {
-    let crds = all_crds().into_iter().map(|(_, crd)| crd.spec);
-    let limits = crds.map(|crd| {
-        let mut versions = crd.versions.into_iter();
-        let version = versions.find(|version| version.name == VERSION);
-        let schema = version.and_then(|version| version.schema?.open_api_v3_schema);
-        let schema = schema.as_ref().map(Limits::from).unwrap_or_default();
-        (crd.names.plural, with_metadata(schema))
-    });
-    limits.collect()
+/// The kind and the limits of each resource.
+static RESOURCES: LazyLock<BTreeMap<&str, (&str, OnceLock<Limits>)>> = LazyLock::new(|| {
+    let entries = kind_names().map(|(kind, resource)| (resource, (kind, OnceLock::new())));
+    entries.collect()
 });
 
 /// Builds the limits in advance, so that the first request is not delayed.
 pub(crate) fn prepare() {
-    LazyLock::force(&RESOURCES);
+    for resource in RESOURCES.keys() {
+        of(resource);
+    }
 }
 
 /// The limits of an object of `resource`.
 pub(super) fn of(resource: &str) -> &'static Limits {
-    RESOURCES.get(resource).unwrap_or_else(|| any())
+    let Some((kind, limits)) = RESOURCES.get(resource) else {
+        return any();
+    };
+    limits.get_or_init(|| {
+        let mut versions = crd_of(kind).into_iter().flat_map(|crd| crd.spec.versions);
+        let version = versions.find(|version| version.name == VERSION);
+        let schema = version.and_then(|version| version.schema?.open_api_v3_schema);
+        with_metadata(schema.as_ref().map(Limits::from).unwrap_or_default())
+    })
 }
 
 /// Limits of a value without a schema.

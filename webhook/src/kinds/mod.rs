@@ -45,6 +45,11 @@ pub fn resources() -> impl Iterator<Item = &'static str> {
 /// The routes of the webhook.
 pub fn router(state: WebhookState) -> Router {
     bounds::prepare();
+    lazy_router(state)
+}
+
+/// The same for a command, which builds the limits only of the kinds that it reviews.
+pub(crate) fn lazy_router(state: WebhookState) -> Router {
     let routes = KINDS.iter().map(|kind| (kind.routes)());
     routes.fold(Router::new(), Router::merge).with_state(state)
 }

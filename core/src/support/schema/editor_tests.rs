@@ -27,7 +27,7 @@ fn close(schema: &mut Value) {
 #[test]
 fn the_committed_schemas_are_current() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR")).join("../manifests/schemas");
-    for (kind, mut schema) in Schemas::default().by_kind {
+    for (kind, mut schema) in Schemas::of_all_kinds().by_kind {
         close(&mut schema);
         schema["$schema"] = json!("http://json-schema.org/draft-07/schema#");
         schema["title"] = json!(kind);

@@ -8,11 +8,12 @@ mod tests;
 
 use crate::support::expression::with_stack;
 use ichor_crds::text::quoted;
-use ichor_crds::{all_crds, is_object_name};
+use ichor_crds::{crd_of, is_object_name, kind_names};
 use ichor_machineconfig::{is_label_key, is_label_value};
 use rules::Rules;
 use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
 
 /// Maximum number of characters that a mistake repeats of a name.
 const SHOWN: usize = 64;
@@ -35,38 +36,47 @@ impl Mistake {
 }
 
 /// The schemas of Ichor's kinds.
+#[derive(Default)]
 pub struct Schemas {
+    /// Those that were needed so far.
     by_kind: BTreeMap<String, Value>,
     rules: Rules,
 }
 
-impl Default for Schemas {
-    fn default() -> Self {
-        let by_kind = all_crds().into_iter().map(|(_, crd)| {
+impl Schemas {
+    fn load(&mut self, kind: &str) {
+        if !self.by_kind.contains_key(kind)
+            && let Some(crd) = crd_of(kind)
+        {
             let mut schema = json!(crd.spec.versions)[0]["schema"]["openAPIV3Schema"].take();
             let fields = &mut schema["properties"];
             (fields["apiVersion"], fields["kind"]) = (json!({}), json!({}));
             fields["metadata"] = metadata_schema();
-            (crd.spec.names.kind, schema)
-        });
-        Self {
-            by_kind: by_kind.collect(),
-            rules: Rules::default(),
+            self.by_kind.insert(kind.to_owned(), schema);
         }
     }
-}
 
-impl Schemas {
-    fn kinds(&self) -> impl Iterator<Item = &str> {
-        self.by_kind.keys().map(String::as_str)
+    #[cfg(test)]
+    fn of_all_kinds() -> Self {
+        let mut schemas = Self::default();
+        for (kind, _) in kind_names() {
+            schemas.load(kind);
+        }
+        schemas
     }
 
     /// Returns the mistakes in an object of Ichor. As in the API server, the object gets its defaults, and loses its status, its unknown fields
     /// and those without a value.
     pub fn check(&mut self, object: &mut Value) -> Vec<Mistake> {
         let kind = object["kind"].as_str().unwrap_or_default();
+        self.load(kind);
         let Some(schema) = self.by_kind.get(kind) else {
-            let text = format!("is not a kind of Ichor; {}", suggest(kind, self.kinds()));
+            let mut known: Vec<&str> = kind_names().map(|(name, _)| name).collect();
+            known.sort_unstable();
+            let text = format!(
+                "is not a kind of Ichor; {}",
+                suggest(kind, known.into_iter())
+            );
             return vec![Mistake::new("kind", text)];
         };
         if let Some(fields) = object.as_object_mut() {
@@ -85,7 +95,9 @@ impl Schemas {
 
     /// Returns the mistakes in the update of a stored object, apart from those of [`Self::check`].
     pub fn check_update(&mut self, old: &Value, new: &Value) -> Vec<Mistake> {
-        let schema = new["kind"].as_str().and_then(|kind| self.by_kind.get(kind));
+        let kind = new["kind"].as_str().unwrap_or_default();
+        self.load(kind);
+        let schema = self.by_kind.get(kind);
         let rules = &mut self.rules;
         let found =
             schema.and_then(|schema| with_stack(|| walk_update(schema, "", old, new, rules)));
@@ -284,8 +296,16 @@ fn out_of_bounds(schema: &Value, value: &Value) -> Option<String> {
     if let Some(most) = schema[most].as_f64().filter(|it| Some(*it) < size) {
         return Some(format!("must {verb} at most {most}{unit}"));
     }
-    let pattern = regex::Regex::new(schema["pattern"].as_str()?).ok()?;
-    (!pattern.is_match(value.as_str()?)).then(|| format!("must match {pattern}"))
+    mismatch(schema["pattern"].as_str()?, value.as_str()?)
+}
+
+/// Each pattern of the CRDs is compiled once.
+fn mismatch(pattern: &str, text: &str) -> Option<String> {
+    static COMPILED: Mutex<BTreeMap<String, Option<regex::Regex>>> = Mutex::new(BTreeMap::new());
+    let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+    let entry = compiled.entry(pattern.to_owned());
+    let regex = entry.or_insert_with(|| regex::Regex::new(pattern).ok());
+    (!regex.as_ref()?.is_match(text)).then(|| format!("must match {pattern}"))
 }
 
 /// Returns the indices of the items that repeat an earlier one in a set, or its keys in a map.

@@ -19,6 +19,8 @@ type Text = Arc<String>;
 pub(super) struct Rules {
     environment: Arc<Env>,
     compiled: HashMap<String, Option<Program>>,
+    /// The results of rules with a pattern, by rule and value. The library compiles the pattern in each evaluation.
+    matched: HashMap<(String, String), Option<bool>>,
 }
 
 impl Default for Rules {
@@ -29,6 +31,7 @@ impl Default for Rules {
         Self {
             environment: Arc::new(environment),
             compiled: HashMap::new(),
+            matched: HashMap::new(),
         }
     }
 }
@@ -72,6 +75,19 @@ impl Rules {
     }
 
     fn holds(&mut self, source: &str, old: Option<&Value>, value: &Value) -> Option<bool> {
+        if old.is_some() || !source.contains("matches(") {
+            return self.evaluate(source, old, value);
+        }
+        let key = (source.to_owned(), value.to_string());
+        if let Some(known) = self.matched.get(&key) {
+            return *known;
+        }
+        let result = self.evaluate(source, None, value);
+        self.matched.insert(key, result);
+        result
+    }
+
+    fn evaluate(&mut self, source: &str, old: Option<&Value>, value: &Value) -> Option<bool> {
         let program = self.compiled.entry(source.to_owned());
         let program = program.or_insert_with(|| self.environment.compile(source).ok());
         let mut context = Context::with_env(Arc::clone(&self.environment));
