@@ -43,7 +43,8 @@ pub struct Finding {
 pub enum Weight {
     /// Probably a mistake, but Talos can use the configuration.
     Advice,
-    /// The setting requires another one that each machine usually gets separately, such as its address.
+    /// The setting requires another one that each machine usually gets separately, such as its address. Or it requires the deletion
+    /// of a renamed patch.
     Dependent,
     /// Talos rejects the configuration, unless another patch completes it or the contract is another one.
     Incomplete,

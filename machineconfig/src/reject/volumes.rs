@@ -8,7 +8,7 @@ use crate::leaf::{bytes, is_percentage};
 use crate::network::items;
 use crate::schema::MAIN;
 use serde_json::Value;
-use std::collections::HashSet;
+use std::collections::HashMap;
 
 /// The names of a VolumeConfig in any supported version.
 const SYSTEM_VOLUMES: [&str; 7] = [
@@ -157,10 +157,17 @@ impl<'a> Volume<'a> {
         if keys.is_empty() {
             self.missing(&field, "requires a key, such as {slot: 0, nodeID: {}}");
         }
-        let mut slots = HashSet::new();
+        let mut slots = HashMap::new();
         for key in keys {
             let slot = key["slot"].as_i64().unwrap_or_default();
-            if !slots.insert(slot) {
+            let earlier = slots.insert(slot, key);
+            if earlier == Some(key) {
+                // While a patch is renamed, it exists twice. Admission only warns of this weight, and the controller waits [whole-commits].
+                let problem = format!(
+                    "has the same key twice in slot {slot}, so the machine gets no change until one is gone; if you have renamed a patch, delete the old one"
+                );
+                self.report(Weight::Dependent, &field, &problem);
+            } else if earlier.is_some() {
                 let problem = format!(
                     "has slot {slot} twice; use another slot, because the keys of patches are appended"
                 );
