@@ -22,6 +22,8 @@ pub struct Concealed {
     known: BTreeSet<String>,
     /// Whether its diffs are previews. The others name acceptances, so they keep their values.
     pub(crate) is_preview: bool,
+    /// Whether its diffs are only hashed.
+    pub(crate) is_for_digest: bool,
     /// The key of the digests that distinguish hidden values.
     key: Option<[u8; 32]>,
 }
@@ -57,6 +59,13 @@ impl Concealed {
     pub fn for_preview(mut self) -> Self {
         self.is_preview = true;
         self
+    }
+
+    /// Lets [`Self::diff`] list every new value in full, unless it may be secret. The result is for a digest, and must not be shown.
+    #[must_use]
+    pub fn for_digest(mut self) -> Self {
+        self.is_for_digest = true;
+        self.for_preview()
     }
 
     /// Whether a value looks like a credential, or may contain one.

@@ -1,12 +1,14 @@
 //! Lists the differences between two configurations.
 
+mod named;
+
 use crate::conceal::{Concealed, HIDDEN};
 use crate::config::{Config, Document, Id};
 use crate::decode::below;
 use crate::derive::secret;
 use crate::effects::{self, Effect};
 use crate::schema::{self, Type};
-use crate::{normalize, unknown};
+use crate::{lists, normalize, unknown};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ichor_crds::text::bounded;
@@ -31,6 +33,35 @@ pub struct Difference {
     pub effect: Effect,
 }
 
+/// A difference, with what its path does not say.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Detail {
+    /// The difference. Its effect is the greatest one in any version of Talos.
+    pub difference: Difference,
+    /// Names the edited file or kernel module, and says if only white space differs.
+    pub note: Option<String>,
+    /// Whether Talos applies it at once from 1.14 on.
+    pub is_live_since_1_14: bool,
+}
+
+impl Detail {
+    /// Returns the difference with the note after its path, for a person to read.
+    pub fn labelled(mut self) -> Difference {
+        if let Some(note) = self.note {
+            self.difference.path = format!("{} ({note})", self.difference.path);
+        }
+        self.difference
+    }
+}
+
+/// How the kernel modules and the files of two configurations are paired.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Pairing {
+    ByPosition,
+    ByName,
+}
+
 /// The greatest effect of the differences.
 pub fn effect(differences: &[Difference]) -> Effect {
     let effects = differences.iter().map(|it| it.effect);
@@ -41,17 +72,29 @@ pub fn effect(differences: &[Difference]) -> Effect {
 /// settings that the machine keeps are no differences (see [`Config::keep_unknown`]). Only the first 1,000 differences are
 /// listed, and the last of them has the greatest effect of the others.
 pub fn diff(current: &Config, rendered: &Config) -> Vec<Difference> {
-    differences(current, rendered, &Concealed::default())
+    Concealed::default().diff(current, rendered)
 }
 
 impl Concealed {
     /// Like [`diff`](crate::diff()), and also hides these values.
     pub fn diff(&self, current: &Config, rendered: &Config) -> Vec<Difference> {
-        differences(current, rendered, self)
+        let found = differences(current, rendered, self, Pairing::ByPosition);
+        found.into_iter().map(|detail| detail.difference).collect()
+    }
+
+    /// Like [`Self::diff`], but identifies kernel modules by name and files by path, so their order is no difference. A path has the
+    /// position in `rendered`, or in `current` for a removed item.
+    pub fn details(&self, current: &Config, rendered: &Config) -> Vec<Detail> {
+        differences(current, rendered, self, Pairing::ByName)
     }
 }
 
-fn differences(current: &Config, rendered: &Config, concealed: &Concealed) -> Vec<Difference> {
+fn differences(
+    current: &Config,
+    rendered: &Config,
+    concealed: &Concealed,
+    pairing: Pairing,
+) -> Vec<Detail> {
     let mut found = Vec::new();
     let completed = unknown::is_in(current).then(|| rendered.clone().keep_unknown(current));
     let rendered = completed.as_ref().unwrap_or(rendered);
@@ -60,7 +103,7 @@ fn differences(current: &Config, rendered: &Config, concealed: &Concealed) -> Ve
     for new in rendered.documents() {
         match old.remove(&new.id) {
             Some(old) if old.value == new.value => {}
-            Some(old) => compare_documents(old, new, concealed, &mut found),
+            Some(old) => compare_documents(old, new, concealed, pairing, &mut found),
             None => {
                 add(&mut found, whole(new, true));
                 add_known_settings(new, concealed, &mut found);
@@ -117,17 +160,18 @@ fn collect_hidden<'a>(
 }
 
 /// Adds a difference, or only its effect if there are too many.
-fn add(found: &mut Vec<Difference>, difference: Difference) {
+fn add(found: &mut Vec<Detail>, detail: Detail) {
     if found.len() < DIFFERENCES_MAX {
-        found.push(difference);
+        found.push(detail);
     } else if let Some(last) = found.last_mut() {
-        last.effect = last.effect.max(difference.effect);
+        last.difference.effect = last.difference.effect.max(detail.difference.effect);
+        last.is_live_since_1_14 = false;
     }
 }
 
 /// The difference of a document that only one of the configurations has. Its effect is the greatest one of its
 /// settings.
-fn whole(document: &Document, added: bool) -> Difference {
+fn whole(document: &Document, added: bool) -> Detail {
     let settings = settings_of(document);
     let mut found = Vec::new();
     let (old, new) = if added {
@@ -140,17 +184,23 @@ fn whole(document: &Document, added: bool) -> Difference {
         new,
         Place::top(document),
     );
-    Difference {
+    let effects = found.iter().map(|detail| detail.difference.effect);
+    let difference = Difference {
         path: bounded(&format!("document {}", document.id), 512),
         current: old.map(|_| PRESENT.to_owned()),
         rendered: new.map(|_| PRESENT.to_owned()),
-        effect: effect(&found),
+        effect: effects.max().unwrap_or_default(),
+    };
+    Detail {
+        difference,
+        note: None,
+        is_live_since_1_14: false,
     }
 }
 
-/// Adds those settings of a new document that the reader has written.
-fn add_known_settings(document: &Document, concealed: &Concealed, found: &mut Vec<Difference>) {
-    if !concealed.has_known() {
+/// Adds those settings of a new document that the reader has written, or all for a digest.
+fn add_known_settings(document: &Document, concealed: &Concealed, found: &mut Vec<Detail>) {
+    if !concealed.has_known() && !concealed.is_for_digest {
         return;
     }
     let mut all = Vec::new();
@@ -161,8 +211,8 @@ fn add_known_settings(document: &Document, concealed: &Concealed, found: &mut Ve
         Place::top(document),
     );
     for setting in all {
-        let value = setting.rendered.as_deref();
-        if value.is_some_and(|text| concealed.is_known(&text.into())) {
+        let value = setting.difference.rendered.as_deref();
+        if concealed.is_for_digest || value.is_some_and(|text| concealed.is_known(&text.into())) {
             add(found, setting);
         }
     }
@@ -243,10 +293,12 @@ fn compare_documents(
     old: &Document,
     new: &Document,
     concealed: &Concealed,
-    found: &mut Vec<Difference>,
+    pairing: Pairing,
+    found: &mut Vec<Detail>,
 ) {
     let [before, after] = [old, new].map(|it| Some(normalize::of(it)).filter(|it| !it.is_null()));
     let mut comparison = Comparison::of(new, concealed, found);
+    comparison.pairing = pairing;
     comparison.compare(before.as_ref(), after.as_ref(), Place::top(new));
 }
 
@@ -255,8 +307,9 @@ struct Comparison<'a> {
     kind: &'a str,
     /// The start of all paths, which names the document.
     prefix: String,
+    pairing: Pairing,
     concealed: &'a Concealed,
-    found: &'a mut Vec<Difference>,
+    found: &'a mut Vec<Detail>,
 }
 
 /// The place of a value in its document.
@@ -330,14 +383,11 @@ impl Place {
 }
 
 impl<'a> Comparison<'a> {
-    fn of(
-        document: &'a Document,
-        concealed: &'a Concealed,
-        found: &'a mut Vec<Difference>,
-    ) -> Self {
+    fn of(document: &'a Document, concealed: &'a Concealed, found: &'a mut Vec<Detail>) -> Self {
         Self {
             kind: document.kind(),
             prefix: document.id.prefix(),
+            pairing: Pairing::ByPosition,
             concealed,
             found,
         }
@@ -370,14 +420,7 @@ impl<'a> Comparison<'a> {
         let path = place.hidden_path.as_ref().unwrap_or(&place.path);
         let path = bounded(&format!("{}{path}", self.prefix), 512);
         let is_concealed = |it: &Value| self.concealed.contains(&text(it));
-        let shown = |value: &Value| {
-            let is_known = !place.is_credential && self.concealed.is_known(value);
-            let is_plain = !(value.is_string() || has_parts(value));
-            let is_public = !place.is_opaque() && (place.shown || is_known || is_plain);
-            let is_private = self.concealed.is_preview && place.is_private(value);
-            // A machine can have any text in its configuration.
-            (is_public && !is_private && !is_concealed(value)).then(|| bounded(&text(value), 256))
-        };
+        let shown = |value: &Value| self.shown(value, place);
         // What a value from a Secret replaces is probably its previous version.
         let current = |it| shown(it).filter(|_| !new.is_some_and(is_concealed));
         let rendered = |it| shown(it).unwrap_or_else(|| self.concealed.mask(&path, &text(it)));
@@ -387,7 +430,30 @@ impl<'a> Comparison<'a> {
             path,
             effect: place.effect.unwrap_or_else(setting),
         };
-        add(self.found, difference);
+        let detail = Detail {
+            difference,
+            note: None,
+            is_live_since_1_14: effects::is_live_since_1_14(self.kind, &place.path),
+        };
+        add(self.found, detail);
+    }
+
+    /// Returns the text of a value, unless it is hidden.
+    fn shown(&self, value: &Value, place: &Place) -> Option<String> {
+        let concealed = self.concealed;
+        let is_hashed = concealed.is_for_digest && value.is_string() && place.hidden_path.is_none();
+        let is_known = !place.is_credential && (is_hashed || concealed.is_known(value));
+        let is_plain = !(value.is_string() || has_parts(value));
+        let is_public = !place.is_opaque() && (place.shown || is_known || is_plain);
+        let is_private = concealed.is_preview && place.is_private(value);
+        if !is_public || is_private || concealed.contains(&text(value)) {
+            None
+        } else if is_hashed {
+            Some(text(value).into_owned())
+        } else {
+            // A machine can have any text in its configuration.
+            Some(bounded(&text(value), 256))
+        }
     }
 
     fn fields(&mut self, old: &Map<String, Value>, new: &Map<String, Value>, place: &Place) {
@@ -408,6 +474,11 @@ impl<'a> Comparison<'a> {
 
     /// Items are compared by their position after the first difference, unless both lists end with the same ones.
     fn items(&mut self, old: &[Value], new: &[Value], place: &Place) {
+        if self.pairing == Pairing::ByName
+            && let Some(field) = lists::naming_field(self.kind, &place.path)
+        {
+            return self.named_items(old, new, field, place);
+        }
         let same = |(old, new): &(&Value, &Value)| old == new;
         let start = old.iter().zip(new).take_while(same).count();
         let shorter = old.len().min(new.len()) - start;

@@ -4,6 +4,7 @@
 //! services read their settings only when they start. The table has the greatest effect in all of these versions.
 
 use crate::schema::MAIN;
+use serde_json::Value;
 
 /// When changed settings take effect on a machine that runs, in ascending order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -262,6 +263,22 @@ const TABLE: &[(Effect, &[&str], &[&str])] = &[
         &[""],
     ),
 ];
+
+/// The file that customizes containerd.
+pub(crate) const CRI_FILE: &str = "/etc/cri/conf.d/20-customization.part";
+
+/// Whether Talos applies a setting at once from 1.14 on (`controllers/files/udev.go` and `controllers/cri`, v1.14.0-rc.1).
+pub(crate) fn is_live_since_1_14(kind: &str, path: &str) -> bool {
+    let live = ["machine.baseRuntimeSpecOverrides", "machine.udev"];
+    kind == MAIN && live.iter().any(|field| covers(field, path))
+}
+
+/// The same for the change of a file. A new `op` that requires an existing file may fail the next boot, so a reboot has to prove it.
+pub(crate) fn is_live_file(old: Option<&Value>, new: Option<&Value>) -> bool {
+    let boots =
+        |new: &Value| new["op"] == "create" || old.is_some_and(|old| old["op"] == new["op"]);
+    new.or(old).is_some_and(|file| file["path"] == CRI_FILE) && new.is_none_or(boots)
+}
 
 /// The effect of a value or a document that is added or removed as a whole; `None` if it depends on the settings in it.
 pub(crate) fn of_whole(kind: &str, path: &str, added: bool) -> Option<Effect> {

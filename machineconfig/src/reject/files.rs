@@ -3,10 +3,10 @@
 
 use super::{Finding, shown};
 use crate::config::Document;
+use crate::effects::CRI_FILE;
 use crate::network::items;
 
 const MANIFESTS: &str = "/etc/kubernetes/manifests";
-const CRI: &str = "/etc/cri/conf.d/20-customization.part";
 
 pub(super) fn check(main: &Document, found: &mut Vec<Finding>) {
     for file in items(&main.value()["machine"]["files"]) {
@@ -28,5 +28,5 @@ pub(super) fn check(main: &Document, found: &mut Vec<Finding>) {
 fn may_create(path: &str) -> bool {
     let directory = path.rsplit_once('/').map(|(directory, _)| directory);
     let first = path.trim_start_matches('/').split('/').next();
-    first == Some("var") || directory == Some(MANIFESTS) || path == CRI
+    first == Some("var") || directory == Some(MANIFESTS) || path == CRI_FILE
 }

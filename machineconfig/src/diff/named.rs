@@ -1,0 +1,50 @@
+//! Compares kernel modules by name, and files by path [compare-by-meaning].
+
+use super::{Comparison, Place};
+use crate::{effects, lists};
+use serde_json::Value;
+
+impl Comparison<'_> {
+    /// Compares two lists whose items have their name in `field`. The removed items come first.
+    pub(super) fn named_items(&mut self, old: &[Value], new: &[Value], field: &str, place: &Place) {
+        let later = lists::positions(new, old, field);
+        for (index, (item, position)) in old.iter().zip(later).enumerate() {
+            if position.is_none() {
+                self.named_item(Some(item), None, field, place.item(index));
+            }
+        }
+        let earlier = lists::positions(old, new, field);
+        for (index, (item, position)) in new.iter().zip(earlier).enumerate() {
+            let before = position.and_then(|position| old.get(position));
+            self.named_item(before, Some(item), field, place.item(index));
+        }
+    }
+
+    fn named_item(&mut self, old: Option<&Value>, new: Option<&Value>, field: &str, place: Place) {
+        // An item that comes or goes has its name among its differences.
+        let mut notes = Vec::new();
+        if let Some((old, new)) = old.zip(new) {
+            notes.extend(self.shown(&new[field], &place.field(field)));
+            if differs_only_in_space(old, new) {
+                notes.push("only white space differs".to_owned());
+            }
+        }
+        let start = self.found.len();
+        self.compare(old, new, place);
+        for detail in self.found.iter_mut().skip(start) {
+            detail.note = (!notes.is_empty()).then(|| notes.join(", "));
+            detail.is_live_since_1_14 = effects::is_live_file(old, new);
+        }
+    }
+}
+
+fn differs_only_in_space(old: &Value, new: &Value) -> bool {
+    let compact = |file: &Value| {
+        let mut file = file.clone();
+        if let Some(Value::String(content)) = file.get_mut("content") {
+            content.retain(|sign| !sign.is_whitespace());
+        }
+        file
+    };
+    old != new && compact(old) == compact(new)
+}
