@@ -8,7 +8,7 @@ use std::fmt;
 /// A setting with the new value that Ichor may send to machines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
 pub struct Acceptance {
-    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "closedToPods", "outsideSubnets", "withoutVIP", "tryAgain", "nextBoot", "untestedTalos", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode", "closedBudget", "lastReplica", "blockingPod" or "cephWarning".
+    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "closedToPods", "outsideSubnets", "withoutVIP", "withoutTry", "tryAgain", "nextBoot", "untestedTalos", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode", "closedBudget", "lastReplica", "blockingPod" or "cephWarning".
     #[schemars(length(min = 1, max = 512))]
     pub setting: String,
     /// Its new value, such as https://10.5.0.3:6443.
@@ -39,6 +39,8 @@ impl Acceptance {
     pub const OUTSIDE_SUBNETS: &str = "outsideSubnets";
     /// Control planes may lack this virtual IP address of the endpoint.
     pub const WITHOUT_VIP: &str = "withoutVIP";
+    /// Changes of the network or of the only API server are sent without try mode, because a reboot is needed, too. The value is their digest.
+    pub const WITHOUT_TRY: &str = "withoutTry";
     /// The change that was sent at this time, and has failed, is sent once more.
     pub const TRY_AGAIN: &str = "tryAgain";
     /// What a restored machine has saved for its next boot is replaced by the configuration that it runs.

@@ -46,6 +46,8 @@ pub const MAINS_POWER: &str = "MainsPower";
 pub const UPS_WARNING: &str = "UPSWarning";
 /// A change of a TalosMachine needs a reboot. The message names its patch. Only present while it is true.
 pub const NEEDS_REBOOT: &str = "NeedsReboot";
+/// The effect of the pending change of a TalosMachine follows from that machine's version, disks or lists. Only present while it is true.
+pub const CHANGE_ASSESSED: &str = "ChangeAssessed";
 /// The leader runs on a TalosMachine, and cannot reach it. Only present while it is true.
 pub const LOCKED_OUT: &str = "LockedOut";
 /// The Bootstrap of a TalosCluster was recorded, but etcd did not start. Only present while it is true.

@@ -8,6 +8,7 @@ use super::operation::{VOLUMES, as_administrator, in_time};
 use ichor_core::cluster::volumes::{Fate, Impact, Wipe};
 use ichor_core::config::consequences::{old_node, warning};
 use ichor_core::config::lifetime::Lifetime;
+use ichor_core::config::untried::ADVICE;
 use ichor_core::support::text::listed;
 use ichor_core::support::version::{Minor, NEWEST_TALOS};
 use ichor_crds::conditions::READY;
@@ -126,6 +127,10 @@ pub fn describe(change: &RiskyChange) -> String {
         ),
         Acceptance::WITHOUT_VIP => format!(
             "{setting}: new control planes cannot hold {value}, so the endpoint is down when the others are"
+        ),
+        Acceptance::WITHOUT_TRY => format!(
+            "{setting}: {}. {ADVICE}",
+            change.current.as_ref().unwrap_or(value)
         ),
         Acceptance::TRY_AGAIN => {
             format!(

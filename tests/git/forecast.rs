@@ -11,8 +11,13 @@ async fn a_reboot_an_acceptance_and_an_upgrade_happen_as_predicted() -> Result<(
     git.take_over().await?;
     git.add_patch(
         "risky",
-        "machine: {env: {A: b}, features: {kubePrism: {port: 7999}}}",
+        "machine: {env: {A: b}, features: {kubePrism: {port: 7999}}, network: {kubespan: {enabled: false, mtu: 1400}}}",
     );
+    for name in ["nbd", "zfs"] {
+        let file = json!({"op": "create", "path": format!("/var/{name}"), "content": name});
+        let patch = json!({"machine": {"files": [file], "kernel": {"modules": [{"name": name}]}}});
+        git.add_patch(name, &patch.to_string());
+    }
     let spec = &mut git.file("ahead")?["spec"];
     spec["drain"] = json!({"enabled": false});
     spec["rebootPolicy"] = json!("rolling");
@@ -22,6 +27,7 @@ async fn a_reboot_an_acceptance_and_an_upgrade_happen_as_predicted() -> Result<(
     ensure_eq!(predicted["machines"], json!(["ahead-cp", "ahead-worker"]));
     ensure_eq!(predicted["reboot"], json!("automatic"));
     ensure_eq!(predicted["upgrades"][0]["automatic"], json!(true));
+    ensure_eq!(predicted["accept"][1]["setting"], json!("withoutTry"));
 
     git.commit().await?;
     let nodes = git.cluster.fleet.nodes().to_vec();
@@ -62,6 +68,42 @@ async fn a_reboot_an_acceptance_and_an_upgrade_happen_as_predicted() -> Result<(
             Ok((has_patch && node.boot_id() != boot).then_some(()))
         })
         .await?;
+    }
+    Box::pin(other_names_need_no_reboot(&mut git)).await
+}
+
+/// One commit reorders files and modules, gives the disks other names, and sets a sysctl [compare-by-meaning].
+async fn other_names_need_no_reboot(git: &mut Repository) -> Result<()> {
+    git.machines_say("Converged").await?;
+    git.file("ahead-nbd")?["metadata"]["name"] = json!("ahead-zz");
+    git.add_patch("later", "machine: {sysctls: {vm.later: '1'}}");
+    let nodes = git.cluster.fleet.nodes().to_vec();
+    let mut boots = Vec::new();
+    for node in &nodes {
+        let link = format!("/dev/disk/by-id/virtio-DISK-{}", node.name());
+        git.file(&node.uuid().to_lowercase())?["spec"]["install"]["disk"] = json!(link);
+        boots.push(node.boot_id());
+    }
+    let predicted = git.predict(1).await?[0].take();
+    ensure_eq!(predicted["reboot"], json!("none"));
+    ensure_eq!(predicted["waits"], json!([]));
+    ensure_eq!(predicted["settings"].as_array().map(Vec::len), Some(2));
+
+    git.commit().await?;
+    for (node, boot) in nodes.iter().zip(boots) {
+        let config = eventually("the sysctl", async || {
+            Ok(node.config().filter(|config| config.contains("vm.later")))
+        })
+        .await?;
+        ensure!(
+            config.contains("by-id/virtio-DISK"),
+            "the disk has its old name"
+        );
+        ensure!(
+            config.find("/var/nbd") < config.find("/var/zfs"),
+            "the files were reordered"
+        );
+        ensure_eq!(node.boot_id(), boot);
     }
     Ok(())
 }

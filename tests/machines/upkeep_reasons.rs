@@ -133,7 +133,11 @@ const FAILURES: [(&str, Failure, &str, bool); 9] = [
     ),
     (
         "disk",
-        |node| edit(node, "/dev/sda", "/dev/sdb"),
+        |node| {
+            let config = node.config().context("a configuration")?;
+            let volume = "kind: VolumeConfig\nname: IMAGECACHE\nprovisioning:\n  maxSize: 9GiB";
+            node.edit_config(&format!("{config}---\napiVersion: v1alpha1\n{volume}\n"))
+        },
         INSTALL_TIME_ONLY_CHANGE,
         false,
     ),

@@ -3,22 +3,26 @@
 pub use crate::support::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
+use crate::config::assessment::{Assessment, Basis};
 use crate::config::claims::{Claim, Conflict, claims};
 use crate::config::encryption::lacks_key;
 use crate::config::patch_text;
 use crate::config::risks::Risks;
 use crate::config::rotation;
-use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
+use crate::config::tested::{Refusal, Tested, TestedPatches};
+use ichor_crds::{
+    Install, MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
+};
 use ichor_machineconfig::{
-    Circumstances, Concealed, Config, Difference, Encryption, Input, Inventory, Part, Patch,
-    RankedPatch, RenderError, Running, Secrets, Weight, findings, findings_allowing,
+    Concealed, Config, Difference, Encryption, Input, Inventory, Part, RankedPatch, RenderError,
+    Running, Secrets, Weight, findings, findings_allowing,
 };
 use kube::ResourceExt;
 use serde_json::Value;
-use std::borrow::Cow;
 use std::collections::HashSet;
 use std::fmt;
 use std::net::IpAddr;
+use std::rc::Rc;
 use std::sync::{Arc, OnceLock};
 
 /// The objects that determine the configuration of a machine.
@@ -122,6 +126,10 @@ pub struct Update {
     pub corrections: Vec<Difference>,
     /// Says which patch needs a reboot, if the change needs one.
     pub reboot_cause: Option<String>,
+    /// What has decided the effects of the differences.
+    pub basis: Basis,
+    /// A new installation disk. It holds the update until the machine has shown that Talos runs from it.
+    pub unconfirmed_disk: Option<Install>,
 }
 
 /// Why no configuration can be rendered. The texts contain no secrets.
@@ -166,7 +174,17 @@ impl Objects {
         current: Option<&Config>,
         secrets: &Secrets,
     ) -> Result<Config, ConfigurationError> {
-        let patches = self.parse_patches()?;
+        self.render_using(current, secrets, &TestedPatches::default())
+    }
+
+    /// Like [`Self::render`], for one of many renders with the same patches.
+    pub(crate) fn render_using(
+        &self,
+        current: Option<&Config>,
+        secrets: &Secrets,
+        tested: &TestedPatches,
+    ) -> Result<Config, ConfigurationError> {
+        let patches = self.parse_patches(tested)?;
         let config = self.render_with(current, secrets, &patches);
         config.map_err(|error| self.conceal(error.into()))
     }
@@ -231,14 +249,43 @@ impl Objects {
         current: &Config,
         secrets: &Secrets,
     ) -> Result<Update, ConfigurationError> {
-        let config = self.render(Some(current), secrets)?;
+        self.update_using(current, secrets, &TestedPatches::default())
+    }
+
+    /// Like [`Self::update`], for one of many machines with the same patches.
+    pub(crate) fn update_using(
+        &self,
+        current: &Config,
+        secrets: &Secrets,
+        tested: &TestedPatches,
+    ) -> Result<Update, ConfigurationError> {
+        let config = self.render_using(Some(current), secrets, tested)?;
         let mut config = config.keep_unknown(current);
         let is_control_plane = self.machine.spec.role == Some(MachineRole::ControlPlane);
         rotation::keep_order(&self.cluster, is_control_plane, current, &mut config);
+        Ok(Update {
+            added: self.check(Some(current), &config, secrets)?,
+            ..self.compare(current, config, secrets, tested)
+        })
+    }
+
+    /// Returns the update from `current` to a render of these objects, without checking that render or its addresses.
+    pub(crate) fn compare(
+        &self,
+        current: &Config,
+        declared: Config,
+        secrets: &Secrets,
+        tested: &TestedPatches,
+    ) -> Update {
         let concealed = self.concealed();
         // An acceptance of a hidden value must not cover another one [accept-risky-changes].
         let keyed = concealed.clone().with_digests(secrets);
-        let differences = keyed.diff(current, &config);
+        let Assessment {
+            config,
+            differences,
+            basis,
+            assumed_disk,
+        } = Assessment::of(&self.machine, current, declared, &keyed);
         let mut risks = Risks::of(
             &self.cluster,
             &self.machine,
@@ -261,9 +308,9 @@ impl Objects {
             others
                 .patches
                 .retain(|other| other.metadata.name != patch.metadata.name);
-            others.render(Some(current), secrets).ok()
+            others.render_using(Some(current), secrets, tested).ok()
         };
-        Ok(Update {
+        Update {
             reboot_cause: super::reboot_cause::describe(
                 &self.patches,
                 without,
@@ -275,9 +322,11 @@ impl Objects {
             risks,
             corrections: self.corrections(current, &config, &differences, secrets),
             differences,
-            added: self.check(Some(current), &config, secrets)?,
+            added: Vec::new(),
             shared: Vec::new(),
-        })
+            basis,
+            unconfirmed_disk: assumed_disk,
+        }
     }
 
     /// Returns the differences that Ichor 0.1 would not have found, unless a later release has seen the machine run its render. That one applied
@@ -293,10 +342,13 @@ impl Objects {
         if differences.is_empty() || status.is_some_and(|it| it.matched_at.is_some()) {
             return Vec::new();
         }
-        let (mut patches, mut is_reordered) = (self.parse_patches().unwrap_or_default(), false);
+        let mut patches = self
+            .parse_patches(&TestedPatches::default())
+            .unwrap_or_default();
+        let mut is_reordered = false;
         for (_, patch) in &mut patches {
             if let Some(earlier) = patch.with_deletions_last() {
-                (*patch, is_reordered) = (earlier, true);
+                (*patch, is_reordered) = (Rc::new(earlier), true);
             }
         }
         let earlier = is_reordered.then(|| self.render_with(Some(current), secrets, &patches));
@@ -315,7 +367,7 @@ impl Objects {
         &self,
         secrets: &Secrets,
     ) -> Result<Vec<(Option<String>, Config)>, ConfigurationError> {
-        let patches = self.parse_patches()?;
+        let patches = self.parse_patches(&TestedPatches::default())?;
         let layers = (0..=patches.len()).filter_map(|count| {
             let applied = patches.split_at(count).0;
             let config = self.render_with(None, secrets, applied).ok()?;
@@ -396,7 +448,9 @@ impl Objects {
         current: Option<&Config>,
         secrets: &Secrets,
     ) -> ConfigurationError {
-        let patches = self.parse_patches().unwrap_or_default();
+        let patches = self
+            .parse_patches(&TestedPatches::default())
+            .unwrap_or_default();
         let counts: Vec<_> = (0..patches.len()).collect();
         let needed = counts.partition_point(|count| {
             let config = self.render_with(current, secrets, patches.split_at(*count).0);
@@ -411,53 +465,22 @@ impl Objects {
         }
     }
 
-    /// Parses the patches in the order in which they are applied. They are tested like in admission, because a patch may be older than its
-    /// cluster, and its Secret may have changed [declare-in-any-order] [patches-keep-trust] [patches-keep-specs].
-    fn parse_patches(&self) -> Result<Vec<(&TalosConfigPatch, Patch)>, ConfigurationError> {
-        let spec = &self.cluster.spec;
-        let contract = patch_text::contract_of(spec);
-        let control_plane = self.machine.spec.role == Some(MachineRole::ControlPlane);
+    /// Parses and tests the patches, in the order in which they are applied.
+    fn parse_patches(&self, tested: &TestedPatches) -> Result<Vec<Tested<'_>>, ConfigurationError> {
         let mut ordered: Vec<_> = self.patches.iter().collect();
-        ordered.sort_by_key(|it| (it.spec.priority, &it.metadata.name));
-        let mut parsed: Vec<(_, Patch)> = Vec::new();
+        ordered.sort_by_key(|patch| (patch.spec.priority, &patch.metadata.name));
+        let mut parsed: Vec<Tested<'_>> = Vec::new();
         for stored in ordered {
-            let rejected = |reason: String| {
-                let name = stored.name_any();
-                self.conceal(ConfigurationError::Patch { name, reason })
-            };
-            if let Some(reason) = patch_text::other_contract(&stored.spec, spec) {
-                return Err(rejected(reason));
+            match tested.test(stored, &parsed, &self.cluster.spec, &self.machine.spec) {
+                Ok(patch) => parsed.push((stored, patch)),
+                Err(Refusal::Patch(reason)) => {
+                    let name = stored.name_any();
+                    return Err(self.conceal(ConfigurationError::Patch { name, reason }));
+                }
+                Err(Refusal::Contract(contract)) => {
+                    return Err(RenderError::Contract { contract }.into());
+                }
             }
-            let allowed = patch_text::allowed(stored.annotations());
-            let mut patch = patch_text::parse(&stored.spec, &allowed).map_err(rejected)?;
-            if let Cow::Owned(part) = patch_text::for_role(&stored.spec, &patch, control_plane) {
-                patch = part;
-            }
-            let trial = patch.try_after(parsed.iter().map(|it| &it.1), contract, control_plane);
-            let trial = trial.ok_or_else(|| RenderError::Contract {
-                contract: contract.to_owned(),
-            })?;
-            let trial = trial.map_err(|error| rejected(error.to_string()))?;
-            let forbidden = trial.forbidden(&Circumstances {
-                patch: &stored.spec,
-                cluster: Some(spec),
-                has_hostname: self.machine.spec.hostname.is_some(),
-                // Admission has checked the author of a spec.patch.
-                may_read_bundle: true,
-            });
-            if let Some(it) = forbidden.first() {
-                let remedy = it.remedy.as_deref().unwrap_or("remove this field");
-                return Err(rejected(format!(
-                    "it may not change {}; {remedy}",
-                    it.field
-                )));
-            }
-            // Admission refuses these labels in a spec.patch, unless it had them before [old-defects-may-stay].
-            let labels = trial.node.problems(control_plane).into_iter().next();
-            if let Some(problem) = labels.filter(|_| stored.spec.secret_ref.is_some()) {
-                return Err(rejected(problem));
-            }
-            parsed.push((stored, patch));
         }
         Ok(parsed)
     }
@@ -466,7 +489,7 @@ impl Objects {
         &self,
         current: Option<&Config>,
         secrets: &Secrets,
-        patches: &[(&TalosConfigPatch, Patch)],
+        patches: &[Tested<'_>],
     ) -> Result<Config, RenderError> {
         let patches = patches.iter().map(|(stored, patch)| RankedPatch {
             priority: stored.spec.priority,

@@ -158,7 +158,12 @@ impl Content {
     pub fn is_in(&self, rendered: &Rendered) -> bool {
         match self {
             Self::Parts(parts) => parts.iter().all(|part| rendered.value(part) == part.after),
-            Self::Sections { names, hash } => *hash == fingerprint(rendered, names),
+            Self::Sections { names, hash } => {
+                // Releases up to 0.5.0 have not sorted the lists.
+                let unsorted = |config: Config| sections::fingerprint(&config, names);
+                *hash == fingerprint(rendered, names)
+                    || *hash == Config::parse(rendered.text()).ok().map(unsorted)
+            }
         }
     }
 
@@ -328,7 +333,8 @@ fn changed_sections(update: &Update) -> impl Iterator<Item = String> {
     paths.map(|path| sections::of(path))
 }
 
+/// A render without the machine has its lists in the declared order, which must not look like a correction.
 fn fingerprint(rendered: &Rendered, names: &[String]) -> Option<String> {
     let config = Config::parse(rendered.text()).ok()?;
-    Some(sections::fingerprint(&config, names))
+    Some(sections::fingerprint(&config.with_sorted_lists(), names))
 }

@@ -44,6 +44,7 @@ pub fn meant_setting(entry: &Acceptance) -> Option<&'static str> {
         Name::CLOSED_TO_PODS,
         Name::OUTSIDE_SUBNETS,
         Name::WITHOUT_VIP,
+        Name::WITHOUT_TRY,
         Name::TRY_AGAIN,
         Name::NEXT_BOOT,
         Name::PRUNED,

@@ -1,5 +1,6 @@
 //! The configuration of a machine: how it is rendered, which patches it gets, what a change risks, and its image.
 
+pub mod assessment;
 pub mod breaking;
 pub mod claims;
 pub mod configuration;
@@ -22,3 +23,5 @@ pub mod risks;
 pub mod rotation;
 pub mod sections;
 pub mod target;
+pub(crate) mod tested;
+pub mod untried;

@@ -3,6 +3,7 @@
 use super::consequences::{node_warning, old_node, token_warning};
 use super::lookup::{MAIN, find};
 use super::reach::{closed_to_pods, left_subnets, runs_ichor};
+use super::untried::Untried;
 use crate::support::text::hash;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosCluster, TalosMachine, node_name};
@@ -69,8 +70,10 @@ pub struct Risks {
     pub keys: Vec<&'static str>,
     /// A hash of the new links, routes and firewall, if they change.
     pub network: Option<String>,
-    /// These changes one by one.
-    network_changes: Vec<RiskyChange>,
+    /// These changes, if they cannot be tried.
+    pub untried_network: Option<Untried>,
+    /// The same together with the changes of the API server.
+    pub untried_with_api_server: Option<Untried>,
     /// The changes of the API server's settings.
     pub api_server: Vec<RiskyChange>,
     /// The settings that Ichor does not know, and that are set or lost.
@@ -142,12 +145,23 @@ impl Risks {
         if differences.len() >= DIFFERENCES_MAX && network != network_hash(current) {
             network_changes.push(change(Acceptance::OTHER_SETTINGS, &network, None));
         }
+        let api_server = api_server_changes(differences);
+        let both = [network_changes.as_slice(), api_server.as_slice()].concat();
+        let exact = if both.is_empty() {
+            Vec::new()
+        } else {
+            exact_changes(current, rendered, concealed)
+        };
+        let of_network = exact
+            .iter()
+            .filter(|difference| !is_of_api_server(difference));
         Self {
             guarded: guarded.chain(encryption(current, rendered)).collect(),
             keys: replaced_keys(current, rendered),
             network: (!network_changes.is_empty()).then_some(network),
-            network_changes,
-            api_server: api_server_changes(differences),
+            untried_network: Untried::of(network_changes, of_network),
+            untried_with_api_server: Untried::of(both, exact.iter()),
+            api_server,
             unknown: unknown_changes(Some(current), rendered, concealed),
             moves_to,
             opens_to_pods: was_closed.is_some() && closed.is_none(),
@@ -155,9 +169,12 @@ impl Risks {
         }
     }
 
-    /// Returns the changes that require an acceptance if the whole change has this effect. Talos cannot try one that needs a reboot.
+    /// Returns the changes that require an acceptance if the whole change has this effect, one by one. Talos cannot try one that needs a reboot.
     pub fn to_accept(&self, effect: Effect) -> impl Iterator<Item = &RiskyChange> {
-        let untried = self.network_changes.iter();
+        let untried = self
+            .untried_network
+            .iter()
+            .flat_map(|untried| &untried.changes);
         let untried = untried.filter(move |_| effect != Effect::Immediate);
         self.guarded.iter().chain(untried)
     }
@@ -230,12 +247,10 @@ fn network_changes(
     differences: &[Difference],
     concealed: &Concealed,
 ) -> Vec<RiskyChange> {
-    let is_network = |difference: &&Difference| {
-        let path = difference.path.trim_start_matches("document ");
-        let kind = path.split([' ', ':']).next().unwrap_or_default();
-        NETWORK_KINDS.contains(&kind) || NETWORK_FIELDS.iter().any(|it| path.starts_with(it))
-    };
-    let changed: Vec<&Difference> = differences.iter().filter(is_network).collect();
+    let changed: Vec<&Difference> = differences
+        .iter()
+        .filter(|difference| is_of_network(difference))
+        .collect();
     let added = changed.iter().filter(|it| it.current.is_none());
     let added = added.filter_map(|it| it.path.strip_prefix("document "));
     let empty = added.map(|id| match id.split_once(' ') {
@@ -253,12 +268,36 @@ fn network_changes(
 }
 
 fn api_server_changes(differences: &[Difference]) -> Vec<RiskyChange> {
-    let is_of_api_server = |difference: &&Difference| {
-        let path = difference.path.trim_start_matches("document ");
-        API_SERVER_PATHS.iter().any(|it| path.starts_with(it))
-    };
-    let changed = differences.iter().filter(is_of_api_server);
+    let changed = differences
+        .iter()
+        .filter(|difference| is_of_api_server(difference));
     changed.map(of_difference).collect()
+}
+
+/// Returns the changes of the network and of the API server for a digest. If some may be unlisted, the whole configuration stands for them.
+fn exact_changes(current: &Config, rendered: &Config, concealed: &Concealed) -> Vec<Difference> {
+    let mut exact = concealed.clone().for_digest().diff(current, rendered);
+    if exact.len() >= DIFFERENCES_MAX {
+        return vec![Difference {
+            path: String::new(),
+            current: None,
+            rendered: Some(concealed.mask(Acceptance::WITHOUT_TRY, &rendered.to_yaml())),
+            effect: Effect::Reboot,
+        }];
+    }
+    exact.retain(|difference| is_of_network(difference) || is_of_api_server(difference));
+    exact
+}
+
+fn is_of_network(difference: &Difference) -> bool {
+    let path = difference.path.trim_start_matches("document ");
+    let kind = path.split([' ', ':']).next().unwrap_or_default();
+    NETWORK_KINDS.contains(&kind) || NETWORK_FIELDS.iter().any(|field| path.starts_with(field))
+}
+
+fn is_of_api_server(difference: &Difference) -> bool {
+    let path = difference.path.trim_start_matches("document ");
+    API_SERVER_PATHS.iter().any(|start| path.starts_with(start))
 }
 
 fn network_hash(config: &Config) -> String {

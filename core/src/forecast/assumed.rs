@@ -6,7 +6,7 @@ use crate::config::image::{Installer, Origin, Source, update_record};
 use crate::config::install_settings::InstallSettings;
 use crate::git::pruned;
 use crate::node::membership::node_of;
-use ichor_crds::conditions::{READY, machine::CONVERGED};
+use ichor_crds::conditions::{NEEDS_REBOOT, READY, machine::CONVERGED};
 use ichor_crds::{
     BootImage, EndpointVip, MachineRole, TalosCluster, TalosClusterSpec, TalosMachine,
     TalosMachineStatus, condition,
@@ -18,7 +18,7 @@ use k8s_openapi::jiff::Timestamp;
 /// No rule of a forecast depends on the time.
 const ONCE: Timestamp = Timestamp::UNIX_EPOCH;
 
-/// Returns the status of a healthy machine that runs its objects. It keeps the versions, the image and the address of a stored status.
+/// Returns the status of a healthy machine that runs its objects. It keeps the versions, the image, the address and the awaited reboot of a stored status.
 pub fn running_status(machine: &TalosMachine, cluster: &TalosClusterSpec) -> TalosMachineStatus {
     let stored = machine.status.clone().unwrap_or_default();
     let mut status = TalosMachineStatus {
@@ -38,8 +38,12 @@ pub fn running_status(machine: &TalosMachine, cluster: &TalosClusterSpec) -> Tal
         image_record: stored.image_record,
         observed_endpoint: stored.observed_endpoint,
         observed_endpoint_for: stored.observed_endpoint_for,
+        conditions: stored.conditions,
         ..TalosMachineStatus::default()
     };
+    status
+        .conditions
+        .retain(|condition| condition.type_ == NEEDS_REBOOT);
     condition(
         &mut status.conditions,
         READY,

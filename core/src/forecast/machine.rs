@@ -1,31 +1,34 @@
 //! Predicts the change of one machine, with the renders and the rules of its reconciler.
 
 use super::origins::Origins;
+use super::prediction::{Edit, Predictor, add_holds};
 use super::upgrades::Upgrades;
-use super::{Change, Membership, Reboot, Setting, Side, assumed, released};
+use super::{Change, Membership, Setting, Side, assumed, released};
 use crate::Parsed;
 use crate::config::configuration::{ConfigurationError, Objects};
 use crate::config::fleet::{Fleet, are_contested, may_delete};
 use crate::config::patch_text::concealed_from_reader;
+use crate::config::tested::TestedPatches;
 use crate::machines::patches::checked::Among;
-use crate::machines::{Facts, Hold, Reading, Running, Stored, expected};
-use crate::node::membership::has_joined;
+use crate::machines::{Reading, Stored, condition_of, expected};
 use crate::node::settings::NodeSettings;
 use crate::support::text::listed;
-use ichor_crds::{MachineRole, RiskyChange, TalosCluster, TalosConfigPatch, TalosMachine};
-use ichor_machineconfig::{Config, DIFFERENCES_MAX, Effect, Secrets, effect};
+use ichor_crds::conditions::NEEDS_REBOOT;
+use ichor_crds::{TalosConfigPatch, TalosMachine};
+use ichor_machineconfig::{Config, DIFFERENCES_MAX, Secrets};
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
+
+const LEAVES_LATER: &str = "The machine loses these settings while it still runs. Delete its patches and storages in a later commit, after ichor machine remove";
 
 /// What all machines of a forecast share.
 pub(super) struct Commit<'a> {
     old: &'a Side,
     new: &'a Side,
-    /// The cluster that the rules see.
-    cluster: TalosCluster,
+    predictor: Predictor,
     machines: Vec<Stored>,
-    control_planes: Vec<Stored>,
+    tested: TestedPatches,
     fleet: Fleet<'a>,
     secrets: Secrets,
     origins: Origins,
@@ -39,9 +42,6 @@ impl<'a> Commit<'a> {
             .iter()
             .map(|machine| Arc::new(Parsed::from(machine.clone())))
             .collect();
-        let control_planes = machines.iter().filter(|machine| {
-            machine.spec.role == Some(MachineRole::ControlPlane) && has_joined(machine)
-        });
         let patches = old.patches.iter().chain(&new.patches);
         let mut concealed = concealed_from_reader(patches.map(|patch| &patch.spec));
         for machine in &new.machines {
@@ -50,8 +50,8 @@ impl<'a> Commit<'a> {
         Self {
             old,
             new,
-            cluster: assumed::cluster(old, new),
-            control_planes: control_planes.cloned().collect(),
+            predictor: Predictor::new(assumed::cluster(old, new), &new.machines, new.owned_by_git),
+            tested: TestedPatches::default(),
             machines,
             fleet: Fleet::new(&new.cluster, &new.machines, &new.patches, &new.storages),
             secrets: Secrets::placeholders("sample"),
@@ -72,18 +72,18 @@ impl<'a> Commit<'a> {
         if self.new.unlisted.contains(&machine.name_any()) {
             change.membership = Membership::Unlisted;
         }
-        if self.cluster.is_managed() {
+        self.upgrades.add(&mut change, was, machine, &self.secrets);
+        if self.new.cluster.is_managed() {
             change.unknown.extend(self.changed_secrets(was, machine));
             change.error = self.update(&mut change, was, machine).err();
             change.settings.extend(node_settings(was, machine));
         }
-        self.upgrades.add(&mut change, was, machine, &self.secrets);
         change
     }
 
     /// Returns the change of a machine that the commit approves.
     pub(super) fn of_new(&self, machine: &TalosMachine) -> Change {
-        if machine.spec.adopted || !self.cluster.is_managed() {
+        if machine.spec.adopted || !self.new.cluster.is_managed() {
             let unknown = vec!["whether the machine runs these objects".to_owned()];
             return Change {
                 unknown,
@@ -114,7 +114,9 @@ impl<'a> Commit<'a> {
                 .check_first(machine, &added)
                 .map_err(|error| describe(&objects, &error))?;
         }
-        let facts = self.facts(machine, Reading::Maintenance(Box::default()));
+        let facts = self
+            .predictor
+            .facts(machine, Reading::Maintenance(Box::default()));
         add_holds(change, expected::of_first(facts, first));
         Ok(())
     }
@@ -132,7 +134,7 @@ impl<'a> Commit<'a> {
                 .unknown
                 .push("whether a deletion concerns a setting from an unread Secret".to_owned());
         }
-        let current = match before.render(None, &self.secrets) {
+        let current = match before.render_using(None, &self.secrets, &self.tested) {
             Ok(current) => current,
             Err(error) => {
                 let may_be_solved = matches!(error, ConfigurationError::Render(_));
@@ -145,17 +147,9 @@ impl<'a> Commit<'a> {
                 );
             }
         };
-        let mut update = match self.among().update(&after, &current) {
-            Ok(update) => update,
-            Err(why) => {
-                return excuse(
-                    change,
-                    self.new,
-                    machine,
-                    after.update(&current, &self.secrets).is_err(),
-                    why,
-                );
-            }
+        let mut update = match after.update_using(&current, &self.secrets, &self.tested) {
+            Ok(update) => self.among().check(&after, &current, update)?,
+            Err(error) => return excuse(change, self.new, machine, true, error.to_string()),
         };
         if update.differences.is_empty() {
             return Ok(());
@@ -167,36 +161,24 @@ impl<'a> Commit<'a> {
                 .map_err(|error| describe(&after, &error))?;
         }
         let next = Config::parse(update.rendered.text()).map_err(|error| error.without_names())?;
+        let edit = Edit {
+            objects: [&before, &after],
+            configs: [&current, &next],
+            staged: condition_of(was, NEEDS_REBOOT).map(|staged| staged.message.as_str()),
+        };
         change.settings =
             self.origins
-                .settings([&before, &after], [&current, &next], &self.secrets);
+                .settings(edit.objects, edit.configs, &self.secrets, &self.tested);
         if change.settings.len() >= DIFFERENCES_MAX {
             change
                 .unknown
                 .push(format!("the differences after the first {DIFFERENCES_MAX}"));
         }
         omit_sample_keys(&mut change.settings);
-        change.warnings.clone_from(&update.risks.warnings);
-        let effect = effect(&update.differences);
-        let seen = Running {
-            boot_id: Some(String::new()),
-            talos_version: machine
-                .status
-                .as_ref()
-                .and_then(|status| status.talos_version.clone()),
-            ..Running::default()
-        };
-        let (holds, is_automatic) = expected::of_update(
-            self.facts(machine, Reading::Running(Box::new(seen))),
-            update,
-        );
-        add_holds(change, holds);
-        change.reboot = match effect {
-            Effect::Immediate => Reboot::None,
-            Effect::Reboot if is_automatic => Reboot::Automatic,
-            Effect::Reboot => Reboot::Manual,
-            Effect::Installation => Reboot::Reinstall,
-        };
+        if change.membership == Membership::Unlisted && loses_objects(&before, &after) {
+            change.warnings.push(LEAVES_LATER.to_owned());
+        }
+        self.predictor.predict(change, machine, &edit, update);
         Ok(())
     }
 
@@ -227,18 +209,6 @@ impl<'a> Commit<'a> {
             patches: self.new.patches.iter(),
             machines: || self.machines.clone(),
             secrets: &self.secrets,
-        }
-    }
-
-    fn facts(&self, machine: &TalosMachine, reading: Reading) -> Facts {
-        let others = self
-            .control_planes
-            .iter()
-            .filter(|other| other.metadata.name != machine.metadata.name);
-        Facts {
-            control_planes: others.cloned().collect(),
-            owned_by_git: self.new.owned_by_git,
-            ..Facts::calm(machine.clone(), self.cluster.clone(), reading)
         }
     }
 }
@@ -273,15 +243,19 @@ fn describe(objects: &Objects, error: &ConfigurationError) -> String {
     objects.concealed().message(&error.to_string())
 }
 
-fn add_holds(change: &mut Change, holds: Vec<Hold>) {
-    for hold in holds {
-        change
-            .accept
-            .extend(hold.awaits.iter().map(RiskyChange::acceptance));
-        if hold.awaits.is_empty() {
-            change.waits.push(hold.message);
-        }
-    }
+fn loses_objects(before: &Objects, after: &Objects) -> bool {
+    let names = |objects: &Objects| -> BTreeSet<String> {
+        let patches = objects
+            .patches
+            .iter()
+            .map(|patch| format!("patch {}", patch.name_any()));
+        let storages = objects
+            .storages
+            .iter()
+            .map(|storage| format!("storage {}", storage.name_any()));
+        patches.chain(storages).collect()
+    };
+    !names(before).is_subset(&names(after))
 }
 
 /// Compares the labels that Ichor sets on the Node of a worker. They are in no configuration.
@@ -295,6 +269,7 @@ fn node_settings(was: &TalosMachine, machine: &TalosMachine) -> Vec<Setting> {
         .collect();
     let setting = |key: &String| Setting {
         path: format!("Node label {key}"),
+        note: None,
         old: old.get(key).cloned(),
         new: new.get(key).cloned(),
         sources: Vec::new(),

@@ -1,18 +1,22 @@
 //! Predicts what a commit does to the machines of a cluster [forecast-has-no-rules].
 //!
 //! `assumed` gives each machine the status that it has if it runs the old objects. `machine` and `upgrades` then call the decisions of the
-//! controller with the new objects, and `origins` finds the patch behind each difference.
+//! controller with the new objects, and `origins` finds the patch behind each difference. The preview of a patch shares
+//! `prediction` and its table in `timing`.
 
 mod assumed;
 mod machine;
 mod origins;
 mod outcome;
+mod prediction;
 mod released;
 mod side;
+mod timing;
 mod upgrades;
 
 pub use assumed::running_status;
 pub use outcome::{Change, Forecast, Group, Membership, Reboot, Setting, Upgrade};
+pub use prediction::{Edit, Predictor};
 pub use side::Side;
 
 use crate::operations::steps::window::recurrence;

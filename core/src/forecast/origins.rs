@@ -2,7 +2,8 @@
 
 use super::Setting;
 use crate::config::configuration::Objects;
-use ichor_machineconfig::{Concealed, Config, Difference, Secrets};
+use crate::config::tested::TestedPatches;
+use ichor_machineconfig::{Concealed, Config, Detail, Secrets};
 use kube::{Resource, ResourceExt as _};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -30,10 +31,11 @@ impl Origins {
         [before, after]: [&Objects; 2],
         [current, next]: [&Config; 2],
         secrets: &Secrets,
+        tested: &TestedPatches,
     ) -> Vec<Setting> {
         let shown = self
             .concealed
-            .diff(current, next)
+            .details(current, next)
             .into_iter()
             .map(setting)
             .collect();
@@ -50,10 +52,10 @@ impl Origins {
                 let mut settings = shown.clone();
                 let mut blame = |source: String, without: Objects| {
                     // If other objects need the edit, the differences only lack its name.
-                    if let Ok(config) = without.render(Some(current), secrets) {
+                    if let Ok(config) = without.render_using(Some(current), secrets, tested) {
                         name_source(
                             &mut settings,
-                            &self.concealed.diff(current, &config),
+                            &self.concealed.details(current, &config),
                             &source,
                         );
                     }
@@ -85,11 +87,13 @@ impl Origins {
 }
 
 /// Adds a source to the settings that are not among the `remaining` differences. An item of a list may remain at another position.
-fn name_source(settings: &mut [Setting], remaining: &[Difference], source: &str) {
-    let mut remaining: Vec<&Difference> = remaining.iter().collect();
+fn name_source(settings: &mut [Setting], remaining: &[Detail], source: &str) {
+    let mut remaining: Vec<&Detail> = remaining.iter().collect();
     for setting in settings {
-        let is_same = |other: &&Difference| {
-            other.rendered == setting.new
+        let is_same = |detail: &&Detail| {
+            let other = &detail.difference;
+            detail.note == setting.note
+                && other.rendered == setting.new
                 && other.current == setting.old
                 && fields(&other.path).eq(fields(&setting.path))
         };
@@ -105,9 +109,11 @@ fn fields(path: &str) -> impl Iterator<Item = &str> {
     path.split(['[', ']']).step_by(2)
 }
 
-fn setting(difference: Difference) -> Setting {
+fn setting(detail: Detail) -> Setting {
+    let difference = detail.difference;
     Setting {
         path: difference.path,
+        note: detail.note,
         old: difference.current,
         new: difference.rendered,
         sources: Vec::new(),

@@ -42,6 +42,9 @@ pub struct Change {
     pub reboot: Reboot,
     /// Its upgrades.
     pub upgrades: Vec<Upgrade>,
+    /// When the settings take effect, if `reboot` does not tell that.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub timing: Vec<String>,
     /// The entries that `spec.accept` lacks.
     pub accept: BTreeSet<Acceptance>,
     /// The settings that need an entry whose value only the controller can tell.
@@ -94,6 +97,9 @@ pub enum Reboot {
 pub struct Setting {
     /// Its path.
     pub path: String,
+    /// Names its file or kernel module, and says if only white space differs.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub note: Option<String>,
     /// Its value before the commit.
     pub old: Option<String>,
     /// Its value after the commit.

@@ -140,6 +140,14 @@ impl<'a> Upgrades<'a> {
             .into_iter()
             .map(public)
             .collect();
+        if let (Some(old), Some(new)) = (&exchange.old, &exchange.new)
+            && upgrade.old == upgrade.new
+            && upgrade.image.is_empty()
+            && is_reordered(old, new)
+        {
+            let text = "Only the order of the extensions differs, which gives the image another ID. Restore the order to avoid this upgrade";
+            upgrade.warnings.push(text.to_owned());
+        }
         // The machine reports its schematic, and the controller compares that with a new one.
         if upgrade.automatic && (exchange.old.is_some() || exchange.new.is_none()) {
             let (entries, _) =
@@ -158,6 +166,11 @@ impl<'a> Upgrades<'a> {
         }
         Ok(())
     }
+}
+
+/// Whether two schematics with the same extensions differ only in their order.
+fn is_reordered(old: &image::Schematic, new: &image::Schematic) -> bool {
+    old != new && old.clone().with_extensions(&[]).id() == new.clone().with_extensions(&[]).id()
 }
 
 /// A kernel argument may have a token.

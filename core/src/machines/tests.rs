@@ -11,6 +11,7 @@ mod inside;
 mod installations;
 mod joining;
 mod kubelets;
+mod meaning;
 mod messages;
 mod newer;
 mod order;

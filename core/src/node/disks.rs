@@ -83,6 +83,12 @@ pub fn select<'a>(install: &Install, disks: &'a [Disk]) -> Result<&'a Disk, Stri
     }
 }
 
+/// Whether `install` selects the disk from which Talos runs, and no other.
+pub fn selects_system_disk(install: &Install, disks: &[Disk]) -> bool {
+    let mut matching = disks.iter().filter(|disk| matches(install, disk));
+    matching.next().is_some_and(|disk| disk.has_talos) && matching.next().is_none()
+}
+
 /// Returns why Talos cannot be installed on the disk, such as `is read-only`.
 pub fn obstacle(disk: &Disk, disks: &[Disk]) -> Option<String> {
     RULES.iter().find_map(|rule| rule(disk, disks))

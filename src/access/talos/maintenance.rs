@@ -3,7 +3,7 @@
 use super::apply::Applied;
 use super::description::{id, machine_identity};
 use super::failure::ReadError;
-use super::machines::Machines;
+use super::machines::{Machine, Machines};
 use crate::access::clusters::Managed;
 use ichor_certs::Role;
 use ichor_core::Recorded;
@@ -214,6 +214,14 @@ impl Maintenance {
             .connection
             .apply_configuration(configuration.text().as_bytes(), ApplyMode::First);
         Applied::new(sent.await, configuration, "the first configuration")
+    }
+}
+
+impl Machine {
+    /// Reads the disks of a running machine, in the form that they have before an installation.
+    pub async fn disks(&self) -> Result<Vec<Disk>, ReadError> {
+        let hardware = Box::pin(self.connection.hardware()).await?;
+        Ok(hardware.disks.into_iter().map(disk).collect())
     }
 }
 

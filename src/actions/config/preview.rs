@@ -4,22 +4,21 @@
 use super::error::ConfigError;
 use super::overrides::overrides;
 use super::patch::replace_patches;
+use ichor_core::config::assessment;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
 use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::patch_text::{concealed, concealed_from_reader};
-use ichor_core::config::risks::Risks;
 use ichor_core::config::target::applies;
+use ichor_core::forecast::{Edit, Predictor, Reboot};
 use ichor_core::machines::condition_of;
 use ichor_core::machines::patches::hostnames;
-use ichor_core::operations::reboot_policy::is_rolling;
-use ichor_core::operations::steps::window::recurrence;
 use ichor_core::support::version::too_old;
 use ichor_crds::conditions::NEEDS_REBOOT;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };
 use ichor_machineconfig::{
-    Concealed, Config, Difference, Effect, RenderError, Secrets, Weight, effect, network,
+    Config, Difference, Effect, RenderError, Secrets, Weight, effect, network,
 };
 use kube::ResourceExt;
 use std::fmt;
@@ -100,6 +99,7 @@ impl ClusterObjects {
     /// them applies are omitted. The addresses of `machines` are compared with those of all machines.
     pub fn preview(&self, machines: &[TalosMachine], patches: &[TalosConfigPatch]) -> Vec<Preview> {
         let fleet = self.fleet(patches);
+        let predictor = Predictor::of_stored(&self.cluster, &self.machines);
         let mut previews: Vec<Preview> = Vec::new();
         for machine in machines {
             let before = self.objects(machine);
@@ -107,7 +107,7 @@ impl ClusterObjects {
             if !replace_patches(&mut after, patches) {
                 continue;
             }
-            let (result, warnings) = match compare(&fleet, &before, &after) {
+            let (result, warnings) = match compare(&fleet, &predictor, &before, &after) {
                 Ok((differences, mut warnings)) => {
                     warnings.extend(overrides(&after, patches));
                     (Ok(differences), warnings)
@@ -124,6 +124,7 @@ impl ClusterObjects {
         let mut changed = self.clone();
         changed.cluster.spec.version_contract = Some(contract.to_owned());
         let (fleet, mut previews) = (changed.fleet(&[]), Vec::new());
+        let predictor = Predictor::of_stored(&changed.cluster, &self.machines);
         for machine in machines {
             let (before, mut after) = (self.objects(machine), changed.objects(machine));
             let mut is_broken = false;
@@ -144,7 +145,7 @@ impl ClusterObjects {
             let old = old.map(|(runs, _)| {
                 format!("Talos {runs} does not support this contract, so upgrade it first")
             });
-            match compare(&fleet, &before, &after) {
+            match compare(&fleet, &predictor, &before, &after) {
                 _ if is_broken => {}
                 Ok((differences, warnings)) => add(
                     &mut previews,
@@ -227,6 +228,7 @@ fn add(
 /// Returns the differences and the warnings.
 fn compare(
     fleet: &Fleet<'_>,
+    predictor: &Predictor,
     before: &Objects,
     after: &Objects,
 ) -> Result<(Vec<Difference>, Vec<String>), ConfigurationError> {
@@ -241,43 +243,45 @@ fn compare(
     }
     let patches = before.patches.iter().chain(&after.patches);
     let specs = patches.map(|patch| &patch.spec);
-    let shown = concealed_from_reader(specs.clone()).diff(&old, &new);
-    // Entries for spec.accept must be those of the controller, which reveals nothing.
-    let concealed = concealed(specs);
-    let differences = concealed.diff(&old, &new);
-    let risks = Risks::of(
-        &after.cluster,
-        &after.machine,
-        &old,
-        &new,
-        &differences,
-        &concealed,
+    let shown = assessment::shown(&after.machine, &old, &new, &concealed_from_reader(specs));
+    let is_immediate = !shown.is_empty() && effect(&shown) == Effect::Immediate;
+    let staged = if is_immediate {
+        awaited_reboot(before, &old)
+    } else {
+        None
+    };
+    let edit = Edit {
+        objects: [before, after],
+        configs: [&old, &new],
+        staged: staged.as_deref(),
+    };
+    let change = predictor.preview(&edit, &secrets);
+    let mut warnings = verdict.notes();
+    warnings.extend(change.warnings);
+    warnings.extend(
+        change
+            .accept
+            .iter()
+            .map(|entry| format!("waits for this entry in spec.accept: {entry}")),
     );
-    // The entry for a hidden value has a digest, which requires the cluster's secrets.
-    let entries = risks.to_accept(effect(&differences)).map(|it| match it.value.as_str() {
-        Concealed::HIDDEN => format!(
-            "waits for an acceptance of the hidden value of {}; once the patch is stored, ichor cluster accept shows it",
-            it.setting
-        ),
-        _ => format!("waits for this entry in spec.accept: {}", it.acceptance()),
-    });
-    let reboots = is_rolling(&after.cluster) && effect(&differences) == Effect::Reboot;
-    let reboot = reboots.then(|| reboots_when(&after.cluster));
-    let is_immediate = !differences.is_empty() && effect(&differences) == Effect::Immediate;
-    let staged = is_immediate.then(|| awaited_reboot(before, &old)).flatten();
-    let reboot = reboot.or(staged.map(|staged| {
-        format!(
-            "it needs no reboot itself, but waits for the next one{}, because {staged}",
-            in_window(&after.cluster)
-        )
-    }));
-    let warnings = verdict
-        .notes()
-        .into_iter()
-        .chain(entries)
-        .chain(risks.warnings.iter().cloned())
-        .chain(reboot)
-        .collect();
+    for setting in &change.accept_later {
+        warnings.push(format!(
+            "waits for an acceptance of the hidden value of {setting}; once the patch is stored, ichor cluster accept shows it"
+        ));
+    }
+    warnings.extend(
+        change
+            .unknown
+            .iter()
+            .map(|what| format!("it is not known {what}")),
+    );
+    warnings.extend(change.timing);
+    if change.reboot == Reboot::Automatic {
+        warnings.push(format!(
+            "the cluster has rebootPolicy: rolling, so Ichor drains and reboots these machines by itself{}. ichor operation list shows the progress",
+            predictor.reboot_window()
+        ));
+    }
     Ok((shown, warnings))
 }
 
@@ -303,30 +307,14 @@ fn awaited_reboot(stored: &Objects, rendered: &Config) -> Option<String> {
         let earlier = without
             .render(None, &Secrets::placeholders("unknown"))
             .ok()?;
-        let differences = concealed(std::iter::once(&patch.spec)).diff(&earlier, rendered);
+        let differences = assessment::shown(
+            &stored.machine,
+            &earlier,
+            rendered,
+            &concealed([&patch.spec]),
+        );
         (effect(&differences) == Effect::Reboot).then(|| format!("patch {name} needs a reboot"))
     })
-}
-
-fn reboots_when(cluster: &TalosCluster) -> String {
-    format!(
-        "the cluster has rebootPolicy: rolling, so Ichor drains and reboots these machines by itself{}. ichor operation list shows the progress",
-        in_window(cluster)
-    )
-}
-
-/// ` (Saturday 22:00 UTC)`, if the reboot policy has windows.
-fn in_window(cluster: &TalosCluster) -> String {
-    let windows: Vec<_> = cluster
-        .spec
-        .maintenance_windows
-        .iter()
-        .map(recurrence)
-        .collect();
-    if windows.is_empty() || !is_rolling(cluster) {
-        return String::new();
-    }
-    format!(" ({})", windows.join(" or "))
 }
 
 impl Preview {

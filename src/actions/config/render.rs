@@ -2,6 +2,7 @@
 
 use super::error::ConfigError;
 use super::redact;
+use ichor_core::config::assessment;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
 use ichor_core::config::encryption::COMPLETE_BUNDLE;
 use ichor_core::config::patch_text::concealed_from_reader;
@@ -25,7 +26,7 @@ pub fn render(
         return Err(ConfigurationError::Unusable(text).into());
     }
     Ok(match current {
-        Some(current) => config.keep_unknown(current),
+        Some(current) => config.keep_unknown(current).in_order_of(current),
         None => config,
     })
 }
@@ -65,7 +66,12 @@ pub fn compare(
         .unwrap_or_else(|| Secrets::assumed_for(current));
     let rendered = objects.render_complete(Some(current), &secrets)?;
     let specs = objects.patches.iter().map(|patch| &patch.spec);
-    Ok(concealed_from_reader(specs).diff(current, &rendered))
+    Ok(assessment::shown(
+        &objects.machine,
+        current,
+        &rendered,
+        &concealed_from_reader(specs),
+    ))
 }
 
 /// Renders the configuration without patches and with other secrets. Its texts may be shown.

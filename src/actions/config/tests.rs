@@ -389,7 +389,7 @@ fn a_preview_offers_no_entry_for_a_hidden_value() {
     );
     patch.spec.secret_ref = Some(ichor_crds::PatchSecretRef::new("s"));
     let shown = cluster.preview(&cluster.machines, &[patch])[0].to_string();
-    let want = "acceptance of the hidden value of machine.network.interfaces[0].addresses[0]";
+    let want = "acceptance of the hidden value of withoutTry";
     assert!(shown.contains(want), "{shown}");
     assert!(
         !shown.contains("value: \"(hidden") && !shown.contains("10.77"),
@@ -447,6 +447,22 @@ fn a_preview_shows_what_the_user_wrote_except_credentials() {
         let shown = cluster.preview(&cluster.machines, &[patch_of(text)])[0].to_string();
         assert!(shown.contains(want), "{text}: {shown}");
         assert!(!shown.contains("hunter2"), "{text}: {shown}");
+    }
+}
+
+#[test]
+fn a_preview_predicts_like_the_diff_of_a_commit() {
+    let file = "machine: {files: [{op: create, path: /var/a, content: a}]}";
+    let cluster = one_worker(vec![patch_of(file)]);
+    #[rustfmt::skip]
+    let rows = [
+        ("machine: {files: [{op: create, path: /var/a, content: b}]}", "machine.files[0].content (/var/a): (hidden)"),
+        ("machine: {install: {extraKernelArgs: [quiet]}}", "only the next upgrade"),
+        ("machine: {network: {kubespan: {mtu: 1400}}}", r#"spec.accept: {setting: "withoutTry""#),
+    ];
+    for (text, want) in rows {
+        let shown = cluster.preview(&cluster.machines, &[patch_of(text)])[0].to_string();
+        assert!(shown.contains(want), "{text}: {shown}");
     }
 }
 

@@ -169,13 +169,14 @@ fn machines(report: &Report) -> Vec<String> {
                 heading(group, cluster)
             ));
             lines.extend(change.error.iter().map(|why| format!("  error: {why}")));
+            lines.extend(change.settings.iter().map(setting));
             lines.extend(
                 change
                     .upgrades
                     .iter()
                     .flat_map(|one| upgrade(one, change, cluster)),
             );
-            lines.extend(change.settings.iter().map(setting));
+            lines.extend(change.timing.iter().map(|text| format!("  when: {text}")));
             lines.extend(change.warnings.iter().map(|text| format!("  ! {text}")));
             lines.extend(change.waits.iter().map(|why| format!("  held: {why}")));
             lines.extend(
@@ -280,13 +281,13 @@ fn setting(setting: &Setting) -> String {
         (None, Some(new)) => ('+', value(new)),
         (old, None) => ('-', value(old.as_deref().unwrap_or_default())),
     };
+    let path = match &setting.note {
+        Some(note) => format!("{} ({note})", setting.path),
+        None => setting.path.clone(),
+    };
     match setting.sources.as_slice() {
-        [] => format!("  {sign} {}{values}", setting.path),
-        sources => format!(
-            "  {sign} {}{values}   ({})",
-            setting.path,
-            sources.join(", ")
-        ),
+        [] => format!("  {sign} {path}{values}"),
+        sources => format!("  {sign} {path}{values}   ({})", sources.join(", ")),
     }
 }
 

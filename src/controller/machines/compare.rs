@@ -159,7 +159,10 @@ async fn compare(
         return Err(ReadError::Transient(edited));
     }
     Ok(match sources.update(&facts.machine, &current).await {
-        Ok((update, used)) => {
+        Ok((mut update, used)) => {
+            if update.unconfirmed_disk.is_some() {
+                update.confirm_disk(&read.disks().await?);
+            }
             if used.patches.iter().any(|it| it.spec.secret_ref.is_some()) {
                 *objects = state(context, cluster, &used.patches);
             }

@@ -6,6 +6,7 @@ use crate::cluster::vip;
 use crate::config::configuration::{Update, hash};
 use crate::config::encryption::COMPLETE_BUNDLE;
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
+use crate::config::untried::{ADVICE, Untried};
 use crate::machines::change::reboot::recorded;
 use crate::machines::change::settings::learned;
 use crate::machines::hold::Hold;
@@ -73,8 +74,21 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
         .or(undone)
         .or(failed_try.clone());
     let required = again.iter().cloned().chain(risky(facts, upkeep, update));
-    let required = within_limit(required.collect());
-    let is_missing = |it: &RiskyChange| !cluster.spec.accept.contains(&it.acceptance());
+    let mut required: Vec<RiskyChange> = required.collect();
+    let is_missing = |change: &RiskyChange| !cluster.spec.accept.contains(&change.acceptance());
+    // Entries for single settings still count, also the one for those that did not fit into a status.
+    if !within_limit(required.clone()).iter().any(is_missing) {
+        return None;
+    }
+    let untried =
+        untried(facts, upkeep, update).filter(|untried| untried.changes.iter().any(is_missing));
+    if let Some(untried) = untried {
+        required.retain(|change| {
+            !untried.changes.contains(change) || update.risks.unknown.contains(change)
+        });
+        required.push(untried.entry.clone());
+    }
+    let required = within_limit(required);
     let missing = required.iter().filter(|it| is_missing(it));
     let missing: Vec<String> = missing.map(describe).collect();
     if missing.is_empty() {
@@ -82,6 +96,15 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
     }
     let mut sentences = vec![shorten(&listed(&missing), LINE_MAX)];
     sentences.extend(lines(&update.risks.warnings));
+    let mut revert = "Revert the change";
+    if let Some(untried) = untried.filter(|untried| is_missing(&untried.entry)) {
+        let changes = untried.entry.current.as_deref().unwrap_or_default();
+        sentences.push(format!(
+            "{} stands for {changes}. {ADVICE}",
+            Acceptance::WITHOUT_TRY
+        ));
+        revert = "Otherwise, revert the change";
+    }
     let missing = sentences.join(". ");
     let command = accept_command(cluster);
     let (reason, text) = if failed_try.as_ref().is_some_and(is_missing) {
@@ -119,7 +142,7 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
         (reason::AWAITING_ACCEPTANCE, text)
     } else if has_record(facts) {
         let text = format!(
-            "this change could cut off the cluster: {missing}. Revert the change, or accept it: {command}"
+            "this change could cut off the cluster: {missing}. {revert}, or accept it: {command}"
         );
         (reason::AWAITING_ACCEPTANCE, text)
     } else {
@@ -230,6 +253,18 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
         changes.push(change(Acceptance::NEXT_BOOT, "running", None));
     }
     changes
+}
+
+/// Returns those of the [`risky`] changes that one entry accepts together. A machine without a record asks for each difference anyway.
+fn untried<'a>(facts: &Facts, upkeep: &Upkeep, update: &'a Update) -> Option<&'a Untried> {
+    let is_known = recorded(facts) == Some(update.rendered.hash()) || is_drift(facts, update);
+    if is_known || upkeep.effect() == Effect::Immediate || !has_record(facts) {
+        None
+    } else if tries::risks_only_api_server(facts, update) {
+        update.risks.untried_with_api_server.as_ref()
+    } else {
+        update.risks.untried_network.as_ref()
+    }
 }
 
 /// Replaces the changes that do not fit into a status by one that identifies them.

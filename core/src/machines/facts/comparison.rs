@@ -1,6 +1,7 @@
 //! Compares the configuration of a running machine with the rendered one.
 
 use crate::config::configuration::{Rendered, Update};
+use crate::node::disks::{Disk, selects_system_disk};
 use ichor_machineconfig::{Effect, effect};
 use std::time::Duration;
 
@@ -37,6 +38,14 @@ pub enum Comparison {
     Unreadable,
     /// The configuration cannot be rendered, for this reason.
     NotRendered(String),
+}
+
+impl Update {
+    /// Ends the hold of a new installation disk if it is only another name for the one with Talos. `disks` are all that the machine has.
+    pub fn confirm_disk(&mut self, disks: &[Disk]) {
+        self.unconfirmed_disk
+            .take_if(|install| selects_system_disk(install, disks));
+    }
 }
 
 impl Upkeep {

@@ -40,6 +40,16 @@ where
         let update = objects
             .update(current, self.secrets)
             .map_err(|error| error.to_string())?;
+        self.check(objects, current, update)
+    }
+
+    /// Applies the rules to an update that is already rendered.
+    pub(crate) fn check(
+        &self,
+        objects: &Objects,
+        current: &Config,
+        update: Update,
+    ) -> Result<Update, String> {
         let cluster = objects.cluster.name_any();
         let specs = self.patches.clone().map(|patch| &patch.spec);
         let specs = specs.filter(|spec| spec.cluster_ref.name == cluster);

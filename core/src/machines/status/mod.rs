@@ -4,10 +4,11 @@ pub(super) mod report;
 
 use crate::Notice;
 use crate::cluster::database;
+use crate::config::assessment::Basis;
 use crate::config::image::{self, Upgrade};
 use crate::machines::change::{settings, tries};
 use crate::machines::facts::Trial;
-use crate::machines::facts::comparison::Upkeep;
+use crate::machines::facts::comparison::{Comparison, Upkeep};
 use crate::machines::facts::identity::is_same;
 use crate::machines::facts::pod_network::{awaits_pod_network, note_pod_network};
 use crate::machines::facts::{Facts, Reading, configures_machines};
@@ -24,10 +25,10 @@ use crate::node::membership::{MAINTENANCE, ready};
 use crate::support::status::set_progress;
 use crate::support::text::field;
 use crate::support::version::Minor;
-use ichor_crds::conditions::NEEDS_REBOOT;
 use ichor_crds::conditions::{
     AWAITING_POD_NETWORK, PAUSED, READY, RECONCILING, STALLED, VERSIONS_DIFFER,
 };
+use ichor_crds::conditions::{CHANGE_ASSESSED, NEEDS_REBOOT};
 use ichor_crds::conditions::{cluster as cluster_reason, machine as reason};
 use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -109,6 +110,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         NEEDS_REBOOT,
         cause.map(|text| (true, NEEDS_REBOOT, text)),
     );
+    show_basis(&mut status, facts);
     show_failure(&mut status, facts);
     show_leader(&mut status, facts, runs);
     let awaited = lacks_cni.then_some((true, AWAITING_POD_NETWORK, NO_POD_NETWORK));
@@ -134,6 +136,27 @@ pub fn first_status(
 fn unproven(facts: &Facts) -> Option<&Condition> {
     let changed = ready(&facts.machine).filter(|ready| ready.status == "True");
     changed.filter(|_| matches!(facts.trial, Trial::Watched(_)))
+}
+
+/// Sets or removes the condition `ChangeAssessed`. It describes `configHash`, so it stays while the machine cannot be compared, and while
+/// the change may still be undone.
+fn show_basis(status: &mut TalosMachineStatus, facts: &Facts) {
+    let is_assessed = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
+        Some(Comparison::Update(update)) if !update.differences.is_empty() => {
+            update.basis == Basis::Machine
+        }
+        Some(Comparison::Update(_) | Comparison::Unchanged) if status.unproven_change.is_none() => {
+            false
+        }
+        Some(_) | None => return,
+    };
+    let text = "the version, the disks or the lists of this machine decide what its change needs";
+    set_condition(
+        status,
+        facts,
+        CHANGE_ASSESSED,
+        is_assessed.then_some((true, CHANGE_ASSESSED, text)),
+    );
 }
 
 /// Sets or removes the condition `Paused`.

@@ -193,10 +193,7 @@ const OF_PATCHES: [(Edit, Edit, &[&str]); 13] = [
     (
         NOTHING,
         |it| patch(it, &format!("{ENV}\n---\n{VIP_DOCUMENT}")),
-        &[
-            "document Layer2VIPConfig 10.5.0.100=(present)",
-            "Layer2VIPConfig 10.5.0.100: link=eth0",
-        ],
+        &["withoutTry=41cff72f816630ec"],
     ),
     (|it| patch(it, SYSCTL), |it| patch(it, ENV), &[]),
 ];
@@ -221,6 +218,36 @@ fn a_risky_change_waits_until_exactly_its_values_are_accepted() {
         spec(&mut facts).accept[0].value.push('0');
         assert_eq!(awaited(&facts), want, "{contract}");
     }
+}
+
+#[test]
+fn one_entry_covers_exactly_what_cannot_be_tried_and_stored_entries_still_work() {
+    let with = |link: &str, other: &str| {
+        let text = format!("machine: {{network: {{interfaces: [{{{link}}}]}}}}\n---\n{other}");
+        member(joined("worker"), "", &text)
+    };
+    let link = "interface: eth1, mtu: 9000";
+    let mut facts = with(link, ENV);
+    let asked = awaited(&facts);
+    assert_eq!(asked.len(), 1, "{asked:?}");
+    assert!(
+        ready(&reported(&facts).status)
+            .2
+            .contains("Make two commits")
+    );
+    assert_eq!(awaited(&with(link, "machine: {env: {C: d}}")), asked);
+    assert_ne!(awaited(&with("interface: eth1, mtu: 9001", ENV)), asked);
+    // A diff cuts such values off.
+    let long = |end: u8| awaited(&with(&format!("interface: e{end:0>600}"), ENV));
+    assert_ne!(long(1), long(2));
+    for (field, value) in [("interface", "eth1"), ("mtu", "9000")] {
+        assert_eq!(awaited(&facts), asked);
+        let setting = format!("machine.network.interfaces[0].{field}");
+        spec(&mut facts)
+            .accept
+            .push(Acceptance::new(setting.as_str(), value));
+    }
+    assert_eq!(outcome(&facts).0, "stage");
 }
 
 /// Returns the patch that a message advises.

@@ -106,7 +106,7 @@ fn a_change_of_that_server_with_a_reboot_needs_an_acceptance() {
     let mut facts = only(joined("controlplane"), &format!("{FLAG}\n---\n{ENV}"));
     let awaited = reported(&facts).status.awaiting_acceptance;
     let settings: Vec<_> = awaited.iter().map(|it| it.setting.as_str()).collect();
-    assert_eq!(settings, ["cluster.apiServer.extraArgs.v"]);
+    assert_eq!(settings, ["withoutTry"]);
     spec(&mut facts).accept = awaited.iter().map(RiskyChange::acceptance).collect();
     assert!(sent(&facts).staged);
 }

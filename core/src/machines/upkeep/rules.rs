@@ -1,5 +1,6 @@
 //! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
+use crate::config::assessment::{Basis, is_install_disk};
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
 use crate::machines::change::reboot::{is_rebooting, next_hash, record, recorded, was_requested};
@@ -298,11 +299,21 @@ fn talos_version(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold>
 
 /// `InstallTimeOnlyChange`: "needs reset and reinstall" (record 0060).
 fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
-    let differences = upkeep.update()?.differences.iter();
-    let differences = differences.filter(|it| it.effect == Effect::Installation);
+    let update = upkeep.update()?;
+    let differences = update.differences.iter().filter(|difference| {
+        difference.effect == Effect::Installation
+            || (update.unconfirmed_disk.is_some() && is_install_disk(&difference.path))
+    });
+    let hint = if update.basis == Basis::Inherited {
+        " If the disk only has another name, or a volume only grows, the next edit of this machine's settings ends the hold."
+    } else if update.unconfirmed_disk.is_some() {
+        " They do not select exactly the disk that Talos runs from."
+    } else {
+        ""
+    };
     let paths: Vec<String> = differences.map(|it| it.path.clone()).collect();
     let text = format!(
-        "these settings take effect only when Talos is installed: {}. Revert the change, or wipe the machine and install it again",
+        "these settings take effect only when Talos is installed: {}.{hint} Revert the change, or wipe the machine and install it again",
         shorten(&listed(&paths), LINE_MAX)
     );
     let hold = Hold::person(reason::INSTALL_TIME_ONLY_CHANGE, text);

@@ -81,6 +81,91 @@ fn upgrades_and_images() {
     ]);
 }
 
+const FILE: &str = "machine: {files: [{op: create, path: /var/a, content: 'retries=1'}]}";
+const MODULE: &str = "machine: {kernel: {modules: [{name: zfs}]}}";
+const FLAG: &str = "cluster: {apiServer: {extraArgs: {feature-gates: ImageVolume=true}}}";
+const LINK: &str = "machine: {network: {interfaces: [{interface: eth1, mtu: 9000}]}}";
+
+/// Leaves one control plane, on which Ichor runs, and gives it the patch `a`.
+fn lab(files: &mut Files, patch: &str) {
+    files.0.truncate(2);
+    files.spec("prod")["kubernetesAccess"] = json!("self");
+    files.patch("a", patch);
+}
+
+fn plain_lab(files: &mut Files) {
+    lab(files, "machine: {sysctls: {vm.a: '1'}}");
+}
+
+/// Edits the text of the patch `a`.
+fn replace(files: &mut Files, from: &str, to: &str) {
+    let patch = &mut files.spec("a")["patch"];
+    *patch = json!(patch.as_str().expect("a text").replace(from, to));
+}
+
+#[test]
+#[rustfmt::skip]
+fn lists_and_disks_are_compared_by_meaning() {
+    let rename: Edit = |files| files.object("a")["metadata"]["name"] = json!("z");
+    check(&[
+        ("a rename reorders modules", |files| { lab(files, MODULE); files.patch("b", &MODULE.replace("zfs", "nbd")); }, rename, 0, &["No machine changes"]),
+        ("a rename with keys", |files| lab(files, "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}}}"), rename, 0, &["No machine changes"]),
+        ("a file", |files| lab(files, FILE), |files| replace(files, "=1", "=2"), 1, &["~ machine.files[0].content (/var/a): (hidden) -> (hidden)   (patch a)"]),
+        ("its white space", |files| lab(files, FILE), |files| replace(files, "=", " = "), 1, &["(/var/a, only white space differs)"]),
+        ("a file from a Secret", |files| { plain_lab(files); files.secret(FILE); }, |files| files.object("password")["stringData"]["patch"] = json!(FILE.replace("=1", "=2")), 1, &["content: (hidden)"]),
+        ("another name of the disk", plain_lab, |files| files.spec("cp-1")["install"] = json!({"diskSelector": {"model": "ACME"}}), 1, &["changes, some effects", "exactly the one that Talos runs from"]),
+        ("a larger volume", |files| lab(files, "{apiVersion: v1alpha1, kind: VolumeConfig, name: EPHEMERAL, provisioning: {maxSize: 40GiB}}"), |files| replace(files, "40", "80"), 1, &["1 reboots\n", "only if free space follows"]),
+        ("udev on 1.14", |files| { plain_lab(files); files.spec("prod")["talosVersion"] = json!("v1.14.1"); }, |files| _ = files.patch("b", "machine: {udev: {rules: [a]}}"), 1, &["cp-1: no reboot"]),
+        ("a renamed volume", |files| { plain_lab(files); volume(files); }, |files| files.spec("data")["volumes"][0]["name"] = json!("media"), 1, &["! The old partition"]),
+        ("sorted extensions", |files| { plain_lab(files); files.spec("prod")["schematic"] = json!(schematic("zfs, siderolabs/btrfs")); }, |files| files.spec("prod")["schematic"] = json!(schematic("btrfs, siderolabs/zfs")), 1, &["Only the order"]),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn what_cannot_be_tried_asks_one_question() {
+    let one = &["1 acceptance is missing", "Make two commits", r#"- {setting: "withoutTry", value: ""#];
+    let stored: Edit = |files| {
+        files.patch("b", FILE);
+        files.patch("c", "machine: {network: {kubespan: {mtu: 1400}}}");
+        files.spec("prod")["accept"] = json!([{"setting": "machine.network.kubespan.mtu", "value": "1400"}]);
+    };
+    check(&[
+        ("the network", plain_lab, |files| { files.patch("b", FILE); files.patch("c", LINK); }, 1, one),
+        ("the API server", plain_lab, |files| { files.patch("b", FILE); files.patch("c", FLAG); }, 1, one),
+        ("both", plain_lab, |files| { files.patch("b", FILE); files.patch("c", FLAG); files.patch("d", LINK); }, 1, one),
+        ("a secret value", plain_lab, |files| { files.patch("b", FILE); files.secret(LINK); }, 1, &["# withoutTry: after the merge"]),
+        ("an entry for the setting", plain_lab, stored, 1, &["1 reboots\n"]),
+    ]);
+}
+
+#[test]
+#[rustfmt::skip]
+fn the_diff_says_when_a_change_takes_effect() {
+    let early = &["when: the settings arrive at once, before the upgrade", "make two commits"];
+    let staged: Edit = |files| {
+        plain_lab(files);
+        files.object("cp-1")["status"] = json!({"conditions": [{"type": "NeedsReboot", "status": "True", "reason": "NeedsReboot", "message": "patch motd needs a reboot", "lastTransitionTime": "2026-12-01T10:00:00Z"}]});
+    };
+    let own_patch: Edit = |files| {
+        let worker = &mut files.object("worker-2")["metadata"];
+        worker["annotations"] = json!({"kustomize.toolkit.fluxcd.io/prune": "disabled"});
+        let target = json!({"machines": [worker["name"]]});
+        files.patch("a", MODULE)["target"] = target;
+    };
+    check(&[
+        ("a flag with Kubernetes", plain_lab, |files| { files.patch("b", FLAG); files.spec("prod")["kubernetesVersion"] = json!("v1.36.1"); }, 1, early),
+        ("a module with its extension", plain_lab, |files| { files.patch("b", MODULE); files.spec("prod")["schematic"] = json!(schematic("iscsi-tools, siderolabs/zfs")); }, 1, early),
+        ("a document with Talos", plain_lab, |files| { files.patch("b", "{apiVersion: v1alpha1, kind: SysctlConfig, params: {vm.b: '1'}}"); files.spec("prod")["talosVersion"] = json!("v1.14.1"); }, 1, &["only after the upgrade to Talos v1.14"]),
+        ("beside a reboot", plain_lab, |files| { files.patch("b", FILE); files.patch("c", MODULE); }, 1, &["machine.kernel waits for the reboot, too"]),
+        ("behind a staged change", staged, |files| _ = files.patch("b", MODULE), 1, &["because patch motd needs a reboot"]),
+        ("a kernel argument", plain_lab, |files| _ = files.patch("b", "machine: {install: {grubUseUKICmdline: false, extraKernelArgs: [quiet]}}"), 1, &["when: only the next upgrade"]),
+        ("a taint", plain_lab, |files| _ = files.patch("b", "machine: {kubelet: {extraConfig: {registerWithTaints: [{key: a, effect: NoSchedule}]}}}"), 1, &["existing Nodes stay"]),
+        ("no CoreDNS", plain_lab, |files| _ = files.patch("b", "cluster: {coreDNS: {disabled: true}}"), 1, &["existing objects stay"]),
+        ("a machine leaves with its patch", own_patch, |files| { files.remove("worker-2"); files.remove("a"); }, 1, &["in a later commit, after ichor machine remove"]),
+    ]);
+}
+
 fn without(files: &mut Files, field: &str) {
     files
         .spec("prod")

@@ -1,0 +1,198 @@
+//! Says when the settings of a change take effect, if the machine's reboot does not tell that.
+
+use super::Upgrade;
+use crate::cluster::skew::Product;
+use crate::config::assessment::is_volume_size;
+use crate::config::configuration::Objects;
+use crate::config::sections;
+use crate::support::text::listed;
+use crate::support::version::Minor;
+use ichor_machineconfig::{Config, Difference, Effect, contract_of};
+use std::collections::BTreeSet;
+
+/// What a row is about.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Topic {
+    /// When a setting takes effect.
+    Time,
+    /// What happens to a disk.
+    Disk,
+}
+
+struct Row {
+    topic: Topic,
+    /// The starts of the paths, without `document`.
+    paths: &'static [&'static str],
+    applies: fn(&Difference) -> bool,
+    text: &'static str,
+}
+
+const TABLE: &[Row] = &[
+    Row {
+        topic: Topic::Time,
+        paths: &[
+            "machine.install.extensions",
+            "machine.install.extraKernelArgs",
+            "machine.install.grubUseUKICmdline",
+            "machine.install.legacyBIOSSupport",
+        ],
+        applies: |_| true,
+        text: "only the next upgrade of Talos applies the kernel arguments and options of the installer; a reboot does not",
+    },
+    Row {
+        topic: Topic::Time,
+        paths: &[
+            "machine.kubelet.extraArgs.node-labels",
+            "machine.kubelet.extraArgs.register-with-taints",
+            "machine.kubelet.extraConfig.registerWithTaints",
+            "KubeletConfig: config.registerWithTaints",
+            "KubeletConfig: extraArgs.node-labels",
+            "KubeletConfig: extraArgs.register-with-taints",
+        ],
+        applies: |_| true,
+        text: "only new Nodes get the kubelet's taints and labels, and existing Nodes stay as they are. Use spec.taints or spec.labels of the TalosMachine",
+    },
+    // Talos skips each object that exists, and deletes none (`controllers/k8s/manifest_apply.go`).
+    Row {
+        topic: Topic::Time,
+        paths: &[
+            "cluster.coreDNS",
+            "cluster.proxy",
+            "KubeCoreDNSConfig",
+            "KubeProxyConfig",
+        ],
+        applies: |_| true,
+        text: "Talos only creates missing objects of CoreDNS and kube-proxy, and existing objects stay as they are. Edit or delete them with kubectl",
+    },
+    Row {
+        topic: Topic::Time,
+        paths: &[
+            "cluster.extraManifests",
+            "cluster.inlineManifests",
+            "KubeExternalManifestConfig",
+            "KubeInlineManifestConfig",
+        ],
+        applies: |difference| difference.current.is_some(),
+        text: "Talos only creates missing objects of a manifest, and existing objects stay as they are. Edit or delete them with kubectl",
+    },
+    Row {
+        topic: Topic::Disk,
+        paths: &["VolumeConfig"],
+        applies: |difference| {
+            difference.effect == Effect::Reboot && is_volume_size(&difference.path)
+        },
+        text: "Talos grows the volume at the reboot only if free space follows its partition, and never shrinks it",
+    },
+    Row {
+        topic: Topic::Disk,
+        paths: &["RawVolumeConfig", "SwapVolumeConfig", "UserVolumeConfig"],
+        applies: |difference| {
+            difference.rendered.is_none() && difference.path.starts_with("document ")
+        },
+        text: "The old partition and the data of a removed or renamed volume stay on the disk, and take the space. A volume with a new name starts empty",
+    },
+];
+
+/// Returns what the table says about the differences between two states of the objects.
+pub(super) fn notes(
+    topic: Topic,
+    [before, after]: [&Objects; 2],
+    differences: &[Difference],
+) -> Vec<String> {
+    // With another contract, these settings move to other documents.
+    if topic == Topic::Time && contract_of(&before.cluster.spec) != contract_of(&after.cluster.spec)
+    {
+        return Vec::new();
+    }
+    // Ichor sets the taints of a spec on the Node itself.
+    let sets_taints = before.machine.spec.taints != after.machine.spec.taints;
+    let matches = |row: &Row, difference: &Difference| {
+        let path = difference.path.trim_start_matches("document ");
+        row.paths.iter().any(|start| path.starts_with(start))
+            && (row.applies)(difference)
+            && !(sets_taints && path.contains("registerWithTaints"))
+    };
+    let rows = TABLE.iter().filter(|row| {
+        row.topic == topic
+            && differences
+                .iter()
+                .any(|difference| matches(row, difference))
+    });
+    rows.map(|row| row.text.to_owned()).collect()
+}
+
+/// Names the settings that are staged only because others need a reboot.
+pub(super) fn behind_reboot(differences: &[Difference]) -> Option<String> {
+    let immediate = differences
+        .iter()
+        .filter(|difference| difference.effect == Effect::Immediate);
+    let names: BTreeSet<String> = immediate
+        .map(|difference| sections::of(&difference.path))
+        .collect();
+    (!names.is_empty()).then(|| {
+        format!(
+            "the change of {} waits for the reboot, too",
+            listed(&Vec::from_iter(names))
+        )
+    })
+}
+
+/// When a machine gets its settings, if no upgrade interferes.
+#[derive(Clone, Copy)]
+pub(super) enum Delivery {
+    AtOnce,
+    Staged,
+    Held,
+}
+
+/// Says whether the settings or the upgrades of one commit come first. Neither waits for the other.
+pub(super) fn order(
+    upgrades: &[Upgrade],
+    delivery: Delivery,
+    [current, next]: [&Config; 2],
+    differences: &[Difference],
+) -> Option<String> {
+    if upgrades.is_empty() {
+        return None;
+    }
+    let of = |product: Product| {
+        upgrades
+            .iter()
+            .find(|upgrade| upgrade.product == product.name())
+    };
+    let required = |config: &Config| {
+        let (minor, _) = config.newer_settings().into_iter().max()?;
+        Minor::of_release(&format!("v1.{minor}"))
+    };
+    if let Some(talos) = of(Product::Talos)
+        && let Some(release) = required(next)
+        && Some(release) > Minor::of(&talos.old).max(required(current))
+    {
+        return Some(format!(
+            "the settings arrive only after the upgrade to Talos {release}, because {} rejects the configuration",
+            talos.old
+        ));
+    }
+    let order = match delivery {
+        Delivery::AtOnce => "the settings arrive at once, before the upgrade",
+        Delivery::Staged => {
+            "the settings take effect at the next reboot, which may come before the upgrade"
+        }
+        Delivery::Held => "the settings arrive when their hold ends, before or after the upgrade",
+    };
+    let sets = |words: &[&str]| {
+        differences.iter().any(|difference| {
+            difference.rendered.is_some() && words.iter().any(|word| difference.path.contains(word))
+        })
+    };
+    let has_flag = of(Product::Kubernetes).is_some()
+        && sets(&["extraArgs", "extraConfig", "scheduler.config", ": config."]);
+    let has_module =
+        of(Product::Talos).is_some() && sets(&["machine.kernel.modules", "KernelModuleConfig"]);
+    let advice = if has_flag || has_module {
+        ". If a flag or a module needs the upgrade, make two commits: first the upgrade, and the setting when that is done"
+    } else {
+        ""
+    };
+    Some(format!("{order}{advice}"))
+}
