@@ -268,7 +268,12 @@ fn an_exemption_of_pod_security_must_not_be_repeated() {
             let config = patched(contract, true, &text);
             check(&config, want, &text);
             for finding in findings(&config) {
-                assert_eq!(finding.weight, Weight::Invalid, "{text}");
+                let weight = if finding.text.contains("by default") {
+                    Weight::Invalid
+                } else {
+                    Weight::Dependent
+                };
+                assert_eq!(finding.weight, weight, "{text}");
             }
             // The patch that adoption derives adds no repetition.
             let base = sample(contract, true).unwrap();

@@ -128,7 +128,7 @@ impl Repository {
             let folder = root.path().join(flag);
             std::fs::create_dir(&folder)?;
             std::fs::write(
-                folder.join("all.json"),
+                folder.join("all.yaml"),
                 json!({"kind": "List", "items": objects}).to_string(),
             )?;
             line.push(format!("--{flag}={}", folder.display()));

@@ -1,11 +1,12 @@
 //! Reviews objects from files, without an API server. They pass the same routes as a request of an administrator.
 
 use crate::kinds::KINDS;
+use crate::kinds::lazy_router;
 use crate::ports::{
     Access, AccessQuestion, AccessReviewer, BundleLookup, LookupError, Page, References, Selector,
 };
 use crate::review::{API_VERSION, KIND};
-use crate::{Metrics, Settings, WebhookState, fixed, router};
+use crate::{Metrics, Settings, WebhookState, fixed};
 use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};
@@ -46,7 +47,7 @@ impl DryRun {
             Metrics::register(&mut Registry::default()),
         );
         let stored = Arc::new(Stored(objects));
-        Self(router(WebhookState::new(
+        Self(lazy_router(WebhookState::new(
             settings,
             stored.clone(),
             stored,

@@ -158,7 +158,12 @@ impl Content {
     pub fn is_in(&self, rendered: &Rendered) -> bool {
         match self {
             Self::Parts(parts) => parts.iter().all(|part| rendered.value(part) == part.after),
-            Self::Sections { names, hash } => *hash == fingerprint(rendered, names),
+            Self::Sections { names, hash } => {
+                // Releases up to 0.5.0 have not sorted the lists.
+                let unsorted = |config: Config| sections::fingerprint(&config, names);
+                *hash == fingerprint(rendered, names)
+                    || *hash == Config::parse(rendered.text()).ok().map(unsorted)
+            }
         }
     }
 
@@ -184,13 +189,21 @@ impl Content {
 
     /// Takes over each edited part that the machine of an update runs already. A part that is reverted there is left out.
     #[must_use]
-    pub fn as_edited_in(self, update: &Update) -> Self {
+    pub fn with_running_edits(self, update: &Update) -> Self {
+        self.with_edits(&update.rendered, |part| {
+            update.running_value(part) == update.rendered.value(part)
+        })
+    }
+
+    /// Does the same for the selected parts of a configuration.
+    #[must_use]
+    pub fn with_edits(self, rendered: &Rendered, selects: impl Fn(&Part) -> bool) -> Self {
         let Self::Parts(mut parts) = self else {
             return self;
         };
         parts.retain_mut(|part| {
-            if update.running_value(part) == update.rendered.value(part) {
-                part.after = update.rendered.value(part);
+            if selects(part) {
+                part.after = rendered.value(part);
             }
             part.before != part.after
         });
@@ -357,7 +370,8 @@ fn changed_sections(update: &Update) -> impl Iterator<Item = String> {
     paths.map(|path| sections::of(path))
 }
 
+/// A render without the machine has its lists in the declared order, which must not look like a correction.
 fn fingerprint(rendered: &Rendered, names: &[String]) -> Option<String> {
     let config = Config::parse(rendered.text()).ok()?;
-    Some(sections::fingerprint(&config, names))
+    Some(sections::fingerprint(&config.with_sorted_lists(), names))
 }

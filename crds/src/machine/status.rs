@@ -131,7 +131,7 @@ pub struct TalosMachineStatus {
     pub rebooted_by_change: Option<String>,
     /// Conditions. "Healthy" is true while the machine works, and "Ready" if it also runs its declared configuration.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[schemars(length(max = 16))]
+    #[schemars(length(max = 32))]
     #[x_kube(merge_strategy = ListMerge::Map(vec!["type".into()]))]
     pub conditions: Vec<Condition>,
 }

@@ -1,7 +1,7 @@
 //! Exemptions of Pod security. Talos accepts a repeated one, but kube-apiserver then exits
 //! (`admission/api/validation` in k8s.io/pod-security-admission).
 
-use super::{Finding, shown};
+use super::{Finding, Weight, shown};
 use crate::config::Document;
 use crate::network::items;
 use crate::schema::MAIN;
@@ -22,16 +22,21 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     };
     for list in ["namespaces", "runtimeClasses", "usernames"] {
         for name in repeated(&plugin["configuration"]["exemptions"][list]) {
-            let reason = if list == "namespaces" && name == "kube-system" {
-                "Talos exempts it by default"
+            // While a patch is renamed, it exists twice. Admission must allow that, and the controller waits [whole-commits].
+            let (weight, reason) = if list == "namespaces" && name == "kube-system" {
+                (Weight::Invalid, "Talos exempts it by default")
             } else {
-                "each patch appends to the list"
+                (Weight::Dependent, "each patch appends to the list")
             };
             // The text is the same in both formats, so that a migration does not see a new problem.
-            found.push(Finding::invalid(format!(
+            let text = format!(
                 "PodSecurity: exemptions.{list} repeats {}, so the API server would not start; remove it from the patch, because {reason}",
                 shown(name)
-            )));
+            );
+            found.push(Finding {
+                weight,
+                ..Finding::invalid(text)
+            });
         }
     }
 }

@@ -96,11 +96,11 @@ pub(crate) fn note(
             if verdict.failure().is_some() {
                 show(&mut announced, facts, verdict);
             }
-            // Replacements are recorded only with the answer. After a lost call, they would look undone.
-            if let Some((record, sum)) = accepted
-                .unproven_change
-                .as_mut()
-                .zip(earlier.with_replacements(update).to_record())
+            let edited = earlier
+                .with_replacements(update)
+                .with_edits(&update.rendered, |_| state == ChangeState::Unanswered);
+            // Edits are recorded only with the answer. After a lost call, they would look undone.
+            if let Some((record, sum)) = accepted.unproven_change.as_mut().zip(edited.to_record())
                 && (verdict.failure() == Some(Failure::Unhealthy)
                     || state == ChangeState::Unanswered)
             {
@@ -195,7 +195,7 @@ fn show_failure(status: &mut TalosMachineStatus, facts: &Facts, failure: Failure
         && let Some((record, edited)) = status
             .unproven_change
             .as_mut()
-            .zip(failed.clone().as_edited_in(update).to_record())
+            .zip(failed.clone().with_running_edits(update).to_record())
     {
         record.parts = edited.parts;
     }

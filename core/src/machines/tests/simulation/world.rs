@@ -428,7 +428,7 @@ impl World {
         self.require(false, "a correction does not get through");
     }
 
-    /// Three cases need a person, as the reference says.
+    /// Four cases need a person, as the reference says.
     fn decide_for_ichor(&mut self, dead_control_planes: usize) {
         // After a reboot, a call that was recorded but never sent looks like a repair by hand.
         let is_undone = |machine: &Machine| {
@@ -450,6 +450,16 @@ impl World {
             .any(|machine| (machine.has_lost_call && is_undone(machine)) || cannot_prove(machine))
         {
             self.happen(Event::Accept);
+        }
+        for index in Vec::from_iter(self.existing()) {
+            let status = self.machines[index]
+                .object
+                .status
+                .as_ref()
+                .expect("a status");
+            if ready(status).2.contains("another machine restarted") {
+                self.happen(Event::Reboot(index));
+            }
         }
         // An upgrade that has begun with one control plane keeps the lock while another one is dead.
         self.operations.retain(|operation| {
