@@ -79,6 +79,11 @@ pub fn shown(
     rendered: &Config,
     concealed: &Concealed,
 ) -> Vec<Difference> {
+    if is_inherited(machine, rendered)
+        && Assessment::of(machine, current, rendered.clone(), concealed).basis == Basis::Inherited
+    {
+        return concealed.diff(current, rendered);
+    }
     let mut details = concealed.details(current, &rendered.clone().in_order_of(current));
     lower_effects(&mut details, machine, current, rendered);
     details.into_iter().map(Detail::labelled).collect()
@@ -127,7 +132,10 @@ fn lower_effects(
     for detail in details {
         let difference = &mut detail.difference;
         let needs_wipe = difference.effect == Effect::Installation;
-        if detail.is_live_since_1_14 && runs_1_14(machine) {
+        // Talos does not reload udev when its last rule is removed.
+        let ends_rules = difference.path.starts_with("machine.udev")
+            && find(rendered, MAIN, "/machine/udev/rules/0").is_none();
+        if detail.is_live_since_1_14 && runs_1_14(machine) && !ends_rules {
             difference.effect = Effect::Immediate;
         } else if needs_wipe && is_install_disk(&difference.path) {
             if is_revert(machine, current, rendered, is_install_disk) {
@@ -166,6 +174,11 @@ fn is_revert(
     includes: fn(&str) -> bool,
 ) -> bool {
     let status = machine.status.as_ref();
+    // Staging the revert has ended the record.
+    let staged = status.and_then(|status| status.reboot.as_ref()?.config_hash.as_ref());
+    if staged.is_some_and(|staged| *staged == hash(&rendered.to_yaml())) {
+        return true;
+    }
     let Some(record) = status.and_then(|status| status.unproven_change.as_deref()) else {
         return false;
     };

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 
 /// The reason for the question, and the way to avoid it.
 pub const ADVICE: &str = "Talos cannot try a change of the network or of the only API server together with one that needs a reboot, so it would \
-    not undo a mistake. Make two commits, one for each";
+    not undo a mistake. Make two commits: first the change without a reboot, and the other when the machines have it";
 
 /// Changes that would be tried if no reboot were needed.
 #[derive(Clone, Debug, PartialEq, Eq)]

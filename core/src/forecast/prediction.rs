@@ -116,6 +116,14 @@ impl Predictor {
                 change.accept.insert(entry);
             }
         }
+        // The controller compares with the running configuration, so its update has the staged change, too.
+        if let Some(first) = update
+            .differences
+            .first_mut()
+            .filter(|_| edit.staged.is_some())
+        {
+            first.effect = first.effect.max(Effect::Reboot);
+        }
         let (holds, is_automatic) = expected::of_update(facts, update);
         let awaited = holds.iter().flat_map(|hold| &hold.awaits);
         let missing: Vec<_> = awaited

@@ -62,7 +62,7 @@ const TABLE: &[Row] = &[
             "KubeProxyConfig",
         ],
         applies: |_| true,
-        text: "Talos only creates missing objects of CoreDNS and kube-proxy, and existing objects stay as they are. Edit or delete them with kubectl",
+        text: "Talos only creates missing objects of CoreDNS and kube-proxy, and existing objects stay as they are. Run ichor upgrade manifests, with --prune to delete them",
     },
     Row {
         topic: Topic::Time,
@@ -73,7 +73,7 @@ const TABLE: &[Row] = &[
             "KubeInlineManifestConfig",
         ],
         applies: |difference| difference.current.is_some(),
-        text: "Talos only creates missing objects of a manifest, and existing objects stay as they are. Edit or delete them with kubectl",
+        text: "Talos only creates missing objects of a manifest, and existing objects stay as they are. Run ichor upgrade manifests, with --prune to delete them",
     },
     Row {
         topic: Topic::Disk,

@@ -32,6 +32,7 @@ spec:
     repoURL: https://git.example.com/infrastructure.git
     path: talos/prod
     targetRevision: main
+    # Remove this field if the folder has a kustomization. With it, Argo CD does not run kustomize.
     directory:
       # Otherwise, a patch that moves into a subfolder is pruned.
       recurse: true

@@ -95,6 +95,10 @@ pub async fn forecast(
         let text = "subfolders are applied, which under Argo CD requires directory.recurse: true";
         report.assumptions.push(text.to_owned());
     }
+    if new.disputes.needs_kustomize {
+        let text = "the kustomization is applied, which under Argo CD requires an Application without directory";
+        report.assumptions.push(text.to_owned());
+    }
     for request in &new.requests {
         if !old.requests.iter().any(|known| {
             state::key(known) == state::key(request) && known["spec"] == request["spec"]

@@ -27,6 +27,8 @@ pub struct Disputes {
     sets_namespace: bool,
     /// Whether Argo CD finds some objects only with `recurse: true`.
     pub needs_recursion: bool,
+    /// Whether a named folder has a kustomization.
+    pub needs_kustomize: bool,
 }
 
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
@@ -58,6 +60,7 @@ impl Disputes {
                 namespace,
                 secrets,
             };
+            disputes.needs_kustomize |= folder.has_kustomization;
             disputes.add_files(&folder)?;
             disputes.add_unfollowed(&folder)?;
         }

@@ -82,6 +82,7 @@ fn the_machine_decides_what_a_change_needs() {
         ("v1.13.5", &loaded, &modules("{name: b}"), REBOOT),
         ("v1.14.1", "", UDEV, reason::APPLIED),
         ("v1.13.5", "", UDEV, REBOOT),
+("v1.14.1", UDEV, "", REBOOT),
         ("", "", UDEV, REBOOT),
         ("v1.14.1", "", &cri("create"), reason::APPLIED),
         ("v1.14.1", &cri("create"), "", reason::APPLIED),
@@ -171,4 +172,20 @@ fn no_machine_gets_a_key_slot_twice() {
     let error = both.update(&current, &secrets()).expect_err("a refusal");
     assert!(error.to_string().contains("delete the old one"), "{error}");
     assert!(both.render_first(&secrets()).is_err());
+}
+
+#[test]
+fn a_staged_revert_of_a_size_stays_staged() {
+    let small = ephemeral("maxSize: 40GiB");
+    let large = format!(
+        "{}\n---\nmachine: {{env: {{A: b}}}}",
+        ephemeral("maxSize: 80GiB")
+    );
+    let mut machine = reconciled(&compared(&worker("v1.13.5"), &small, &large));
+    for _ in 0..2 {
+        let mut facts = compared(&machine, &large, &small);
+        running(&mut facts).boot_id = Some("boot-3".to_owned());
+        assert_eq!(outcome(&facts).1, REBOOT);
+        machine = reconciled(&facts);
+    }
 }
