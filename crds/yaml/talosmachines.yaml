@@ -428,7 +428,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"closedToPods\", \"outsideSubnets\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\", \"lastReplica\", \"blockingPod\" or \"cephWarning\"."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"closedToPods\", \"outsideSubnets\", \"withoutVIP\", \"withoutTry\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\", \"lastReplica\", \"blockingPod\" or \"cephWarning\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -491,7 +491,7 @@ spec:
                   - status
                   - type
                   type: object
-                maxItems: 16
+                maxItems: 32
                 type: array
                 x-kubernetes-list-map-keys:
                 - type
@@ -809,7 +809,7 @@ spec:
                   apiServer:
                     description: >-
                       Whether it changes the only API server, which must then work with its new
-                      settings.
+                      settings. It is false if only the kubelet of that control plane must.
                     type: boolean
                   configHash:
                     description: Hash of the configuration.

@@ -312,7 +312,9 @@ fn covers(path: &str, place: &str) -> bool {
         // The keys of maps may contain dots.
         Some((start, end)) => place.strip_prefix(start).is_some_and(|rest| {
             let mut found = rest.match_indices(end);
-            found.any(|(at, _)| ends(&rest[at + end.len()..]))
+            // The position in one list does not stand for a list below it.
+            let is_one_step = |at: usize| !start.ends_with('[') || !rest[..at].contains(']');
+            found.any(|(at, _)| is_one_step(at) && ends(&rest[at + end.len()..]))
         }),
     }
 }
@@ -382,6 +384,7 @@ mod tests {
             (MAIN, "machine.kernel.modules[12]", true, Some(Immediate)),
             (MAIN, "machine.kernel.modules[12]", false, None),
             (MAIN, "machine.kernel.modules", true, None),
+            (MAIN, "machine.kernel.modules[1].parameters[0]", true, None),
             ("UserVolumeConfig", "", true, Some(Immediate)),
             ("VolumeConfig", "", true, None),
         ] {

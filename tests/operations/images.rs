@@ -196,6 +196,10 @@ async fn a_worker_that_was_off_catches_up_and_an_upgrade_removes_what_stalls_its
         .await?;
     let kubectl = ground().await?.plane.kubectl();
     let machine = format!("talosmachine/{name}");
+    // This controller checks its machines only once an hour.
+    kubectl
+        .run(&["label", &machine, "read=now", "-n", NAMESPACE])
+        .await?;
     kubectl
         .run(&[
             "wait",

@@ -94,7 +94,7 @@ pub fn has_powered_off<'a>(
         .flat_map(|status| &status.machines);
     boot.is_some()
         && entries.any(|entry| {
-            entry.phase == MachineOperationPhase::Completed
+            entry.phase == MachineOperationPhase::Stopped
                 && entry.warned == Some(true)
                 && entry.boot_id.as_ref() == boot
                 && entry.name == machine.name_any()

@@ -58,7 +58,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"closedToPods\", \"outsideSubnets\", \"withoutVIP\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\", \"lastReplica\", \"blockingPod\" or \"cephWarning\"."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"closedToPods\", \"outsideSubnets\", \"withoutVIP\", \"withoutTry\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\", \"lastReplica\", \"blockingPod\" or \"cephWarning\"."
                       maxLength: 512
                       minLength: 1
                       type: string
@@ -978,9 +978,7 @@ spec:
                           type: boolean
                       type: object
                     warned:
-                      description: >-
-                        Whether the step has paused the operation with a warning, which a resume
-                        accepts.
+                      description: "Whether the step has paused the operation with a warning, which a resume accepts. For a power-off: whether rollouts may skip the machine."
                       type: boolean
                     wasHealthy:
                       description: >-

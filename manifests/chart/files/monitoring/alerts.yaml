@@ -190,7 +190,7 @@ spec:
     - alert: IchorMachineDrifted
       expr: >-
         max by (reason) (ichor_machine_wait_seconds{job="ichor", joined="true",
-        reason=~"ApplyFailed|AwaitingAcceptance|BundleDiffers|ChangePending|ChangeUndone|ConfigDiffFailed|Conflict|ControlPlaneOverCap|DryRunFailed|InstallTimeOnlyChange|KubernetesUnavailable|NetworkTryFailed|NodeDrifted|Rebooting|RenderFailed|TryingAPIServer|TryingNetwork|UnsupportedTalosVersion"})
+        reason=~"ApplyFailed|AwaitingAcceptance|BundleDiffers|ChangePending|ChangeUndone|ConfigDiffFailed|Conflict|ControlPlaneOverCap|DryRunFailed|InstallTimeOnlyChange|KubernetesUnavailable|NetworkTryFailed|NodeDrifted|Rebooting|RenderFailed|TryingAPIServer|TryingKubelet|TryingNetwork|UnsupportedTalosVersion"})
         > 3600
       labels: {severity: warning}
       annotations:

@@ -211,7 +211,7 @@ pub fn completed_power_off(machine: &TalosMachine, boot: &str) -> TalosOperation
     let operation = json!({
         "metadata": {"name": "off"},
         "spec": {"clusterRef": {"name": "prod"}, "kind": "powerOff", "node": {"name": name, "machine": name}},
-        "status": {"phase": "Completed", "machines": [{"name": name, "phase": "Completed", "bootID": boot, "warned": true}]},
+        "status": {"phase": "Completed", "machines": [{"name": name, "phase": "Stopped", "bootID": boot, "warned": true}]},
     });
     serde_json::from_value(operation).expect("an operation")
 }
