@@ -146,17 +146,21 @@ impl<'a> Wish<'a> {
         }
     }
 
-    /// Whether an operation is done with a machine that needs this wish, because the schematic has changed since.
+    /// Whether an operation has already given its image to a machine that needs this wish, because the schematic has changed since.
     fn is_passed_by(&self, operation: &TalosOperation) -> bool {
-        let entries = operation.status.iter().flat_map(|it| &it.machines);
-        let mut done = entries.filter(|it| it.phase == MachineOperationPhase::Completed);
-        let is_left = |name: &String| {
-            self.goals
-                .values()
-                .flatten()
-                .any(|it| it.name_any() == *name)
-        };
-        self.step.is_none() && done.any(|it| is_left(&it.name))
+        let mut entries = operation.status.iter().flat_map(|status| &status.machines);
+        self.step.is_none()
+            && entries.any(|entry| {
+                let mut left = self
+                    .goals
+                    .values()
+                    .flatten()
+                    .filter(|machine| machine.name_any() == entry.name);
+                left.any(|machine| {
+                    entry.phase == MachineOperationPhase::Completed
+                        || (entry.recorded_request.is_some() && is_booting(machine))
+                })
+            })
     }
 
     fn records(&self) -> impl Iterator<Item = AutomaticUpgrade> {
@@ -334,6 +338,13 @@ fn record(goal: &str, left: &[&TalosMachine]) -> AutomaticUpgrade {
     }
 }
 
+fn is_booting(machine: &TalosMachine) -> bool {
+    machine
+        .status
+        .iter()
+        .any(|status| status.stage.as_deref() == Some("booting"))
+}
+
 fn joined_at(machine: &TalosMachine) -> Option<&Time> {
     machine.status.as_ref()?.joined_at.as_ref()
 }
@@ -355,13 +366,8 @@ fn was_refused_before(cluster: &TalosCluster) -> bool {
 /// read, it would look like one that has joined late. An upgrade of Ichor starts no operation, so the difference waits for a person.
 fn leave_stalled_boots(handled: &mut [AutomaticUpgrade], wishes: &[Wish<'_>]) {
     for wish in wishes {
-        let is_stalled = |machine: &&&TalosMachine| {
-            talos(machine) == Some(wish.version)
-                && machine
-                    .status
-                    .iter()
-                    .any(|status| status.stage.as_deref() == Some("booting"))
-        };
+        let is_stalled =
+            |machine: &&&TalosMachine| talos(machine) == Some(wish.version) && is_booting(machine);
         for record in handled
             .iter_mut()
             .filter(|record| record.operation.is_none() && record.last_joined_at.is_none())

@@ -444,6 +444,16 @@ fn a_revert_upgrades_a_stalled_boot_unless_an_earlier_release_has_seen_it() {
             .status
             .get_or_insert_default()
             .running_image = Some(image);
+        let mut failed = operation(
+            &world.cluster,
+            &Wish::new(Product::Talos, &world.cluster, &[]),
+            &[],
+        );
+        let status = json!({"phase": "Paused", "machines": [{"name": "b", "phase": "InProgress", "recordedRequest": "Reboot"}]});
+        failed.status = serde_json::from_value(status).expect("a status");
+        world.operations.push(failed);
+        assert!(world.reconcile().contains("is not finished"));
+        world.operations.clear();
         assert!(world.reconcile().contains(want), "{want}");
     }
 }

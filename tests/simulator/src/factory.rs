@@ -86,6 +86,10 @@ impl ImageFactory {
         let routes = Router::new()
             .route("/versions", get(versions))
             .route("/version/{version}/extensions/official", get(extensions))
+            .route(
+                "/version/{version}/overlays/official",
+                get(async || Json(json!([{"name": "rpi_generic"}]))),
+            )
             .route("/schematics", post(register))
             .with_state(Arc::clone(&store));
         let server = tokio::spawn(async move { drop(axum::serve(listener, routes).await) });
