@@ -39,7 +39,7 @@ pub struct Difference {
 pub struct Detail {
     /// The difference. Its effect is the greatest one in any version of Talos.
     pub difference: Difference,
-    /// Names the edited file or kernel module, and says if only white space differs.
+    /// Names the edited file or kernel module, and says if only white space differs, or only a duplicate is removed.
     pub note: Option<String>,
     /// Whether Talos applies it at once from 1.14 on.
     pub is_live_since_1_14: bool,

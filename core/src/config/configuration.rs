@@ -14,8 +14,8 @@ use ichor_crds::{
     Install, MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };
 use ichor_machineconfig::{
-    Concealed, Config, Difference, Encryption, Input, Inventory, Part, RankedPatch, RenderError,
-    Running, Secrets, Weight, findings, findings_allowing,
+    Concealed, Config, Difference, Encryption, Finding, Input, Inventory, Part, RankedPatch,
+    RenderError, Running, Secrets, Weight, findings, findings_allowing,
 };
 use kube::ResourceExt;
 use serde_json::Value;
@@ -215,7 +215,7 @@ impl Objects {
     ) -> Result<Config, ConfigurationError> {
         let config = self.render(current, secrets)?;
         self.refuse(
-            |weight| weight == Weight::Incomplete,
+            |finding| finding.weight == Weight::Incomplete,
             current,
             &config,
             secrets,
@@ -224,6 +224,15 @@ impl Objects {
             self.refuse_deleted_key(current, &config, secrets)?;
         }
         Ok(config)
+    }
+
+    /// Fails if a render repeats an exemption or a key slot. Admission allows that for the time of a rename, but no machine can run with it.
+    pub fn refuse_repeats(
+        &self,
+        config: &Config,
+        secrets: &Secrets,
+    ) -> Result<(), ConfigurationError> {
+        self.refuse(super::repeats::is_repeat, None, config, secrets)
     }
 
     /// Renders the first configuration of the machine. A person has confirmed the disk to install Talos on, so patches may not select another
@@ -392,7 +401,12 @@ impl Objects {
         config: &Config,
         secrets: &Secrets,
     ) -> Result<Vec<Claim>, ConfigurationError> {
-        self.refuse(|weight| weight > Weight::Advice, current, config, secrets)?;
+        self.refuse(
+            |finding| finding.weight > Weight::Advice,
+            current,
+            config,
+            secrets,
+        )?;
         self.refuse_deleted_key(current, config, secrets)?;
         let known = current
             .map(|it| claims(&self.machine, it))
@@ -422,7 +436,7 @@ impl Objects {
 
     fn refuse(
         &self,
-        counts: fn(Weight) -> bool,
+        counts: fn(&Finding) -> bool,
         current: Option<&Config>,
         config: &Config,
         secrets: &Secrets,
@@ -431,7 +445,7 @@ impl Objects {
         let known: HashSet<_> = known.map(|it| it.text).collect();
         let mut found =
             findings_allowing(config, &patch_text::allowed_by(&self.patches)).into_iter();
-        let new = found.find(|it| counts(it.weight) && !known.contains(&it.text));
+        let new = found.find(|finding| counts(finding) && !known.contains(&finding.text));
         let Some(new) = new else {
             return Ok(());
         };

@@ -9,10 +9,14 @@ use ichor_machineconfig::{Concealed, Config, network};
 use serde_json::{Value, json};
 
 /// The arguments of the API server that Talos sets to the endpoint, unless `extraArgs` has them (`control_plane_final.go`).
-const TOKEN_ARGUMENTS: [&str; 2] = [ISSUER, "api-audiences"];
+const TOKEN_ARGUMENTS: [&str; 2] = [ISSUER, AUDIENCES];
+const AUDIENCES: &str = "api-audiences";
 const ISSUER: &str = "service-account-issuer";
 const API_SERVER: &str = "KubeAPIServerConfig";
 const ACCOUNTS: &str = "KubeServiceAccountConfig";
+/// It names no value, because that may come from a Secret.
+const UNPINNED: &str = "The API server loses its issuer or audience, so every Pod's token becomes invalid, and Ichor's too if it runs in this \
+    cluster. Keep the patch that pins service-account-issuer and api-audiences, or list the old value beside the new one";
 
 /// Where a configuration has the arguments of the API server.
 #[derive(Clone, Copy)]
@@ -53,46 +57,51 @@ pub(super) fn node_warning(name: Option<&str>) -> String {
     )
 }
 
-/// Warns if a control plane would reject the tokens that name its old endpoint. The patch leaves out an argument that is pinned.
+/// Warns if a control plane would reject the tokens that it has issued. The patch for a new endpoint leaves out an argument that is pinned.
 pub(super) fn token_warning(current: &Config, rendered: &Config) -> Option<String> {
     let old = network::endpoint(current)?;
-    if rendered.is_worker() || network::endpoint(rendered)? == old {
+    if rendered.is_worker() {
         return None;
     }
+    let stays = |argument: &str, value: &str| values(rendered, argument).contains(&value);
     let mut lost = TOKEN_ARGUMENTS.to_vec();
-    lost.retain(|argument| has_url(current, argument, old) && !has_url(rendered, argument, old));
-    if lost.is_empty() {
-        return None;
+    lost.retain(|argument| values(current, argument).contains(&old) && !stays(argument, old));
+    if network::endpoint(rendered)? != old && !lost.is_empty() {
+        let format = find(rendered, API_SERVER, "").map_or(Format::Legacy, |_| Format::Document);
+        return Some(pin_advice(old, &lost, format));
     }
-    let format = find(rendered, API_SERVER, "").map_or(Format::Legacy, |_| Format::Document);
-    Some(pin_advice(old, &lost, format))
+    // A token names the first issuer and all audiences, of which one must stay.
+    let issuer = values(current, ISSUER).first().copied()?;
+    let audiences = values(current, AUDIENCES);
+    let keeps_audience =
+        audiences.is_empty() || audiences.iter().any(|audience| stays(AUDIENCES, audience));
+    let stays_valid = keeps_audience && stays(ISSUER, issuer);
+    (!stays_valid).then(|| UNPINNED.to_owned())
 }
 
-/// Whether the API server gets this URL in one of the [`TOKEN_ARGUMENTS`].
-fn has_url(config: &Config, argument: &str, url: &str) -> bool {
+/// Returns what the API server gets in one of the [`TOKEN_ARGUMENTS`].
+fn values<'a>(config: &'a Config, argument: &str) -> Vec<&'a str> {
     let extra = find(config, API_SERVER, "/extraArgs")
         .or_else(|| find(config, MAIN, "/cluster/apiServer/extraArgs"));
     if let Some(value) = extra.and_then(|arguments| arguments.get(argument)) {
-        return contains(value, url);
+        return texts(value);
     }
     let Some(accounts) = find(config, ACCOUNTS, "") else {
-        return network::endpoint(config) == Some(url);
+        return network::endpoint(config).into_iter().collect();
     };
-    let is_issuer = contains(&accounts["issuer"]["issuerURL"], url);
+    let issuer = texts(&accounts["issuer"]["issuerURL"]);
     let accepted = &accounts["accepted"];
     if argument == ISSUER {
-        return is_issuer || contains(&accepted["issuers"], url);
+        return [issuer, texts(&accepted["issuers"])].concat();
     }
-    accepted
-        .get("audiences")
-        .map_or(is_issuer, |audiences| contains(audiences, url))
+    accepted.get("audiences").map_or(issuer, texts)
 }
 
-fn contains(value: &Value, url: &str) -> bool {
+fn texts(value: &Value) -> Vec<&str> {
     match value {
-        Value::Array(items) => items.iter().any(|item| contains(item, url)),
-        Value::String(text) => text.split(',').any(|part| part == url),
-        _ => false,
+        Value::Array(items) => items.iter().flat_map(texts).collect(),
+        Value::String(text) => text.split(',').collect(),
+        _ => Vec::new(),
     }
 }
 
@@ -113,6 +122,6 @@ fn pin_advice(old: &str, arguments: &[&str], format: Format) -> String {
     };
     format!(
         "With the new endpoint, every Pod's token becomes invalid, and Ichor's too if it runs in this cluster. First pin issuer and \
-         audience to the old URL, with the patch {patch} for the control planes. Keep any other issuer or audience that the cluster has"
+         audience to the old URL, with the patch {patch} for the control planes. Keep this patch, and any other issuer or audience that the cluster has"
     )
 }

@@ -17,7 +17,7 @@ pub(super) fn describe(
     if effect(differences) != Effect::Reboot {
         return None;
     }
-    let [late, immediate] = [Effect::Reboot, Effect::Immediate].map(|effect| {
+    let [late, mut immediate] = [Effect::Reboot, Effect::Immediate].map(|effect| {
         let own = differences
             .iter()
             .filter(|difference| difference.effect == effect);
@@ -26,6 +26,7 @@ pub(super) fn describe(
                 .collect::<BTreeSet<_>>(),
         )
     });
+    immediate.retain(|section| !late.contains(section));
     // Each patch that passes this costs a render.
     let names_section = |patch: &&TalosConfigPatch| {
         late.iter()

@@ -82,7 +82,7 @@ pub struct Risks {
     pub moves_to: Option<IpAddr>,
     /// Whether the firewall opens the Talos API to Pods again.
     pub opens_to_pods: bool,
-    /// What a new endpoint or a new name of the Node breaks, with the remedy.
+    /// What a new endpoint, a lost issuer or a new name of the Node breaks, with the remedy.
     pub warnings: Vec<String>,
 }
 

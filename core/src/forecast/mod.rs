@@ -36,6 +36,7 @@ pub fn forecast(old: &Side, new: &Side) -> Forecast {
     }
     let mut groups: BTreeMap<Change, BTreeSet<String>> = BTreeMap::new();
     let mut needed: BTreeSet<Acceptance> = BTreeSet::new();
+    let mut hostnames = BTreeMap::new();
     for pair in pairs.values() {
         let (machine, mut change) = match *pair {
             [Some(was), Some(machine)] => (machine, commit.of_running(was, machine)),
@@ -47,6 +48,11 @@ pub fn forecast(old: &Side, new: &Side) -> Forecast {
         change.keep_missing(&new.cluster.spec.accept);
         if change != Change::default() {
             groups.entry(change).or_default().insert(machine.label());
+            if machine.label() == machine.name_any()
+                && let Some(hostname) = new.hostname(machine).or_else(|| old.hostname(machine))
+            {
+                hostnames.insert(machine.label(), hostname);
+            }
         }
     }
     let mut groups: Vec<Group> = groups
@@ -65,6 +71,7 @@ pub fn forecast(old: &Side, new: &Side) -> Forecast {
             .map(recurrence)
             .collect(),
         groups,
+        hostnames,
         unknown: released::of_cluster(&old.cluster.spec, &new.cluster.spec, &needed),
     }
 }

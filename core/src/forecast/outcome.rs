@@ -3,7 +3,7 @@
 use ichor_crds::Acceptance;
 use ichor_machineconfig::Concealed;
 use serde::Serialize;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// What a commit does to one cluster.
 #[derive(Debug, Serialize)]
@@ -16,6 +16,9 @@ pub struct Forecast {
     pub windows: Vec<String>,
     /// The machines that change, or may change.
     pub groups: Vec<Group>,
+    /// The host names from patches, for the machines that a group lists by UUID.
+    #[serde(skip)]
+    pub hostnames: BTreeMap<String, String>,
     /// The edits whose effect on the whole cluster is not known.
     pub unknown: Vec<String>,
 }
@@ -97,7 +100,7 @@ pub enum Reboot {
 pub struct Setting {
     /// Its path.
     pub path: String,
-    /// Names its file or kernel module, and says if only white space differs.
+    /// Names its file or kernel module, and says if only white space differs, or only a duplicate is removed.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
     /// Its value before the commit.

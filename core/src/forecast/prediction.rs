@@ -6,7 +6,9 @@ use crate::Parsed;
 use crate::config::configuration::{Objects, Update};
 use crate::config::tested::TestedPatches;
 use crate::config::untried::ADVICE;
-use crate::machines::{Facts, Hold, Reading, Running, Stored, expected, is_rolling};
+use crate::machines::{
+    Facts, Hold, Reading, Running, Stored, expected, is_rolling, risks_only_kubelet,
+};
 use crate::node::membership::has_joined;
 use crate::operations::steps::window::recurrence;
 use ichor_crds::{Acceptance, MachineRole, RiskyChange, TalosCluster, TalosMachine};
@@ -15,6 +17,8 @@ use std::sync::Arc;
 
 const SAME_DISK: &str = "whether the installation disk is exactly the one that Talos runs from. If so, it holds nothing. If not, all these \
     settings wait until you revert the disk or wipe the machine";
+const UNTRIED_KUBELET: &str = "Talos cannot try the kubelet's settings on the only control plane together with a change that needs a reboot, so it \
+    would not undo a mistake. Make two commits, and merge the second when the machine runs the first";
 
 /// What the rules see of a cluster whose machines are healthy.
 pub struct Predictor {
@@ -123,6 +127,9 @@ impl Predictor {
             .filter(|_| edit.staged.is_some())
         {
             first.effect = first.effect.max(Effect::Reboot);
+        }
+        if effect(&update.differences) == Effect::Reboot && risks_only_kubelet(&facts, &update) {
+            change.warnings.push(UNTRIED_KUBELET.to_owned());
         }
         let (holds, is_automatic) = expected::of_update(facts, update);
         let awaited = holds.iter().flat_map(|hold| &hold.awaits);

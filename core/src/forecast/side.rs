@@ -3,7 +3,7 @@
 use crate::config::configuration::Objects;
 use crate::config::patch_text::is_unread;
 use crate::config::target::applies;
-use crate::machines::patches::targets;
+use crate::machines::patches::{hostnames, targets};
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use kube::ResourceExt as _;
 use std::collections::{BTreeMap, BTreeSet};
@@ -47,6 +47,13 @@ impl Side {
             patches: patches.cloned().collect(),
             storages: storages.cloned().collect(),
         }
+    }
+
+    /// Returns the host name of a machine, unless it comes from a Secret.
+    pub(super) fn hostname(&self, machine: &TalosMachine) -> Option<String> {
+        let mut patches = self.objects(machine).patches;
+        patches.retain(|patch| patch.spec.secret_ref.is_none());
+        hostnames::of_machine(machine, &patches)
     }
 
     /// Returns the unread patches of a machine in their order: the name of each, and all else that decides its effect.

@@ -123,12 +123,14 @@ pub(super) fn notes(
 
 /// Names the settings that are staged only because others need a reboot.
 pub(super) fn behind_reboot(differences: &[Difference]) -> Option<String> {
-    let immediate = differences
-        .iter()
-        .filter(|difference| difference.effect == Effect::Immediate);
-    let names: BTreeSet<String> = immediate
-        .map(|difference| sections::of(&difference.path))
-        .collect();
+    let with_effect = |effect: Effect| -> BTreeSet<String> {
+        differences
+            .iter()
+            .filter(|difference| difference.effect == effect)
+            .map(|difference| sections::of(&difference.path))
+            .collect()
+    };
+    let names = &with_effect(Effect::Immediate) - &with_effect(Effect::Reboot);
     (!names.is_empty()).then(|| {
         format!(
             "the change of {} waits for the reboot, too",

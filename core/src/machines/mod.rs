@@ -25,6 +25,7 @@ pub use crate::node::membership::{
 };
 pub use change::reboot::reboot_since;
 pub use change::settings::first_settings_record;
+pub(crate) use change::tries::risks_only_kubelet;
 pub use change::tries::{
     has_failed_try, is_trying, may_miss_try, tried_address, tries_api_server, tries_kubelet,
     try_record,

@@ -3,14 +3,24 @@
 use super::{Comparison, Place};
 use crate::{effects, lists};
 use serde_json::Value;
+use std::collections::HashSet;
 
 impl Comparison<'_> {
     /// Compares two lists whose items have their name in `field`. The removed items come first.
     pub(super) fn named_items(&mut self, old: &[Value], new: &[Value], field: &str, place: &Place) {
+        let names: HashSet<Option<&str>> = new.iter().map(|item| item[field].as_str()).collect();
         let later = lists::positions(new, old, field);
         for (index, (item, position)) in old.iter().zip(later).enumerate() {
             if position.is_none() {
+                let start = self.found.len();
                 self.named_item(Some(item), None, field, place.item(index));
+                if names.contains(&item[field].as_str()) {
+                    for detail in self.found.iter_mut().skip(start) {
+                        detail.note = Some(format!(
+                            "only a duplicate; another entry with this {field} stays"
+                        ));
+                    }
+                }
             }
         }
         let earlier = lists::positions(old, new, field);

@@ -162,7 +162,12 @@ fn machines(report: &Report) -> Vec<String> {
         };
         for group in &cluster.groups {
             let change = &group.change;
-            let names: Vec<&str> = group.machines.iter().map(String::as_str).collect();
+            let mut names: Vec<&str> = group
+                .machines
+                .iter()
+                .map(|name| cluster.hostnames.get(name).unwrap_or(name).as_str())
+                .collect();
+            names.sort_unstable();
             lines.push(format!(
                 "{}{place}: {}",
                 names.join(", "),
@@ -203,7 +208,8 @@ fn heading(group: &Group, cluster: &Forecast) -> String {
         }
         Membership::Abandoned => Some("no longer managed, and left running"),
     };
-    let order = if group.machines.len() > 1 {
+    let mut rebooting = cluster.groups.iter().filter(|other| other.change.reboots());
+    let order = if group.machines.len() > 1 || rebooting.nth(1).is_some() {
         ", one at a time"
     } else {
         ""
@@ -339,10 +345,23 @@ fn remarks(report: &Report) -> Vec<String> {
         report
             .warnings
             .iter()
+            .filter(|text| !repeats_error(text, report))
             .map(|text| format!("warning: {text}")),
     );
     lines.extend(report.notes.iter().map(|text| format!("note: {text}")));
     lines
+}
+
+/// Whether a warning about an object only repeats why a machine has no configuration.
+fn repeats_error(warning: &str, report: &Report) -> bool {
+    let Some((_, problem)) = warning.split_once(": ") else {
+        return false;
+    };
+    let problem = problem.trim_start_matches("as before: ");
+    let groups = report.clusters.iter().flat_map(|cluster| &cluster.groups);
+    groups
+        .filter_map(|group| group.change.error.as_deref())
+        .any(|error| error.ends_with(problem))
 }
 
 fn assumptions(report: &Report) -> Vec<String> {

@@ -2,7 +2,7 @@
 //!
 //! The rules are those of `scanManifests` in fluxcd/pkg, and of `findManifests` in Argo CD with the shipped Application.
 
-use super::kustomization::{self, is_kustomization};
+use super::kustomization::{self, Obstacle, is_kustomization};
 use super::paths::{all_files, is_hidden};
 use super::selection::{Selection, inputs};
 use super::sourceignore::may_be_ignored;
@@ -16,6 +16,7 @@ use std::path::{Path, PathBuf};
 
 const UNFOLLOWED: &str =
     "Ichor cannot follow the kustomization; compare the output of kubectl kustomize";
+const BROKEN: &str = "a kustomization does not build";
 const HIDDEN: &str = "Flux and Argo CD apply hidden files and folders, which Ichor skips";
 const IGNORED: &str = "a .sourceignore hides files only from Flux";
 
@@ -79,7 +80,11 @@ impl Disputes {
         let mut lines = Vec::new();
         for (why, files) in changed {
             let names = listed(&Vec::from_iter(files));
-            lines.push(format!("the effect of {names}, because {why}"));
+            lines.push(if why == BROKEN {
+                format!("{why}, which affects {names}; see the notes")
+            } else {
+                format!("the effect of {names}, because {why}")
+            });
         }
         if old.sets_namespace && !self.sets_namespace {
             lines.push(
@@ -118,11 +123,15 @@ impl Disputes {
         for kustomization in &folder.selection.unfollowed {
             let mut noted = folder.selection.notes.iter();
             let mut concerns_ichor = noted.any(|(path, _)| path == kustomization);
+            let why = match kustomization::read(kustomization) {
+                Err(Obstacle::Broken(_)) => BROKEN,
+                Err(Obstacle::NeedsKustomize(_)) | Ok(_) => UNFOLLOWED,
+            };
             let mut found = Vec::new();
             for file in inputs(kustomization) {
                 let text = text_of(&file)?;
                 concerns_ichor |= folder.concerns_ichor(&text);
-                found.push(folder.dispute(UNFOLLOWED, &file, &text));
+                found.push(folder.dispute(why, &file, &text));
             }
             if concerns_ichor {
                 self.files.extend(found);
@@ -130,7 +139,7 @@ impl Disputes {
         }
         for (file, _) in &folder.selection.warnings {
             self.files
-                .insert(folder.dispute("it does not build", file, &text_of(file)?));
+                .insert(folder.dispute(BROKEN, file, &text_of(file)?));
         }
         Ok(())
     }

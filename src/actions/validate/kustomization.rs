@@ -2,6 +2,7 @@
 
 use super::document;
 use super::paths::{canonical, mentions};
+use super::sourceignore::{is_surely_ignored, may_be_ignored};
 use crate::runtime::file;
 use ichor_crds::text::quoted;
 use serde_json::{Map, Value};
@@ -124,6 +125,27 @@ pub(super) fn read(path: &Path) -> Result<Kustomization, Obstacle> {
     })
 }
 
+/// Says why a kustomization cannot use a resource that exists. A file that cannot be read or parsed has its own finding.
+pub(super) fn resource_problem(kustomization: &Path, resource: &Path) -> Option<String> {
+    let path = find(resource).unwrap_or_else(|| resource.to_owned());
+    let name = file::name(&path);
+    // If Flux does not get the kustomization either, another tool applies it.
+    if is_surely_ignored(&path) && !may_be_ignored(kustomization) {
+        return Some(format!("a .sourceignore hides {name} from Flux"));
+    }
+    if !resource.is_file() {
+        return None;
+    }
+    let text = file::read(resource).ok()?;
+    let wrong = document::read(&text)
+        .flatten()
+        .find(|document| !is_resource(&document.value))?;
+    Some(format!(
+        "the document at {name}:{} lacks kind or metadata.name",
+        wrong.line("")
+    ))
+}
+
 /// Returns the local files that a kustomization names in any field, also through other kustomizations.
 pub(super) fn named_files(kustomization: &Path) -> Vec<PathBuf> {
     let mut found = BTreeMap::new();
@@ -173,6 +195,7 @@ fn check(folder: &Path, content: &Value) -> Result<(), String> {
             return Err(format!("the field {} is unknown", quoted(field, 32)));
         }
     }
+    check_type(content)?;
     for field in ["resources", "bases", "components", "labels", "patches"] {
         if !content[field].is_null() && !content[field].is_array() {
             return Err(format!("{field} is not a list"));
@@ -195,6 +218,32 @@ fn check(folder: &Path, content: &Value) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+/// Both fields may be left out.
+fn check_type(content: &Value) -> Result<(), String> {
+    let version = match content["kind"].as_str().unwrap_or_default() {
+        "" | "Kustomization" => "kustomize.config.k8s.io/v1beta1",
+        "Component" => "kustomize.config.k8s.io/v1alpha1",
+        _ => return Err("its kind must be Kustomization or Component".to_owned()),
+    };
+    let written = content["apiVersion"].as_str().unwrap_or_default();
+    if !written.is_empty() && written != version {
+        return Err(format!("its apiVersion must be {version}"));
+    }
+    Ok(())
+}
+
+/// Whether kustomize accepts a document as a resource. It skips an empty one.
+fn is_resource(value: &Value) -> bool {
+    match value["kind"].as_str() {
+        Some(kind) => kind.ends_with("List") || !value["metadata"]["name"].is_null(),
+        None => {
+            value.is_null()
+                || value.as_object().is_some_and(Map::is_empty)
+                || value.as_array().is_some_and(Vec::is_empty)
+        }
+    }
 }
 
 fn required_paths(content: &Value) -> Vec<&str> {

@@ -139,7 +139,10 @@ fn add_text(patch: &mut TalosConfigPatch, secrets: &[Secret]) -> Result<(), Stri
 fn problem(objects: &Objects) -> Option<ConfigurationError> {
     let secrets = Secrets::placeholders("sample");
     if objects.machine.spec.adopted {
-        objects.render_complete(None, &secrets).err()
+        objects
+            .render_complete(None, &secrets)
+            .and_then(|config| objects.refuse_repeats(&config, &secrets))
+            .err()
     } else {
         objects.render_first(&secrets).err()
     }

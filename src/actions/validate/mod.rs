@@ -58,6 +58,7 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
         );
     }
     report.objects = objects.len();
+    note_other_namespace(sources, &objects, &settings.namespace, &mut report);
     // A document that cannot be read may be a cluster.
     let is_complete = report.count(Severity::Error) == 0;
     let mut wrong_fields = Vec::new();
@@ -95,6 +96,27 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
     let secrets = load::readable_secrets(&objects, sources);
     machines::render(&mut objects, &secrets, &mut report);
     Ok(report)
+}
+
+/// This is no warning, because Ichor may run in that namespace, and the check may only lack `-n`.
+fn note_other_namespace(
+    sources: &[Source],
+    objects: &[Object<'_>],
+    namespace: &str,
+    report: &mut Report,
+) {
+    for source in sources {
+        if let Some(other) = source.metadata.namespace.as_deref()
+            && other != namespace
+            && objects.iter().any(|object| object.file == source.name)
+        {
+            let text = format!(
+                "a kustomization moves objects to namespace {other}, but Ichor reads only {namespace}; correct it, or name Ichor's namespace with -n"
+            );
+            report.add(Severity::Note, &source.name, 1, text);
+            return;
+        }
+    }
 }
 
 /// Returns Ichor's objects in a file, and warns about its other documents.

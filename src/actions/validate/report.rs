@@ -107,12 +107,20 @@ impl Report {
             Severity::Error | Severity::Warning => &mut self.findings,
             Severity::Note => &mut self.notes,
         };
-        all.insert(Finding {
+        let finding = Finding {
             file,
             line,
             severity,
             text,
-        });
+        };
+        // Admission only warns of some problems that the render refuses.
+        if severity == Severity::Error {
+            all.remove(&Finding {
+                severity: Severity::Warning,
+                ..finding.clone()
+            });
+        }
+        all.insert(finding);
     }
 
     /// Adds a finding about a field of an object. One about the text of a patch gets the line within it.

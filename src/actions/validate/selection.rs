@@ -109,6 +109,11 @@ impl Selection {
                 let why = format!("{} is already included", name(resource));
                 self.warn(&file, &Obstacle::Broken(why));
             }
+            if let Some(why) = kustomization::resource_problem(&file, resource)
+                && build.concerns_ichor(&file)
+            {
+                self.warn(&file, &Obstacle::Broken(why));
+            }
             self.add(resource, &metadata, build)?;
         }
         Ok(())

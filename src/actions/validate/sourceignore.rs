@@ -6,13 +6,28 @@ use std::path::Path;
 /// The signs of character classes and escapes, which are not interpreted.
 const SPECIAL: [char; 2] = ['[', '\\'];
 
-/// Reads the patterns of each folder from the file up to the root of its repository.
+/// What becomes of a file that a pattern with [`SPECIAL`] signs may match.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Doubt {
+    Ignored,
+    Kept,
+}
+
 pub(super) fn may_be_ignored(file: &Path) -> bool {
+    search(file, Doubt::Ignored)
+}
+
+pub(super) fn is_surely_ignored(file: &Path) -> bool {
+    search(file, Doubt::Kept)
+}
+
+/// Reads the patterns of each folder from the file up to the root of its repository.
+fn search(file: &Path, in_doubt: Doubt) -> bool {
     let file = canonical(file);
     for folder in file.ancestors().skip(1) {
         if let Ok(bytes) = std::fs::read(folder.join(".sourceignore"))
             && let Ok(relative) = file.strip_prefix(folder)
-            && let Some(is_ignored) = decide(&String::from_utf8_lossy(&bytes), relative)
+            && let Some(is_ignored) = decide(&String::from_utf8_lossy(&bytes), relative, in_doubt)
         {
             return is_ignored;
         }
@@ -23,13 +38,16 @@ pub(super) fn may_be_ignored(file: &Path) -> bool {
     false
 }
 
-/// Returns `None` if no pattern matches. In doubt, the file counts as ignored.
-fn decide(patterns: &str, file: &Path) -> Option<bool> {
+/// Returns `None` if no pattern matches.
+fn decide(patterns: &str, file: &Path, in_doubt: Doubt) -> Option<bool> {
     let lines = patterns.lines().rev().map(str::trim_end);
     let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let applies = |pattern: &str, result: Doubt| {
+        (result == in_doubt || !pattern.contains(SPECIAL)) && matches_path(pattern, file)
+    };
     lines.find_map(|line| match line.strip_prefix('!') {
-        Some(kept) => (!kept.contains(SPECIAL) && matches_path(kept, file)).then_some(false),
-        None => matches_path(line, file).then_some(true),
+        Some(kept) => applies(kept, Doubt::Kept).then_some(false),
+        None => applies(line, Doubt::Ignored).then_some(true),
     })
 }
 
@@ -105,7 +123,7 @@ mod tests {
             ("ti[lm]e.yaml\n![ab]", Some(true)),
         ] {
             assert_eq!(
-                decide(patterns, Path::new("talos/prod/time.yaml")),
+                decide(patterns, Path::new("talos/prod/time.yaml"), Doubt::Ignored),
                 want,
                 "{patterns}"
             );

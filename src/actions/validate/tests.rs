@@ -130,15 +130,17 @@ async fn what_a_healthy_cluster_may_keep_is_a_note() {
     let control_plane = MACHINE.replace("worker", "controlplane");
     #[rustfmt::skip]
     let cases = [
-        (time, access, API_ACCESS),
-        ("4c4c4544-0042-3510-8052-b4c04f463131", "03000200-0400-0500-0006-000700080009", "vendor default"),
+        (time, access, None, API_ACCESS),
+        (time, time, Some("talos"), "moves objects to namespace talos"),
+        ("4c4c4544-0042-3510-8052-b4c04f463131", "03000200-0400-0500-0006-000700080009", None, "vendor default"),
     ];
-    for (old, new, want) in cases {
-        let sources = files(
+    for (old, new, namespace, want) in cases {
+        let mut sources = files(
             CLUSTER,
             &control_plane.replace(old, new),
             &PATCH.replace(old, new),
         );
+        sources[0].metadata.namespace = namespace.map(str::to_owned);
         let report = validate(&sources, Settings::new("ichor-system"))
             .await
             .expect("a report");
@@ -162,6 +164,26 @@ async fn objects_are_compared_with_each_other() {
         &findings(&files("", "", PATCH)).await,
         &[("patch:7 Warning", "no TalosCluster is in these files")],
     );
+}
+
+#[tokio::test]
+async fn what_only_a_rename_may_repeat_is_an_error() {
+    let start = PATCH.split("  patch").next().expect("a start");
+    let adopted = MACHINE.replace("worker", "controlplane\n  adopted: true");
+    #[rustfmt::skip]
+    let rows = [
+        ("cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {exemptions: {namespaces: [ci]}}}]}}", "repeats"),
+        ("machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}}}", "same key twice"),
+    ];
+    for (text, want) in rows {
+        let one = format!("{start}  patch: '{text}'\n");
+        let both = one.replace("name: time", "name: other") + &one;
+        let found = findings(&files(CLUSTER, &adopted, &both)).await;
+        assert_found(
+            &found,
+            &[("patch:8 Warning", want), ("patch:16 Error", want)],
+        );
+    }
 }
 
 #[tokio::test]

@@ -7,6 +7,7 @@ const VIP: &str =
 const HOSTNAME: &str = "{apiVersion: v1alpha1, kind: HostnameConfig, hostname: cp-1}";
 const NO_DEFAULT: &str = "machine: {features: {stableHostname: {$patch: delete}}}";
 const ACCESS: &str = "machine: {features: {kubernetesTalosAPIAccess: {enabled: true, allowedRoles: ['os:reader'], allowedKubernetesNamespaces: [ci]}}}";
+const EXEMPT: &str = "cluster: {apiServer: {admissionControl: [{name: PodSecurity, configuration: {exemptions: {namespaces: [ci]}}}]}}";
 const FIREWALL: &str = "{apiVersion: v1alpha1, kind: NetworkDefaultActionConfig, ingress: block}";
 
 /// Keeps the cluster and `cp-1`.
@@ -51,9 +52,10 @@ fn a_valid_commit_is_admitted_or_gets_a_way_that_works() {
     check(&[
         ("new-control-plane-with-vip", single, |files| with_vip(files, "cp-2"), 1, &["cp-2: new"]),
         ("a new worker with a VIP", single, |files| with_vip(files, "worker-1"), 2, &["vip on a worker"]),
-        ("default-deleted-elsewhere", |files| { named_by_patch(files); no_default(files); }, document, 1, &["+ document HostnameConfig"]),
+        ("default-deleted-elsewhere", |files| { named_by_patch(files); no_default(files); }, document, 1, &["\ncp-1: ", "+ document HostnameConfig"]),
         ("two-patches-one-commit", named_by_patch, |files| { no_default(files); document(files); }, 2, &["put both edits into one patch", "name is valid only after"]),
         ("both edits in one patch", named_by_patch, |files| files.spec("name")["patch"] = json!(format!("{NO_DEFAULT}\n---\n{HOSTNAME}")), 1, &["+ document HostnameConfig"]),
+        ("a repeated exemption", |files| { single(files); files.patch("a", EXEMPT); }, |files| _ = files.patch("b", EXEMPT), 2, &["b is rejected", "appends to the list\n\nassumed"]),
         ("wrapped-base64", single, wrapped, 1, &["+ machine.sysctls.vm.a"]),
         ("talhelper-escape", single, |files| _ = files.patch("a", "cluster: {apiServer: {admissionControl: {$$patch: delete}}}"), 2, &["talhelper's spelling"]),
     ]);

@@ -52,6 +52,9 @@ fn settings_reboots_and_acceptances() {
         ("the end of a pause", |files| files.spec("prod")["paused"] = json!(true), |files| files.spec("prod")["paused"] = json!(false), 1, &["unknown in prod", "spec.paused"]),
         ("a risk", nothing, |files| _ = files.patch("a", NO_PRISM), 1, &["1 acceptance is missing", r#"- {setting: "kubePrism", value: "off"}"#]),
         ("a new endpoint", nothing, |files| files.spec("prod")["endpoint"] = json!("https://api.example.com:6443"), 1, &["! With the new endpoint", r#"api-audiences: "https://10.5.0.100:6443""#]),
+        ("a lost issuer", |files| lab(files, PIN), |files| replace(files, "service-account-issuer: 'https://10.5.0.9:6443', ", ""), 1, &["! The API server loses its issuer"]),
+        ("a deleted pin", |files| { plain_lab(files); files.patch("b", PIN); }, |files| files.remove("b"), 1, &["Keep the patch"]),
+        ("two groups reboot", nothing, |files| { logging(files); files.spec("cp-1")["labels"] = json!({"rack": "r1"}); }, 1, &["cp-1: reboot, one at a time"]),
         ("a new host name", nothing, |files| files.spec("worker-1")["hostname"] = json!("db-1"), 1, &["kubectl delete node worker-1"]),
         ("an accepted risk", nothing, |files| { files.patch("a", NO_PRISM); accept(files); }, 1, &["5 of 5 machines change\n"]),
         ("a late acceptance", |files| _ = files.patch("a", NO_PRISM), accept, 1, &["some effects are unknown", "spec.accept"]),
@@ -74,7 +77,7 @@ fn upgrades_and_images() {
         ("Kubernetes", nothing, |files| files.spec("prod")["kubernetesVersion"] = json!("v1.36.1"), 1, &["no reboot\n  ~ Kubernetes: v1.35.4 -> v1.36.1   (starts"]),
         ("no policy", |files| files.spec("prod")["upgradePolicy"] = json!("manual"), talos, 1, &["does not start by itself"]),
         ("a hold", |files| files.spec("cp-2")["upgradeHold"] = json!("old board"), talos, 1, &["4 reboot, 1 is held", "upgradeHold"]),
-        ("a downgrade", nothing, |files| files.spec("prod")["talosVersion"] = json!("v1.13.1"), 1, &["change, 5 are held", "never downgrades"]),
+        ("a downgrade", nothing, |files| files.spec("prod")["talosVersion"] = json!("v1.13.1"), 1, &["change, 5 are held", "never downgrades. Restore the version"]),
         ("no contract", |files| without(files, "versionContract"), talos, 1, &["Berlin)\n    release notes: https://github.com/siderolabs/talos/releases/tag/v1.14.0\n\n", "assumed: prod has the contract v1.13"]),
         ("extensions", nothing, extension, 1, &["+ zfs", "- iscsi-tools", r#"{setting: "removeFromImage", value: "iscsi-tools"}"#]),
         ("the first schematic", |files| without(files, "schematic"), extension, 1, &["the new image has zfs", "unknown: what the new image lacks"]),
@@ -84,6 +87,7 @@ fn upgrades_and_images() {
 const FILE: &str = "machine: {files: [{op: create, path: /var/a, content: 'retries=1'}]}";
 const MODULE: &str = "machine: {kernel: {modules: [{name: zfs}]}}";
 const FLAG: &str = "cluster: {apiServer: {extraArgs: {feature-gates: ImageVolume=true}}}";
+const PIN: &str = "cluster: {apiServer: {extraArgs: {service-account-issuer: 'https://10.5.0.9:6443', api-audiences: 'https://10.5.0.9:6443'}}}";
 const LINK: &str = "machine: {network: {interfaces: [{interface: eth1, mtu: 9000}]}}";
 
 /// Leaves one control plane, on which Ichor runs, and gives it the patch `a`.
@@ -109,6 +113,7 @@ fn lists_and_disks_are_compared_by_meaning() {
     let rename: Edit = |files| files.object("a")["metadata"]["name"] = json!("z");
     check(&[
         ("a rename reorders modules", |files| { lab(files, MODULE); files.patch("b", &MODULE.replace("zfs", "nbd")); }, rename, 0, &["No machine changes"]),
+        ("a duplicate module", |files| { lab(files, MODULE); files.patch("b", MODULE); }, |files| files.remove("b"), 1, &["1 reboots", "name (only a duplicate; another entry with this name stays): zfs"]),
         ("a rename with keys", |files| lab(files, "machine: {systemDiskEncryption: {state: {provider: luks2, keys: [{slot: 0, nodeID: {}}]}}}"), rename, 0, &["No machine changes"]),
         ("a file", |files| lab(files, FILE), |files| replace(files, "=1", "=2"), 1, &["~ machine.files[0].content (/var/a): (hidden) -> (hidden)   (patch a)"]),
         ("its white space", |files| lab(files, FILE), |files| replace(files, "=", " = "), 1, &["(/var/a, only white space differs)"]),
@@ -134,6 +139,7 @@ fn what_cannot_be_tried_asks_one_question() {
         ("the network", plain_lab, |files| { files.patch("b", FILE); files.patch("c", LINK); }, 1, one),
         ("the API server", plain_lab, |files| { files.patch("b", FILE); files.patch("c", FLAG); }, 1, one),
         ("both", plain_lab, |files| { files.patch("b", FILE); files.patch("c", FLAG); files.patch("d", LINK); }, 1, one),
+        ("the kubelet", plain_lab, |files| { files.patch("b", FILE); files.patch("c", "machine: {kubelet: {extraArgs: {max-pods: '200'}}}"); }, 1, &["1 reboots\n", "! Talos cannot try the kubelet's", "Make two commits"]),
         ("a secret value", plain_lab, |files| { files.patch("b", FILE); files.secret(LINK); }, 1, &["# withoutTry: after the merge"]),
         ("an entry for the setting", plain_lab, stored, 1, &["1 reboots\n"]),
     ]);
@@ -158,6 +164,7 @@ fn the_diff_says_when_a_change_takes_effect() {
         ("a module with its extension", plain_lab, |files| { files.patch("b", MODULE); files.spec("prod")["schematic"] = json!(schematic("iscsi-tools, siderolabs/zfs")); }, 1, early),
         ("a document with Talos", plain_lab, |files| { files.patch("b", "{apiVersion: v1alpha1, kind: SysctlConfig, params: {vm.b: '1'}}"); files.spec("prod")["talosVersion"] = json!("v1.14.1"); }, 1, &["only after the upgrade to Talos v1.14"]),
         ("beside a reboot", plain_lab, |files| { files.patch("b", FILE); files.patch("c", MODULE); }, 1, &["machine.kernel waits for the reboot, too"]),
+        ("in the section of the reboot", |files| lab(files, MODULE), |files| replace(files, "zfs", "nbd"), 1, &["nbd   (patch a)\n\n"]),
         ("behind a staged change", staged, |files| _ = files.patch("b", MODULE), 1, &["because patch motd needs a reboot"]),
         ("a kernel argument", plain_lab, |files| _ = files.patch("b", "machine: {install: {grubUseUKICmdline: false, extraKernelArgs: [quiet]}}"), 1, &["when: only the next upgrade"]),
         ("a taint", plain_lab, |files| _ = files.patch("b", "machine: {kubelet: {extraConfig: {registerWithTaints: [{key: a, effect: NoSchedule}]}}}"), 1, &["existing Nodes stay"]),

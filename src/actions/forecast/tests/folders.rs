@@ -149,7 +149,7 @@ fn a_change_that_the_tools_read_differently_is_unknown() {
         ("another project", vec![(BELOW, "namePrefix: a")], vec![], vec![("more/a.yaml", "kind: Pod")], false, ""),
         ("labels keep the list", vec![("a.yaml", patch)], vec![(TOP, "resources: [prod.yaml]\nlabels: [{pairs: {rack: r1}}]")], vec![labelled], true, "+ machine.sysctls"),
         ("labels select", vec![("a.yaml", racked)], vec![], vec![labelled], true, "+ machine.sysctls"),
-        ("no build", vec![], vec![plain], vec![(TOP, "resources: [prod.yaml, gone.yaml]")], true, "does not build"),
+        ("no build", vec![], vec![plain], vec![(TOP, "resources: [prod.yaml, gone.yaml]")], true, "\n\nunknown: a kustomization does not build"),
     ];
     for (name, both, old, new, differs, part) in rows {
         let old = repository(&[both.clone(), old].concat());
@@ -176,6 +176,14 @@ async fn a_kustomization_that_cannot_build_is_a_warning() {
         ("resources: [prod.yaml, 'https://example.com/a']\nnamePrefix: a", ("a.txt", ""), ""),
         ("resources: [prod.yaml, gone]\nnamePrefix: a", ("a.txt", ""), "gone is missing"),
         ("resource: [prod.yaml]", ("a.txt", ""), "is unknown"),
+        ("apiVersion: kustomize.config.k8s.io/v1\nresources: [prod.yaml]", ("a.txt", ""), "apiVersion must be"),
+        ("kind: kustomization\nresources: [prod.yaml]", ("a.txt", ""), "kind must be"),
+        ("resources: [a.yaml]", ("a.yaml", "replicas: 1"), "lacks kind or metadata.name"),
+        ("resources: [a.yaml]", ("a.yaml", "kind: Pod"), "lacks kind or metadata.name"),
+        ("resources: [a.yaml]", ("a.yaml", "kind: List\n---\n{}\n---\n"), ""),
+        ("resources: [prod.yaml]", ("../.sourceignore", "prod.yaml"), "a .sourceignore hides"),
+        ("resources: [prod.yaml]", ("../.sourceignore", "p[ab].yaml"), ""),
+        ("resources: [prod.yaml]", ("../.sourceignore", "prod/"), ""),
         ("resources: prod.yaml", ("a.txt", ""), "not a list"),
         ("resources: [prod.yaml]", ("Kustomization", ""), "a second one"),
         ("resources: [prod.yaml, more]", ("more/a.yaml", ""), "has no kustomization"),
