@@ -2,14 +2,13 @@
 
 use super::{View, machine_view};
 use crate::actions::conditions::find;
-use crate::actions::conditions::if_true;
 use crate::actions::error::bounded;
 use crate::actions::rows::{Row, paragraph, row};
 use ichor_core::machines::ONLY_WATCHED;
+use ichor_core::machines::change::ChangeState;
 use ichor_core::overview::{Assessment, minute};
 use ichor_crds::conditions::READY;
 use ichor_crds::conditions::machine::{APPLIED, DRIFT_CORRECTED};
-use ichor_crds::conditions::{CHANGE_FAILED, SERVERS_UNREACHABLE};
 use ichor_crds::{TalosMachine, text};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::jiff::Timestamp;
@@ -40,13 +39,11 @@ pub async fn machine_view_with_change(
     let ready = ready.map_or("", |ready| ready.message.as_str());
     let mut view = machine_view(machine, assessment);
     let applied = status.and_then(|it| it.applied_at.as_ref());
-    let message = |kind| Some(&if_true(&status?.conditions, kind)?.message);
-    // The last Event may be about an earlier, harmless change.
-    let failed = message(CHANGE_FAILED).map(|text| paragraph("failed", text));
-    view.rows
-        .extend(failed.or_else(|| last_change(&events, ready, applied.map(|time| time.0))));
-    view.rows
-        .extend(message(SERVERS_UNREACHABLE).map(|text| paragraph("warning", text)));
+    // After a failure, the last Event may be about an earlier, harmless change.
+    if ChangeState::of(machine).failure().is_none() {
+        view.rows
+            .extend(last_change(&events, ready, applied.map(|time| time.0)));
+    }
     view
 }
 

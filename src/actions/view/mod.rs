@@ -23,8 +23,8 @@ use super::text::{ichor_command, requester};
 use ichor_core::overview::{Assessment, Level};
 use ichor_crds::REQUESTED_BY;
 use ichor_crds::conditions::{
-    CHANGE_ASSESSED, CILIUM, HEALTHY, LOCKED_OUT, MAINS_POWER, NEEDS_REBOOT, PAUSED, READY,
-    RECONCILING, REMOVAL, STALLED,
+    CHANGE_ASSESSED, CHANGE_FAILED, CILIUM, FAILED_PATCHES, HEALTHY, LOCKED_OUT, MAINS_POWER,
+    NEEDS_REBOOT, PAUSED, POWERED_OFF, READY, RECONCILING, REMOVAL, STALLED,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -121,10 +121,11 @@ fn other_conditions(conditions: &[Condition]) -> impl Iterator<Item = Row> {
         let label = match condition.type_.as_str() {
             CILIUM => "cilium",
             MAINS_POWER => "power",
-            CHANGE_ASSESSED | HEALTHY | LOCKED_OUT => return None,
+            CHANGE_ASSESSED | FAILED_PATCHES | HEALTHY | LOCKED_OUT | POWERED_OFF => return None,
             _ if condition.status != "True" => return None,
             // These say the same as `Ready`, for tools that do not know Ichor.
             READY | RECONCILING | STALLED | ichor_crds::conditions::WAITING => return None,
+            CHANGE_FAILED => "failed",
             PAUSED => "paused",
             NEEDS_REBOOT => "reboot",
             REMOVAL => "removal",

@@ -28,6 +28,7 @@ pub type Stored = Arc<Parsed<TalosMachine>>;
 
 /// A machine, its related objects, and the state read from it.
 #[derive(Clone, Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Facts {
     /// The current time.
     pub now: Timestamp,

@@ -85,7 +85,13 @@ fn they_are_confirmed_when_the_kubelet_has_stayed_healthy() {
                 assert_eq!(sent(&revert).timeout, None);
             }
             Plan::Report(report) if !want => {
-                assert_eq!(ready(&report.status).1, reason::TRYING_KUBELET)
+                assert_eq!(ready(&report.status).1, reason::TRYING_KUBELET);
+                let is_healthy = report
+                    .status
+                    .conditions
+                    .iter()
+                    .any(|one| one.reason == "Healthy");
+                assert_eq!(is_healthy, running(&mut facts).health.node == Node::Ready);
             }
             other => panic!("{seconds:?}: {other:?}"),
         }

@@ -14,6 +14,7 @@ use crate::machines::change::tries::{
     has_failed_try, has_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
     tries_api_server, tries_kubelet,
 };
+use crate::machines::health::readiness::show_health;
 use crate::machines::hold::set_ready;
 use crate::machines::{Facts, Report, Settings, rules};
 use crate::node::address::record_address;
@@ -62,7 +63,7 @@ fn describe(record: &TryRecord) -> (&'static str, &'static str) {
         ),
         Some(false) => (
             reason::TRYING_KUBELET,
-            "its kubelet stays healthy with them",
+            "its kubelet stays healthy with them. That takes up to five minutes, in which the webhook may be down",
         ),
         None => (reason::TRYING_NETWORK, "Ichor can still connect"),
     }
@@ -100,7 +101,7 @@ pub(super) fn begin(
     let (reason, condition) = describe(&record);
     report.status.network_try = Some(record);
     let text = format!(
-        "the machine is trying these settings, and Talos reverts them unless {condition}: {}",
+        "the machine is trying new settings, and Talos reverts them unless {condition}. Changed settings: {}",
         changes(update)
     );
     set_ready(
@@ -214,6 +215,10 @@ pub(in crate::machines) fn confirm<C>(
 /// Builds the report for an open try that cannot be confirmed now. It has failed when Talos has certainly reverted it.
 pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
     let mut status = facts.machine.status.clone().unwrap_or_default();
+    // A try of the network may hide a healthy machine, but a kubelet that is down must show.
+    if tries_kubelet(&facts.machine) && runs_tried(facts) {
+        show_health(&mut status, facts);
+    }
     let record = status.network_try.get_or_insert_default();
     let times = record.recorded_at.as_ref().zip(record.deadline.as_ref());
     let timeout = times.map_or(Duration::ZERO, |(from, to)| elapsed(from.0, to.0));

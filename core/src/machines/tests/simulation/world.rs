@@ -4,6 +4,7 @@ use super::controller::{Controller, LIMITS};
 use super::operations::is_working;
 use super::patches::{Part, Patches, Setting, Value};
 use crate::machines::change::{self, ChangeState};
+use crate::machines::is_powered_off;
 use crate::machines::tests::{cluster, configured, machine, now, ready};
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::support::seeded_tests::Random;
@@ -280,7 +281,11 @@ impl World {
                 failure
                     .fatal
                     .retain(|part| self.patches.have(*part) && !is_cured(*part));
-                !machine.exists || failure.fatal.is_empty()
+                // Nothing shows that a machine was powered on if it dies in that boot.
+                let is_unseen = machine.runs.kill()
+                    && is_powered_off(&machine.object)
+                    && !ChangeState::of(&machine.object).is_judged();
+                !machine.exists || failure.fatal.is_empty() || is_unseen
             });
         }
     }
