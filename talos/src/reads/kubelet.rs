@@ -190,7 +190,8 @@ mod tests {
             ("10.50.0.0/24", false),
             ("10.5.0.0/24 !10.5.0.2/32", false),
         ] {
-            let filter = serde_json::json!({"validSubnets": Vec::from_iter(subnets.split(' '))});
+            let filter =
+                serde_json::json!({"validSubnets": subnets.split(' ').collect::<Vec<_>>()});
             assert_eq!(
                 allows(&filter, &serde_json::json!({"addresses": ["10.5.0.2"]})),
                 want,

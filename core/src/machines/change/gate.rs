@@ -199,7 +199,8 @@ fn unconfirmed_network(
         Delivery::Update(update, _)
             if update.risks.network.is_some()
                 && has_failed_try(other)
-                && !has_failed_try(machine) =>
+                && !has_failed_try(machine)
+                && ChangeState::of(other) != ChangeState::Released(Release::Accepted) =>
         {
             reason::NETWORK_TRY_FAILED
         }

@@ -5,7 +5,9 @@ use super::state::{
     ChangeState, Failure, Release, failed_patches, unproven, was_corrected_in_part,
 };
 use super::tries::{risks_only_api_server, risks_only_kubelet};
-use super::verdict::{Arrival, arrival, has_verdict, is_broken, is_unwell, judge, revision};
+use super::verdict::{
+    Arrival, arrival, has_stayed_healthy, has_verdict, is_broken, is_unwell, judge, revision,
+};
 use crate::config::configuration::Update;
 use crate::config::content::Content;
 use crate::machines::hold::set_condition;
@@ -75,6 +77,8 @@ pub(crate) fn note(
     settings: &Settings,
 ) -> TalosMachineStatus {
     let mut announced = facts.machine.status.clone().unwrap_or_default();
+    // Beside an earlier failed try, the new record would look undone, and the rollout would let the next machine go.
+    announced.network_try.clone_from(&accepted.network_try);
     accepted
         .conditions
         .retain(|one| one.type_ != UNSAFE_TO_REBOOT);
@@ -88,6 +92,10 @@ pub(crate) fn note(
     let verdict = judge(facts, settings);
     let edit = Edit::of(facts, update, &earlier, state, verdict.failure());
     let content = match edit {
+        // If the parts that it runs stayed in the record, their failure elsewhere would hold a reboot that does not bring them.
+        Edit::New if state == ChangeState::Staged && has_stayed_healthy(facts, settings) => {
+            earlier.followed_by(update).missing_before(update)
+        }
         Edit::New | Edit::InRecovery => earlier.followed_by(update),
         Edit::Correction => earlier.followed_by(update).within(&earlier),
         Edit::BesideFailure => {

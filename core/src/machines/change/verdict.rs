@@ -122,12 +122,10 @@ fn is_undone(facts: &Facts, record: &UnprovenChange, update: &Update) -> bool {
     let was_edited = record.undone == Some(true) || applied == Some(update.rendered.hash());
     let differs = content.rest_in(&update.rendered).comes_with(update)
         || (was_edited && content.shares_section(update) && content.is_in(&update.rendered));
-    // A failed machine does not run the replacements that it has staged.
-    let has_staged_edit = ChangeState::of(&facts.machine).is_judged()
-        && record.undone.is_none()
+    // If Ichor has staged a later edit, and the machine still has that, then the edit explains the difference.
+    let has_staged_edit = record.undone.is_none()
         && recorded(facts).is_some()
         && recorded(facts) == next_hash(facts)
-        && next_hash(facts) != running_hash(facts)
         && facts
             .machine
             .status
@@ -183,6 +181,13 @@ fn is_proven(facts: &Facts, settings: &Settings) -> bool {
     };
     let serves = own_reading(facts).is_some_and(|seen| seen.health.endpoint_problem().is_none());
     is_as_declared && has_settled && serves && !is_unwell(facts) && facts.trial == Trial::Passed
+}
+
+/// Whether the machine has stayed healthy with what it runs.
+pub(super) fn has_stayed_healthy(facts: &Facts, settings: &Settings) -> bool {
+    facts.trial == Trial::Passed
+        && !is_unwell(facts)
+        && elapsed(since(facts, "True"), facts.now) >= settings.settle
 }
 
 /// Whether a fault of the machine counts against its change. An older fault does not, unless the change was meant to correct it. Otherwise, one

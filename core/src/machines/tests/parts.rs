@@ -141,7 +141,7 @@ fn only_the_patch_with_the_failed_part_is_named_and_fails() {
             .remove(0)
             .reason
     });
-    assert_eq!(Vec::from_iter(reasons), ["Waiting", CHANGE_FAILED]);
+    assert_eq!(reasons.collect::<Vec<_>>(), ["Waiting", CHANGE_FAILED]);
 }
 
 #[test]

@@ -202,7 +202,7 @@ impl World {
 
     fn write(&mut self, index: usize, mut status: TalosMachineStatus) {
         let now = self.now();
-        let is_late = self.fault(15);
+        let is_late = !self.is_basic && self.fault(15);
         let machine = &mut self.machines[index];
         self.controller
             .rollout

@@ -22,12 +22,13 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
         let (first, end) = text.split_once("..").expect("a range");
         first.parse().expect("a number")..end.parse().expect("a number")
     });
-    let has_failed = |seed: &u64| std::panic::catch_unwind(|| play(*seed)).is_err();
+    let has_failed = |seed: &u64| std::panic::catch_unwind(|| play(*seed, false)).is_err();
     assert_eq!(seeds.filter(has_failed).collect::<Vec<_>>(), [0; 0]);
 }
 
-fn play(seed: u64) {
+fn play(seed: u64, is_basic: bool) {
     let mut world = World::new(seed);
+    world.is_basic = is_basic;
     world.has_faults = true;
     world.happen(Event::Rolling(seed.is_multiple_of(2)));
     for _ in 0..10 {
@@ -125,7 +126,12 @@ fn rare_schedules_pass() {
     // One consent for two failures, a lost call during a trial, a bad edit during a recovery, a revert without an answer, and a kill
     // before the first verdict.
     for seed in [425, 1615, 5210, 5447, 9283] {
-        play(seed);
+        play(seed, true);
+    }
+    // A part that returns at once (live and staged), a stale status after a failed try, a staged record with parts that run already, an
+    // upgrade during a try, and an accepted try beside a dead control plane.
+    for seed in [557, 5900, 3350, 6778, 8648, 7790] {
+        play(seed, false);
     }
 }
 

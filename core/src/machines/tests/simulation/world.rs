@@ -4,8 +4,8 @@ use super::controller::{Controller, LIMITS};
 use super::operations::is_working;
 use super::patches::{Part, Patches, Setting, Value};
 use crate::machines::change::{self, ChangeState};
-use crate::machines::is_powered_off;
 use crate::machines::tests::{cluster, configured, machine, now, ready};
+use crate::machines::{has_failed_try, is_powered_off};
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::support::seeded_tests::Random;
 use ichor_crds::{
@@ -93,6 +93,8 @@ pub struct World {
     pub elapsed: Duration,
     pub has_faults: bool,
     pub only_workers: bool,
+    /// Whether it has no commits, tries, power-offs and stale stores.
+    pub is_basic: bool,
     pub cluster: TalosCluster,
     patches: Patches,
     pub machines: Vec<Machine>,
@@ -110,6 +112,7 @@ impl World {
             random: Random::new(seed),
             elapsed: Duration::ZERO,
             has_faults: false,
+            is_basic: false,
             only_workers: seed % 3 == 1,
             cluster: cluster(),
             patches: Patches::default(),
@@ -185,7 +188,7 @@ impl World {
             [Value::Absent, Value::Good, Value::Sickens, Value::Kills][self.random.below(4)];
         let or_absent = |other| if value.is_bad() { other } else { Value::Absent };
         let index = self.random.below(self.machines.len());
-        match self.random.below(34) {
+        match self.random.below(if self.is_basic { 26 } else { 34 }) {
             0..3 => Event::Edit(Setting::Sysctl, value),
             3..7 => Event::Edit(Setting::Env, value),
             7 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
@@ -199,7 +202,7 @@ impl World {
             20 => Event::AddMachine,
             21..23 => Event::Upgrade,
             23 => Event::HideBoot(index),
-            24..26 => Event::Commit(Setting::Sysctl, value),
+            24..26 if !self.is_basic => Event::Commit(Setting::Sysctl, value),
             26..28 => Event::Commit(Setting::Env, value),
             28 => Event::Edit(Setting::Link, or_absent(Value::Kills)),
             29 => Event::Edit(Setting::Link, or_absent(Value::Good)),
@@ -433,7 +436,7 @@ impl World {
         self.require(false, "a correction does not get through");
     }
 
-    /// Four cases need a person, as the reference says.
+    /// Five cases need a person, as the reference says.
     fn decide_for_ichor(&mut self, dead_control_planes: usize) {
         // After a reboot, a call that was recorded but never sent looks like a repair by hand.
         let is_undone = |machine: &Machine| {
@@ -450,13 +453,24 @@ impl World {
                 .any(|part| self.patches.have(*part) || keeps_link(part.0));
             has_rest && (machine.runs.harm() || machine.is_off || is_undone(machine))
         };
+        // A reboot or a lost call has ended the try of a good link.
+        let has_link = self.patches.0[Setting::Link as usize] == Value::Good;
+        let lost_try = |machine: &Machine| {
+            has_link
+                && has_failed_try(&machine.object)
+                && machine
+                    .recent
+                    .contains(&(Setting::Link as usize, Value::Good))
+        };
         let mut machines = self.machines.iter();
-        if machines
-            .any(|machine| (machine.has_lost_call && is_undone(machine)) || cannot_prove(machine))
-        {
+        if machines.any(|machine| {
+            (machine.has_lost_call && is_undone(machine))
+                || cannot_prove(machine)
+                || lost_try(machine)
+        }) {
             self.happen(Event::Accept);
         }
-        for index in Vec::from_iter(self.existing()) {
+        for index in self.existing().collect::<Vec<_>>() {
             let status = self.machines[index]
                 .object
                 .status

@@ -73,7 +73,7 @@ impl CallingStep for Update {
             // Any other configuration would make the try permanent.
             return Err(StepError::wait(
                 TRYING_NETWORK,
-                "the machine tries a change of its network or its API server",
+                "the machine tries a change of its network, its API server or its kubelet",
             ));
         }
         if let Some(progress) = Baseline::of(machine.problem.as_deref()).progress(task) {

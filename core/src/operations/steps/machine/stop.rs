@@ -2,10 +2,12 @@
 
 use super::members::{may_power_off, may_reboot, member_to_remove};
 use crate::cluster::etcd::Etcd;
+use crate::node::calls::is_trying;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::Report;
 use crate::operations::steps::task::Task;
 use ichor_crds::MachineRole;
+use ichor_crds::conditions::machine::TRYING_NETWORK;
 use ichor_crds::conditions::reclaim::NOT_READY;
 
 /// Fails unless the stage of the machine and etcd allow that it stops. A worker has no `etcd`.
@@ -15,6 +17,13 @@ pub(super) fn require_stoppable(
     etcd: Option<&Etcd>,
 ) -> Result<(), StepError> {
     require_stage(report)?;
+    // A reboot would undo a good try. A person may want that for one machine.
+    if task.terms.is_rollout && is_trying(&task.machine) {
+        return Err(StepError::wait(
+            TRYING_NETWORK,
+            "the machine has a change in try mode",
+        ));
+    }
     etcd.map_or(Ok(()), |etcd| require_quorum(task, etcd))
 }
 

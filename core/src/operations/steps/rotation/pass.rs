@@ -451,7 +451,7 @@ fn require_no_try(task: &Task) -> Result<(), StepError> {
     if is_trying(&task.machine) {
         return Err(StepError::wait(
             TRYING_NETWORK,
-            "the machine tries a change of its network or its API server",
+            "the machine tries a change of its network, its API server or its kubelet",
         ));
     }
     Ok(())
