@@ -55,6 +55,8 @@ pub struct Built {
 #[derive(Default, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 struct Schematic {
+    /// Its image and its name.
+    overlay: BTreeMap<String, String>,
     customization: Customization,
 }
 
@@ -202,7 +204,14 @@ async fn register(
         .customization
         .system_extensions
         .official_extensions;
-    let mut text = "customization:".to_owned();
+    let mut text = String::new();
+    if !schematic.overlay.is_empty() {
+        text.push_str("overlay:\n");
+    }
+    for (field, value) in &schematic.overlay {
+        let _ = writeln!(text, "    {field}: {value}");
+    }
+    text.push_str("customization:");
     let is_empty = arguments.is_empty() && extensions.is_empty();
     text.push_str(if is_empty { " {}\n" } else { "\n" });
     if !arguments.is_empty() {
