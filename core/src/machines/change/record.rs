@@ -162,6 +162,12 @@ const RETRYING: Verdict = (
 
 /// Writes a state.
 pub(crate) fn show(status: &mut TalosMachineStatus, facts: &Facts, state: ChangeState) {
+    if matches!(
+        state,
+        ChangeState::Settling | ChangeState::Failed(Failure::Unhealthy)
+    ) {
+        follow_edits(status, facts);
+    }
     let verdict = match state {
         ChangeState::Settled => return forget(status),
         ChangeState::Unanswered
@@ -190,23 +196,24 @@ pub(crate) fn show(status: &mut TalosMachineStatus, facts: &Facts, state: Change
     show_arrival(status, facts, None);
 }
 
+/// Updates the parts whose edit the machine has booted. With the old value in the record, that part would seem undone if it returned, and
+/// after a repair by hand, the fatal part would be sent again.
+fn follow_edits(status: &mut TalosMachineStatus, facts: &Facts) {
+    if let Some(update) = facts.update().filter(|_| facts.edits_end_in.is_none())
+        && let Some(record) = &mut status.unproven_change
+        && let Some(edited) = Content::of_record(record)
+            .with_running_edits(update)
+            .to_record()
+    {
+        record.parts = edited.parts;
+    }
+}
+
 fn show_failure(status: &mut TalosMachineStatus, facts: &Facts, failure: Failure) {
     let stored = || failed_patches(&facts.machine).map(str::to_owned).collect();
     let mut patches: Vec<String> = facts.failed_patches.clone().unwrap_or_else(stored);
     patches.truncate(PATCHES_MAX);
     let mut failed = content(&facts.machine).unwrap_or(Content::Parts(Vec::new()));
-    // The machine has got an edit of one part, and is still unhealthy. With the old value in the record, a later repair by hand would seem
-    // to have undone the edited part, and the fatal one would be sent again.
-    if let Some(update) = facts
-        .update()
-        .filter(|_| failure == Failure::Unhealthy && facts.edits_end_in.is_none())
-        && let Some((record, edited)) = status
-            .unproven_change
-            .as_mut()
-            .zip(failed.clone().with_running_edits(update).to_record())
-    {
-        record.parts = edited.parts;
-    }
     if let Some(declared) = facts
         .declared()
         .filter(|declared| failed.remains_in(declared))
