@@ -232,7 +232,11 @@ impl Objects {
         config: &Config,
         secrets: &Secrets,
     ) -> Result<(), ConfigurationError> {
-        self.refuse(super::repeats::is_repeat, None, config, secrets)
+        let is_repeat = |finding: &Finding| {
+            finding.weight == Weight::Dependent
+                && (finding.text.contains(" repeats ") || finding.text.contains(" twice "))
+        };
+        self.refuse(is_repeat, None, config, secrets)
     }
 
     /// Renders the first configuration of the machine. A person has confirmed the disk to install Talos on, so patches may not select another

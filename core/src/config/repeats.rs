@@ -2,7 +2,7 @@
 //! would get them twice. Admission cannot refuse this, because Flux creates the new object before it deletes the old one [whole-commits].
 
 use super::configuration::Objects;
-use ichor_machineconfig::{Config, Finding, Inventory, Secrets, Weight};
+use ichor_machineconfig::{Config, Inventory, Secrets};
 use kube::ResourceExt as _;
 use std::collections::HashMap;
 
@@ -40,12 +40,6 @@ pub fn check(objects: &Objects, current: Option<&Config>, secrets: &Secrets) -> 
         }
     }
     Ok(())
-}
-
-/// Whether a finding is about an exemption or a key that two patches may both have.
-pub(super) fn is_repeat(finding: &Finding) -> bool {
-    finding.weight == Weight::Dependent
-        && (finding.text.contains(" repeats ") || finding.text.contains(" twice "))
 }
 
 /// Returns the lines of a patch without comments and separators.
