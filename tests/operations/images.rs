@@ -13,6 +13,12 @@ use ichor_simulator::{ImageFactory, ImageSpec};
 use kube::Api;
 use serde_json::{Value, json};
 
+/// The flags with which kubectl may write a status.
+const AS_CONTROLLER: &[&str] = &[
+    "--subresource=status",
+    "--as=system:serviceaccount:ichor-system:ichor-controller",
+    "--as-group=system:masters",
+];
 const LONGHORN: &str = "613e1592b2da41ae5e265e8789429f22e121aab91cb4deb6bc3c0b6262961245";
 
 /// An adopted cluster with a board's overlay on its control plane and its worker. The control plane uses Secure Boot. Their configurations name
@@ -226,12 +232,7 @@ async fn a_worker_that_was_off_catches_up_and_an_upgrade_removes_what_stalls_its
     let failed = json!({"status": {"phase": "Paused", "failureReason": "overdue"}});
     ensure!(
         kubectl
-            .merge(
-                "talosoperation",
-                stalled,
-                &failed,
-                &["--subresource=status"]
-            )
+            .merge("talosoperation", stalled, &failed, AS_CONTROLLER)
             .await?
             .ok
     );
@@ -502,15 +503,10 @@ async fn an_earlier_adoption_keeps_the_schematic_and_a_corrected_version_ends_a_
 
 /// Removes the record of images from a status, and lets the controller read the machine.
 async fn forget_images(name: &str) -> Result<()> {
-    let flags = [
-        "--subresource=status",
-        "--as=system:serviceaccount:ichor-system:ichor-controller",
-        "--as-group=system:masters",
-    ];
     let kubectl = ground().await?.plane.kubectl();
     let status = json!({"status": {"imageRecord": null, "joinedAt": null}});
     let label = json!({"metadata": {"labels": {"read": rand::random::<u32>().to_string()}}});
-    for (change, flags) in [(status, &flags[..]), (label, &[])] {
+    for (change, flags) in [(status, AS_CONTROLLER), (label, &[])] {
         let merged = kubectl.merge("talosmachine", name, &change, flags).await?;
         ensure!(merged.ok, "{merged:?}");
     }
