@@ -62,12 +62,12 @@ test-more: ## Run the tests that `make test` leaves out, with a sample of the cr
 	@$(call tier,programs -- test-replay+test-go test-more-rust)
 
 .PHONY: test-rights
-test-rights: ## After both tiers: check that the controller has exactly the rights that it used in them
+test-rights: ## After both tiers: check that the controller has exactly the permissions that it used in them
 	@scripts/tools linux cargo cc
 	@ICHOR_AUDIT_DIRS=$(AUDIT)/test:$(AUDIT)/test-more $(INTEGRATION) --quiet audit:: -- --ignored
 
 .PHONY: test-all
-test-all: ## Run both tiers, the audit of the rights and the linters, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
+test-all: ## Run both tiers, the audit of the permissions and the linters, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
 	@scripts/tools linux cargo go cc npm chromium curl zstd shellcheck readelf skopeo
 	@scripts/steps -- test test-more test-rights lint acceptance-simulated test-dist limits soak crash
 
@@ -114,7 +114,7 @@ cpu: ## Print the CPU seconds of each suite of the Rust tests by program (SUITES
 	@THREADS=$(THREADS) $(DIRECT) scripts/cpu $(SUITES)
 
 .PHONY: limits
-limits: programs release ## Attack the release build with 256 MiB of memory, and print how fast it still answers
+limits: programs release ## Attack the release build with 256 MiB of memory, and print how fast it still responds
 	@$(DIRECT) $(INTEGRATION) limits:: -- --ignored --nocapture
 
 .PHONY: soak
@@ -200,7 +200,7 @@ dist-go:
 	@$(GO) scripts/go-build helm
 
 .PHONY: test-dist
-test-dist: programs dist ## Run the demo with the program of the archive and with that of `cargo install --git`, and check the image (needs skopeo)
+test-dist: programs dist ## Run the demo with the binary of the archive and with that of `cargo install --git`, and check the image (needs skopeo)
 	@scripts/tools skopeo
 	@scripts/test-dist
 
@@ -220,12 +220,12 @@ rust-programs:
 	@cargo build $(ALL) --bin ichor --bin ichor-demo --tests
 
 .PHONY: release
-release: page ## Build target/release/ichor, with the web page
+release: page ## Build target/release/ichor, with the web UI
 	@scripts/tools cargo cc
 	@cargo build --locked --release -p ichor
 
 .PHONY: page
-page: web/dist/page/index.html ## Build the web page
+page: web/dist/page/index.html ## Build the web UI
 web/dist/page/index.html: web/node_modules $(shell find web/api/proto web/src web/index.html web/vite.config.ts -type f -not -path '*/generated/*')
 	@npm --prefix web run --silent build -- --logLevel warn
 web/node_modules: web/package-lock.json

@@ -272,7 +272,7 @@ pub struct Snapshot {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub kubernetes_version: Option<String>,
-    /// Claims whose last copy a restore would have destroyed at that time; absent if unknown. A status has them only for its newest snapshot.
+    /// PVCs whose last copy a restore would have destroyed at that time; absent if unknown. A status has them only for its newest snapshot.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128), inner(length(max = 317)))]
     pub lost_in_restore: Option<Vec<String>>,

@@ -116,11 +116,11 @@ pub struct TalosClusterSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "DriftPolicy")]
     pub drift_policy: Option<DriftPolicy>,
-    /// Reboots of machines that require one: "manual" (default, started by a person) or "rolling" (by Ichor, one at a time).
+    /// Reboots of machines that require one: "manual" (default, started by a user) or "rolling" (by Ichor, one at a time).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "RebootPolicy")]
     pub reboot_policy: Option<RebootPolicy>,
-    /// Upgrades after a change of talosVersion, kubernetesVersion, a schematic or an installer image: "manual" (default, started by a person) or "automatic" (started by Ichor, which never downgrades).
+    /// Upgrades after a change of talosVersion, kubernetesVersion, a schematic or an installer image: "manual" (default, started by a user) or "automatic" (started by Ichor, which never downgrades).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "UpgradePolicy")]
     pub upgrade_policy: Option<UpgradePolicy>,
@@ -138,7 +138,7 @@ pub struct TalosClusterSpec {
     /// Whether rollouts that reboot machines wait after each batch until Longhorn and Rook are no worse than before (default false). The commands that create or adopt a cluster set it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub wait_for_storage: Option<bool>,
-    /// Names of further CSI drivers whose data is not on the machines of the cluster, so that a wipe needs no confirmation of their claims. The usual ones for NFS, SMB, iSCSI and clouds are known.
+    /// Names of further CSI drivers whose data is not on the machines of the cluster, so that a wipe needs no confirmation of their PVCs. The usual ones for NFS, SMB, iSCSI and clouds are known.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(
         length(max = 32),
@@ -170,7 +170,7 @@ pub struct TalosClusterSpec {
     pub manage: bool,
     /// Access of Ichor to the cluster's Kubernetes API: "self" (Ichor runs in this cluster) or "bundle" (Ichor uses the endpoint, with an administrator certificate issued from the secrets bundle).
     pub kubernetes_access: AccessMode,
-    /// Defragmentation of etcd: "manual" (default, started by a person) or "automatic" (started by Ichor inside a maintenance window, at most once a day, if half of the database and 1/16 of its quota are unused).
+    /// Defragmentation of etcd: "manual" (default, started by a user) or "automatic" (started by Ichor inside a maintenance window, at most once a day, if half of the database and 1/16 of its quota are unused).
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "crate::DefragmentPolicy")]
     pub defragment_policy: Option<crate::DefragmentPolicy>,
@@ -458,7 +458,7 @@ pub struct BootstrapRecord {
     /// Time of the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded_at: Option<Time>,
-    /// Time when Talos accepted the request. Absent if no answer was received.
+    /// Time when Talos accepted the request. Absent if no response was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_at: Option<Time>,
     /// Time when etcd was first healthy.

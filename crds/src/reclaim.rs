@@ -377,7 +377,7 @@ pub struct ResetRecord {
     pub node_identity: Option<String>,
     /// Whether the machine is drained and leaves etcd first.
     pub graceful: bool,
-    /// Time when Talos accepted the request. Absent if no answer was received.
+    /// Time when Talos accepted the request. Absent if no response was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_at: Option<Time>,
 }

@@ -372,14 +372,14 @@ spec:
             properties:
               answeringEndpoint:
                 description: >-
-                  Endpoint of the cluster, if it has answered while Ichor checked this control
-                  plane. It must answer from then on.
+                  Endpoint of the cluster, if it has responded while Ichor checked this control
+                  plane. It must respond from then on.
                 maxLength: 512
                 type: string
               apiServerPort:
                 description: >-
-                  Port at which the API server of a control plane must answer, because it has
-                  before. Without it, a missing answer is no fault.
+                  Port at which the API server of a control plane must respond, because it has
+                  before. Without it, a missing response is no fault.
                 format: int32
                 type: integer
               appliedAt:
@@ -703,7 +703,7 @@ spec:
                 type: boolean
               ignoresRoles:
                 description: >-
-                  Whether the Talos API of the machine gives every role all rights. Talos before
+                  Whether the Talos API of the machine gives every role all permissions. Talos before
                   v1.12 does this unless machine.features.rbac is true.
                 type: boolean
               imageRecord:
@@ -756,7 +756,7 @@ spec:
                     maxLength: 64
                     type: string
                   completedAt:
-                    description: Time when the installer reported its success. Absent if no answer was received.
+                    description: Time when the installer reported its success. Absent if no response was received.
                     format: date-time
                     type: string
                   failed:
@@ -803,7 +803,7 @@ spec:
                   Ichor confirms it. It is recorded before it is sent.
                 properties:
                   address:
-                    description: Address at which the machine must answer, if the change moves it.
+                    description: Address at which the machine must respond, if the change moves it.
                     maxLength: 64
                     type: string
                   apiServer:
@@ -862,7 +862,7 @@ spec:
                   is sent, and a recorded request is never sent again.
                 properties:
                   acceptedAt:
-                    description: Time when Talos accepted the request. Absent if no answer was received.
+                    description: Time when Talos accepted the request. Absent if no response was received.
                     format: date-time
                     type: string
                   automatic:
@@ -1044,7 +1044,7 @@ spec:
                     format: date-time
                     type: string
                   replaces:
-                    description: "Until Talos has answered: the boot and the version of the configuration that the change replaces. With the same ones, it has not arrived."
+                    description: "Until Talos has responded: the boot and the version of the configuration that the change replaces. With the same ones, it has not arrived."
                     maxLength: 128
                     type: string
                   stagedOn:

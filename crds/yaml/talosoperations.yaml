@@ -51,7 +51,7 @@ spec:
             properties:
               accept:
                 description: >-
-                  The other findings of the preflight in spite of which the operation goes on, as
+                  The other failed preflight checks that do not hold the operation, as
                   status.findings names them. Changing this requires the same verb as creating the
                   operation.
                 items:
@@ -154,7 +154,7 @@ spec:
                 - name
                 type: object
               confirmDataLoss:
-                description: "For an operation that wipes: the claims whose last copy it may destroy, as NAMESPACE/NAME, or \"*\" for all. It waits until all such claims are listed. \"unknown\" lets it go on if the claims cannot be listed. Changing this requires the verb wipe."
+                description: "For an operation that wipes: the PVCs whose last copy it may destroy, as NAMESPACE/NAME, or \"*\" for all. It waits until all such PVCs are listed. \"unknown\" lets it go on if the PVCs cannot be listed. Changing this requires the verb wipe."
                 items:
                   maxLength: 317
                   minLength: 1
@@ -789,7 +789,7 @@ spec:
                 type: string
               findings:
                 description: >-
-                  Findings of the preflight that hold the operation before its next machine,
+                  Failed preflight checks that hold the operation before its next machine,
                   until their cause is gone or spec.accept lists them.
                 items:
                   description: A finding of the preflight that holds an operation.
@@ -831,7 +831,7 @@ spec:
                     attempt.
                   properties:
                     acceptedAt:
-                      description: Time when Talos accepted the request. Absent if no answer was received.
+                      description: Time when Talos accepted the request. Absent if no response was received.
                       format: date-time
                       type: string
                     attempt:
@@ -951,11 +951,11 @@ spec:
                         hasLastReplica:
                           description: >-
                             Whether the last replica of a volume of Longhorn stays on the machine. The
-                            drain then leaves its instance manager, whose budget is closed.
+                            drain then leaves its instance manager, whose PodDisruptionBudget allows no eviction.
                           type: boolean
                         lost:
                           description: >-
-                            Claims that lose their last copy or may, as NAMESPACE/NAME; "*" if there are
+                            PVCs that lose their last copy or may, as NAMESPACE/NAME; "*" if there are
                             too many, and "unknown" if they cannot be listed. spec.confirmDataLoss must list
                             them.
                           items:
@@ -971,7 +971,7 @@ spec:
                           maxItems: 1024
                           type: array
                         unknown:
-                          description: Whether Kubernetes did not answer, so that the loss is unknown.
+                          description: Whether Kubernetes did not respond, so that the loss is unknown.
                           type: boolean
                         wasSchedulable:
                           description: Whether Longhorn could schedule replicas on the machine before that.

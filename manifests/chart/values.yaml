@@ -44,7 +44,7 @@ roles:
   create: true
 
 ui:
-  # Serves the web page at the Service ichor-ui. Users sign in with their own Kubernetes tokens (docs/guides/web-page.md).
+  # Serves the web UI at the Service ichor-ui. Users sign in with their own Kubernetes tokens (docs/guides/web-page.md).
   enabled: false
   # Host names under which users open it, besides localhost.
   hosts: []
@@ -53,7 +53,7 @@ ui:
 
 backups:
   # Names of the PersistentVolumeClaims that TalosEtcdBackups write to. Each is mounted at /var/lib/ichor/claims/NAME. With two
-  # replicas, a claim must be ReadWriteMany. An update starts a second Pod even for one replica, so ReadWriteOnce needs a
+  # replicas, a PVC must be ReadWriteMany. An update starts a second Pod even for one replica, so ReadWriteOnce needs a
   # nodeSelector for a single machine.
   claims: []
 
@@ -119,7 +119,7 @@ deploymentAnnotations: {}
 serviceAnnotations: {}
 serviceAccount:
   annotations: {}
-# If empty, one replica always answers during an update.
+# If empty, one replica always responds during an update.
 strategy: {}
 revisionHistoryLimit: null
 # Fields that replace those of the chart's restricted contexts.

@@ -32,7 +32,7 @@ spec:
     recipients:
     - age1ql3z7hjy54pw3hyww5ayyfg7zqgvc7w3j2elw8zmrj2kg5sfn9aqmcac8p
 ---
-# The same every six hours, to a volume in Ichor's own cluster. The chart value backups.claims must list the claim.
+# The same every six hours, to a volume in Ichor's own cluster. The chart value backups.claims must list the PVC.
 apiVersion: ichor.maesh.dev/v1alpha1
 kind: TalosEtcdBackup
 metadata:

@@ -1,4 +1,4 @@
-# Alerts that require a person. docs/guides/alerts.md has the remedies. The ServiceMonitor sets job="ichor".
+# Alerts that need manual action. docs/guides/alerts.md has the remedies. The ServiceMonitor sets job="ichor".
 apiVersion: monitoring.coreos.com/v1
 kind: PrometheusRule
 metadata:
@@ -65,7 +65,7 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: Ichor cannot read {{ $value }} of the objects of {{ $labels.controller }}
-        description: These objects are not reconciled; others are not affected. Events contain their names. The CRDs may be older or newer than the program.
+        description: These objects are not reconciled; others are not affected. Events contain their names. The CRDs may be older or newer than the controller.
     - alert: IchorReclaimFailed
       expr: sum(increase(ichor_reclaims_ended_total{job="ichor", phase="Failed"}[1h])) > 0
       labels: {severity: warning}
@@ -78,14 +78,14 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: A step of an operation has failed
-        description: "{{ $value }} TalosOperations wait for a person. ichor operation list -n ichor-system shows them, and ichor operation show NAME -n ichor-system explains the reason and how to continue."
+        description: "{{ $value }} TalosOperations need manual action. ichor operation list -n ichor-system shows them, and ichor operation show NAME -n ichor-system explains the reason and how to continue."
     - alert: IchorOperationUnconfirmed
       expr: max(ichor_operations_unconfirmed{job="ichor"}) > 0
       for: 5m
       labels: {severity: warning}
       annotations:
         summary: An operation would do harm that nobody has confirmed
-        description: "{{ $value }} TalosOperations are held. ichor operation list -n ichor-system shows them, and ichor operation show NAME -n ichor-system names the finding and its remedy."
+        description: "{{ $value }} TalosOperations are held. ichor operation list -n ichor-system shows them, and ichor operation show NAME -n ichor-system names the failed preflight check and its remedy."
     - alert: IchorOperationPaused
       expr: max(ichor_operations_delayed{job="ichor"}) > 0
       for: 1h
@@ -166,7 +166,7 @@ spec:
       labels: {severity: warning}
       annotations:
         summary: The first control plane of a new cluster did not start etcd
-        description: Its Bootstrap was lost, and only a person can request another one. Start all approved control planes of the cluster. Then run kubectl describe talosclusters -n ichor-system and use the command in the condition BootstrapLost.
+        description: Its Bootstrap was lost, and Ichor does not request another one by itself. Start all approved control planes of the cluster. Then run kubectl describe talosclusters -n ichor-system and use the command in the condition BootstrapLost.
     - alert: IchorMachineConflict
       expr: max(ichor_discovery_reported_addresses{job="ichor", reason="Conflict"}) > 0
       for: 15m

@@ -187,7 +187,7 @@ impl Factory {
         let mut answer = request.timeout(TIMEOUT).send().await.map_err(failed)?;
         let status = answer.status();
         if status.is_server_error() || status == reqwest::StatusCode::TOO_MANY_REQUESTS {
-            return Err(self.unavailable(format!("it answers with {status}")));
+            return Err(self.unavailable(format!("it responds with {status}")));
         }
         if !status.is_success() {
             return Err(self.refused(format!("did not {what}: {status}")));
@@ -200,7 +200,7 @@ impl Factory {
         }
         serde_json::from_slice(&body).map_err(|_| {
             self.refused(format!(
-                "did not {what}: its answer is not that of an Image Factory. Check spec.imageFactory"
+                "did not {what}: its response is not that of an Image Factory. Check spec.imageFactory"
             ))
         })
     }
@@ -218,7 +218,7 @@ impl Factory {
 
 fn cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return "it did not answer in time".to_owned();
+        return "it did not respond in time".to_owned();
     }
     let first: &dyn Error = error;
     let root = std::iter::successors(Some(first), |it| (*it).source()).last();
@@ -291,9 +291,9 @@ mod tests {
             tokio::time::advance(TIMEOUT).await;
         };
         let (result, ()) = tokio::join!(client.versions(), pass_time);
-        let error = result.expect_err("no answer").to_string();
+        let error = result.expect_err("no response").to_string();
         assert!(
-            error.ends_with("is not available: it did not answer in time"),
+            error.ends_with("is not available: it did not respond in time"),
             "{error}"
         );
     }

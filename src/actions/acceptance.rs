@@ -117,7 +117,7 @@ pub fn describe(change: &RiskyChange) -> String {
         Acceptance::REMOVE_ADDRESS => format!("{setting}: the address {value} is removed"),
         Acceptance::SHARED_ADDRESS => format!("{setting}: several machines get {value}"),
         Acceptance::CLOSED_PORT => format!(
-            "{setting}: Ichor gets no answer at {value}, and continues without this check. A change that takes the API down may then reach all control planes"
+            "{setting}: Ichor gets no response at {value}, and continues without this check. A change that takes the API down may then reach all control planes"
         ),
         Acceptance::CLOSED_TO_PODS => format!(
             "{setting}: the firewall closes port 50000 to Pods, so Ichor cannot reach the machine on which it runs. Add {value} to the rule instead"
@@ -138,7 +138,7 @@ pub fn describe(change: &RiskyChange) -> String {
             )
         }
         Acceptance::PRUNED => format!(
-            "{setting}: the machines lose the settings of all patches and storages from Git, which are gone since {value}"
+            "{setting}: the machines lose the settings of all patches and TalosStorages from Git, which are gone since {value}"
         ),
         Acceptance::NEXT_BOOT => format!(
             "{setting}: another configuration is saved for the next boot, and is replaced by the running one"
@@ -272,7 +272,7 @@ mod tests {
         for (impact, want) in [
             (Ok(local), "cannot use: shop/cache, shop/db"),
             (
-                Err("no answer".to_owned()),
+                Err("no response".to_owned()),
                 "node-1 were not checked: no answer",
             ),
         ] {

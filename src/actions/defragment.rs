@@ -90,7 +90,7 @@ impl Repair {
     pub async fn run(&mut self, parent: &Path, report: &mut dyn FnMut(Event)) -> Result<String> {
         let answers = self.members.answers.iter();
         let names: Vec<_> = answers.map(|it| it.name.clone()).collect();
-        let last = names.last().context("no control plane answers")?;
+        let last = names.last().context("no control plane responds")?;
         self.await_healthy(report).await?;
         let file = Box::pin(self.save_snapshot(last, parent)).await;
         let file = file.context("no snapshot could be saved, so nothing was changed")?;

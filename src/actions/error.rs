@@ -15,10 +15,10 @@ pub enum ActionError {
     #[error(transparent)]
     Kube(#[from] kube::Error),
     /// The API server received the request but did not answer.
-    #[error("the API server did not answer in time while {0}")]
+    #[error("the API server did not respond in time while {0}")]
     Deadline(&'static str),
     /// The caller stopped waiting for the answer.
-    #[error("the API server did not answer")]
+    #[error("the API server did not respond")]
     Unanswered,
     /// A name belongs to no object.
     #[error("{0}")]
@@ -103,7 +103,7 @@ pub fn explain_silent_webhook(message: &str) -> Option<String> {
     let (_, cause) = message.split_once("failed calling webhook \"")?;
     let (name, cause) = cause.split_once("\": ")?;
     name.ends_with("ichor.maesh.dev").then(|| {
-        format!("Ichor's webhook does not answer, so this request was not stored ({cause}). To see whether the controller runs: ichor status")
+        format!("Ichor's webhook does not respond, so this request was not stored ({cause}). To see whether the controller runs: ichor status")
     })
 }
 

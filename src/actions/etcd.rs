@@ -98,7 +98,7 @@ async fn read_member(
     let (status, listed) = tokio::join!(connection.etcd_status(), connection.etcd_members());
     let status = status.map_err(|error| {
         let why = error.describe(remote);
-        anyhow::anyhow!("etcd on {} does not answer: {why}", machine.label())
+        anyhow::anyhow!("etcd on {} does not respond: {why}", machine.label())
     })?;
     Ok((status, listed.unwrap_or_default()))
 }

@@ -19,7 +19,7 @@ use std::collections::BTreeMap;
 const WORKERS_MAX: usize = 16;
 
 /// The warning if nothing confirms the objects.
-const NO_ANSWER: &str = "no machine has answered, so two things are not checked. The versions of Talos and Kubernetes come from the objects, and the \
+const NO_ANSWER: &str = "no machine has responded, so two things are not checked. The versions of Talos and Kubernetes come from the objects, and the \
     machines may run others. The keys come from the secrets bundle, and are wrong if a CA was rotated since it was saved";
 
 /// A cluster whose API server is not needed. There is no `Debug`.

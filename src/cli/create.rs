@@ -45,7 +45,7 @@ use std::process::ExitCode;
 kubectl takes no flag before a plugin's name: write -n, --context, --as and all others after it.
 
 Exit codes: 0 created, 1 refused or failed, 2 wrong usage.
-129, 130, 143: stopped by a signal (HUP, Ctrl-C, TERM) before the API server answered."
+129, 130, 143: stopped by a signal (HUP, Ctrl-C, TERM) before the API server responded."
 )]
 pub struct CreateCli {
     /// IP address of the machine.
@@ -65,7 +65,7 @@ pub struct CreateCli {
     /// Wipe even if etcd loses its quorum or its last control plane; requires the name of the cluster in spec.confirmClusterName.
     #[arg(long)]
     force: bool,
-    /// Wipe a control plane that cannot leave etcd first, because its cluster does not answer.
+    /// Wipe a control plane that cannot leave etcd first, because its cluster does not respond.
     #[arg(long)]
     force_ungraceful: bool,
     /// Name of the request [default: reclaim- and five characters that the API server chooses].

@@ -146,7 +146,7 @@ mod tests {
             (
                 json!({"status": "Failure", "code": 500, "reason": "InternalError",
                     "message": "Internal error occurred: failed calling webhook \"m.ichor.maesh.dev\": no endpoints available"}),
-                "error: Ichor's webhook does not answer, so this request was not stored (no endpoints available). To see whether the controller runs: ichor status",
+                "error: Ichor's webhook does not respond, so this request was not stored (no endpoints available). To see whether the controller runs: ichor status",
             ),
             (
                 json!({"status": "Failure", "code": 403, "reason": "Forbidden", "message": "admission webhook \"w\" denied the request: no"}),

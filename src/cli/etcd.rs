@@ -25,7 +25,7 @@ Release the unused space in the database of etcd, and disarm the alarm NOSPACE.
 The command starts an operation, and the controller does the work.
 
 If the etcd of the cluster in which Ichor runs is full, it cannot store an operation. Then this computer saves a
-snapshot and does the work. That requires the right to read the secrets bundle, and a route to the control planes.";
+snapshot and does the work. That requires permission to read the secrets bundle, and a route to the control planes.";
 
 const DIRECT: &str = "If etcd is too full to store an operation";
 
@@ -96,7 +96,7 @@ fn explain_full_etcd(error: anyhow::Error) -> anyhow::Error {
         return error;
     }
     anyhow::anyhow!(
-        "the etcd that stores Ichor's objects is full, so it stores no operation. Run the command for that cluster, with the right to read its \
+        "the etcd that stores Ichor's objects is full, so it stores no operation. Run the command for that cluster, with permission to read its \
          secrets bundle and a route to its control planes, or with --bundle and --control-planes"
     )
 }

@@ -22,7 +22,7 @@ const STORED: &str = "A row with ~ is what Ichor has last stored. Its sizes are 
 /// Arguments of `ichor etcd status`.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
-It requires the role ichor-inspector or the right to read the cluster's secrets bundle, and a route to port 50000 of the control planes.
+It requires the role ichor-inspector or permission to read the cluster's secrets bundle, and a route to port 50000 of the control planes.
 Otherwise, it shows what Ichor has stored.")]
 pub struct EtcdStatusArgs {
     /// Name of the cluster, if there are several.

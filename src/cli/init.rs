@@ -63,7 +63,7 @@ pub struct InitArgs {
     /// Addresses of the workers.
     #[arg(long, value_name = "ADDRESS,...", value_delimiter = ',')]
     workers: Vec<NodeAddress>,
-    /// Image of Ichor, which the machines must be able to pull. The program of a release knows its own.
+    /// Image of Ichor, which the machines must be able to pull. A released binary knows its own image.
     #[arg(long, value_name = "IMAGE", value_parser = image, default_value = OWN_IMAGE, required = OWN_IMAGE.is_none())]
     image: String,
     /// URL of the cluster's Kubernetes API: a load balancer, or a virtual IP address from a patch. Required with several control planes

@@ -70,7 +70,7 @@ pub enum Command {
     /// Let Ichor manage a cluster that already runs.
     #[command(long_about = adopt::LONG_ABOUT)]
     Adopt(Box<adopt::AdoptArgs>),
-    /// Show what is broken, what waits for a person, and what is in progress.
+    /// Show what is broken, what needs manual action, and what is in progress.
     #[command(long_about = status::LONG_ABOUT)]
     Status(status::StatusArgs),
     /// Create clusters, show their state, reboot them, and shut them down.
@@ -107,7 +107,7 @@ pub enum Command {
     /// Write an archive for a bug report.
     #[command(long_about = support::LONG_ABOUT)]
     Support(Box<support::SupportArgs>),
-    /// Serve the web page and its API.
+    /// Serve the web UI and its API.
     Ui(Box<ui::UiArgs>),
     /// Run the reconcilers and the admission webhook.
     #[command(hide = true)]
@@ -115,7 +115,7 @@ pub enum Command {
     /// Run only the admission webhook.
     #[command(hide = true)]
     Webhook(Box<controller::WebhookArgs>),
-    /// Print the versions of this program and of the controller.
+    /// Print the versions of the CLI and of the controller.
     Version(connect::KubeArgs),
     /// Print the completion script for a shell.
     Completion(completion::CompletionArgs),
@@ -188,7 +188,7 @@ pub enum OperationCommand {
     Resume(operation::ResumeArgs),
     /// Cancel what an operation has not begun, and delete it.
     Cancel(operation::CancelArgs),
-    /// Confirm the findings that hold an operation, such as the claims that a wipe destroys.
+    /// Let an operation go on after a failed preflight check, such as a PVC that a wipe would destroy.
     Confirm(operation::ConfirmArgs),
     /// Follow an operation until it is completed or you have to act.
     Follow(operation::FollowArgs),

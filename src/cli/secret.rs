@@ -21,10 +21,12 @@ pub fn describe(Cleanup(secret, deletion): Cleanup) -> (bool, String) {
             return (false, text);
         }
         Ok(Deletion::NotYetCreated) => {
-            "does not exist yet, but the API server may still create it, because it did not answer"
+            "does not exist yet, but the API server may still create it, because it did not respond"
                 .to_owned()
         }
-        Err(ActionError::Unanswered) => "may still exist: its deletion was not answered".to_owned(),
+        Err(ActionError::Unanswered) => {
+            "may still exist: the API server did not respond to its deletion".to_owned()
+        }
         Err(error) => {
             let cause = errors::render(&error.into());
             format!("may still exist: it could not be deleted ({cause})")

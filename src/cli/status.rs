@@ -18,9 +18,9 @@ use std::collections::BTreeMap;
 
 /// The long description of the command.
 pub const LONG_ABOUT: &str = "\
-Show what is broken, what waits for a person, what is in progress and what comes next, in all clusters or in one.
+Show what is broken, what needs manual action, what is in progress and what comes next, in all clusters or in one.
 
-Exit codes: 0 nothing needs a person, 1 something is broken or not known, 2 wrong usage, 3 something waits for a person.";
+Exit codes: 0 nothing needs manual action, 1 something is broken or not known, 2 wrong usage, 3 something needs manual action.";
 
 /// Arguments of `ichor status`.
 #[derive(Debug, clap::Args)]

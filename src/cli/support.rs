@@ -12,7 +12,7 @@ use std::path::PathBuf;
 pub const LONG_ABOUT: &str = "\
 Write an archive for a bug report.
 
-It has the logs and some resources of each machine, Ichor's objects and its log, and a list of the machines that did not answer. \
+It has the logs and some resources of each machine, Ichor's objects and its log, and a list of the machines that did not respond. \
 It has no Secrets, configurations or texts of patches. Known keys and tokens are removed, but logs may hold other secrets.";
 
 /// Arguments of `ichor support`.
@@ -66,7 +66,7 @@ pub async fn run(args: &SupportArgs) -> anyhow::Result<Outcome> {
         .map(|it| Line::step(Label::Warning, it.clone()))
         .collect();
     let done = format!(
-        "wrote {}; machines in it: {}, not answering: {}",
+        "wrote {}; machines in it: {}, unreachable: {}",
         path.display(),
         report.machines,
         report.unanswered.len()

@@ -18,7 +18,7 @@ pub struct UiArgs {
     /// Serve many users over TLS, each with their own Kubernetes token. The credentials of the kubeconfig are not used.
     #[arg(long, conflicts_with = "as_user")]
     bearer_tokens: bool,
-    /// Host name under which users open the page, besides localhost; may be given several times.
+    /// Host name under which users open the web UI, besides localhost; may be given several times.
     #[arg(long, value_name = "NAME", requires = "bearer_tokens", value_parser = host)]
     host: Vec<String>,
     /// Certificate to serve, which is read again for each connection [default: a self-signed one].
@@ -63,7 +63,7 @@ async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
     let address = args.listen;
     anyhow::ensure!(
         args.bearer_tokens || address.ip().is_loopback(),
-        "the page would act with your kubeconfig, so {address} must be a loopback address. To serve other people, add --bearer-tokens"
+        "the web UI would act with your kubeconfig, so {address} must be a loopback address. To serve other people, add --bearer-tokens"
     );
     let client = args.kube.silent_client(!args.bearer_tokens).await?;
     let files = args.tls_cert_file.clone().zip(args.tls_key_file.clone());
@@ -84,7 +84,7 @@ async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
         Login::Token
     } else {
         say(
-            "The page acts with your kubeconfig, until Ctrl-C. A link works once; the next one then appears here.",
+            "The web UI acts with your kubeconfig, until Ctrl-C. A link works once; the next one then appears here.",
         );
         Login::link(move |code| say(&format!("http://{address}/#login={code}")))
     };

@@ -67,7 +67,7 @@ pub struct ControllerArgs {
     /// Time between two attempts to acquire or renew the lease.
     #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration::parse)]
     pub lease_retry: Duration,
-    /// Time between two attempts when a failure may resolve itself, for example when a node does not answer.
+    /// Time between two attempts when a failure may resolve itself, for example when a node does not respond.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     pub recheck_interval: Duration,
     /// Time after which the disruption lock of a cluster expires if it is not renewed; must be longer than --lease-duration. The holder

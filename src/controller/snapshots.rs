@@ -99,7 +99,7 @@ impl Snapshots {
         let mount = self.claims.join(claim);
         if !ichor_crds::is_object_name(claim) || !mount.is_dir() {
             let text = format!(
-                "the claim {claim} is not mounted in the Pod of the controller; add it to the chart value backups.claims"
+                "the PVC {claim} is not mounted in the Pod of the controller; add it to the chart value backups.claims"
             );
             return Ok(Err(Problem::new(reason::CLAIM_NOT_MOUNTED, text)));
         }
@@ -207,7 +207,7 @@ impl Snapshots {
             Ok(_) if is_unreadable => Err(anyhow!(KEYS_NOT_RUNNING)),
             Ok((copy, _)) => Ok(copy),
             Err(error) if error.is::<WrongKey>() => Err(anyhow!(
-                "{error:#}. Put the right key into the Secret of identitySecretRef before you resume, or delete this operation and restore again"
+                "{error:#}. Put the right key into the Secret of identitySecretRef before you resume, or cancel this operation and restore again"
             )),
             Err(error) => Err(error),
         }

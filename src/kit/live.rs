@@ -130,6 +130,6 @@ mod tests {
             Some(machine.name_any())
         });
         let kept = timeout(PAGE_TIMEOUT * 2, kept).await;
-        kept.expect("a time limit").expect_err("no answer");
+        kept.expect("a time limit").expect_err("no response");
     }
 }

@@ -65,7 +65,7 @@ fn of_request(error: &kube::Error) -> (ErrorCode, String) {
         let cause = causes.last().map(ToString::to_string).unwrap_or_default();
         return (
             ErrorCode::Unavailable,
-            format!("The Kubernetes API server does not answer: {cause}"),
+            format!("The Kubernetes API server does not respond: {cause}"),
         );
     };
     if let Some(text) = explain_silent_webhook(&status.message) {

@@ -6,7 +6,7 @@ use http::{HeaderMap, HeaderValue, StatusCode, Uri};
 use ichor_api::PageFiles;
 
 /// What a program without the page says.
-pub const NO_PAGE: &str = "This program was built without the web page, so it serves only the API. To get the page, use the program from a release archive, or install Node.js and run: make release";
+pub const NO_PAGE: &str = "This binary was built without the web UI, so it serves only the API. To get the web UI, use the binary from a release archive, or install Node.js and run: make release";
 
 const INDEX: &str = "index.html";
 

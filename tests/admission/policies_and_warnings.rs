@@ -194,7 +194,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "TalosMachine",
         "overlay",
         "another image changes the overlay of a machine",
-        "…. An upgrade waits until a person confirms this",
+        "…. An upgrade waits until you confirm this",
     ),
     (
         "TalosMachine",
@@ -278,7 +278,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "TalosCluster",
         "unaccepted_endpoint",
         "a changed endpoint of a cluster with machines that is not in accept",
-        "spec.endpoint changes, and with it the issuer of service account tokens. Machines wait until a person accepts this: ichor cluster accept …",
+        "spec.endpoint changes, and with it the issuer of service account tokens. Machines wait until you accept this: ichor cluster accept …",
     ),
     (
         "TalosCluster",
@@ -338,7 +338,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
         "TalosCluster",
         "overlays",
         "another image changes the overlay of a machine",
-        "…. An upgrade waits until a person confirms this",
+        "…. An upgrade waits until you confirm this",
     ),
     (
         "TalosCluster",
@@ -505,7 +505,7 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosStorage",
         "findings",
-        "a machine cannot be rendered with the storage, or has a problem from before",
+        "a machine cannot be rendered with the TalosStorage, or has a problem from before",
         "… (and … more)",
     ),
     (

@@ -154,7 +154,7 @@ async fn files_from_git_give_the_bytes_of_the_controller_without_an_api_server()
         .iter()
         .for_each(ichor_simulator::NodeHandle::power_off);
     let unchecked = [
-        "no machine has answered",
+        "no machine has responded",
         "versions of Talos and Kubernetes",
         "if a CA was rotated",
     ];

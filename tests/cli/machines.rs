@@ -407,7 +407,7 @@ async fn an_added_address_is_probed_at_once() -> Result<()> {
     check_output(&output, 0, &["found", &uuid])?;
     node.power_off();
     let output = run(&alice, &discover, "").await?;
-    check_order(&output, &["warning", &uuid, "does not answer"])?;
+    check_order(&output, &["warning", &uuid, "does not respond"])?;
     node.power_on();
     ichor_ground::promptly("maintenance mode", || node.in_maintenance()).await?;
     check_output(&run(&alice, &discover, "").await?, 0, &[&approve])?;

@@ -61,7 +61,7 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     check_output(
         &output,
         3,
-        &["WAITING FOR A PERSON Cluster prod etcd has no backup"],
+        &["WAITING FOR MANUAL ACTION Cluster prod etcd has no backup"],
     )?;
     let external =
         json!({"metadata": {"annotations": {"ichor.maesh.dev/external-backup": "true"}}});
@@ -141,7 +141,7 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
         &["state not known", stopped],
     )?;
     let output = ichor_as(&admin, "cluster reboot prod --yes").await?;
-    check_output(&output, 1, &["Ichor's webhook does not answer"])?;
+    check_output(&output, 1, &["Ichor's webhook does not respond"])?;
     drop(cluster);
     world.plane.stop().await
 }

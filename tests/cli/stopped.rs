@@ -35,7 +35,10 @@ async fn a_signal_while_the_secret_is_created_deletes_it() -> Result<()> {
     // response.
     for (signals, words) in [
         (1, "the API server may still create it"),
-        (2, "may still exist: its deletion was not answered"),
+        (
+            2,
+            "may still exist: the API server did not respond to its deletion",
+        ),
     ] {
         let mut held = Held::at("stop-before", |seen| {
             is_post(seen, When::Before, "/secrets")
@@ -150,7 +153,7 @@ async fn a_signal_while_the_secret_is_deleted_reports_it() -> Result<()> {
     held.reached().await?;
     command.signal("INT").await?;
     let words = [
-        "its deletion was not answered",
+        "the API server did not respond to its deletion",
         "kubectl delete secret reclaim-talosconfig-",
     ];
     command.expect_exit(0, &words).await.map(drop)

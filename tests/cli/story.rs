@@ -89,7 +89,7 @@ async fn one_command_reclaims_a_machine() -> Result<()> {
             "request machinereclaim/reclaim-",
             "created as alice",
             "inspect",
-            &format!("{address} answered with the credentials of cluster story ("),
+            &format!("{address} responded with the credentials of cluster story ("),
             "machine",
             &uuid,
             "serial",

@@ -90,7 +90,7 @@ async fn a_talosconfig_secret_is_deleted_with_its_request() -> Result<()> {
         3,
         &[
             "the proxy-url of the talosconfig is not used",
-            &format!("answered with the talosconfig in Secret {secret}"),
+            &format!("responded with the talosconfig in Secret {secret}"),
             "which Ichor needs until the request ends",
             &format!("kubectl delete secret {secret} -n {NAMESPACE}"),
         ],

@@ -313,7 +313,7 @@ async fn restore_while_etcd_is_down(cluster: &NewCluster) -> Result<()> {
         cluster.wait_for_message(node, "/var/lib/etcd").await?;
     }
     control_planes[1..].iter().for_each(NodeHandle::power_off);
-    let silent = "does not answer, so it may have etcd data";
+    let silent = "does not respond, so it may have etcd data";
     cluster.wait_for_message(&control_planes[0], silent).await?;
     ensure_eq!(changes.map(|method| cluster.calls(method)), before);
     Ok(())

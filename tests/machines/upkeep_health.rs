@@ -72,7 +72,7 @@ async fn a_patch_that_closes_the_port_of_the_api_server_stops_at_one_control_pla
     });
     let first = first.await?;
     // The offer comes after three times the settle time, when the next machine would have followed.
-    let closed = ":6443 does not answer: the connection was refused";
+    let closed = ":6443 does not respond: the connection was refused";
     cluster.wait_for_message(first, closed).await?;
     cluster.wait_for_message(first, "cluster accept").await?;
     for other in nodes.iter().filter(|it| it.name() != first.name()) {

@@ -121,7 +121,7 @@ async fn a_deleted_operation_leaves_no_cordon_and_lets_its_machine_be_repaired()
     target
         .request("hung-reboot", reboot(stuck.hostname()))
         .await?;
-    target.seen("hung-reboot", says("does not answer")).await?;
+    target.seen("hung-reboot", says("does not respond")).await?;
     delete(&target, "hung-reboot").await?;
     let without_drain =
         json!({"kind": "reboot", "node": {"name": blocked.hostname(), "noDrain": true}});
@@ -150,7 +150,7 @@ async fn a_deleted_operation_leaves_no_cordon_and_lets_its_machine_be_repaired()
     target
         .request("hung-again", reboot(stuck.hostname()))
         .await?;
-    target.seen("hung-again", says("does not answer")).await?;
+    target.seen("hung-again", says("does not respond")).await?;
     delete(&target, "hung-again").await?;
     target.request("hung-next", without_drain).await?;
     target.seen("hung-next", waits).await?;

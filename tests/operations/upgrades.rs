@@ -217,7 +217,7 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
     })
     .await?;
     let waits = |it: &ichor_crds::TalosOperation| {
-        format!("{:?}", it.status).contains("the installer has not answered")
+        format!("{:?}", it.status).contains("the installer has not responded")
     };
     target.seen("once-broken", waits).await?;
     worker.power_off();
@@ -251,7 +251,7 @@ async fn the_remedy_for_a_talos_that_hangs_keeps_the_one_that_works() -> Result<
     let (kubectl, worker) = (target.cluster.kubectl(), target.cluster.node("worker-1")?);
     worker.hang_next_boot();
     target.request("noboot", upgrade("v1.14.3", None)).await?;
-    target.says("noboot", "does not answer").await?;
+    target.says("noboot", "does not respond").await?;
     // A change makes Ichor look at the machine before its next check.
     let change = json!({"spec": {"powerCycle": false}});
     kubectl

@@ -143,7 +143,7 @@ test("the last state stays while the API server is away", async ({ page }, info)
   kubectl("annotate taloscluster prod ichor.maesh.dev/external-backup-");
   isAway = true;
   for (const it of open) it.destroy();
-  await expect(page.getByRole("status")).toContainText("This is the last known state. The Kubernetes API server does not answer");
+  await expect(page.getByRole("status")).toContainText("This is the last known state. The Kubernetes API server does not respond");
   await expect(page.getByRole("link", { name: "prod-cp-1" })).toBeVisible();
   await inspect(page, "outage");
   isAway = false;

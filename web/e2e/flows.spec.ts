@@ -122,7 +122,7 @@ test("a UPS that cannot be read is a task, and the page of its cluster names the
   kubectl("patch taloscluster prod --type=merge -p", { spec: { powerCut: { ups: "rack@127.0.0.1:1", within: "3m" } } });
   await expect(section(page, "Waiting for you")).toContainText("would not notice a power cut");
   await page.reload();
-  await expect(section(page, "UPS")).toContainText("UPS rack@127.0.0.1:1 cannot be read: its server does not answer");
+  await expect(section(page, "UPS")).toContainText("UPS rack@127.0.0.1:1 cannot be read: its server does not respond");
   await inspect(page, "cluster-ups");
   kubectl("patch taloscluster prod --type=merge -p", { spec: { powerCut: null } });
   await expect(section(page, "UPS")).toHaveCount(0, { timeout: 30_000 });

@@ -60,7 +60,7 @@ export function App(): JSX.Element {
         <Stack>
           {live.outage && (
             <Note tone="waiting" role="status">
-              <b>{live.synced ? "This is the last known state." : "Not connected."}</b> {live.outage.replace(/\.?$/, ".")} The page
+              <b>{live.synced ? "This is the last known state." : "Not connected."}</b> {live.outage.replace(/\.?$/, ".")} The web UI
               reconnects by itself.
             </Note>
           )}

@@ -33,7 +33,7 @@ pub(crate) fn overlay_warning(
     let upgrade = Upgrade::new(&cluster.talos_version, None, machine, cluster).ok()?;
     let change = overlay_change(machine, &upgrade)?;
     Some(format!(
-        "{}: {change}. An upgrade waits until a person confirms this",
+        "{}: {change}. An upgrade waits until you confirm this",
         machine.label()
     ))
 }

@@ -61,7 +61,7 @@ impl Members {
     pub fn ready(&self, name: &str) -> Result<&Member, Halt> {
         self.check()?;
         let member = self.answers.iter().find(|it| it.name == name);
-        member.ok_or_else(|| self.wait(&format!("etcd on {name} does not answer")))
+        member.ok_or_else(|| self.wait(&format!("etcd on {name} does not respond")))
     }
 
     /// Whether the alarms are to be disarmed after the defragmentation. Fails if etcd would raise NOSPACE again at its next write.

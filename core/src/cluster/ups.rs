@@ -64,7 +64,7 @@ pub enum UpsError {
     #[error("the name of its host cannot be resolved")]
     UnknownHost,
     #[error(
-        "its server does not answer. Check LISTEN in upsd.conf, and that the chart value networkPolicy.egressPorts has its port"
+        "its server does not respond. Check LISTEN in upsd.conf, and that the chart value networkPolicy.egressPorts has its port"
     )]
     Unreachable,
     #[error("its server has no UPS with this name. upsc -l HOST lists the names")]
@@ -75,7 +75,7 @@ pub enum UpsError {
     Denied,
     #[error("its status has neither OL nor OB. Check it with upsc")]
     NoSupply,
-    #[error("the answer is not that of a NUT server. Check the host and the port")]
+    #[error("the response is not that of a NUT server. Check the host and the port")]
     NotNut,
 }
 

@@ -20,7 +20,7 @@ use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-const LEAVES_LATER: &str = "The machine loses these settings while it still runs. Delete its patches and storages in a later commit, after ichor machine remove";
+const LEAVES_LATER: &str = "The machine loses these settings while it still runs. Delete its patches and TalosStorages in a later commit, after ichor machine remove";
 
 /// What all machines of a forecast share.
 pub(super) struct Commit<'a> {

@@ -50,13 +50,13 @@ pub fn report(
         (
             true,
             reason::PRUNED,
-            "all patches and storages that Flux or Argo CD owned are gone. Machines keep their settings until the objects return, or you accept the loss",
+            "all patches and TalosStorages that Flux or Argo CD owned are gone. Machines keep their settings until the objects return, or you accept the loss",
         )
     } else if owned >= 2 || (owned == 1 && is_recorded) {
         (
             false,
             reason::OWNED_BY_GIT,
-            "Flux or Argo CD owns patches or storages",
+            "Flux or Argo CD owns patches or TalosStorages",
         )
     } else {
         return status.conditions.retain(|one| one.type_ != PRUNED);

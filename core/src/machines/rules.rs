@@ -294,7 +294,7 @@ fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
         ),
         IdentityMatch::Different => (
             reason::IDENTITY_MISMATCH,
-            "another machine answers at this address. Correct spec.endpoint",
+            "another machine responds at this address. Correct spec.endpoint",
         ),
     };
     let advice = facts

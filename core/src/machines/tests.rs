@@ -213,7 +213,7 @@ fn ready(status: &TalosMachineStatus) -> (&str, &str, &str) {
 }
 
 fn failure(cause: Cause) -> ReadFailure {
-    ReadFailure::new(cause, "10.5.0.1 does not answer")
+    ReadFailure::new(cause, "10.5.0.1 does not respond")
 }
 
 fn waiting(facts: &mut Facts) -> &mut Waiting {

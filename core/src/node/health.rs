@@ -7,7 +7,7 @@ use ichor_crds::{Acceptance, EtcdAlarm, EtcdDatabase};
 pub const NO_LEADER: &str = "the etcd member on the machine has no leader";
 
 /// The message of a control plane whose API server may never have started. The kubelet then cannot report, either.
-pub const API_SERVER_UNSEEN: &str = "nothing shows that the API server on the machine works: it does not answer, Talos has no status of it, and the Node has not reported";
+pub const API_SERVER_UNSEEN: &str = "nothing shows that the API server on the machine works: it does not respond, Talos has no status of it, and the Node has not reported";
 
 /// The remedy for an API server that does not start.
 pub const API_SERVER_LOG: &str = "If this lasts, find its container with talosctl containers -k, read its log with talosctl logs -k CONTAINER, and \

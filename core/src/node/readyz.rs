@@ -166,7 +166,7 @@ impl Probe {
                 listed(checks)
             )),
             Answer::Missing(_) if !self.question.needs_answer => None,
-            Answer::Missing(cause) => Some(format!("{server} does not answer: {cause}")),
+            Answer::Missing(cause) => Some(format!("{server} does not respond: {cause}")),
         }
     }
 
@@ -223,7 +223,7 @@ mod tests {
             (
                 refused(),
                 true,
-                Some("does not answer: the connection was refused"),
+                Some("does not respond: the connection was refused"),
                 false,
                 Some(6443),
             ),

@@ -129,7 +129,7 @@ fn is_found_late(snapshot: &OperationFacts) -> bool {
 
 fn found_late(snapshot: &OperationFacts) -> Report {
     let text = format!(
-        "Ichor could not start within {} after the operation was created, so it needs your consent again. Resume the operation, or delete it",
+        "Ichor could not start within {} after the operation was created, so it needs your consent again. Resume the operation, or cancel it",
         in_words(CONSENT)
     );
     let draft = snapshot.draft().failed(&text);
@@ -154,7 +154,7 @@ fn may_be_inherited(snapshot: &OperationFacts) -> bool {
 }
 
 fn inherited(snapshot: &OperationFacts) -> Report {
-    let text = "the operation was created before this controller started, perhaps when its kind had no effect. Resume the operation, or delete it";
+    let text = "the operation was created before this controller started, perhaps when its kind had no effect. Resume the operation, or cancel it";
     snapshot.draft().failed(text).report(Next::OnEvent)
 }
 

@@ -40,7 +40,7 @@ pub(super) fn missing_cluster(snapshot: &OperationFacts) -> Halt {
 fn machine_exists(snapshot: &OperationFacts) -> Option<Halt> {
     let spec = &snapshot.operation.spec;
     let Some(name) = &Kind::of(spec).node()?.machine else {
-        let text = "admission has not set spec.node.machine, so it is not known which machine is meant. Delete this operation and create it again";
+        let text = "admission has not set spec.node.machine, so it is not known which machine is meant. Cancel this operation and create it again";
         return Some(Halt::Fail(text.to_owned()));
     };
     let exists = snapshot.machines.iter().any(|it| is_member(spec, it));
@@ -63,7 +63,7 @@ fn both_exist(snapshot: &OperationFacts) -> Option<Halt> {
     })?;
     let cluster = &spec.cluster_ref.name;
     Some(Halt::Fail(format!(
-        "TalosMachine {name} is no longer an approved machine of cluster {cluster}. Delete this operation"
+        "TalosMachine {name} is no longer an approved machine of cluster {cluster}. Cancel this operation"
     )))
 }
 

@@ -94,7 +94,7 @@ mod tests {
         for (kind, phase, is_recorded, failure, want) in [
             (Reboot, InProgress, true, None, true),
             (Reboot, InProgress, false, None, false),
-            (Reboot, InProgress, true, Some("no answer"), false),
+            (Reboot, InProgress, true, Some("no response"), false),
             (Reboot, Completed, true, None, false),
             (Shutdown, InProgress, true, None, false),
         ] {

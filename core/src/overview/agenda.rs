@@ -13,6 +13,9 @@ use kube::ResourceExt as _;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
+/// Programs read this value of `when`.
+const AFTER_PERSON: &str = "needs a person";
+
 /// One piece of coming work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
@@ -27,6 +30,17 @@ pub struct Appointment {
     /// The earliest time, if a window or a schedule sets one.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub not_before: Option<Timestamp>,
+}
+
+impl Appointment {
+    /// Returns `when` as people read it.
+    pub fn when_in_words(&self) -> &str {
+        if self.when == AFTER_PERSON {
+            "needs manual action"
+        } else {
+            &self.when
+        }
+    }
 }
 
 /// What decides the time of a piece of work.
@@ -165,7 +179,7 @@ impl Calendar {
         let words = match due {
             Due::At(time) => return (minute(time), Some(time)),
             Due::Running => "now",
-            Due::AfterPerson => "needs a person",
+            Due::AfterPerson => AFTER_PERSON,
             Due::InTurn | Due::InWindow if self.is_paused => "after the cluster's pause",
             Due::InTurn | Due::InWindow if is_blocked => "after that",
             Due::InWindow if is_closed => match window::next_start(&self.windows, now) {

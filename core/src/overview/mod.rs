@@ -123,7 +123,7 @@ impl Assessment {
             return "partly powered off".to_owned();
         }
         if self.word == Level::Waiting.word() {
-            return "waiting for a person".to_owned();
+            return "waiting for manual action".to_owned();
         }
         if self.word == Level::Working.word() {
             return "healthy".to_owned();

@@ -327,7 +327,7 @@ pub fn limited(
             return in_time(Wait::new(reason::NOT_READY, wait.message));
         }
         reason::UNREACHABLE => {
-            "Ichor tries again until the machine answers. If it is gone for good, delete this request"
+            "Ichor tries again until the machine responds. If it is gone for good, delete this request"
         }
         reason::CLUSTER_NOT_FOUND
         | reason::SECRETS_BUNDLE_UNAVAILABLE

@@ -86,7 +86,7 @@ fn phase_notice(new: &MachineReclaimStatus, requester: Option<&str>) -> Option<N
             false,
             reason::AWAITING_MAINTENANCE.to_owned(),
             format!(
-                "machine {uuid} no longer answers. Ichor waits until it is back in maintenance mode"
+                "machine {uuid} no longer responds. Ichor waits until it is back in maintenance mode"
             ),
         ),
         ReclaimPhase::Done | ReclaimPhase::Refused | ReclaimPhase::Failed => (

@@ -209,11 +209,11 @@ fn place_of_an_approved_machine(case: &Case) -> Option<Verdict> {
     );
     Some(if machine.elsewhere {
         Verdict::Warn(format!(
-            "{text}, which is another machine: it answers at its own address with its own UUID"
+            "{text}, which is another machine: it responds at its own address with its own UUID"
         ))
     } else {
         Verdict::Refuse(format!(
-            "{text}, which does not answer anywhere else with its own UUID, so this may be {name} with another UUID. Turn {name} on, or write \
+            "{text}, which does not respond anywhere else with its own UUID, so this may be {name} with another UUID. Turn {name} on, or write \
              its address to spec.endpoint of its TalosMachine. If it no longer exists, {}",
             abandon()
         ))
@@ -333,7 +333,7 @@ fn cluster_silent_needs_force_ungraceful(case: &Case) -> Option<Verdict> {
     }
     let address = &case.spec.address;
     Some(Verdict::Refuse(format!(
-        "{address} is a control plane and etcd does not answer on it, so it cannot leave etcd first. To wipe it anyway, \
+        "{address} is a control plane and etcd does not respond on it, so it cannot leave etcd first. To wipe it anyway, \
          create a new request with forceUngraceful (--force-ungraceful), and remove its etcd member by hand afterwards"
     )))
 }
@@ -363,7 +363,7 @@ fn last_control_plane(case: &Case) -> Option<Verdict> {
         };
         Verdict::Forced(if case.facts.inspection.etcd_members.is_empty() {
             format!(
-                "etcd does not answer on {address}, and Ichor knows no other control plane of {cluster}. If it is the last control plane, \
+                "etcd does not respond on {address}, and Ichor knows no other control plane of {cluster}. If it is the last control plane, \
                  wiping it destroys the cluster. {MISSING_MACHINES}"
             )
         } else {
@@ -464,7 +464,7 @@ fn ungraceful_leaves_the_member(case: &Case) -> Option<Verdict> {
 /// Only a warning, because record 0136 lists the refusals [name-lost-claims].
 fn lost_claims(case: &Case) -> Option<Verdict> {
     let Ok(impact) = case.facts.impact.as_ref()? else {
-        let text = "the Kubernetes API of its cluster does not answer, so it is not known whether a claim loses its last copy";
+        let text = "the Kubernetes API of its cluster does not respond, so it is not known whether a PVC loses its last copy";
         return Some(Verdict::Hint(text.to_owned()));
     };
     if impact.lost.is_empty() {
@@ -478,7 +478,7 @@ fn lost_claims(case: &Case) -> Option<Verdict> {
     };
     let lost = crate::support::text::listed(&impact.lost);
     Some(Verdict::Warn(format!(
-        "the wipe {verb} the last copy of these claims: {lost}"
+        "the wipe {verb} the last copy of these PVCs: {lost}"
     )))
 }
 

@@ -217,7 +217,7 @@ fn the_place_of_an_approved_machine_is_refused_unless_that_one_answers_elsewhere
     let words = "10.5.0.7 has the host name of the approved machine";
     assert!(text.starts_with(words), "{text}");
     for words in [
-        "does not answer anywhere else with its own UUID",
+        "does not respond anywhere else with its own UUID",
         "ichor.maesh.dev/abandon=true",
     ] {
         assert!(text.contains(words), "{words} is not in {text}");

@@ -99,15 +99,15 @@ pub fn judge(
 fn words(presence: &Presence) -> &'static str {
     match presence {
         Presence::Silence => {
-            "nothing answers at its address: it is off, or it has another address now, for example because it was wiped and configured itself \
+            "nothing responds at its address: it is off, or it has another address now, for example because it was wiped and configured itself \
              (look at its kernel argument talos.config and at the user data of its platform)"
         }
-        Presence::Unclear => "something answers at its address, but does not show its identity",
+        Presence::Unclear => "something responds at its address, but does not show its identity",
         Presence::OtherCa => {
             "the machine at its address has a certificate of another CA: it is another machine, or this one was wiped and configured itself \
              (look at its kernel argument talos.config and at the user data of its platform)"
         }
-        Presence::Running { .. } | Presence::Maintenance { .. } => "it still answers as before",
+        Presence::Running { .. } | Presence::Maintenance { .. } => "it still responds as before",
         Presence::Other => "another machine has its address",
     }
 }

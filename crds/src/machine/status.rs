@@ -99,14 +99,14 @@ pub struct TalosMachineStatus {
     /// Database of the etcd member of a control plane. The sizes are rounded to 1/64 of the quota.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub etcd: Option<Box<crate::EtcdDatabase>>,
-    /// Port at which the API server of a control plane must answer, because it has before. Without it, a missing answer is no fault.
+    /// Port at which the API server of a control plane must respond, because it has before. Without it, a missing response is no fault.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_server_port: Option<i32>,
-    /// Endpoint of the cluster, if it has answered while Ichor checked this control plane. It must answer from then on.
+    /// Endpoint of the cluster, if it has responded while Ichor checked this control plane. It must respond from then on.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 512))]
     pub answering_endpoint: Option<String>,
-    /// Whether the Talos API of the machine gives every role all rights. Talos before v1.12 does this unless machine.features.rbac is true.
+    /// Whether the Talos API of the machine gives every role all permissions. Talos before v1.12 does this unless machine.features.rbac is true.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ignores_roles: Option<bool>,
     /// Changes that the machine gets only when spec.accept of its TalosCluster lists all of them.
@@ -202,7 +202,7 @@ pub struct TryRecord {
     /// Whether it changes the only API server, which must then work with its new settings. It is false if only the kubelet of that control plane must.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub api_server: Option<bool>,
-    /// Address at which the machine must answer, if the change moves it.
+    /// Address at which the machine must respond, if the change moves it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub address: Option<String>,
@@ -236,7 +236,7 @@ pub struct UnprovenChange {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 64))]
     pub staged_on: Option<String>,
-    /// Until Talos has answered: the boot and the version of the configuration that the change replaces. With the same ones, it has not arrived.
+    /// Until Talos has responded: the boot and the version of the configuration that the change replaces. With the same ones, it has not arrived.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 128))]
     pub replaces: Option<String>,
@@ -266,7 +266,7 @@ pub struct RebootRecord {
     /// Whether Ichor cordoned the Kubernetes Node and will uncordon it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cordoned: Option<bool>,
-    /// Time when Talos accepted the request. Absent if no answer was received.
+    /// Time when Talos accepted the request. Absent if no response was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_at: Option<Time>,
     /// ID of the staged change. Machines that have staged the same settings and values share it.
@@ -296,7 +296,7 @@ pub struct InstallationRecord {
     /// Time of the record.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded_at: Option<Time>,
-    /// Time when the installer reported its success. Absent if no answer was received.
+    /// Time when the installer reported its success. Absent if no response was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub completed_at: Option<Time>,
     /// Whether the installer failed, and may have written a part of the image.

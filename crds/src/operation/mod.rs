@@ -99,11 +99,11 @@ pub struct TalosOperationSpec {
     /// Lets a rollout run outside the maintenance windows of its cluster (default false). Health checks and locks still hold. Setting it requires the verb update on the TalosCluster.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ignore_maintenance_windows: Option<bool>,
-    /// For an operation that wipes: the claims whose last copy it may destroy, as NAMESPACE/NAME, or "*" for all. It waits until all such claims are listed. "unknown" lets it go on if the claims cannot be listed. Changing this requires the verb wipe.
+    /// For an operation that wipes: the PVCs whose last copy it may destroy, as NAMESPACE/NAME, or "*" for all. It waits until all such PVCs are listed. "unknown" lets it go on if the PVCs cannot be listed. Changing this requires the verb wipe.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024), inner(length(min = 1, max = 317)))]
     pub confirm_data_loss: Vec<String>,
-    /// The other findings of the preflight in spite of which the operation goes on, as status.findings names them. Changing this requires the same verb as creating the operation.
+    /// The other failed preflight checks that do not hold the operation, as status.findings names them. Changing this requires the same verb as creating the operation.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub accept: Vec<Acceptance>,

@@ -51,7 +51,7 @@ pub struct TalosOperationStatus {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(length(max = 1024), inner(length(max = 512)))]
     pub storage_baseline: Option<Vec<String>>,
-    /// Findings of the preflight that hold the operation before its next machine, until their cause is gone or spec.accept lists them.
+    /// Failed preflight checks that hold the operation before its next machine, until their cause is gone or spec.accept lists them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 256))]
     pub findings: Vec<PreflightFinding>,
@@ -176,7 +176,7 @@ pub struct MachineOperationStatus {
     /// Time when the request of this attempt was recorded. A recorded request is never sent again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub recorded_at: Option<Time>,
-    /// Time when Talos accepted the request. Absent if no answer was received.
+    /// Time when Talos accepted the request. Absent if no response was received.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub accepted_at: Option<Time>,
     /// Number of requests of this attempt that the machine refused, or that could not be sent.
@@ -205,7 +205,7 @@ pub struct MachineOperationStatus {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, KubeSchema)]
 #[serde(rename_all = "camelCase")]
 pub struct VolumeCheck {
-    /// Claims that lose their last copy or may, as NAMESPACE/NAME; "*" if there are too many, and "unknown" if they cannot be listed. spec.confirmDataLoss must list them.
+    /// PVCs that lose their last copy or may, as NAMESPACE/NAME; "*" if there are too many, and "unknown" if they cannot be listed. spec.confirmDataLoss must list them.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024), inner(length(max = 317)))]
     pub lost: Vec<String>,
@@ -213,10 +213,10 @@ pub struct VolumeCheck {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     #[schemars(length(max = 1024), inner(length(max = 317)))]
     pub uncertain: Vec<String>,
-    /// Whether Kubernetes did not answer, so that the loss is unknown.
+    /// Whether Kubernetes did not respond, so that the loss is unknown.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub unknown: Option<bool>,
-    /// Whether the last replica of a volume of Longhorn stays on the machine. The drain then leaves its instance manager, whose budget is closed.
+    /// Whether the last replica of a volume of Longhorn stays on the machine. The drain then leaves its instance manager, whose PodDisruptionBudget allows no eviction.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub has_last_replica: Option<bool>,
     /// Whether Ichor asks Longhorn to move the replicas of the machine.

@@ -101,7 +101,7 @@ pub enum AccessRefused {
         node: String,
     },
     /// The API answered with an error.
-    #[error("the Kubernetes API of cluster {cluster} answered with {why}")]
+    #[error("the Kubernetes API of cluster {cluster} responded with {why}")]
     Rejected {
         /// The cluster.
         cluster: String,

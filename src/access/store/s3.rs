@@ -191,7 +191,7 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
         .or_else(|| Some(format!("HTTP status {}", word("status code: ")?)))
     {
         Some(code) => (
-            format!("{place} answered with {code}{}", remedy(&code)),
+            format!("{place} responded with {code}{}", remedy(&code)),
             false,
         ),
         None if root.contains("not valid for name")
@@ -214,7 +214,7 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
             false,
         ),
         None if text.contains("redirect") => (
-            format!("{place} answered with a redirect; check the endpoint and the region"),
+            format!("{place} responded with a redirect; check the endpoint and the region"),
             false,
         ),
         None if has_broken && !is_unreachable => (
@@ -226,7 +226,7 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
         }
         None => (
             format!(
-                "{place} gave no usable answer; check that it is the endpoint of an S3 service"
+                "{place} gave no usable response; check that it is the endpoint of an S3 service"
             ),
             false,
         ),

@@ -76,7 +76,7 @@ impl Defragmenter {
 
     fn connection(&self, name: &str) -> Result<&Connection> {
         let connection = self.connections.get(name);
-        connection.with_context(|| format!("{name} does not answer"))
+        connection.with_context(|| format!("{name} does not respond"))
     }
 }
 

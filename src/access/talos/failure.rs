@@ -27,7 +27,7 @@ impl ReadError {
     pub fn message(self) -> String {
         match self {
             Self::Machine(failure) => failure.message,
-            Self::Transient(_) => "the API server does not answer".to_owned(),
+            Self::Transient(_) => "the API server does not respond".to_owned(),
         }
     }
 

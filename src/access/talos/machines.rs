@@ -271,7 +271,7 @@ mod tests {
             (Cause::Unreachable, false, false),
             (Cause::Rejected, true, false),
         ] {
-            let error = with_proxy_hint(ReadError::new(cause, "no answer"), proxy);
+            let error = with_proxy_hint(ReadError::new(cause, "no response"), proxy);
             let text = format!("{error:?}");
             assert_eq!(text.contains("proxy-url"), named, "{text}");
         }

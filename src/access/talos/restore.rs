@@ -72,7 +72,7 @@ async fn read_host(connection: &Connection, machine: &TalosMachine) -> Result<Et
     )?;
     if !is_same(machine, &machine_identity(&identity)) {
         let text = format!(
-            "another machine of the cluster answers at {}",
+            "another machine of the cluster responds at {}",
             connection.address()
         );
         return Err(ReadError::new(Cause::NotReady, text));

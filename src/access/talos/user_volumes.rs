@@ -31,7 +31,7 @@ impl Machines {
             credential.map_err(|error| ReadError::credential(Cause::BundleUnavailable, error))?;
         let connection = self.dialer.connect(address, &credential).await?;
         if !is_same(machine, &machine_identity(&connection.identity().await?)) {
-            let text = "another machine answers at its address";
+            let text = "another machine responds at its address";
             return Err(ReadError::new(Cause::NotReady, text));
         }
         Ok(connection)

@@ -108,7 +108,7 @@ impl Source {
     pub async fn of_backup(client: &Client, backup: &TalosEtcdBackup) -> Result<Self> {
         let Some(s3) = &backup.spec.destination.s3 else {
             bail!(
-                "only Pods can read the volume of this backup. Copy its folder {} from the claim, and use --from FOLDER",
+                "only Pods can read the volume of this backup. Copy its folder {} from the PVC, and use --from FOLDER",
                 prefix(backup)
             );
         };

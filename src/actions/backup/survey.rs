@@ -88,7 +88,7 @@ async fn find(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<Fo
                 "{address} does not accept the secrets of this cluster. {REMEDY}"
             ))),
             _ => bail!(
-                "control plane {address} does not answer. List the ones that remain, or new machines, in --control-planes"
+                "control plane {address} does not respond. List the ones that remain, or new machines, in --control-planes"
             ),
         },
     }

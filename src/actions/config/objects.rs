@@ -122,6 +122,6 @@ async fn list_additions(
     let patches: Api<TalosConfigPatch> = Api::namespaced(client.clone(), namespace);
     let patches = bounded("reading the patches", patches.list(&all)).await?;
     let storages: Api<TalosStorage> = Api::namespaced(client.clone(), namespace);
-    let storages = bounded("reading the storages", storages.list(&all)).await?;
+    let storages = bounded("reading the TalosStorages", storages.list(&all)).await?;
     Ok((patches.items, storages.items))
 }

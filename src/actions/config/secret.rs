@@ -25,7 +25,7 @@ pub async fn read_secrets(
             Ok(found) => patch_text(reference, found.as_ref()).map_err(|it| it.to_string()),
             Err(ActionError::Kube(kube::Error::Api(status))) if status.is_forbidden() => {
                 Err(format!(
-                    "you may not get Secret {} in namespace {namespace}, which contains the patch; ask an administrator for this right",
+                    "you may not get Secret {} in namespace {namespace}, which contains the patch; ask an administrator for this permission",
                     reference.name
                 ))
             }

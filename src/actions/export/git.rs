@@ -57,7 +57,7 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
     {
         if resource.kind == "TalosMachine" {
             let machine = object::parsed::<TalosMachine>(&object)
-                .context("a TalosMachine cannot be read; upgrade this program")?;
+                .context("a TalosMachine cannot be read; upgrade the CLI")?;
             if !machine.is_approved() {
                 continue;
             }

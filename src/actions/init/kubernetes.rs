@@ -36,7 +36,7 @@ impl Init {
     ) -> Result<(), InitError> {
         let (endpoint, image) = (&self.request.cluster.spec.endpoint, &self.request.image);
         let is_released = persist(endpoint, progress, async || has_release(client).await).await?;
-        progress.done(format!("Kubernetes answers at {endpoint}"));
+        progress.done(format!("Kubernetes responds at {endpoint}"));
         if is_released {
             progress.done("Helm manages Ichor, so its objects were not changed");
         } else {
@@ -101,7 +101,7 @@ async fn persist<T>(
             Ok(answer) => return Ok(answer),
             Err(error) if error.is_transient() => {
                 let why = anyhow!(error).root_cause().to_string();
-                let text = format!("Kubernetes does not answer at {endpoint} yet: {why}");
+                let text = format!("Kubernetes does not respond at {endpoint} yet: {why}");
                 progress.wait(text).await?;
             }
             Err(error) => return Err(anyhow!(error).into()),

@@ -87,7 +87,7 @@ impl Init {
                 "it already has a configuration that is not from this state folder. To manage its cluster, use \"ichor adopt\"; to use the machine, wipe it",
             )?,
             Probe::Silence | Probe::Unclear | Probe::Other => self.sent_to(request.address).context(
-                "Talos does not answer at port 50000. Boot the machine with Talos and without a configuration",
+                "Talos does not respond at port 50000. Boot the machine with Talos and without a configuration",
             )?,
         };
         Ok((relisted(known, request), None))

@@ -79,7 +79,7 @@ async fn require_verb(client: &Client, cluster: &TalosCluster) -> Result<(), Act
         ..ResourceAttributes::default()
     });
     let (reviews, params) = (Api::all(client.clone()), PostParams::default());
-    let review = bounded("reading your rights", reviews.create(&params, &review)).await?;
+    let review = bounded("reading your permissions", reviews.create(&params, &review)).await?;
     if review.status.is_some_and(|it| it.allowed) {
         return Ok(());
     }

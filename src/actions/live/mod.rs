@@ -54,7 +54,7 @@ impl ReadAccess {
         let connection = config::connect(machine, &self.credential, dialer).await;
         connection.map_err(|error| {
             let name = visible(&machine.label());
-            anyhow::anyhow!("{name} cannot be read: {error}. It must be on, and this program must reach its port 50000")
+            anyhow::anyhow!("{name} cannot be read: {error}. It must be on, and the CLI or the server of the web UI must reach its port 50000")
         })
     }
 }

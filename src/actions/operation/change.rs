@@ -90,7 +90,13 @@ pub async fn confirm(
     if failure(operation).is_some() {
         change["metadata"]["annotations"] = json!({RETRY: YES});
     }
-    patch(client, operation, "confirming the findings", change).await
+    patch(
+        client,
+        operation,
+        "confirming the failed preflight checks",
+        change,
+    )
+    .await
 }
 
 /// Returns the merge patch that resumes an operation. "`resume` on an operation that is Paused with a `failureReason` also writes the retry

@@ -94,7 +94,7 @@ pub async fn in_time<T>(
 ) -> Reading<T> {
     match tokio::time::timeout(limit, Box::pin(read)).await {
         Ok(read) => read.map_err(|error| error.to_string()),
-        Err(_) => Err("the Kubernetes API of the cluster does not answer".to_owned()),
+        Err(_) => Err("the Kubernetes API of the cluster does not respond".to_owned()),
     }
 }
 

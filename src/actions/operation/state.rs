@@ -58,7 +58,7 @@ impl<'a> State<'a> {
         let command = |verb: &str| ichor_command(&format!("operation {verb} {name}"), &namespace);
         match self {
             Self::Working if is_unreachable(operation) => format!(
-                "The machine does not answer, so check its power and its console. To cancel: {}",
+                "The machine is unreachable, so check its power and its console. To cancel: {}",
                 command("cancel")
             ),
             Self::Working if waiting_reason(operation) == Some(OUTSIDE_WINDOW) => {

@@ -51,7 +51,7 @@ pub async fn read_controller(client: &Client, namespace: &str) -> Assessment {
         403 => controller_not_known(
             "you may not get it. The roles of this release of Ichor allow that",
         ),
-        _ => controller_not_known(&format!("the API server answers {}", head.status)),
+        _ => controller_not_known(&format!("the API server responds {}", head.status)),
     }
 }
 

@@ -215,7 +215,7 @@ fn kubernetes(cluster: &TalosCluster, version: &str) -> String {
         ..Edit::default()
     };
     let change = format!(
-        " Afterwards, change spec.kubernetesVersion to {version} in the TalosCluster: in Git, with Update spec on the page, or with this command: \
+        " Afterwards, change spec.kubernetesVersion to {version} in the TalosCluster: in Git, with Update spec in the web UI, or with this command: \
          kubectl patch taloscluster {} -n {} --type merge -p '{}'",
         cluster.name_any(),
         cluster.namespace().unwrap_or_default(),
@@ -279,7 +279,7 @@ fn defragment(operation: &TalosOperation, cluster: &TalosCluster) -> String {
         Start::Gated => format!("as soon as it can{}", gates(cluster)),
     };
     format!(
-        "Ichor defragments the members of etcd of cluster {} in this order, after a snapshot if the cluster has a backup. A member does not answer \
+        "Ichor defragments the members of etcd of cluster {} in this order, after a snapshot if the cluster has a backup. A member does not respond \
          meanwhile, so with fewer than three the Kubernetes API pauses. It starts {start}.",
         operation.spec.cluster_ref.name
     )

@@ -113,11 +113,11 @@ pub fn cluster_view(
 
 /// `Sat 2027-01-02 02:00 UTC   Talos upgrade v1.14.3 (talos-upgrade-4f2a91c0)`, for each appointment.
 pub fn agenda_lines(agenda: &[Appointment]) -> Vec<String> {
-    let width = agenda.iter().map(|it| it.when.len()).max();
+    let width = agenda.iter().map(|entry| entry.when_in_words().len()).max();
     let width = width.unwrap_or_default();
     let line = |(index, it): (usize, &Appointment)| {
         let is_repeated = index > 0 && agenda[index - 1].when == it.when;
-        let when = if is_repeated { "" } else { &it.when };
+        let when = if is_repeated { "" } else { it.when_in_words() };
         let name = it.operation.as_ref().map(|name| format!(" ({name})"));
         let name = name.unwrap_or_default();
         visible(&format!("{when:width$}   {}{name}", it.subject))

@@ -195,7 +195,7 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
         State::Ready => "Nothing to do. The machine is protected from reclaims.".to_owned(),
         State::Trying(reasons::CLUSTER_TRANSITIONING) if awaits_acceptance => "Revert or correct the change that has failed.".to_owned(),
         _ if matches!(ChangeState::of(machine), ChangeState::Failed(Failure::Unhealthy | Failure::Lost)) => {
-            "Its last change has failed. Revert or correct it. If the machine does not answer, look at its console.".to_owned()
+            "Its last change has failed. Revert or correct it. If the machine is unreachable, look at its console.".to_owned()
         }
         State::Trying(reasons::INSTALL_DISK_REFUSED) => format!(
             "{TRYING} To install Talos on another disk: {}",
@@ -231,7 +231,7 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
                 .to_owned()
         }
         State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE) if boots_new_talos(machine) => {
-            format!("It has not answered since it has installed another Talos. {IF_IT_HANGS}.")
+            format!("It has been unreachable since it installed another Talos. {IF_IT_HANGS}.")
         }
         State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE) => {
             format!("If the machine is off, for example after a shutdown, power it on. {TRYING}")
@@ -275,7 +275,7 @@ mod tests {
             "  address     10.5.0.7",
             "  approval    waiting",
             "  disks       /dev/sda (1.9 TB, PM1643a), /dev/sdb",
-            "  state       waiting for a person",
+            "  state       waiting for manual action",
             "  ready       no",
             "",
             "  next        Open the console of the machine to compare its fingerprint, and approve the",

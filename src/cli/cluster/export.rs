@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 /// Arguments of `ichor cluster export`.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_long_help = "It requires the right to read the cluster's secrets bundle. The files are not encrypted."
+    after_long_help = "It requires permission to read the cluster's secrets bundle. The files are not encrypted."
 )]
 pub struct ExportArgs {
     /// Write Ichor's objects and their Secrets for Flux or Argo CD, instead of the files for talosctl.

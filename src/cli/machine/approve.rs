@@ -46,7 +46,7 @@ With several machines, you confirm each of them before the first approval is wri
 /// What to do about a fingerprint that differs.
 const OTHER_FINGERPRINT: &str = "Talos issues a new certificate at each boot, and with each new address or host name. Use the last line \"server \
     certificate issued\" on the console. If Ichor has not seen that one yet, run ichor machine discover, and try again. If they still differ, \
-    another machine may be answering at its address";
+    another machine may be responding at its address";
 
 /// Arguments of `ichor machine approve`.
 #[derive(Debug, clap::Args)]

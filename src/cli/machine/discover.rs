@@ -148,7 +148,7 @@ fn machine(machine: &Parsed<TalosMachine>) -> Line {
         return Line::step(Label::Found, format!("{address}   {about}"));
     }
     let text = format!(
-        "{address}   {about}: it was found earlier, and does not answer in maintenance mode now"
+        "{address}   {about}: it was found earlier, and does not respond in maintenance mode now"
     );
     Line::step(Label::Warning, text)
 }
@@ -218,7 +218,7 @@ To approve a machine:
         off.status.get_or_insert_default().stage = Some("unknown".to_owned());
         found.pending = vec![off.into()];
         let text = text(&found, &cluster(), None);
-        assert!(text.contains("does not answer"), "{text}");
+        assert!(text.contains("does not respond"), "{text}");
         assert!(
             !text.starts_with("found") && !text.contains("approve"),
             "{text}"

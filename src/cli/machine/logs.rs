@@ -19,7 +19,7 @@ const RENEWAL_MIN: Duration = Duration::from_mins(1);
 /// Arguments of `ichor machine logs`.
 #[derive(Debug, clap::Args)]
 #[command(after_long_help = "\
-It requires the role ichor-inspector or the right to read the cluster's secrets bundle, and a route to port 50000 of the machine.
+It requires the role ichor-inspector or permission to read the cluster's secrets bundle, and a route to port 50000 of the machine.
 Talos loses its logs at a reboot.")]
 pub struct LogsArgs {
     /// Name of the machine: its UUID, its host name, or the name or address of its Kubernetes Node.

@@ -16,7 +16,7 @@ This command is for orphans: machines that have the configuration of a cluster t
 approved TalosMachine. With --talosconfig, it can also wipe machines of clusters that Ichor does not manage.
 
 Steps:
-  1. The command creates a MachineReclaim with your rights. You need the verb \"reclaim\" on
+  1. The command creates a MachineReclaim with your permissions. You need the verb \"reclaim\" on
      machinereclaims.ichor.maesh.dev, which the role ichor-operator has.
   2. Ichor's controller dials the machine. The command shows the identity of the machine, the volumes that a
      wipe destroys and keeps, and all warnings. Nothing on the machine has changed so far.
@@ -80,7 +80,7 @@ pub struct ReclaimArgs {
     /// Wipe even if etcd loses its quorum or its last control plane; you must also type the name of the cluster.
     #[arg(long)]
     pub force: bool,
-    /// Wipe a control plane that cannot leave etcd first, because its cluster does not answer.
+    /// Wipe a control plane that cannot leave etcd first, because its cluster does not respond.
     #[arg(long)]
     pub force_ungraceful: bool,
     /// Show this request and continue with it, instead of creating one.

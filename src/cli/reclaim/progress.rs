@@ -144,7 +144,7 @@ fn wipe(status: &MachineReclaimStatus) -> Vec<(Event, Line)> {
         )),
         None if seen_after => Some(Line::step(
             Label::Reset,
-            format!("sent ({kind}); no answer was received"),
+            format!("sent ({kind}); no response was received"),
         )),
         None => None,
     };
@@ -191,10 +191,10 @@ fn inspected(request: &MachineReclaim, again: bool, answered_in: Option<Duration
     let text = match (again, answered_in) {
         (true, _) => format!("{address} was read again and has changed"),
         (false, Some(time)) => format!(
-            "{address} answered with {credentials} ({:.1}s)",
+            "{address} responded with {credentials} ({:.1}s)",
             time.as_secs_f64()
         ),
-        (false, None) => format!("{address} answered with {credentials}"),
+        (false, None) => format!("{address} responded with {credentials}"),
     };
     Line::step(Label::Inspect, text)
 }

@@ -83,7 +83,7 @@ fn versions() -> Vec<MachineReclaim> {
     let unreachable = condition(
         conditions::WAITING,
         reasons::UNREACHABLE,
-        "10.5.0.7 does not answer: connection refused; tried again every 30s",
+        "10.5.0.7 does not respond: connection refused; tried again every 30s",
     );
     let mut created = request(ReclaimPhase::Pending, Vec::new());
     created.status = None;
@@ -284,7 +284,7 @@ fn a_reset_without_an_answer_is_shown() {
     );
     let text = shown([&versions()[5], &lost]);
     for want in [
-        "sent (graceful); no answer was received",
+        "sent (graceful); no response was received",
         "0:10",
         "in maintenance mode at 10.5.0.9",
         "0:40",

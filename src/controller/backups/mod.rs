@@ -244,7 +244,7 @@ impl Backups {
         let source = self.services.machines.snapshot_source(&cluster).await;
         let source = source.map_err(|it| {
             failed(anyhow::anyhow!(
-                "no healthy member of etcd answers: {}",
+                "no healthy member of etcd responds: {}",
                 it.message()
             ))
         })?;

@@ -73,7 +73,7 @@ impl<T: Send + Sync + 'static> Looks<T> {
             let _slot = SLOTS.acquire().await;
             let seen = tokio::time::timeout(TIMEOUT, read)
                 .await
-                .unwrap_or_else(|_| Err("it does not answer in time".to_owned()));
+                .unwrap_or_else(|_| Err("it does not respond in time".to_owned()));
             if let Err(error) = &seen {
                 tracing::debug!(
                     cluster = name,

@@ -1,4 +1,4 @@
-//! Carries out the plan for a changed configuration: takes the turn, stores the record, sends the call, and writes its answer.
+//! Carries out the plan for a changed configuration: takes the turn, stores the record, sends the call, and writes its response.
 
 use super::context::{Context, cluster_of, uid};
 use super::memory::Converged;

@@ -43,7 +43,7 @@ pub struct MachineArgs {
     /// Time that Talos gets for such a change before Ichor connects again. At most half of --machine-try-timeout is used.
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = duration::parse)]
     pub machine_try_delay: Duration,
-    /// Maximum number of machines that are checked at the same time. Each may need seconds if it does not answer.
+    /// Maximum number of machines that are checked at the same time. Each may need seconds if it does not respond.
     #[arg(long, value_name = "NUMBER", default_value_t = 128, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub machine_concurrency: u16,
 }

@@ -293,7 +293,7 @@ async fn read_in_time(
 ) -> Result<(Reading, ReadOn), ReadError> {
     let read = timeout(VISIT, Box::pin(read(context, cluster, machine, address)));
     read.await.unwrap_or_else(|_| {
-        let text = "the machine answers too slowly";
+        let text = "the machine responds too slowly";
         Err(ReadError::Machine(ReadFailure::new(Cause::NotReady, text)))
     })
 }

@@ -16,7 +16,7 @@ pub struct OperationArgs {
     /// Time after the record of a request at which an operation pauses if the machine still runs on the same boot.
     #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = duration::parse)]
     pub operation_observe_timeout: Duration,
-    /// Time without an answer after which a machine counts as switched off.
+    /// Time without a response after which a machine counts as switched off.
     #[arg(long, value_name = "DURATION", default_value = "90s", value_parser = duration::parse)]
     pub operation_silence: Duration,
     /// Time after which the shutdown of a cluster pauses if its workers still run.
@@ -31,7 +31,7 @@ pub struct OperationArgs {
     /// Kubernetes Node on which this process runs. Rollouts and shutdowns stop it last, and its drain does not evict Ichor.
     #[arg(long, value_name = "NAME", env = "NODE_NAME")]
     pub operation_own_node: Option<String>,
-    /// Maximum number of operations that are processed at the same time. Each may wait for a machine that does not answer.
+    /// Maximum number of operations that are processed at the same time. Each may wait for a machine that does not respond.
     #[arg(long, value_name = "NUMBER", default_value_t = 32, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub operation_concurrency: u16,
 }

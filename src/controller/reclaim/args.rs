@@ -25,7 +25,7 @@ pub struct ReclaimArgs {
     /// Time for which an ended MachineReclaim is kept as a record.
     #[arg(long, value_name = "DURATION", default_value = "90d", value_parser = duration::parse)]
     pub reclaim_history: Duration,
-    /// Maximum number of reclaims that are processed at the same time. Each may wait for a machine that does not answer.
+    /// Maximum number of reclaims that are processed at the same time. Each may wait for a machine that does not respond.
     #[arg(long, visible_alias = "concurrency", value_name = "NUMBER", default_value_t = 128, value_parser = clap::value_parser!(u16).range(1..=1024))]
     pub reclaim_concurrency: u16,
 }

@@ -135,7 +135,7 @@ impl Certificates {
             let checked = tokio::time::timeout(TIMEOUT, self.check());
             let checked = tokio::select! {
                 () = stop.cancelled() => break,
-                checked = checked => checked.unwrap_or_else(|_| Err(anyhow::anyhow!("the API server does not answer"))),
+                checked = checked => checked.unwrap_or_else(|_| Err(anyhow::anyhow!("the API server does not respond"))),
             };
             let failed = checked.err().map(|error| format!("{error:#}"));
             if let Some(why) = &failed

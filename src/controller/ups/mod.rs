@@ -38,7 +38,7 @@ pub struct Args {
     /// Time between two readings of a UPS.
     #[arg(long, value_name = "DURATION", default_value = "5s", value_parser = duration::parse)]
     ups_interval: Duration,
-    /// Time without an answer after which a UPS that was on battery counts as empty.
+    /// Time without a response after which a UPS that was on battery counts as empty.
     #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = duration::parse)]
     ups_silence: Duration,
 }
@@ -169,7 +169,7 @@ impl UpsReconciler {
             Ok(Err(kube::Error::Api(status))) => Err(remote(
                 &status.message.replace(&shutdown.name_any(), "NAME"),
             )),
-            Ok(Err(_)) | Err(_) => Err("the API server does not answer".to_owned()),
+            Ok(Err(_)) | Err(_) => Err("the API server does not respond".to_owned()),
         }
     }
 

@@ -139,13 +139,13 @@ async fn send(settings: &Value, mut request: Request<Vec<u8>>) -> anyhow::Result
     let response = client.send(request.map(Into::into)).await?;
     ensure!(
         response.status().is_success(),
-        "the issuer answered {}",
+        "the issuer responded {}",
         response.status()
     );
     let body = response.into_body().collect_bytes().await?;
     serde_json::from_slice(&body)
         .ok()
-        .context("the issuer did not answer with JSON")
+        .context("the issuer did not respond with JSON")
 }
 
 /// Replaces values in a kubeconfig. Its comments stay.

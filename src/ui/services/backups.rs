@@ -75,7 +75,7 @@ fn wanted(request: &api::CreateBackupRequest) -> Result<NewBackup, ConnectError>
     }
     let claim = fields::given(&request.claim).map(|claim| fields::name("claim", &claim));
     if bucket.is_some() == claim.is_some() {
-        return Err(invalid("destination", "must be either a bucket or a claim"));
+        return Err(invalid("destination", "must be either a bucket or a PVC"));
     }
     if request.recipients.is_empty() != request.no_encryption {
         return Err(invalid(

@@ -66,7 +66,7 @@ fn refusal(error: ConfigError) -> String {
         // Its own text advises a flag.
         ConfigError::NoAccess { secret, .. } => {
             format!(
-                "A configuration contains the keys of its cluster, so you need the right to get Secret {secret}. The role ichor-admin has it."
+                "A configuration contains the keys of its cluster, so you need permission to get Secret {secret}. The role ichor-admin has it."
             )
         }
         other => visible(&format!("{:#}", anyhow::Error::from(other))),

@@ -18,7 +18,7 @@ use ichor_api as api;
 use ichor_crds::{Approval, TalosMachine};
 
 const OTHER_FINGERPRINT: &str = "Talos issues a new certificate at each boot, so use the last line \"server certificate issued\" on the console. \
-    If they still differ after Look for machines, another machine may be answering at its address";
+    If they still differ after Look for machines, another machine may be responding at its address";
 
 impl api::MachineService for Ui {
     async fn discover_machines(

@@ -164,7 +164,7 @@ async fn release(
     } else if findings.is_empty() {
         "The operation waits for no confirmation.".clone_into(&mut dialog.review.refusal);
     } else {
-        dialog.say("The operation goes on in spite of these findings.");
+        dialog.say("The operation goes on although these preflight checks have failed.");
         dialog.review.warnings = findings.iter().map(|text| visible(text)).collect();
         dialog.ask_name(Question::name(&found.spec.cluster_ref.name, "go on anyway"));
     }

@@ -61,7 +61,7 @@ impl api::SessionService for Ui {
         };
         let (reviews, params) = (Api::all(user.client), PostParams::default());
         let review: SelfSubjectRulesReview =
-            bounded("reading your rights", reviews.create(&params, &review))
+            bounded("reading your permissions", reviews.create(&params, &review))
                 .await
                 .map_err(failed)?;
         // An authorizer that is not RBAC may allow more. Then the call itself finds out.

@@ -34,7 +34,7 @@ fn patches() -> Vec<Row> {
         ),
         row(
             kind,
-            "no field of a target may be empty, also in storages and operations",
+            "no field of a target may be empty, also in TalosStorages and operations",
             create(json!({"target": {"role": "worker"}})),
             create(json!({"target": {"machines": []}})),
             "spec.target.machines: Required value: is empty, so it would match every machine",
@@ -267,7 +267,7 @@ fn storages() -> Vec<Row> {
     vec![
         row(
             kind,
-            "creating a storage or changing its spec requires verb approve on talosmachines, because Talos destroys content of disks that it does not recognize",
+            "creating a TalosStorage or changing its spec requires verb approve on talosmachines, because Talos destroys content of disks that it does not recognize",
             as_is(),
             by_editor(as_is()),
             "user \"editor\" cannot create or change storages in namespace ichor-system: requires verb \"approve\" on talosmachines.ichor.maesh.dev (granted by role ichor-approver)",

@@ -70,7 +70,7 @@ async fn the_hostname_of_an_unreachable_approved_machine_is_refused() -> Result<
     for words in [
         "has the host name of",
         worker.uuid(),
-        "does not answer anywhere else",
+        "does not respond anywhere else",
     ] {
         ensure!(text.contains(words), "{words} is not in {text}");
     }

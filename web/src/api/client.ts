@@ -65,7 +65,7 @@ export const api = {
 /** Returns the text of an error for a person. */
 export function explain(thrown: unknown): string {
   const error = ConnectError.from(thrown);
-  if (error.cause instanceof TypeError) return "Ichor's server does not answer.";
+  if (error.cause instanceof TypeError) return "Ichor's server does not respond.";
   return error.rawMessage;
 }
 

@@ -135,7 +135,7 @@ async function follow(stopped: AbortSignal): Promise<void> {
       if (stopped.aborted) return;
       // A proxy may have a new token at the next attempt.
       if (isSignedOut(error) && (pause > 500 || !live.session)) return set({ signIn: explain(error), outage: "" });
-      if (!isSignedOut(error)) set({ outage: silent.signal.aborted ? "The server has stopped answering." : explain(error) });
+      if (!isSignedOut(error)) set({ outage: silent.signal.aborted ? "The server has stopped responding." : explain(error) });
     } finally {
       clearTimeout(timer);
     }

@@ -74,7 +74,7 @@ function NewBackup({ clusters }: { clusters: string[] }): JSX.Element {
           <TextInput label="Region" placeholder="us-east-1" {...form.text("region")} />
         </>
       ) : (
-        <TextInput label="Claim" required description="The chart value backups.claims must list it." {...form.text("claim")} />
+        <TextInput label="PVC" required description="The chart value backups.claims must list it." {...form.text("claim")} />
       )}
       {!values.noEncryption && (
         <TextInput

@@ -115,7 +115,7 @@ function Restore({ backup }: { backup: Backup }): JSX.Element {
       {snapshot?.encrypted && (
         <TextInput
           label="Secret with the identity"
-          description="The name of a Secret whose key identity holds your age key. The key itself never passes through this page."
+          description="The name of a Secret whose key identity holds your age key. The key itself never passes through the web UI."
           required
           {...form.text("identitySecret")}
         />

@@ -144,7 +144,7 @@ export function Continue({ operation, planned = [] }: { operation: Operation; pl
     return (
       <>
         {failureReason && resume}
-        {ask("Confirm", "Confirm the findings", "Go on anyway", { confirmFindings: true })}
+        {ask("Confirm", "Confirm the failed preflight checks", "Go on anyway", { confirmFindings: true })}
       </>
     );
   if (!isOpen(operation)) return null;

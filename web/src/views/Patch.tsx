@@ -40,7 +40,7 @@ function Stored({ name }: { name: string }): JSX.Element {
     >
       {details && !patch && <Failure error={error} />}
       {patch?.secret ? (
-        <Note tone="inactive">Its text is in Secret {patch.secret}, which the page does not show.</Note>
+        <Note tone="inactive">Its text is in Secret {patch.secret}, which the web UI does not show.</Note>
       ) : details ? (
         <Editor details={details} />
       ) : error ? (

@@ -159,7 +159,7 @@ pub fn ignored_role<'a>(
             .is_some_and(|it| it.ignores_roles == Some(true))
     })?;
     let text = format!(
-        "machine {} gives every role all rights, so Ichor does not sign {role}. Set machine.features.rbac to true, or request os:admin",
+        "machine {} gives every role all permissions, so Ichor does not sign {role}. Set machine.features.rbac to true, or request os:admin",
         machine.label()
     );
     Some(State::Blocked(reason::ROLES_IGNORED, text))

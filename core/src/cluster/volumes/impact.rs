@@ -260,15 +260,15 @@ impl Impact {
         let notes = [
             (
                 &self.moved,
-                "Longhorn first moves the replicas of these claims, which may take hours",
+                "Longhorn first moves the replicas of these PVCs, which may take hours",
             ),
             (
                 &self.weakened,
-                "these claims are left with fewer replicas, until Longhorn can rebuild them",
+                "these PVCs are left with fewer replicas, until Longhorn can rebuild them",
             ),
             (
                 &self.stranded,
-                "the data of these claims stays on disks that are not wiped, but leaves the cluster with the machine",
+                "the data of these PVCs stays on disks that are not wiped, but leaves the cluster with the machine",
             ),
             (
                 &self.ceph,
@@ -276,7 +276,7 @@ impl Impact {
             ),
             (
                 &self.last_replicas,
-                "a drain does not wait for Longhorn's instance manager, whose budget stays closed for the last replica of these claims",
+                "a drain does not wait for Longhorn's instance manager, whose PodDisruptionBudget allows no eviction for the last replica of these PVCs",
             ),
             (
                 &self.unknown_drivers,

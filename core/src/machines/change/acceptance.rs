@@ -123,7 +123,7 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
             .map(|it| it.path.clone())
             .collect();
         let text = format!(
-            "the machine was never seen healthy with its last change, and Talos or a person has undone it. It differs from its objects in {}. \
+            "the machine was never seen healthy with its last change, and Talos or a user has undone it. It differs from its objects in {}. \
              Correct the objects, or send the change again: {command}",
             shorten(&listed(&paths), LINE_MAX)
         );

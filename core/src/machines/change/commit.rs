@@ -42,7 +42,7 @@ pub(crate) fn unjudged(facts: &Facts) -> Option<Hold> {
 /// `AwaitingAcceptance` for a first configuration, and for an update that takes settings away, after the folder was pruned.
 pub(crate) fn pruned(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let cluster = facts.cluster.as_ref().ok()?;
-    let cause = "all patches and storages that Flux or Argo CD owned are gone, and the machine would lack their settings";
+    let cause = "all patches and TalosStorages that Flux or Argo CD owned are gone, and the machine would lack their settings";
     let hold = match Folder::of(cluster, facts.owned_by_git) {
         Folder::Intact => return None,
         Folder::Unreported => Hold::time(reason::CLUSTER_TRANSITIONING, cause, settings.watch),

@@ -157,7 +157,7 @@ fn failed_change(
     let outcome = match ChangeState::of(other).failure()? {
         Failure::Undone => "where it was undone",
         Failure::Unhealthy => "which has not stayed healthy",
-        Failure::Lost => "which has stopped answering",
+        Failure::Lost => "which has stopped responding",
     };
     let failed = content(other)?;
     let would_get = match delivery {

@@ -175,7 +175,7 @@ pub(crate) fn lost(facts: &Facts, settings: &Settings) -> Option<Hold> {
         return None;
     };
     let text = format!(
-        "{}. {NOT_CONFIRMED}. If the machine has not answered since then, restart it to return to its saved configuration",
+        "{}. {NOT_CONFIRMED}. If the machine has not responded since then, restart it to return to its saved configuration",
         failure.message
     );
     let hold = Hold::time(reason::CURRENT_CONFIG_UNAVAILABLE, text, settings.recheck);

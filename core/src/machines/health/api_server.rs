@@ -64,5 +64,5 @@ pub(crate) fn with_unchecked(text: &str, facts: &Facts) -> String {
         return text.to_owned();
     }
     let unchecked = unchecked.join(" and ");
-    format!("{text}. Not checked, because Ichor gets no answer there: {unchecked}")
+    format!("{text}. Not checked, because Ichor gets no response there: {unchecked}")
 }

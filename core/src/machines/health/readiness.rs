@@ -39,7 +39,7 @@ pub(crate) fn show_health(status: &mut TalosMachineStatus, facts: &Facts) {
         Reading::Failed(_) => unreachable("the machine cannot be read"),
         Reading::Maintenance(_) => not_running("the machine is in maintenance mode"),
         Reading::Running(seen) if !is_same(&facts.machine, &seen.identity) => {
-            unreachable("another machine answers at its address")
+            unreachable("another machine responds at its address")
         }
         Reading::Running(_) if status.node_name.is_none() => {
             not_running("the machine has not joined its cluster")

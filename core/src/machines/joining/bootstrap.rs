@@ -171,7 +171,7 @@ fn obstacle(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Optio
     let runs_ichor = cluster.spec.kubernetes_access == AccessMode::OwnCluster;
     if runs_ichor || evidence.kubernetes_answers {
         let text = format!(
-            "the Kubernetes API of cluster {name} answers, so the cluster already has etcd, and the machine must join it"
+            "the Kubernetes API of cluster {name} responds, so the cluster already has etcd, and the machine must join it"
         );
         return Some(Hold::time(reason::JOINING, text, settings.watch));
     }
@@ -265,7 +265,7 @@ fn peer_with_etcd(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Opti
         match trace {
             Trace::Etcd => Some(format!("{name} runs etcd, so this machine must join it")),
             Trace::Unknown => Some(format!(
-                "{name} does not answer, so it may have etcd data. Start it, or delete its TalosMachine if it is gone"
+                "{name} does not respond, so it may have etcd data. Start it, or delete its TalosMachine if it is gone"
             )),
             Trace::Data => Some(etcd_data_message(&name)),
             Trace::Idle if !is_new => Some(format!(
@@ -320,7 +320,7 @@ fn lost(record: &BootstrapRecord, cluster: &TalosCluster) -> String {
     };
     format!(
         "Ichor requested the etcd bootstrap on {} at {}, but etcd is not running. {answer}. To request it again: {}. Ichor sends it only if every \
-         approved control plane answers, and none is a member of etcd or has etcd data",
+         approved control plane responds, and none is a member of etcd or has etcd data",
         record.machine,
         at.unwrap_or_default(),
         retry(cluster)

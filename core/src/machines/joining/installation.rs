@@ -92,7 +92,7 @@ pub(crate) fn not_returned(facts: &Facts, settings: &Settings) -> Option<String>
     let stage = facts.machine.status.as_ref()?.stage.as_deref();
     (is_new(&facts.machine) && stage != Some("running")).then(|| {
         format!(
-            "the machine does not answer, and has not finished its first installation within {}. If its console shows a failed installer or \
+            "the machine does not respond, and has not finished its first installation within {}. If its console shows a failed installer or \
              a boot that hangs, {ERASE_FIRST}, and approve it again: {}. If it runs at another address, correct spec.endpoint",
             in_words(settings.overdue),
             approve_again(facts)

@@ -292,7 +292,7 @@ fn count(machines: &[MachineVolumes], phase: VolumePhase) -> i32 {
 /// Returns the status, the reason and the message of the condition `Ready`. `machines` are the volumes of the machines in `seen`.
 fn conclude(seen: &[Seen], machines: &[MachineVolumes]) -> (bool, &'static str, String) {
     if machines.is_empty() {
-        let text = "the storage does not apply to any approved, running machine";
+        let text = "the TalosStorage does not apply to any approved, running machine";
         return (false, reason::NOT_RUNNING, text.to_owned());
     }
     let (off, on): (Vec<_>, Vec<_>) = seen

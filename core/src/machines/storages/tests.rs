@@ -50,7 +50,7 @@ fn volume(phase: &'static str) -> Vec<Volume> {
 }
 
 fn silent() -> Result<Vec<Volume>, ReadFailure> {
-    Err(ReadFailure::new(Cause::Unreachable, "no answer"))
+    Err(ReadFailure::new(Cause::Unreachable, "no response"))
 }
 
 fn ready(status: &TalosStorageStatus) -> (&str, &str) {

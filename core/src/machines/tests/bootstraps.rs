@@ -36,7 +36,7 @@ const CLUSTERS: [(&str, Change, Option<&str>); 31] = [
         None,
     ),
     (
-        "a control plane that does not answer",
+        "a control plane that does not respond",
         |it| witness(it, None, Trace::Unknown),
         Some(reason::AWAITING_BOOTSTRAP),
     ),

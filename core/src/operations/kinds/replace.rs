@@ -84,7 +84,7 @@ impl Planner for Stage<'_> {
         (self.joins && !has_joined && !is_running(old)).then(|| {
             format!(
                 "the old machine is not running, and etcd admits no member while one is down. If it is gone, replace it with --unreachable. If it \
-                 still answers: ichor machine remove {name}{flag}. Then the new one joins by itself"
+                 still responds: ichor machine remove {name}{flag}. Then the new one joins by itself"
             )
         })
     }

@@ -160,7 +160,7 @@ impl Watch {
             .is_some_and(|(first, last)| last - first >= FLICKER);
         match reading.supply {
             Supply::Battery | Supply::LowBattery if is_lost => {
-                Some("was on battery, and no longer answers")
+                Some("was on battery, and no longer responds")
             }
             Supply::LowBattery => Some("is on battery, and is low or in NUT's forced shutdown"),
             Supply::Battery if has_lasted && reading.runtime.is_some_and(|left| left < least) => {
@@ -207,11 +207,11 @@ pub fn report(facts: &Facts<'_>, watch: &Watch, refusal: Option<&str>) -> TalosC
                 (true, _) => "Without warnOnly, Ichor would have shut the cluster down".to_owned(),
                 (false, Some(name)) => format!("The shutdown for this outage is operation {name}"),
                 (false, None) if watch.is_spent => {
-                    "Ichor starts no shutdown until the UPS answers again".to_owned()
+                    "Ichor starts no shutdown until the UPS responds again".to_owned()
                 }
                 (false, None) => format!(
                     "The shutdown cannot be created, and Ichor tries again: {}",
-                    refusal.unwrap_or("no answer")
+                    refusal.unwrap_or("no response")
                 ),
             };
             (reason::POWER_CUT, format!("{why}. {action}"))

@@ -8,8 +8,8 @@ use ichor_crds::Snapshot;
 
 /// Maximum number of lost claims that are shown.
 const SHOWN: usize = 200;
-const MAY_BE_LOST: &str = "these claims MAY LOSE THEIR DATA";
-const NOT_KNOWN: &str = "it is NOT KNOWN whether claims lose their last copy";
+const MAY_BE_LOST: &str = "these PVCs MAY LOSE THEIR DATA";
+const NOT_KNOWN: &str = "it is NOT KNOWN whether PVCs lose their last copy";
 
 pub(super) fn lost_claims(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let Some(wipe) = facts.wipe() else {
@@ -49,12 +49,12 @@ pub fn as_recorded(snapshots: &[Snapshot]) -> Vec<Finding> {
         .find_map(|snapshot| Some((&snapshot.name, snapshot.lost_in_restore.as_ref()?)));
     let Some(((name, claims), impact)) = newest.zip(Impact::as_recorded(snapshots)) else {
         return vec![Finding::unknown(format!(
-            "{NOT_KNOWN}: Kubernetes does not answer, and no snapshot has a record of them"
+            "{NOT_KNOWN}: Kubernetes does not respond, and no snapshot has a record of them"
         ))];
     };
     let loss = named(MAY_BE_LOST, claims);
-    let loss = loss.as_deref().unwrap_or("no claim loses its last copy");
-    let text = format!("newer claims are not known. As recorded with the snapshot {name}, {loss}");
+    let loss = loss.as_deref().unwrap_or("no PVC loses its last copy");
+    let text = format!("newer PVCs are not known. As recorded with the snapshot {name}, {loss}");
     vec![Finding::unknown(text).holding(Hold::UntilConfirmed(impact.confirmation()))]
 }
 
@@ -70,7 +70,7 @@ pub fn losses(claims: &[String], uncertain: &[String]) -> Vec<String> {
 fn named_losses(claims: &[String], uncertain: &[String]) -> (Option<String>, Option<String>) {
     let (lost, uncertain) = by_certainty(claims, uncertain);
     (
-        named("these claims LOSE THEIR LAST COPY", &lost),
+        named("these PVCs LOSE THEIR LAST COPY", &lost),
         named(MAY_BE_LOST, &uncertain),
     )
 }

@@ -133,7 +133,7 @@ pub(super) fn closed_budgets(facts: &Facts<'_>, readings: &Readings) -> Vec<Find
 fn closed(budget: &str, pods: &[String]) -> Finding {
     let text = format!(
         "PodDisruptionBudget {budget} allows no eviction even when all its Pods are ready, so the drain waits for {} until it fails. \
-         Add a replica, relax the budget, or delete these Pods during the drain",
+         Add a replica, relax the PodDisruptionBudget, or delete these Pods during the drain",
         listed(pods)
     );
     let entry = Acceptance::new(Acceptance::CLOSED_BUDGET, budget);

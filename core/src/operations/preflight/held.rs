@@ -58,7 +58,10 @@ pub fn hold(facts: &OperationFacts, findings: &[Finding], settings: &Settings) -
     let Some(first) = open.first() else {
         let was_held = !facts.status().findings.is_empty();
         let draft = facts.draft().with_findings(Vec::new());
-        let draft = draft.running(IN_PROGRESS, "no finding holds the operation any more");
+        let draft = draft.running(
+            IN_PROGRESS,
+            "no failed preflight check holds the operation any more",
+        );
         return was_held.then(|| draft.report(Next::After(Duration::ZERO)));
     };
     let owner = if is_automatic(&facts.operation) {

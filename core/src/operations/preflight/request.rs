@@ -95,7 +95,7 @@ pub(super) fn machines_left_out(facts: &Facts<'_>, _: &Readings) -> Vec<Finding>
         .collect();
     let awaited = (facts.kind().skips_held && !away.is_empty()).then(|| {
         format!(
-            "the upgrade would wait for machines that do not answer: {}. To skip one, set spec.upgradeHold of its TalosMachine",
+            "the upgrade would wait for unreachable machines: {}. To skip one, set spec.upgradeHold of its TalosMachine",
             listed(&Vec::from_iter(away))
         )
     });

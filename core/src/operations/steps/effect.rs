@@ -36,7 +36,7 @@ impl Pending {
             Self::NotBegun | Self::Stopping => {
                 "the request is recorded, and Ichor waits until the machine stops"
             }
-            Self::Away => "the machine does not answer at the moment",
+            Self::Away => "the machine does not respond at the moment",
             Self::Starting => "the machine is starting",
         };
         if task.waited >= task.limits.overdue {

@@ -42,7 +42,7 @@ pub(super) fn awaited_confirmation<F>(task: &Task) -> Option<Progress<F>> {
     let open = unconfirmed(&check.lost, &task.terms.confirmed_losses);
     if open == [UNKNOWN] {
         let text = format!(
-            "the volumes of the cluster cannot be listed, so it is not known which claims the wipe destroys. The controller's log says why. \
+            "the volumes of the cluster cannot be listed, so it is not known which PVCs the wipe destroys. The controller's log says why. \
              To go on anyway, add {UNKNOWN} to spec.confirmDataLoss"
         );
         return Some(task.in_progress(State::Halted(Halt::wait(DATA_LOSS_UNCONFIRMED, text))));
@@ -81,15 +81,15 @@ pub(in crate::operations) fn result(entry: &MachineOperationStatus) -> Option<St
     let check = entry.volumes.as_ref()?;
     if check.unknown == Some(true) {
         return Some(
-            ". Kubernetes did not answer, so it is not known whether a volume was lost".to_owned(),
+            ". Kubernetes did not respond, so it is not known whether a volume was lost".to_owned(),
         );
     }
     let (lost, uncertain) = by_certainty(&check.lost, &check.uncertain);
     let sentences = [
-        (lost, "These claims have lost their data"),
+        (lost, "These PVCs have lost their data"),
         (
             uncertain,
-            "Check these claims before you delete them; they may have lost their data",
+            "Check these PVCs before you delete them; they may have lost their data",
         ),
     ];
     let sentences = sentences.iter().filter(|(claims, _)| !claims.is_empty());

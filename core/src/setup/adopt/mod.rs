@@ -360,7 +360,7 @@ fn obstacle(
     }
     if !member.is_at_own_address() {
         return Some(
-            "this is a load balancer or a virtual address, and the machine answers at none of its own. Open port 50000 there, or name the address \
+            "this is a load balancer or a virtual address, and the machine responds at none of its own. Open port 50000 there, or name the address \
              that always leads to this machine with --nodes".to_owned(),
         );
     }

@@ -177,12 +177,12 @@ fn step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> Option
     let sent = member.configuration.as_ref();
     let is_recent = sent.is_some_and(|sent| !is_late(sent, OBSERVE, facts.now));
     match seen {
-        Seen::Silent(why) => Some(Step::Wait(format!("{name} does not answer yet: {why}"))),
+        Seen::Silent(why) => Some(Step::Wait(format!("{name} does not respond yet: {why}"))),
         Seen::Maintenance { identity, .. } | Seen::Configured(Configured { identity, .. })
             if !is_same(&member.machine, identity) =>
         {
             let text = format!(
-                "another machine answers at {name}. Run the command again with the current addresses"
+                "another machine responds at {name}. Run the command again with the current addresses"
             );
             Some(Step::Ask(text))
         }

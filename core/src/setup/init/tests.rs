@@ -49,7 +49,7 @@ fn machine((number, words): (usize, &str)) -> (Member, Seen) {
         ..HardwareDisk::default()
     });
     let seen = if has("silent") {
-        Seen::Silent("no answer".to_owned())
+        Seen::Silent("no response".to_owned())
     } else if has("restarted") {
         Seen::OtherCertificate
     } else if has("new") || has("maintenance") {
@@ -89,7 +89,7 @@ fn check(cases: &[(&str, Option<usize>, i64, bool, &str)]) {
 fn control_planes_join_one_at_a_time_and_before_the_workers() {
     check(&[
         ("worker new, cp new, cp new", None, 0, false, "[Configure(1)]"),
-        ("cp silent, cp new", None, 30, false, "[Wait(\"10.5.0.0 does not answer"),
+        ("cp silent, cp new", None, 30, false, "[Wait(\"10.5.0.0 does not respond"),
         ("cp starting, cp new", None, 0, false, "[Wait(\"10.5.0.0 is starting"),
         ("cp idle unbootable", None, 0, false, "[Wait(\"10.5.0.0: installation: exit code 7. The disk may not boot"),
         ("cp idle, cp new, worker new", None, 0, false, "[Bootstrap(0)]"),

@@ -441,7 +441,7 @@ spec:
                   request is never sent again.
                 properties:
                   acceptedAt:
-                    description: Time when Talos accepted the request. Absent if no answer was received.
+                    description: Time when Talos accepted the request. Absent if no response was received.
                     format: date-time
                     type: string
                   bootID:

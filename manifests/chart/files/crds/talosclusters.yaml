@@ -185,7 +185,7 @@ spec:
                     type: integer
                 type: object
               defragmentPolicy:
-                description: "Defragmentation of etcd: \"manual\" (default, started by a person) or \"automatic\" (started by Ichor inside a maintenance window, at most once a day, if half of the database and 1/16 of its quota are unused)."
+                description: "Defragmentation of etcd: \"manual\" (default, started by a user) or \"automatic\" (started by Ichor inside a maintenance window, at most once a day, if half of the database and 1/16 of its quota are unused)."
                 enum:
                 - manual
                 - automatic
@@ -271,7 +271,7 @@ spec:
               externalStorageDrivers:
                 description: >-
                   Names of further CSI drivers whose data is not on the machines of the cluster,
-                  so that a wipe needs no confirmation of their claims. The usual ones for NFS,
+                  so that a wipe needs no confirmation of their PVCs. The usual ones for NFS,
                   SMB, iSCSI and clouds are known.
                 items:
                   maxLength: 63
@@ -469,7 +469,7 @@ spec:
                 - within
                 type: object
               rebootPolicy:
-                description: "Reboots of machines that require one: \"manual\" (default, started by a person) or \"rolling\" (by Ichor, one at a time)."
+                description: "Reboots of machines that require one: \"manual\" (default, started by a user) or \"rolling\" (by Ichor, one at a time)."
                 enum:
                 - manual
                 - rolling
@@ -512,7 +512,7 @@ spec:
                 - message: must be a version such as v1.14.3
                   rule: self.matches('^v?[0-9]+[.][0-9]+[.][0-9]+(-[0-9A-Za-z.-]+)?$')
               upgradePolicy:
-                description: "Upgrades after a change of talosVersion, kubernetesVersion, a schematic or an installer image: \"manual\" (default, started by a person) or \"automatic\" (started by Ichor, which never downgrades)."
+                description: "Upgrades after a change of talosVersion, kubernetesVersion, a schematic or an installer image: \"manual\" (default, started by a user) or \"automatic\" (started by Ichor, which never downgrades)."
                 enum:
                 - manual
                 - automatic
@@ -616,7 +616,7 @@ spec:
                   request is never sent again.
                 properties:
                   acceptedAt:
-                    description: Time when Talos accepted the request. Absent if no answer was received.
+                    description: Time when Talos accepted the request. Absent if no response was received.
                     format: date-time
                     type: string
                   bootID:

@@ -374,7 +374,7 @@ spec:
                       type: string
                     lostInRestore:
                       description: >-
-                        Claims whose last copy a restore would have destroyed at that time; absent if
+                        PVCs whose last copy a restore would have destroyed at that time; absent if
                         unknown. A status has them only for its newest snapshot.
                       items:
                         maxLength: 317

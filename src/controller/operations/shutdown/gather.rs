@@ -136,7 +136,7 @@ async fn first_look(
         Ok(Ok(seen)) => Ok((seen.description.boot_id.clone(), seen.into_fresh())),
         Ok(Err(ReadError::Machine(failure))) => Err(failure),
         Ok(Err(error)) => return Err(error),
-        Err(_) => Err(ReadFailure::new(Cause::NotReady, "it answers too slowly")),
+        Err(_) => Err(ReadFailure::new(Cause::NotReady, "it responds too slowly")),
     };
     let hangs = result.is_err() && clock::monotonic() - begun >= HANGS;
     Ok(FirstLook {
@@ -194,7 +194,7 @@ async fn problem(
         .machines
         .problem_at(cluster, machine, address(machine).ok()?);
     let problem = timeout(HEALTH, Box::pin(check)).await;
-    let problem = problem.unwrap_or_else(|_| Some("it answers too slowly".to_owned()));
+    let problem = problem.unwrap_or_else(|_| Some("it responds too slowly".to_owned()));
     Some((machine.name_any(), problem?))
 }
 

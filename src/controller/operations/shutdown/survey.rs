@@ -115,7 +115,7 @@ async fn look(
             None => Err(not_ready("it reports no boot ID")),
         },
         Ok(Err(error)) => Err(failure(error)),
-        Err(_) => Err(not_ready("it does not answer in time")),
+        Err(_) => Err(not_ready("it does not respond in time")),
     };
     Look {
         machine: machine.clone(),

@@ -68,7 +68,7 @@ async fn inspect(
     let visit = Box::pin(visit(context, request, address, lock));
     limited(visit).await.unwrap_or_else(|| {
         let text = format!(
-            "{address} could not be read completely within a minute: it or the API server answers too slowly"
+            "{address} could not be read completely within a minute: it or the API server responds too slowly"
         );
         Err(ReadError::Machine(ReadFailure::new(Cause::NotReady, text)))
     })

@@ -35,7 +35,7 @@ export function Interrupted({ by }: { by?: Interruption }): ReactNode {
   return (
     by && (
       <Note tone={by.refused ? "inactive" : "waiting"} role="status">
-        {by.text.replace(/\.?$/, ".")} {!by.refused && "The page tries again by itself."}
+        {by.text.replace(/\.?$/, ".")} {!by.refused && "The web UI tries again by itself."}
       </Note>
     )
   );

@@ -42,7 +42,7 @@ pub(super) fn unaccepted_endpoint(snapshot: &Snapshot) -> Option<String> {
     let waits = has_machines && spec.endpoint != old.endpoint && !spec.accept.contains(&accepted);
     waits.then(|| {
         format!(
-            "spec.endpoint changes, and with it the issuer of service account tokens. Machines wait until a person accepts this: ichor cluster accept {}{}",
+            "spec.endpoint changes, and with it the issuer of service account tokens. Machines wait until you accept this: ichor cluster accept {}{}",
             facts.name,
             namespace_flag(Some(&facts.namespace))
         )

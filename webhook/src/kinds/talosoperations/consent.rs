@@ -79,7 +79,7 @@ pub(super) fn claim_names(facts: &Facts) -> Vec<FieldError> {
         .spec()
         .into_iter()
         .flat_map(|it| &it.confirm_data_loss);
-    let why = "each entry must be one NAMESPACE/NAME, \"*\" for all claims, or \"unknown\" for claims that cannot be listed";
+    let why = "each entry must be one NAMESPACE/NAME, \"*\" for all PVCs, or \"unknown\" for PVCs that cannot be listed";
     let wrong = entries.find(|it| !is_valid(it));
     Vec::from_iter(wrong.map(|it| FieldError::invalid("spec.confirmDataLoss", it, why)))
 }
@@ -87,7 +87,7 @@ pub(super) fn claim_names(facts: &Facts) -> Vec<FieldError> {
 /// Refuses an entry of `spec.accept` that can match no finding.
 pub(super) fn accepted_settings(facts: &Facts) -> Vec<FieldError> {
     let mut entries = facts.spec().into_iter().flat_map(|spec| &spec.accept);
-    let why = "the setting must be overlay, removeFromImage, lastHealthyNode, closedBudget, lastReplica, blockingPod or cephWarning. Claims belong in \
+    let why = "the setting must be overlay, removeFromImage, lastHealthyNode, closedBudget, lastReplica, blockingPod or cephWarning. PVCs belong in \
                spec.confirmDataLoss";
     let wrong = entries.find(|entry| !entry.is_for_operations());
     Vec::from_iter(wrong.map(|entry| FieldError::invalid("spec.accept", &entry.setting, why)))

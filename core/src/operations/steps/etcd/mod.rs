@@ -14,7 +14,7 @@ use super::task::{Progress, Task};
 use crate::cluster::defragment::Members;
 
 /// The likely cause if a recorded call has neither an answer nor an effect [at-most-once].
-const MAY_BE_LOST: &str = "Talos has not answered, so the request may be lost, for example in a restart of the controller";
+const MAY_BE_LOST: &str = "Talos has not responded, so the request may be lost, for example in a restart of the controller";
 
 /// Reads the databases of all members, through a connection to the machine of the task.
 async fn read_members<F>(task: &Task, reader: &dyn Reader<F>) -> Result<(Members, F), StepError> {

@@ -14,14 +14,14 @@ pub(super) fn require_gone(absence: &Absence) -> Result<(), Halt> {
         return Ok(());
     };
     Err(Halt::Fail(format!(
-        "the machine is not gone: {sign}. Power it off and resume the operation. Or delete this operation and create a new one without \
+        "the machine is not gone: {sign}. Power it off and resume the operation. Or cancel this operation and create a new one without \
          unreachable (--unreachable), which also wipes the machine"
     )))
 }
 
 fn answers(absence: &Absence) -> Option<String> {
     let address = absence.answers_at.as_ref()?;
-    Some(format!("{address} answers"))
+    Some(format!("{address} responds"))
 }
 
 fn node_is_ready(absence: &Absence) -> Option<String> {

@@ -144,7 +144,7 @@ fn awaited<F>(task: &Task, record: &InstallationRecord) -> Progress<F> {
     if record.completed_at.is_none() && age.is_some_and(|age| age < task.limits.overdue) {
         let limit = in_words(task.limits.overdue);
         return task.watching(&format!(
-            "the installer has not answered, so Ichor gives it {limit} before the reboot"
+            "the installer has not responded, so Ichor gives it {limit} before the reboot"
         ));
     }
     let mut progress = task.finished(None);

@@ -79,7 +79,7 @@ fn checked<F>(
         Contact::Made(host) => host,
         Contact::Failed(failure) if failure.cause == Cause::Unreachable => {
             let text = format!(
-                "{} does not answer: {}. If it is gone, set the annotation {ABANDON}=true on its TalosMachine, and delete that",
+                "{} does not respond: {}. If it is gone, set the annotation {ABANDON}=true on its TalosMachine, and delete that",
                 task.machine.label(),
                 failure.message
             );

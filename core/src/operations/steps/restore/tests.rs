@@ -44,7 +44,7 @@ fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
     let late = LIMITS.overdue;
     // The request was recorded on boot a: in this attempt (true), or in an earlier one.
     for (step, recorded, fake, waited, want) in [
-        (check, None, silent(), soon, "waits: cp-1 does not answer"),
+        (check, None, silent(), soon, "waits: cp-1 does not respond"),
         (check, None, Box::new(Fake::new().failing(Cause::Maintenance)), soon, "waits: cp-1 is in maintenance mode"),
         (check, None, host("a", Worker), soon, "fails: cp-1: the machine is a worker"),
         (check, None, init, soon, "fails: cp-1: machine.type is init"),

@@ -165,7 +165,7 @@ impl<F> Fake<F> {
             Presence::Silence
         };
         Self {
-            failure: Some(ReadFailure::new(cause, "no answer")),
+            failure: Some(ReadFailure::new(cause, "no response")),
             presence,
             ..self
         }

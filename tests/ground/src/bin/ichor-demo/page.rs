@@ -10,7 +10,7 @@ use tokio::process::{Child, Command};
 use tokio::sync::watch;
 
 /// Part of what `ichor ui` prints if it serves only the API.
-const NO_PAGE: &str = "without the web page";
+const NO_PAGE: &str = "without the web UI";
 
 /// A running `ichor ui`. It ends when this is dropped.
 pub(crate) struct Page {
