@@ -703,8 +703,8 @@ spec:
                 type: boolean
               ignoresRoles:
                 description: >-
-                  Whether the Talos API of the machine gives every role all permissions. Talos before
-                  v1.12 does this unless machine.features.rbac is true.
+                  Whether the Talos API of the machine gives every role all permissions. Talos
+                  before v1.12 does this unless machine.features.rbac is true.
                 type: boolean
               imageRecord:
                 description: What Ichor remembers to decide whether a person has asked for another image.
@@ -756,7 +756,9 @@ spec:
                     maxLength: 64
                     type: string
                   completedAt:
-                    description: Time when the installer reported its success. Absent if no response was received.
+                    description: >-
+                      Time when the installer reported its success. Absent if no response was
+                      received.
                     format: date-time
                     type: string
                   failed:

@@ -273,7 +273,7 @@ mod tests {
             (Ok(local), "cannot use: shop/cache, shop/db"),
             (
                 Err("no response".to_owned()),
-                "node-1 were not checked: no answer",
+                "node-1 were not checked: no response",
             ),
         ] {
             let text = volume_warning(&nodes, impact).expect("a warning");

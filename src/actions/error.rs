@@ -2,6 +2,8 @@
 
 use kube::client::AuthError;
 use kube::core::dynamic::ParseDynamicObjectError;
+use std::error::Error;
+use std::fmt;
 use std::future::Future;
 use std::time::Duration;
 
@@ -9,34 +11,25 @@ use std::time::Duration;
 const REQUEST_DEADLINE: Duration = Duration::from_secs(30);
 
 /// The reason why an action failed.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug)]
 pub enum ActionError {
     /// The API server rejected the request, or could not be reached.
-    #[error(transparent)]
-    Kube(#[from] kube::Error),
+    Kube(kube::Error),
     /// The API server received the request but did not answer.
-    #[error("the API server did not respond in time while {0}")]
     Deadline(&'static str),
     /// The caller stopped waiting for the answer.
-    #[error("the API server did not respond")]
     Unanswered,
     /// A name belongs to no object.
-    #[error("{0}")]
     Unresolved(String),
     /// A name belongs to several objects.
-    #[error("{0}")]
     Ambiguous(String),
     /// An object cannot be decoded.
-    #[error(transparent)]
-    Undecodable(#[from] ParseDynamicObjectError),
+    Undecodable(ParseDynamicObjectError),
     /// The user does not have the required rights. Nothing was sent.
-    #[error("{0}")]
     NotAllowed(String),
     /// The object is not as the user has seen it. Nothing was changed.
-    #[error("{0} changed after it was shown, so nothing was written; run the command again")]
     Changed(String),
     /// Other clients changed the object at every attempt.
-    #[error("{object} was changed by other clients {attempts} times in a row; try again")]
     Contended {
         /// The object, as kubectl names it.
         object: String,
@@ -45,7 +38,60 @@ pub enum ActionError {
     },
 }
 
+// These are not derived, because kube prints a refusal with a dump of its whole `Status`, also as a source.
+impl fmt::Display for ActionError {
+    fn fmt(&self, out: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Kube(kube::Error::Api(status)) => out.write_str(&status.message),
+            Self::Kube(error) => error.fmt(out),
+            Self::Undecodable(error) => error.fmt(out),
+            Self::Deadline(action) => {
+                write!(out, "the API server did not respond in time while {action}")
+            }
+            Self::Unanswered => out.write_str("the API server did not respond"),
+            Self::Unresolved(text) | Self::Ambiguous(text) | Self::NotAllowed(text) => {
+                out.write_str(text)
+            }
+            Self::Changed(object) => write!(
+                out,
+                "{object} changed after it was shown, so nothing was written; run the command again"
+            ),
+            Self::Contended { object, attempts } => write!(
+                out,
+                "{object} was changed by other clients {attempts} times in a row; try again"
+            ),
+        }
+    }
+}
+
+impl Error for ActionError {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        match self {
+            Self::Kube(error) if !matches!(error, kube::Error::Api(_)) => error.source(),
+            Self::Undecodable(error) => error.source(),
+            _ => None,
+        }
+    }
+}
+
+impl From<kube::Error> for ActionError {
+    fn from(error: kube::Error) -> Self {
+        Self::Kube(error)
+    }
+}
+
+impl From<ParseDynamicObjectError> for ActionError {
+    fn from(error: ParseDynamicObjectError) -> Self {
+        Self::Undecodable(error)
+    }
+}
+
 impl ActionError {
+    /// Whether the user's roles lack a permission. A refused `--as` is an error of the command.
+    pub fn is_forbidden(&self) -> bool {
+        matches!(self, Self::Kube(kube::Error::Api(status)) if status.code == 403 && !status.message.contains("cannot impersonate"))
+    }
+
     /// Whether the request was certainly not carried out, because the API server rejected it, or there were no credentials to send it.
     /// After any other error, it may have been carried out.
     pub fn is_refusal(&self) -> bool {
@@ -115,5 +161,18 @@ pub async fn bounded<T>(
     match tokio::time::timeout(REQUEST_DEADLINE, request).await {
         Ok(answer) => Ok(answer?),
         Err(_) => Err(ActionError::Deadline(action)),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refusal_is_only_the_sentence_of_the_api_server() {
+        let status =
+            kube::core::Status::failure("secrets is forbidden", "Forbidden").with_code(403);
+        let error = anyhow::Error::new(ActionError::Kube(kube::Error::Api(status.boxed())));
+        assert_eq!(format!("{error:#}"), "secrets is forbidden");
     }
 }

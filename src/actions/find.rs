@@ -65,6 +65,9 @@ pub async fn stored_machine(
     }
     let within = cluster.map_or(String::new(), |name| format!("cluster {name} of "));
     let missing = format!("TalosMachine {name} not found in {within}namespace {namespace}");
+    if let Some(advice) = if_cluster(client, namespace, name, "machine").await {
+        return Err(ActionError::Unresolved(format!("{missing}. {advice}")));
+    }
     let cause = check_cluster(client, namespace, cluster).await.err();
     let list = || {
         format!(
@@ -74,6 +77,20 @@ pub async fn stored_machine(
     };
     let cause = cause.map_or_else(list, |it| format!(": {it}"));
     Err(ActionError::Unresolved(missing + &cause))
+}
+
+/// Returns advice if the name of a cluster was given for another object. `group` is the command that lists such objects.
+pub async fn if_cluster(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+    group: &str,
+) -> Option<String> {
+    find::<TalosCluster>(client, namespace, name).await.ok()?;
+    let list = ichor_command(&format!("{group} list --cluster {name}"), namespace);
+    Some(format!(
+        "{name} is a cluster, so name it with --cluster {name}. To list its {group}s: {list}"
+    ))
 }
 
 async fn machine_named(

@@ -78,7 +78,7 @@ fn wrap(prose: &str, width: usize) -> Vec<String> {
     let indent = prose.len() - prose.trim_start().len();
     let mut lines: Vec<String> = Vec::new();
     let mut line = " ".repeat(indent);
-    for word in prose.split_whitespace() {
+    for word in &unbreakable(prose) {
         let empty = line.trim().is_empty();
         if !empty && columns(&line) + 1 + columns(word) > width {
             lines.push(std::mem::replace(&mut line, " ".repeat(indent)));
@@ -89,6 +89,23 @@ fn wrap(prose: &str, width: usize) -> Vec<String> {
     }
     lines.push(line);
     lines
+}
+
+/// Splits text into words and commands. Within a sentence, a command ends at the next punctuation mark.
+fn unbreakable(prose: &str) -> Vec<String> {
+    let mut pieces: Vec<String> = Vec::new();
+    let mut is_in_command = false;
+    for word in prose.split_whitespace() {
+        match pieces.last_mut() {
+            Some(command) if is_in_command => command.extend([" ", word]),
+            _ => pieces.push(word.to_owned()),
+        }
+        is_in_command |= PROGRAMS
+            .iter()
+            .any(|program| program.trim_end() == word.trim_start_matches('('));
+        is_in_command &= !word.ends_with([',', ';', ':', '.', ')']);
+    }
+    pieces
 }
 
 /// Joins several results in one line if they fit. Otherwise, each result gets its own line, so that a command at the end of one is not
@@ -176,6 +193,21 @@ mod tests {
                 "  ichor adopt --cluster prod --add-machine 10.5.0.7",
             ]
         );
+    }
+
+    #[test]
+    fn a_command_within_a_sentence_stays_on_one_line() {
+        let text = "a runs v1.12.11, not v1.13.9 (ichor upgrade talos v1.13.9 --cluster home); keep b with ichor adopt --cluster home, or wipe it";
+        for width in 10..100 {
+            let lines = lay_out(text, width);
+            assert_eq!(lines.join(" "), text);
+            for command in [
+                "ichor upgrade talos v1.13.9 --cluster home",
+                "ichor adopt --cluster home",
+            ] {
+                assert!(lines.iter().any(|line| line.contains(command)), "{lines:?}");
+            }
+        }
     }
 
     #[test]

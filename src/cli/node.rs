@@ -1,6 +1,7 @@
 //! `ichor machine reboot|reset|remove|power-off|replace`: operations on one machine (record 0095).
 
 use crate::actions::operation::NodeRequest;
+use crate::actions::overview;
 use crate::actions::plan::Plan;
 use crate::cli::objects::{find_machine, machine_name};
 use crate::cli::operation::{EXIT_CODES, StartArgs, start};
@@ -136,6 +137,7 @@ pub async fn run(command: &NodeCommand) -> anyhow::Result<Outcome> {
         }
         _ => request.build(namespace),
     };
-    let plan = Plan::node(&machine, &request, operation).unless(yes);
+    let inventory = overview::of_machine(&client, &machine).await?;
+    let plan = Plan::node(&machine, &inventory, &request, operation).unless(yes);
     Box::pin(start(&client, &plan, &args.start)).await
 }

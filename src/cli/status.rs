@@ -10,7 +10,7 @@ use crate::actions::rows::visible;
 use crate::actions::text::{WIDTH, ichor_command, lay_out};
 use crate::actions::view::agenda_lines;
 use crate::runtime::{clock, names};
-use ichor_core::overview::{Inventory, Item, Level, SCHEDULED, Standing, briefs};
+use ichor_core::overview::{Inventory, Item, Level, SCHEDULED, briefs};
 use ichor_core::support::text::listed;
 use jiff::Timestamp;
 use serde_json::json;
@@ -120,17 +120,12 @@ pub(super) fn lines(
 ) -> Vec<String> {
     let mut lines = Vec::new();
     for name in clusters {
-        let Standing { health, progress } = inventory.cluster_standing(name, now);
+        let facts = inventory.cluster_standing(name, now);
         let own = items
             .iter()
             .filter(|item| item.cluster == *name)
             .map(|item| item.assessment.level);
         let level = own.fold(inventory.cluster(name, now).level, Level::min);
-        let facts = if health == progress {
-            health
-        } else {
-            format!("{health}, {progress}")
-        };
         let call = if matches!(level, Level::Broken | Level::Waiting) {
             ". It needs you"
         } else {

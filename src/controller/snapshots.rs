@@ -164,7 +164,7 @@ impl Snapshots {
             let mut conditions = backup.status.iter().flat_map(|it| &it.conditions);
             anyhow::ensure!(
                 conditions.all(|it| it.type_ != ichor_crds::conditions::STORE_IN_CLUSTER),
-                "the store is in the cluster that would be wiped. Delete this operation, and restore from your computer: ichor backup restore --from URL"
+                "the store is in the cluster that would be wiped. Cancel this operation, and restore from your computer: ichor backup restore --from URL"
             );
             self.store(&backup)
                 .await?

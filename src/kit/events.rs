@@ -143,17 +143,58 @@ impl EventQueue {
         let note = format!(
             "this version of Ichor cannot decode this {kind} and ignores it; compare it with kubectl explain {kind}"
         );
+        self.warn::<K>(metadata, "Undecodable", note);
+    }
+
+    /// Adds an Event if a reconcile has failed because a status does not fit its CRD. No condition can say that.
+    pub(super) fn refused_status<K: Resource<DynamicType = ()>>(
+        &self,
+        metadata: &ObjectMeta,
+        error: &anyhow::Error,
+    ) {
+        let mut refusals = error
+            .chain()
+            .filter_map(|cause| match cause.downcast_ref() {
+                Some(kube::Error::Api(status)) if status.is_invalid() => status.details.as_ref(),
+                _ => None,
+            });
+        let Some(refusal) = refusals.next() else {
+            return;
+        };
+        // The message of a cause may repeat the value.
+        if let Some(cause) = refusal
+            .causes
+            .iter()
+            .find(|cause| cause.field.starts_with("status"))
+        {
+            let note = format!(
+                "the API server has refused {} of {} {}, so its status is old, and Ichor cannot continue. Apply the CRDs of Ichor {}",
+                cause.field,
+                refusal.kind,
+                refusal.name,
+                env!("CARGO_PKG_VERSION")
+            );
+            self.warn::<K>(metadata, "StatusRefused", note);
+        }
+    }
+
+    fn warn<K: Resource<DynamicType = ()>>(
+        &self,
+        metadata: &ObjectMeta,
+        reason: &str,
+        note: String,
+    ) {
         let regarding = ObjectReference {
             api_version: Some(K::api_version(&()).into_owned()),
-            kind: Some(kind),
-            name: Some(name),
+            kind: Some(K::kind(&()).into_owned()),
+            name: metadata.name.clone(),
             namespace: metadata.namespace.clone(),
             uid: metadata.uid.clone(),
             ..ObjectReference::default()
         };
         let notice = Notice {
             warning: true,
-            reason: "Undecodable".to_owned(),
+            reason: reason.to_owned(),
             note,
         };
         self.0.try_send((regarding, notice)).ok();

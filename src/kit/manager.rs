@@ -120,14 +120,20 @@ impl<'a> Manager<'a> {
         let stop = self.supervisor.stop();
         self.spawn(
             format!("{name} resync"),
-            resync::<R>(store, Arc::clone(&queue), stop.clone()),
+            resync::<R>(store.clone(), Arc::clone(&queue), stop.clone()),
         );
+        let events = self.event_queue.clone();
         let workers = Workers {
             name,
             number: workers,
             queue: Arc::clone(&queue),
             deletions,
             metrics: self.metrics.clone(),
+            on_error: Box::new(move |name, error| {
+                if let Some(object) = store.get(name) {
+                    events.refused_status::<R::Kind>(object.meta(), error);
+                }
+            }),
         };
         let work = async move {
             tokio::select! {

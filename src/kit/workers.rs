@@ -28,7 +28,11 @@ pub(super) struct Workers<K> {
     pub(super) queue: Arc<Queue<String>>,
     pub(super) deletions: Arc<Deletions<K>>,
     pub(super) metrics: Metrics,
+    pub(super) on_error: OnError,
 }
+
+/// Gets the name of an object whose reconcile has failed, and the error.
+type OnError = Box<dyn Fn(&str, &anyhow::Error) + Send + Sync>;
 
 /// Deleted objects by name that the reconciler does not know of yet. Their names are also in its queue, so that no worker reconciles an
 /// object while another one processes its deletion.
@@ -122,6 +126,7 @@ async fn reconcile_once<K>(
                 ("requeue", Some(pause))
             } else {
                 tracing::warn!(controller = workers.name, object = name, error = %format!("{error:#}"), retry_ms = pause.as_millis(), "a reconcile failed");
+                (workers.on_error)(name, &error);
                 ("error", Some(pause))
             }
         }
@@ -187,6 +192,7 @@ mod tests {
             number: 2,
             queue: Arc::new(Queue::default()),
             deletions: Arc::default(),
+            on_error: Box::new(|_, _| {}),
             metrics: Metrics::register(&mut prometheus_client::registry::Registry::default()),
         }
     }

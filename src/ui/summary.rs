@@ -244,6 +244,7 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         start_time: time(it.started_at.as_ref()),
         end_time: time(it.completed_at.as_ref().or(it.stopped_at.as_ref())),
         failed: it.failed == Some(true),
+        not_asked: operation::is_passed_over(operation, it),
         ..api::OperationMachine::default()
     });
     let request = Request::of(&operation.spec);

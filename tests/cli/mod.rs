@@ -24,3 +24,4 @@ mod stopped;
 mod story;
 mod talosconfig;
 pub mod terminal;
+mod views;

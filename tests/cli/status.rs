@@ -8,12 +8,12 @@ use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::{ClusterSetup, Kubectl, World, eventually};
 use serde_json::{Value, json};
 
-async fn ichor_as(person: &Kubectl, line: &str) -> Result<CommandOutput> {
+pub(super) async fn ichor_as(person: &Kubectl, line: &str) -> Result<CommandOutput> {
     run(person, &line.split(' ').collect::<Vec<_>>(), "").await
 }
 
 /// Waits until `ichor status` prints these words, and returns its output.
-async fn status_with(person: &Kubectl, words: &str) -> Result<CommandOutput> {
+pub(super) async fn status_with(person: &Kubectl, words: &str) -> Result<CommandOutput> {
     eventually(words, async || {
         let output = ichor_as(person, "status").await?;
         Ok(one_line(&output).contains(words).then_some(output))
@@ -31,9 +31,11 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     let mut world = World::start_with(ichor(), &flags).await?;
     let setup = ClusterSetup {
         workers: 1,
+        adjust: |node| "v1.14.0".clone_into(&mut node.talos_version),
         ..ClusterSetup::new("prod")
     };
     let cluster = world.cluster(&setup).await?;
+    cluster.name_kubelet_images(setup.kubernetes)?;
     cluster.settled().await?;
     let (admin, worker) = (world.plane.kubectl(), cluster.node("worker-1")?);
     let viewer = world.plane.kubectl_as("viewer", &[])?;
@@ -84,6 +86,20 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
         0,
         &[concat!("controller ", env!("CARGO_PKG_VERSION"))],
     )?;
+    let orphan = cluster.node("orphan-1")?.address().to_string();
+    let spec =
+        json!({"address": orphan, "clusterRef": {"name": "prod"}, "clusterCredentials": true});
+    admin.put(&json!({"apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "MachineReclaim", "metadata": {"name": "old"}, "spec": spec})).await?;
+    let output = status_with(&admin, "nothing is wiped until").await?;
+    check_output(
+        &output,
+        3,
+        &["To review and confirm it: ichor machine reclaim --request old"],
+    )?;
+    admin
+        .run(&["delete", "machinereclaim", "old", "-n", NAMESPACE])
+        .await?;
+
     let name = worker.hostname();
     check_output(
         &ichor_as(&admin, &format!("node power-off {name} --yes")).await?,

@@ -130,6 +130,8 @@ pub struct Update {
     pub basis: Basis,
     /// A new installation disk. It holds the update until the machine has shown that Talos runs from it.
     pub unconfirmed_disk: Option<Install>,
+    /// Whether a patch names the installer image. A configuration keeps its image when that patch is deleted.
+    pub has_patched_image: bool,
 }
 
 /// Why no configuration can be rendered. The texts contain no secrets.
@@ -323,7 +325,18 @@ impl Objects {
                 .retain(|other| other.metadata.name != patch.metadata.name);
             others.render_using(Some(current), secrets, tested).ok()
         };
+        let has_patched_image = install_image(&config).is_some_and(|image| {
+            // The text may have the image in a comment. Only a render that keeps nothing shows that.
+            self.patches
+                .iter()
+                .any(|patch| patch.spec.patch.contains(image))
+                && self
+                    .render_using(None, secrets, tested)
+                    .ok()
+                    .is_none_or(|first| install_image(&first) == Some(image))
+        });
         Update {
+            has_patched_image,
             reboot_cause: super::reboot_cause::describe(
                 &self.patches,
                 without,

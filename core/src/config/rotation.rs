@@ -156,7 +156,7 @@ impl Wanted<'_> {
             return Ok(None);
         }
         Err(format!(
-            "the control plane has another {} than Ichor knows. Delete this operation, and give Ichor the bundle that the cluster uses: ichor \
+            "the control plane has another {} than Ichor knows. Cancel this operation, and give Ichor the bundle that the cluster uses: ichor \
              cluster rotate-ca NAME --{} --from FILE",
             self.ca,
             self.ca.field()

@@ -1,6 +1,6 @@
 //! Turns the progress of the machines of an operation into one status.
 
-use super::kinds::{Kind, all_steps, next_stage, planner};
+use super::kinds::{Kind, NodeAction, Request, all_steps, next_stage, planner};
 use super::reboot_policy::{is_policy_reboot, is_rolling};
 use super::record::recorded;
 use super::status::Draft;
@@ -13,6 +13,10 @@ use ichor_crds::MachineOperationPhase::{InProgress, Pending};
 use ichor_crds::conditions::{operation::IN_PROGRESS, reclaim::UNREACHABLE};
 use ichor_crds::{MachineOperationStatus, TalosOperation, TalosOperationStatus};
 use std::time::Duration;
+
+/// How to remove a machine that never responds, and the risks of that.
+pub const REMOVE_IF_GONE: &str = "If the machine is gone, power it off for good, or its Pods may run twice. Then cancel this operation, and \
+                                  remove the machine with --unreachable. That wipes nothing, so its disks keep the keys of the cluster";
 
 /// What to write after one step of each machine.
 #[derive(Debug)]
@@ -70,7 +74,7 @@ pub fn conclude<F>(facts: &OperationFacts, all: Vec<Progress<F>>, settings: &Set
                 let halt = with_remedy(&facts.operation, &entry, halt);
                 halts.push(noted(&mut entry, halt));
             }
-            State::Halted(halt) => halts.push(halt),
+            State::Halted(halt) => halts.push(with_remedy(&facts.operation, &entry, halt)),
             State::Requests(order, _) => orders.push((entry.name.clone(), order)),
             State::Watching | State::Moved(_) => again.push(settings.watch),
             State::Advanced => again.push(Duration::ZERO),
@@ -102,17 +106,19 @@ pub fn conclude<F>(facts: &OperationFacts, all: Vec<Progress<F>>, settings: &Set
     }))
 }
 
-/// Says how an upgrade goes on without a machine that does not answer. A hold has no effect after a request.
+/// Says how an upgrade or a removal goes on without an unreachable machine. After a request, the machine is expected to be away.
 fn with_remedy(operation: &TalosOperation, entry: &MachineOperationStatus, halt: Halt) -> Halt {
-    let can_be_held = Kind::of(&operation.spec).skips_held && entry.recorded_request.is_none();
+    let remedy = match Request::of(&operation.spec) {
+        Request::Node(NodeAction::Remove, node) if node.unreachable != Some(true) => REMOVE_IF_GONE,
+        request if request.kind().skips_held => {
+            "To skip the machine, set spec.upgradeHold of its TalosMachine"
+        }
+        _ => return halt,
+    };
     match halt {
-        Halt::Wait(wait) if can_be_held && wait.reason == UNREACHABLE => Halt::wait(
-            UNREACHABLE,
-            format!(
-                "{}. To skip the machine, set spec.upgradeHold of its TalosMachine",
-                wait.message
-            ),
-        ),
+        Halt::Wait(wait) if entry.recorded_request.is_none() && wait.reason == UNREACHABLE => {
+            Halt::wait(UNREACHABLE, format!("{}. {remedy}", wait.message))
+        }
         halt => halt,
     }
 }

@@ -40,7 +40,7 @@ mod withdrawal;
 
 pub use crate::operations::steps::{Halt, Presence, Wait};
 pub use batch::{Turn, needed, next, replans, worked_on};
-pub use conclude::{Plan, RequestPlan, conclude, halted};
+pub use conclude::{Plan, REMOVE_IF_GONE, RequestPlan, conclude, halted};
 pub use conflicts::{
     awaits_endpoint, holds_configurations, is_over, is_restoring, machines_of, may_act_on,
     unfinished_cilium_upgrade, waits_for,

@@ -18,10 +18,13 @@ use k8s_openapi::jiff::Timestamp;
 /// Maximum length of the failure reason in the CRD.
 const FAILURE_MAX: usize = 2048;
 
-/// Whether the shutdown of a cluster has passed over a machine that did not answer. Its stored phase is `Stopped` (record 0067).
+/// Whether the shutdown of a cluster has passed over a machine that did not respond. Its stored phase is `Stopped`, and `Completed` as soon as
+/// it responds (record 0067).
 pub fn was_not_asked(entry: &MachineOperationStatus) -> bool {
-    entry.phase == MachineOperationPhase::Stopped
-        && (entry.recorded_at.is_none() || entry.boot_id.is_none())
+    matches!(
+        entry.phase,
+        MachineOperationPhase::Stopped | MachineOperationPhase::Completed
+    ) && (entry.recorded_at.is_none() || entry.boot_id.is_none())
 }
 
 /// A new status, built step by step.
@@ -250,26 +253,45 @@ impl Draft {
         }
     }
 
-    /// Reports that every machine of the cluster was asked to shut down. `late` names those that keep running.
+    /// Names the machines that a shutdown has passed over. Each sentence has a full stop before it.
+    pub(super) fn not_asked(&self) -> String {
+        let mut text = String::new();
+        for (phase, title) in [
+            (
+                MachineOperationPhase::Stopped,
+                ". Not asked to shut down, and perhaps still running: ",
+            ),
+            (
+                MachineOperationPhase::Completed,
+                ". Not asked to shut down, and running now: ",
+            ),
+        ] {
+            let entries = self.status.machines.iter();
+            let names: Vec<String> = entries
+                .filter(|entry| entry.phase == phase && was_not_asked(entry))
+                .map(|entry| entry.hostname.as_ref().unwrap_or(&entry.name).clone())
+                .collect();
+            if !names.is_empty() {
+                text.extend([title, &listed(&names)]);
+            }
+        }
+        text
+    }
+
+    /// Reports that the shutdown sends nothing more. `late` names the machines that keep running. This is stored before the last requests are
+    /// sent, and the API server may stop before a response can be stored, so it must not say that a machine is off.
     pub(super) fn shut_down(self, late: Option<&str>) -> Self {
-        let silent = self
+        let all = self.status.machines.len();
+        let asked = self
             .status
             .machines
             .iter()
-            .filter(|entry| was_not_asked(entry));
-        let silent: Vec<_> = silent
-            .map(|entry| entry.hostname.as_ref().unwrap_or(&entry.name).clone())
-            .collect();
-        let done = if silent.is_empty() {
-            "every machine was shut down".to_owned()
-        } else {
-            format!(
-                "not asked, and perhaps still running: {}. The other machines were shut down",
-                listed(&silent)
-            )
-        };
-        let summary = format!("{done}; the operation completes when all are powered on again");
-        let message = late.unwrap_or(&summary);
+            .filter(|entry| !was_not_asked(entry))
+            .count();
+        let summary = format!(
+            "{asked} of {all} machines were asked to shut down, and the operation completes when all run again"
+        );
+        let message = &format!("{}{}", late.unwrap_or(&summary), self.not_asked());
         let mut draft = self.running(reason::SHUT_DOWN, message);
         draft.status.phase = OperationPhase::ShutDown;
         draft.set(

@@ -61,10 +61,14 @@ fn read(
     if let Some(time) = stopped_at {
         let user = operation.annotations().get(REQUESTED_BY);
         let user = user.map(|it| format!(" by {it}")).unwrap_or_default();
-        let message = format!(
-            "Powered off{user} at {}, with operation {name}",
-            minute(time.0)
-        );
+        let when = minute(time.0);
+        let message = if request.is_shutdown() && entry.accepted_at.is_none() {
+            format!(
+                "Asked to shut down{user}, with operation {name}. Ichor has no response to that, and has not reached the machine since {when}"
+            )
+        } else {
+            format!("Powered off{user} at {when}, with operation {name}")
+        };
         return Some(Activity::PoweredOff {
             boot_id: entry.boot_id.clone()?,
             unnoticed_until: time.0.checked_add(RESTART).ok()?,

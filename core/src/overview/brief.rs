@@ -119,6 +119,14 @@ fn command(item: &Item, inventory: &Inventory) -> Option<(&'static str, String)>
             format!("operation cancel {name}"),
         ),
         ("TalosOperation", _) => ("To follow it", format!("operation follow {name}")),
+        ("MachineReclaim", _) => {
+            let purpose = if item.assessment.level == Level::Waiting {
+                "To review and confirm it"
+            } else {
+                "To follow it"
+            };
+            (purpose, format!("machine reclaim --request {name}"))
+        }
         ("TalosAccessRequest", "Pending") => ("To approve it", format!("access approve {name}")),
         _ => return None,
     })

@@ -36,8 +36,8 @@ pub struct ClusterDigest {
     /// The state, if it does not depend on the machines.
     own: Option<Assessment>,
     is_managed: bool,
-    /// The versions of Talos and Kubernetes in its spec, if some machines run others.
-    wanted_versions: Option<[String; 2]>,
+    /// The versions of Talos and Kubernetes in its spec.
+    wanted_versions: [String; 2],
     has_external_backup: bool,
     /// The CA that ends first.
     first_end: Option<(Timestamp, String)>,
@@ -47,6 +47,21 @@ pub struct ClusterDigest {
     pub(super) power: Option<Assessment>,
     /// The flag of commands for its namespace.
     flag: String,
+}
+
+/// How the versions and the image of a machine compare with the specs. What says most comes first.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum SpecMatch {
+    /// It runs another version of Talos or Kubernetes.
+    OtherVersions,
+    /// It runs another image.
+    OtherImage,
+    /// Its TalosCluster was not read.
+    ClusterNotRead,
+    /// Its status lacks a version.
+    VersionsNotRead,
+    /// It runs what the specs have.
+    Same,
 }
 
 /// What other objects say about a cluster.
@@ -88,12 +103,10 @@ impl ClusterDigest {
         Self {
             own: own.or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
-            wanted_versions: find(VERSIONS_DIFFER).map(|_| {
-                [
-                    cluster.spec.talos_version.clone(),
-                    cluster.spec.kubernetes_version.clone(),
-                ]
-            }),
+            wanted_versions: [
+                cluster.spec.talos_version.clone(),
+                cluster.spec.kubernetes_version.clone(),
+            ],
             has_external_backup: external.is_some_and(|it| it == YES),
             first_end: ends.map(|(name, end)| (end.0, name.clone())).min(),
             differences: differences
@@ -117,11 +130,26 @@ impl ClusterDigest {
         }
     }
 
-    /// Whether a machine runs other versions or another image than the specs have.
-    pub(super) fn differs_from(&self, machine: &MachineDigest) -> bool {
-        let mut versions = self.wanted_versions.iter().flatten().zip(&machine.versions);
-        machine.has_other_image
-            || versions.any(|(wanted, runs)| runs.as_ref().is_some_and(|runs| runs != wanted))
+    /// Compares the versions and the image of a machine with the specs.
+    pub(super) fn compare(&self, machine: &MachineDigest) -> SpecMatch {
+        let mut versions = self.wanted_versions.iter().zip(&machine.versions);
+        if versions.any(|(wanted, runs)| runs.as_ref().is_some_and(|runs| runs != wanted)) {
+            SpecMatch::OtherVersions
+        } else if machine.has_other_image {
+            SpecMatch::OtherImage
+        } else if machine.versions.contains(&None) {
+            SpecMatch::VersionsNotRead
+        } else {
+            SpecMatch::Same
+        }
+    }
+
+    fn differs_from(&self, machine: &MachineDigest) -> bool {
+        machine.is_member
+            && matches!(
+                self.compare(machine),
+                SpecMatch::OtherVersions | SpecMatch::OtherImage
+            )
     }
 
     /// Returns the state of the cluster if it has a cause that no single machine shows.

@@ -4,13 +4,15 @@ use super::cluster::{ClusterDigest, Surroundings, assess_by_machines};
 use super::machine::MachineDigest;
 use super::{Activities, Agenda, Assessment, Item, Level};
 use crate::support::text::listed;
+use ichor_crds::conditions::UNMANAGED_NODES;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
 const CLUSTER: &str = "TalosCluster";
 const MACHINE: &str = "TalosMachine";
-const OPERATION: &str = "TalosOperation";
+pub(super) const OPERATION: &str = "TalosOperation";
 const BACKUP: &str = "TalosEtcdBackup";
+const RECLAIM: &str = "MachineReclaim";
 const PATCH: &str = "TalosConfigPatch";
 
 /// What is kept of an object.
@@ -22,6 +24,8 @@ pub enum Digest {
     Machine(MachineDigest),
     /// A TalosOperation.
     Operation(Item, Activities),
+    /// A MachineReclaim that has not ended, with its address.
+    Reclaim(Item, String),
     /// An object whose state depends on no other.
     Other(Item),
 }
@@ -43,8 +47,10 @@ pub struct Inventory {
     pub(super) others: BTreeMap<(&'static str, String), Item>,
     /// The addresses of Nodes without a TalosMachine, by cluster (record 0136).
     orphans: BTreeMap<String, Vec<String>>,
+    /// The addresses of the reclaims that have not ended, by their names.
+    reclaimed: BTreeMap<String, String>,
     /// The kinds that the user may not read.
-    forbidden: BTreeSet<&'static str>,
+    pub(super) forbidden: BTreeSet<&'static str>,
 }
 
 impl Inventory {
@@ -59,6 +65,7 @@ impl Inventory {
             activities: BTreeMap::new(),
             others: BTreeMap::new(),
             orphans: BTreeMap::new(),
+            reclaimed: BTreeMap::new(),
             forbidden: BTreeSet::new(),
         }
     }
@@ -85,7 +92,14 @@ impl Inventory {
                 }
                 self.others.insert((item.kind, name), item);
             }
-            Digest::Other(item) => drop(self.others.insert((item.kind, name), item)),
+            Digest::Reclaim(item, address) => {
+                self.reclaimed.insert(name.clone(), address);
+                self.others.insert((item.kind, name), item);
+            }
+            Digest::Other(item) => {
+                self.remove(item.kind, &name);
+                self.others.insert((item.kind, name), item);
+            }
         }
     }
 
@@ -103,6 +117,7 @@ impl Inventory {
                 }
             }
             OPERATION => drop(self.activities.remove(name)),
+            RECLAIM => drop(self.reclaimed.remove(name)),
             _ => {}
         }
         self.others.remove(&(kind, name.to_owned()));
@@ -241,10 +256,16 @@ impl Inventory {
             has_unfinished_operation: has(OPERATION, |level| level < Level::Working),
         };
         let mut all = cluster.advise(&around, now);
-        if let Some(orphans) = self.orphans.get(name).filter(|it| !it.is_empty()) {
+        // Nobody should adopt a machine that is about to be wiped. The condition names Nodes and no addresses, so all of it waits.
+        if has(RECLAIM, |level| level < Level::Working) {
+            all.retain(|advice| advice.reason != UNMANAGED_NODES);
+        }
+        let mut orphans = self.orphans.get(name).cloned().unwrap_or_default();
+        orphans.retain(|orphan| self.reclaimed.values().all(|address| address != orphan));
+        if !orphans.is_empty() {
             let text = format!(
                 "Nodes run without a TalosMachine: {}. Adopt or reclaim them",
-                listed(orphans)
+                listed(&orphans)
             );
             all.push(Assessment::new(Level::Waiting, "Orphans", text));
         }

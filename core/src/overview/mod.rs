@@ -18,7 +18,7 @@ mod tests;
 pub use activities::Activities;
 pub use agenda::{Agenda, Appointment};
 pub use brief::{Brief, briefs};
-pub use cluster::{ClusterDigest, ETCD_FULL, QUORUM_LOST};
+pub use cluster::{ClusterDigest, ETCD_FULL, QUORUM_LOST, SpecMatch};
 pub use controller::{LEADER_LEASE, controller, controller_not_known};
 pub use inventory::{Digest, Inventory};
 pub use machine::{MachineDigest, awaits_approval};

@@ -1,15 +1,18 @@
 //! The two facts that lists, `ichor status` and the page show of a machine or a cluster.
 
+use super::inventory::OPERATION;
 use super::machine::{AWAITS_APPROVAL, UNREACHABLE};
-use super::{Assessment, Inventory, Item, Level, SCHEDULED, spaced};
+use super::{Assessment, Inventory, Item, Level, SCHEDULED, SpecMatch, spaced};
 use ichor_crds::conditions::cluster::{ON_BATTERY, POWER_CUT};
 use ichor_crds::conditions::{
     LOCKED_OUT, VERSIONS_DIFFER, machine as reason, operation::STEP_FAILED,
 };
 use k8s_openapi::jiff::Timestamp;
+use std::fmt;
 
 const UP_TO_DATE: &str = "up to date";
 const NOT_KNOWN: &str = "not known";
+const VERSIONS_NOT_KNOWN: &str = "versions not known";
 const OTHER_VERSIONS: &str = "versions differ from the spec";
 
 /// How a machine or a cluster is, in a few words.
@@ -21,7 +24,30 @@ pub struct Standing {
     pub progress: String,
 }
 
+/// `healthy, up to date`
+impl fmt::Display for Standing {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        if self.health == self.progress {
+            formatter.write_str(&self.health)
+        } else {
+            write!(formatter, "{}, {}", self.health, self.progress)
+        }
+    }
+}
+
 impl Inventory {
+    /// Compares the versions and the image of a machine with the specs.
+    pub fn spec_match(&self, name: &str) -> SpecMatch {
+        let Some(machine) = self.machines.get(name) else {
+            return SpecMatch::VersionsNotRead;
+        };
+        match self.clusters.get(&machine.cluster) {
+            Some(cluster) => cluster.compare(machine),
+            None if machine.has_other_image => SpecMatch::OtherImage,
+            None => SpecMatch::ClusterNotRead,
+        }
+    }
+
     /// Returns the standing of a machine.
     pub fn machine_standing(&self, name: &str, now: Timestamp) -> Standing {
         let state = self.machine(name, now);
@@ -33,19 +59,20 @@ impl Inventory {
             Some(false) => "not healthy",
             None => NOT_KNOWN,
         };
-        let is_behind = state.level == Level::Working
-            && self.machines.get(name).is_some_and(|machine| {
-                self.clusters
-                    .get(&machine.cluster)
-                    .is_some_and(|cluster| cluster.differs_from(machine))
-            });
+        let progress = if state.level == Level::Working && state.reason != STEP_FAILED {
+            let words = match self.spec_match(name) {
+                SpecMatch::OtherVersions | SpecMatch::OtherImage => "differs from the spec",
+                SpecMatch::ClusterNotRead => "spec not known",
+                SpecMatch::VersionsNotRead => VERSIONS_NOT_KNOWN,
+                SpecMatch::Same => UP_TO_DATE,
+            };
+            words.to_owned()
+        } else {
+            progress(&state)
+        };
         Standing {
             health: health.to_owned(),
-            progress: if is_behind {
-                "differs from the spec".to_owned()
-            } else {
-                progress(&state)
-            },
+            progress,
         }
     }
 
@@ -92,7 +119,7 @@ impl Inventory {
         let operations = self
             .others
             .values()
-            .filter(|item| item.kind == "TalosOperation" && item.cluster == name);
+            .filter(|item| item.kind == OPERATION && item.cluster == name);
         let operations = operations.map(|item| (item.assessment.clone(), Some(item)));
         let members = self
             .members(name)
@@ -107,15 +134,29 @@ impl Inventory {
         let progress = match open.min_by_key(|(state, _)| (state.level, state.word == SCHEDULED)) {
             Some((_, Some(operation))) => of_operation(operation),
             Some((state, None)) => progress(&state),
-            None if machines.iter().any(|(machine, _)| machine.has_other_image) => {
-                OTHER_VERSIONS.to_owned()
-            }
-            None => cluster
-                .differences
-                .first()
-                .map_or_else(|| UP_TO_DATE.to_owned(), progress),
+            None => self.progress_at_rest(name, &cluster.differences),
         };
         Standing { health, progress }
+    }
+
+    /// Says whether a cluster is up to date, when no machine and no known operation has work left.
+    fn progress_at_rest(&self, name: &str, differences: &[Assessment]) -> String {
+        let worst = self
+            .members(name)
+            .map(|(member, _)| self.spec_match(member))
+            .min();
+        let words = match (worst, differences.first()) {
+            (Some(SpecMatch::OtherVersions | SpecMatch::OtherImage), _) => OTHER_VERSIONS,
+            (_, Some(difference)) => return progress(difference),
+            (Some(SpecMatch::ClusterNotRead | SpecMatch::VersionsNotRead) | None, None) => {
+                VERSIONS_NOT_KNOWN
+            }
+            (Some(SpecMatch::Same), None) if self.forbidden.contains(OPERATION) => {
+                "operations not known"
+            }
+            (Some(SpecMatch::Same), None) => UP_TO_DATE,
+        };
+        words.to_owned()
     }
 }
 
@@ -131,7 +172,7 @@ fn of_operation(item: &Item) -> String {
 fn progress(state: &Assessment) -> String {
     let words = match state.reason.as_str() {
         STEP_FAILED => "cordoned",
-        _ if state.level == Level::Working => UP_TO_DATE,
+
         _ if state.level == Level::PoweredOff => "waits for power",
         _ if state.word == SCHEDULED => "reboot scheduled",
         AWAITS_APPROVAL => "needs approval",
@@ -142,6 +183,7 @@ fn progress(state: &Assessment) -> String {
         reason::CHANGE_PENDING | reason::CLUSTER_LOCK_HELD | reason::CLUSTER_TRANSITIONING => {
             "waits for its turn"
         }
+        "Unknown" => "not checked yet",
         reason::NODE_DRIFTED => "drifted",
         VERSIONS_DIFFER => OTHER_VERSIONS,
         other => return spaced(other),

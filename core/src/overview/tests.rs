@@ -283,7 +283,7 @@ fn the_reason_is_not_all_that_a_status_says() {
 fn only_an_operation_explains_a_silent_machine() {
     let status = |phase: &str, entry: &str, boot: &str| {
         json!({"phase": phase, "machines": [{
-            "name": "a", "phase": entry, "step": "rebooting", "bootID": boot, "stoppedAt": EARLIER, "completedAt": EARLIER,
+            "name": "a", "phase": entry, "step": "rebooting", "bootID": boot, "stoppedAt": EARLIER, "completedAt": EARLIER, "acceptedAt": EARLIER,
         }]})
     };
     let mut failed = status("Paused", "InProgress", "boot-1");
@@ -513,19 +513,58 @@ fn set_condition(machine: &mut Value, kind: &str, status: &str, reason: &str) {
 
 #[test]
 fn only_a_machine_with_the_versions_of_the_spec_is_up_to_date() {
-    let mut mixed = cluster();
-    mixed["status"]["conditions"] =
-        json!(["Ready", "VersionsDiffer"].map(|kind| condition(kind, "True", kind, "")));
-    for (talos, kubernetes, want) in [
-        ("v1.14.0", "v1.37.0-slim", "up to date"),
-        ("v1.13.9", "v1.37.0", "differs from the spec"),
-        ("v1.14.0", "v1.36.1", "differs from the spec"),
+    let differs = ["differs from the spec", "versions differ from the spec"];
+    for (talos, kubernetes, unread, want) in [
+        ("v1.14.0", Some("v1.37.0-slim"), "", ["up to date"; 2]),
+        ("v1.13.9", Some("v1.37.0"), "", differs),
+        ("v1.14.0", Some("v1.36.1"), "", differs),
+        ("v1.13.9", None, "", differs),
+        ("v1.14.0", None, "", ["versions not known"; 2]),
+        (
+            "v1.14.0",
+            Some("v1.37.0"),
+            "TalosCluster",
+            ["spec not known", "not known"],
+        ),
+        (
+            "v1.14.0",
+            Some("v1.37.0"),
+            "TalosOperation",
+            ["up to date", "operations not known"],
+        ),
     ] {
         let mut one = machine("a", "Converged");
         one["status"]["talosVersion"] = json!(talos);
         one["status"]["kubernetesVersion"] = json!(kubernetes);
-        let all = inventory(mixed.clone(), &[one]);
-        assert_eq!(all.machine_standing("a", now()).progress, want);
+        let mut all = inventory(cluster(), &[one]);
+        all.remove(unread, "prod");
+        all.set_forbidden(unread, true);
+        let found = [
+            all.machine_standing("a", now()),
+            all.cluster_standing("prod", now()),
+        ];
+        assert_eq!(found.map(|standing| standing.progress), want);
+    }
+}
+
+#[test]
+fn an_orphan_with_an_open_reclaim_is_not_offered_for_adoption() {
+    let mut adopted = cluster();
+    set_condition(&mut adopted, "UnmanagedNodes", "True", "UnmanagedNodes");
+    let mut all = inventory(adopted, &[machine("a", "Converged")]);
+    all.set_orphans("prod", vec!["10.5.0.7".to_owned()]);
+    let open =
+        |address: &str| Digest::Reclaim(other("MachineReclaim", Waiting), address.to_owned());
+    for (reclaim, want) in [
+        (open("10.5.0.8"), &["Orphans", "MachineReclaim"][..]),
+        (open("10.5.0.7"), &["MachineReclaim"]),
+        (
+            Digest::Other(other("MachineReclaim", Inactive)),
+            &["UnmanagedNodes", "Orphans"],
+        ),
+    ] {
+        all.insert("x", reclaim);
+        assert_eq!(reasons(&all), want);
     }
 }
 

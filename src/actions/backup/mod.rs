@@ -22,6 +22,7 @@ use super::error::{ActionError, bounded};
 use super::follow::{Follower, Update};
 use super::object;
 use super::text::not_found;
+use crate::actions::find::if_cluster;
 use anyhow::{Context as _, Result, bail};
 use ichor_core::backup::{is_requested, prefix};
 use ichor_crds::conditions::{READY, SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER};
@@ -33,6 +34,11 @@ use serde_json::json;
 pub async fn find_backup(client: &Client, namespace: &str, name: &str) -> Result<TalosEtcdBackup> {
     let backups: Api<TalosEtcdBackup> = Api::namespaced(client.clone(), namespace);
     let found = bounded("reading the backup", backups.get_opt(name)).await?;
+    if found.is_none()
+        && let Some(advice) = if_cluster(client, namespace, name, "backup").await
+    {
+        bail!("TalosEtcdBackup {name} not found in namespace {namespace}. {advice}");
+    }
     found.with_context(|| not_found("TalosEtcdBackup", name, namespace))
 }
 

@@ -2,7 +2,7 @@
 
 use super::objects::Declared;
 use crate::actions::config::read_bundle;
-use crate::actions::error::bounded;
+use crate::actions::error::{ActionError, bounded};
 use crate::actions::git_folder::GitFolder;
 use crate::actions::rows::{Row, paragraph, row, visible};
 use crate::actions::{gitops, object};
@@ -87,6 +87,10 @@ pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
     let namespace = cluster.namespace().unwrap_or_default();
     let all = match Declared::list(client, &namespace, &cluster.name_any()).await {
         Ok(all) => all,
+        // A viewer may not read patches, and could not remove an override either.
+        Err(error) if error.downcast_ref().is_some_and(ActionError::is_forbidden) => {
+            return Vec::new();
+        }
         Err(error) => {
             return Vec::from_iter(
                 gitops::tool(&cluster.metadata)

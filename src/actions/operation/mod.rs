@@ -15,7 +15,9 @@ pub use access::as_administrator;
 pub use change::{CANCELLING, confirm, delete, deletion_warning, pause, resume, resume_now};
 pub use planned::planned_machines;
 pub use preview::{MachineUpgrade, Preview, preview};
-pub use progress::{about, headline, kind_title, machine_state, progress, stages, steps, title};
+pub use progress::{
+    about, headline, is_passed_over, kind_title, machine_state, progress, stages, steps, title,
+};
 pub use readings::{VOLUMES, in_time};
 pub use request::{ClusterRequest, NodeRequest, blocker, new_operation, new_restore, refusal};
-pub use state::{State, failure, message, unconfirmed_findings, word};
+pub use state::{State, failure, is_on_again, message, unconfirmed_findings, word};

@@ -29,6 +29,15 @@ pub fn headline(operation: &TalosOperation) -> String {
 pub fn progress(operation: &TalosOperation) -> String {
     let phase = phase(operation);
     let machines = operation.status.iter().flat_map(|status| &status.machines);
+    let not_asked = match machines
+        .clone()
+        .filter(|machine| is_passed_over(operation, machine))
+        .count()
+    {
+        0 => String::new(),
+        number => format!(", {number} not asked"),
+    };
+    let machines = machines.filter(|machine| !is_passed_over(operation, machine));
     let machines: Vec<_> = machines.map(|machine| machine.phase).collect();
     // While the cluster is shut down, its machines are done when they are back.
     let is_done = |machine: &&MachineOperationPhase| match **machine {
@@ -54,9 +63,9 @@ pub fn progress(operation: &TalosOperation) -> String {
                 stage
             }
         }
-        None if machines.is_empty() => String::new(),
-        None if phase == OperationPhase::ShutDown => format!("{count} powered on again"),
-        None if all.is_empty() => count,
+        None if machines.is_empty() && not_asked.is_empty() => String::new(),
+        None if phase == OperationPhase::ShutDown => format!("{count} powered on again{not_asked}"),
+        None if all.is_empty() => count + &not_asked,
         None => {
             let done = all
                 .iter()
@@ -69,6 +78,11 @@ pub fn progress(operation: &TalosOperation) -> String {
             )
         }
     }
+}
+
+/// Whether the operation is a shutdown that has not asked this machine.
+pub fn is_passed_over(operation: &TalosOperation, machine: &MachineOperationStatus) -> bool {
+    was_not_asked(machine) && Request::of(&operation.spec).is_shutdown()
 }
 
 /// ` in 16:02`, for a completed operation.
@@ -196,7 +210,14 @@ pub fn machine_state<'a>(
 ) -> &'a str {
     let is_shutdown = Request::of(&operation.spec).is_shutdown();
     match machine.phase {
-        MachineOperationPhase::Stopped if is_shutdown && was_not_asked(machine) => "not asked",
+        _ if is_passed_over(operation, machine) => "not asked",
+        // Without a response, nothing shows that the request has arrived.
+        MachineOperationPhase::Stopped if is_shutdown && machine.accepted_at.is_none() => {
+            "unreachable"
+        }
+        MachineOperationPhase::InProgress if is_shutdown && machine.accepted_at.is_none() => {
+            "asked"
+        }
         MachineOperationPhase::InProgress if is_shutdown => "stopping",
         MachineOperationPhase::Pending => "waiting",
         MachineOperationPhase::InProgress => machine
@@ -242,7 +263,7 @@ mod tests {
         let machines = |phases: &[&str]| {
             let machines = phases.iter().enumerate();
             let machines =
-                machines.map(|(name, phase)| json!({"name": name.to_string(), "phase": phase}));
+                machines.map(|(name, phase)| json!({"name": name.to_string(), "phase": phase, "bootID": "boot-1", "recordedAt": "2026-12-01T12:00:00Z"}));
             machines.collect::<Value>()
         };
         for (spec, status, want) in [
@@ -283,6 +304,11 @@ mod tests {
                 json!({"phase": "ShutDown", "machines": machines(&["Stopped", "Stopped"])}),
                 "shutdown   cluster prod   ShutDown   0 of 2 powered on again",
             ),
+            (
+                json!({"kind": "shutdown"}),
+                json!({"phase": "ShutDown", "machines": [machines(&["Stopped"])[0], {"name": "slow", "phase": "Completed"}]}),
+                "shutdown   cluster prod   ShutDown   0 of 1 powered on again, 1 not asked",
+            ),
         ] {
             assert_eq!(headline(&operation(&spec, &status)), want);
         }
@@ -299,14 +325,17 @@ mod tests {
     #[test]
     fn every_machine_has_a_line() {
         let status = json!({"phase": "InProgress", "machines": [
-            {"name": "a", "hostname": "cp-1", "phase": "Completed",
+            {"name": "a", "hostname": "cp-1", "phase": "Completed", "bootID": "boot-1", "recordedAt": "2026-12-01T12:00:00Z",
                 "startedAt": "2026-12-01T12:00:00Z", "completedAt": "2026-12-01T12:03:02Z"},
-            {"name": "b", "hostname": "worker-10", "phase": "InProgress", "step": "rebooting",
+            {"name": "b", "hostname": "worker-10", "phase": "InProgress", "step": "rebooting", "acceptedAt": "2026-12-01T12:03:02Z",
                 "startedAt": "2026-12-01T12:03:02Z", "message": "waiting for a new \u{1b}boot"},
             {"name": "4c4c4544", "phase": "Pending"},
             {"name": "c", "hostname": "worker-2", "phase": "Held", "message": "upgradeHold: replace disk first"},
             {"name": "d", "hostname": "worker-3", "phase": "Stopped",
                 "startedAt": "2026-12-01T12:00:00Z", "stoppedAt": "2026-12-01T12:00:21Z"},
+            {"name": "slow", "phase": "Completed", "recordedAt": "2026-12-01T12:00:00Z"},
+            {"name": "refusing", "phase": "InProgress", "bootID": "boot-1", "recordedAt": "2026-12-01T12:00:00Z"},
+            {"name": "silent", "phase": "Stopped", "bootID": "boot-1", "recordedAt": "2026-12-01T12:00:00Z"},
         ]});
         let operation = operation(&json!({"kind": "shutdown"}), &status);
         let now = "2026-12-01T12:03:43Z".parse().expect("a time");
@@ -320,6 +349,9 @@ mod tests {
             "4c4c4544    waiting",
             "worker-2    held                upgradeHold: replace disk first",
             "worker-3    not asked   0:21",
+            "slow        not asked",
+            "refusing    asked",
+            "silent      unreachable",
         ];
         assert_eq!(lines, want);
     }

@@ -220,6 +220,24 @@ pub async fn refusal(
                     unfinished(other)
                 )
             }
+            Request::Node(
+                _,
+                NodeOperation {
+                    unreachable: Some(true),
+                    ..
+                },
+            )
+            | Request::ReplaceControlPlane(ReplaceControlPlane {
+                unreachable: Some(true),
+                ..
+            }) => {
+                let cancel = format!("operation cancel {}", other.name_any());
+                let cancel = ichor_command(&cancel, &other.namespace().unwrap_or_default());
+                format!(
+                    "{}\nIf it waits for the machine that is gone, cancel it first: {cancel}",
+                    unfinished(other)
+                )
+            }
             _ => unfinished(other),
         }))
 }

@@ -4,8 +4,7 @@ use crate::actions::conditions::{find, if_true};
 use crate::actions::{operation, reclaim};
 use ichor_core::operations::preflight::unconfirmed_claims;
 use ichor_core::overview::{
-    Activities, Agenda, Assessment, ClusterDigest, Digest, Inventory, Item, Level, MachineDigest,
-    SCHEDULED, controller_not_known,
+    Activities, Agenda, Assessment, ClusterDigest, Digest, Item, Level, MachineDigest, SCHEDULED,
 };
 use ichor_core::{InPart, cluster::access};
 use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF};
@@ -109,14 +108,19 @@ impl Assessed for MachineReclaim {
     const KIND: &'static str = "MachineReclaim";
 
     fn digest(&self, _: Timestamp) -> Digest {
-        let mut assessment = assess_reclaim(self);
-        // An ended request cannot be continued, and is kept only as a record.
-        if matches!(reclaim::next(self), reclaim::Next::End(_)) {
-            assessment.level = Level::Inactive;
-        }
         let cluster = self.spec.cluster_ref.as_ref().map_or("", |it| &it.name);
         let subject = format!("Reset of {}", self.spec.address);
-        Digest::Other(item(self, cluster, subject, assessment))
+        let mut item = item(self, cluster, subject, assess_reclaim(self));
+        match reclaim::next(self) {
+            reclaim::Next::Wait | reclaim::Next::Ask => {
+                Digest::Reclaim(item, self.spec.address.clone())
+            }
+            // An ended request cannot be continued, and is kept only as a record.
+            reclaim::Next::End(_) => {
+                item.assessment.level = Level::Inactive;
+                Digest::Other(item)
+            }
+        }
     }
 }
 
@@ -158,11 +162,16 @@ fn item<K: Assessed>(object: &K, cluster: &str, subject: String, assessment: Ass
     }
 }
 
-/// Says how a machine is, if neither the operations nor the controller were read.
-pub fn assess_alone(machine: &TalosMachine) -> Assessment {
-    let mut inventory = Inventory::new(controller_not_known("it was not read"));
-    inventory.insert("", Digest::Machine(MachineDigest::of(machine)));
-    inventory.machine("", Timestamp::MAX)
+/// Returns an inventory that has only this machine.
+#[cfg(test)]
+pub fn alone(machine: &TalosMachine) -> ichor_core::overview::Inventory {
+    let mut inventory =
+        ichor_core::overview::Inventory::new(Assessment::new(Level::Working, "Running", ""));
+    inventory.insert(
+        &machine.name_any(),
+        Digest::Machine(MachineDigest::of(machine)),
+    );
+    inventory
 }
 
 /// Says how an operation is.
@@ -183,6 +192,11 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
             Assessment::new(Level::InProgress, "Waiting", message)
         }
         State::Working => Assessment::new(Level::InProgress, &name, message),
+        State::ShutDown if operation::is_on_again(object) => {
+            let mut running = Assessment::new(Level::Waiting, &name, message);
+            running.purpose = Some("No machine is off. To end the operation");
+            running
+        }
         State::ShutDown | State::Paused => Assessment::new(Level::Waiting, &name, message),
         State::Failed(why) => Assessment::new(Level::Broken, "Failed", why),
         State::Unconfirmed => {
@@ -247,8 +261,14 @@ pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
     let waits = if_true(&status.conditions, WAITING).filter(|_| level == Level::InProgress);
     let message = status.result.as_deref().or(reclaim::objection(request));
     let message = message.or(waits.map(|it| it.message.as_str()));
+    let message = match message {
+        None if level == Level::Waiting => {
+            "the machine is inspected, and nothing is wiped until somebody confirms the reclaim with its UUID"
+        }
+        stored => stored.unwrap_or_default(),
+    };
     let phase = format!("{:?}", status.phase);
-    let assessment = Assessment::new(level, &phase, message.unwrap_or_default());
+    let assessment = Assessment::new(level, &phase, message);
     if level == Level::Working {
         return assessment.called("Done");
     }

@@ -3,6 +3,7 @@
 use super::Assessed;
 use crate::actions::discovery;
 use crate::actions::error::{ActionError, bounded};
+use crate::actions::find::named;
 use crate::actions::object::{Namespaced, of_cluster};
 use crate::actions::text::ichor_command;
 use crate::runtime::clock;
@@ -68,6 +69,9 @@ pub async fn of_machine(client: &Client, machine: &TalosMachine) -> Result<Inven
     let mut reader = Reader::new(client, &namespace).await;
     if let Some(cluster) = &machine.spec.cluster_ref {
         reader
+            .add::<TalosCluster>(&named(&cluster.name), |_| {})
+            .await?;
+        reader
             .add::<TalosOperation>(&of_cluster(&cluster.name), |_| {})
             .await?;
     }
@@ -109,6 +113,11 @@ pub async fn of_kind<K: Assessed + Namespaced>(
             .add::<TalosMachine>(&ListParams::default(), |_| {})
             .await?;
     }
+    if K::KIND == TalosMachine::KIND {
+        reader
+            .add::<TalosCluster>(&ListParams::default(), |_| {})
+            .await?;
+    }
     if [TalosCluster::KIND, TalosMachine::KIND].contains(&K::KIND) {
         reader
             .add::<TalosOperation>(&ListParams::default(), |_| {})
@@ -147,7 +156,7 @@ pub async fn of_namespace(client: &Client, namespace: &str) -> Result<Inventory,
     let events: Api<Event> = Api::namespaced(client.clone(), namespace);
     let findings = ListParams::default().fields("involvedObject.kind=TalosCluster");
     let events = match bounded("reading the Events", events.list(&findings)).await {
-        Err(error) if is_forbidden(&error) => Vec::new(),
+        Err(error) if error.is_forbidden() => Vec::new(),
         listed => listed?.items,
     };
     for cluster in clusters {
@@ -216,7 +225,7 @@ impl<'a> Reader<'a> {
         let mut page = selector.clone().limit(PAGE);
         loop {
             let listed = match bounded("reading the objects", objects.list(&page)).await {
-                Err(error) if is_forbidden(&error) => {
+                Err(error) if error.is_forbidden() => {
                     self.inventory.set_forbidden(K::KIND, true);
                     return Ok(());
                 }
@@ -232,9 +241,4 @@ impl<'a> Reader<'a> {
             }
         }
     }
-}
-
-/// Whether a role lacks the right to read a kind. A refused `--as` is an error of the command.
-fn is_forbidden(error: &ActionError) -> bool {
-    matches!(error, ActionError::Kube(kube::Error::Api(status)) if status.code == 403 && !status.message.contains("cannot impersonate"))
 }

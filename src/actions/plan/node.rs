@@ -2,22 +2,33 @@
 
 use super::{Plan, Question};
 use crate::actions::operation::NodeRequest;
-use crate::actions::overview::assess_alone;
 use crate::actions::view::machine_view;
+use crate::runtime::clock;
 use ichor_core::node::disks::MAY_BE_READ;
+use ichor_core::operations::REMOVE_IF_GONE;
+use ichor_core::overview::Inventory;
 use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
 
 impl Plan {
-    /// Describes the operation that was built from the request.
+    /// Describes the operation that was built from the request. The inventory must have the machine.
     pub fn node(
         machine: &TalosMachine,
+        inventory: &Inventory,
         request: &NodeRequest<'_>,
         operation: TalosOperation,
     ) -> Self {
+        let now = clock::now();
+        let mut texts = about(request);
+        let may_be_gone = inventory.is_healthy(request.machine, now) != Some(true);
+        if request.kind == OperationKind::Remove && !request.unreachable && may_be_gone {
+            texts.push(format!(
+                "This removal waits until the machine responds. {REMOVE_IF_GONE}."
+            ));
+        }
         Self {
             operation,
-            rows: machine_view(machine, &assess_alone(machine)).rows,
-            texts: about(request),
+            rows: machine_view(machine, inventory, now).rows,
+            texts,
             stages: Vec::new(),
             questions: questions(request),
         }
@@ -125,6 +136,10 @@ mod tests {
         let machine = serde_json::from_value(machine).expect("a machine");
         for (request, words) in [
             (
+                request(OperationKind::Remove, false, false),
+                "remove the machine with --unreachable",
+            ),
+            (
                 request(OperationKind::Reboot, false, false),
                 "and waits until it is back",
             ),
@@ -157,7 +172,12 @@ mod tests {
                 "even if etcd loses its quorum",
             ),
         ] {
-            let plan = Plan::node(&machine, &request, request.build("ichor-system"));
+            let plan = Plan::node(
+                &machine,
+                &crate::actions::overview::alone(&machine),
+                &request,
+                request.build("ichor-system"),
+            );
             let text = format!("{:?}", (plan.rows, plan.texts));
             assert!(text.contains("worker, cluster prod"), "{text}");
             assert!(text.contains(words), "{words}: {text}");

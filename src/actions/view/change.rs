@@ -4,9 +4,10 @@ use super::{View, machine_view};
 use crate::actions::conditions::find;
 use crate::actions::error::bounded;
 use crate::actions::rows::{Row, paragraph, row};
+use crate::runtime::clock;
 use ichor_core::machines::ONLY_WATCHED;
 use ichor_core::machines::change::ChangeState;
-use ichor_core::overview::{Assessment, minute};
+use ichor_core::overview::{Inventory, minute};
 use ichor_crds::conditions::READY;
 use ichor_crds::conditions::machine::{APPLIED, DRIFT_CORRECTED};
 use ichor_crds::{TalosMachine, text};
@@ -25,7 +26,7 @@ const TEXT_MAX: usize = 1024;
 pub async fn machine_view_with_change(
     client: &Client,
     machine: &TalosMachine,
-    assessment: &Assessment,
+    inventory: &Inventory,
 ) -> View {
     let about = format!("involvedObject.uid={}", machine.uid().unwrap_or_default());
     let about = ListParams::default().fields(&about).limit(EVENTS_MAX);
@@ -37,7 +38,7 @@ pub async fn machine_view_with_change(
     let status = machine.status.as_ref();
     let ready = status.and_then(|status| find(&status.conditions, READY));
     let ready = ready.map_or("", |ready| ready.message.as_str());
-    let mut view = machine_view(machine, assessment);
+    let mut view = machine_view(machine, inventory, clock::now());
     let applied = status.and_then(|it| it.applied_at.as_ref());
     // After a failure, the last Event may be about an earlier, harmless change.
     if ChangeState::of(machine).failure().is_none() {

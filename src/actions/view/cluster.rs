@@ -75,7 +75,10 @@ pub fn cluster_view(
     rows.extend(super::authorities::expiry(&status.ca_expiry));
     rows.extend(super::authorities::rotated(cluster));
     let assessment = inventory.cluster(&cluster.name_any(), now);
-    rows.extend(state_rows(&assessment));
+    rows.extend(state_rows(
+        &assessment,
+        &inventory.cluster_standing(&cluster.name_any(), now),
+    ));
     rows.extend(other_conditions(&status.conditions));
     let failed = machines
         .iter()
@@ -361,7 +364,7 @@ mod tests {
             "  versions    Talos v1.14.0 (spec), Kubernetes v1.37.0 (spec)",
             "  secrets     Secret prod-bundle-x7k2p9qd, cluster ID R59LxzvB1go+qenA5oxGZUHE3SYNo9mrLbaHfND3EkI=",
             "  machines    1 control plane, 2 workers, 1 waiting for approval",
-            "  state       in progress",
+            "  state       not known, not checked yet",
             "  ready       no: 0 of 3 machines healthy. Health not known: a, b, c",
             r"  warning     etcd did not \u{1b}start",
             "",

@@ -11,18 +11,24 @@ use ichor_core::config::image::Schematic;
 use ichor_core::machines::change::{ChangeState, Failure};
 use ichor_core::machines::is_locked_out;
 use ichor_core::operations::steps::IF_IT_HANGS;
-use ichor_core::overview::{Assessment, Level};
+use ichor_core::overview::{Inventory, Level, SpecMatch};
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{HEALTHY, VERSIONS_DIFFER, machine as reasons};
 use ichor_crds::{Approval, BootImage, MachineRole, TalosMachine};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
-/// Creates the view of a machine in this state.
-pub fn machine_view(machine: &TalosMachine, assessment: &Assessment) -> View {
+/// Creates the view of a machine that is in the inventory.
+pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestamp) -> View {
+    let name = machine.name_any();
+    let assessment = &inventory.machine(&name, now);
     let conditions = machine.status.as_ref().map_or(&[][..], |it| &it.conditions);
     let mut rows = machine_rows(machine);
     rows.extend(disks(machine));
-    rows.extend(state_rows(assessment));
+    rows.extend(state_rows(
+        assessment,
+        &inventory.machine_standing(&name, now),
+    ));
     rows.extend(health_row(conditions, assessment));
     rows.extend(other_conditions(conditions));
     let next = match assessment.level {
@@ -32,7 +38,7 @@ pub fn machine_view(machine: &TalosMachine, assessment: &Assessment) -> View {
             "To see why the operation has failed, and how to go on: {}",
             ichor_command("operation list", &machine.namespace().unwrap_or_default())
         ),
-        _ => next(machine, State::of(conditions)),
+        _ => next(machine, State::of(conditions), inventory.spec_match(&name)),
     };
     View { rows, next }
 }
@@ -162,7 +168,7 @@ fn image(runs: &BootImage, is_outdated: bool) -> Vec<rows::Row> {
         .collect()
 }
 
-fn next(machine: &TalosMachine, state: State<'_>) -> String {
+fn next(machine: &TalosMachine, state: State<'_>, spec_match: SpecMatch) -> String {
     let namespace = machine.namespace().unwrap_or_default();
     let label = visible(&machine_words(machine));
     let command = |arguments: &str| ichor_command(arguments, &namespace);
@@ -182,17 +188,7 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
         ),
         _ if is_locked_out(machine) => "Follow the message. If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md).".to_owned(),
         State::Unknown => unreported(&namespace),
-        State::Ready if has_other_image(machine) => {
-            let version = status.and_then(|it| it.talos_version.as_deref());
-            let version = visible(version.unwrap_or("VERSION"));
-            format!(
-                "To see what an upgrade would install: {}",
-                command(&format!(
-                    "upgrade talos {version} --cluster {cluster} --dry-run"
-                ))
-            )
-        }
-        State::Ready => "Nothing to do. The machine is protected from reclaims.".to_owned(),
+        State::Ready => next_when_ready(machine, cluster, spec_match),
         State::Trying(reasons::CLUSTER_TRANSITIONING) if awaits_acceptance => "Revert or correct the change that has failed.".to_owned(),
         _ if matches!(ChangeState::of(machine), ChangeState::Failed(Failure::Unhealthy | Failure::Lost)) => {
             "Its last change has failed. Revert or correct it. If the machine is unreachable, look at its console.".to_owned()
@@ -241,10 +237,44 @@ fn next(machine: &TalosMachine, state: State<'_>) -> String {
     }
 }
 
+fn next_when_ready(machine: &TalosMachine, cluster: &str, spec_match: SpecMatch) -> String {
+    let command =
+        |arguments: String| ichor_command(&arguments, &machine.namespace().unwrap_or_default());
+    match spec_match {
+        SpecMatch::OtherVersions => format!(
+            "It runs another version than its TalosCluster has. Upgrade it, or correct the spec. To see the difference: {}",
+            command(format!("cluster show {cluster}"))
+        ),
+        SpecMatch::OtherImage => {
+            let version = machine
+                .status
+                .as_ref()
+                .and_then(|status| status.talos_version.as_deref());
+            let version = visible(version.unwrap_or("VERSION"));
+            format!(
+                "To see what an upgrade would install: {}",
+                command(format!(
+                    "upgrade talos {version} --cluster {cluster} --dry-run"
+                ))
+            )
+        }
+        SpecMatch::ClusterNotRead => format!(
+            "TalosCluster {cluster} cannot be read, so it is not known whether the machine needs an upgrade. To see why: {}",
+            command(format!("cluster show {cluster}"))
+        ),
+        SpecMatch::VersionsNotRead => {
+            let text = "Its version of Talos or Kubernetes is not known, so it may need an upgrade. Ichor reads the version of Kubernetes from the tag of the kubelet image in its configuration.";
+            text.to_owned()
+        }
+        SpecMatch::Same => "Nothing to do. The machine is protected from reclaims.".to_owned(),
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ichor_crds::LocalReference;
+    use crate::actions::overview::{Assessed as _, alone};
+    use ichor_crds::{LocalReference, TalosOperation};
     use serde_json::{Value, json};
 
     fn machine(approval: &str, status: &Value) -> TalosMachine {
@@ -259,7 +289,7 @@ mod tests {
     }
 
     fn view(machine: &TalosMachine) -> View {
-        machine_view(machine, &crate::actions::overview::assess_alone(machine))
+        machine_view(machine, &alone(machine), Timestamp::MAX)
     }
 
     #[test]
@@ -275,7 +305,7 @@ mod tests {
             "  address     10.5.0.7",
             "  approval    waiting",
             "  disks       /dev/sda (1.9 TB, PM1643a), /dev/sdb",
-            "  state       waiting for manual action",
+            "  state       unconfigured, needs approval",
             "  ready       no",
             "",
             "  next        Open the console of the machine to compare its fingerprint, and approve the",
@@ -322,8 +352,16 @@ mod tests {
 
     #[test]
     fn a_cordoned_machine_leads_to_its_failed_operation() {
-        let cordoned = Assessment::new(Level::Working, STEP_FAILED, "");
-        let next = machine_view(&machine("Approved", &json!({})), &cordoned).next;
+        let ready = json!({"type": "Ready", "status": "True", "reason": "x", "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z"});
+        let cordoned = machine("Approved", &json!({"conditions": [ready]}));
+        let failed = json!({
+            "metadata": {"name": "x"}, "spec": {"clusterRef": {"name": "prod"}, "kind": "reboot"},
+            "status": {"phase": "Paused", "failureReason": "why", "machines": [{"name": cordoned.name_any(), "phase": "InProgress", "cordoned": true}]},
+        });
+        let failed: TalosOperation = serde_json::from_value(failed).expect("an operation");
+        let mut inventory = alone(&cordoned);
+        inventory.insert("x", failed.digest(Timestamp::MAX));
+        let next = machine_view(&cordoned, &inventory, Timestamp::MAX).next;
         assert!(next.ends_with("ichor operation list"), "{next}");
     }
 
@@ -342,7 +380,7 @@ mod tests {
             (
                 "Approved",
                 json!([condition("Ready", "True", "x")]),
-                "Nothing to do",
+                "TalosCluster prod cannot be read",
             ),
             (
                 "Approved",

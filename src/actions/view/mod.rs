@@ -18,9 +18,9 @@ pub use operation::operation_view;
 pub use vitals::vitals_view;
 
 use super::conditions::{find, if_true};
-use super::rows::{Row, paragraph, row};
+use super::rows::{Row, paragraph, row, visible};
 use super::text::{ichor_command, requester};
-use ichor_core::overview::{Assessment, Level};
+use ichor_core::overview::{Assessment, Level, Standing};
 use ichor_crds::REQUESTED_BY;
 use ichor_crds::conditions::{
     CHANGE_ASSESSED, CHANGE_FAILED, CILIUM, FAILED_PATCHES, HEALTHY, LOCKED_OUT, MAINS_POWER,
@@ -93,7 +93,7 @@ impl<'a> State<'a> {
 }
 
 /// Returns the rows that say how an object is.
-fn state_rows(assessment: &Assessment) -> [Row; 2] {
+fn state_rows(assessment: &Assessment, standing: &Standing) -> [Row; 2] {
     let answer = match assessment.level {
         Level::Working => "yes",
         Level::NotKnown => "unknown",
@@ -101,7 +101,7 @@ fn state_rows(assessment: &Assessment) -> [Row; 2] {
     };
     let ready = format!("{answer}: {}", assessment.message);
     [
-        row("state", assessment.in_words()),
+        row("state", visible(&standing.to_string())),
         paragraph("ready", ready.trim_end_matches(": ")),
     ]
 }

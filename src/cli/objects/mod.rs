@@ -229,7 +229,7 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     let name = machine.name_any();
     let inventory = overview::of_machine(&client, &machine).await?;
     let assessment = inventory.machine(&name, clock::now());
-    let mut view = machine_view_with_change(&client, &machine, &assessment).await;
+    let mut view = machine_view_with_change(&client, &machine, &inventory).await;
     view.rows.extend(last_operations(&client, &machine).await);
     if !machine.is_approved() || assessment.level == Level::PoweredOff {
         return describe(&view, &inventory.controller);

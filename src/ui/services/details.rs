@@ -46,12 +46,8 @@ pub async fn read(
         let found = find_machine(client, namespace, None, &fields::machine(&object.name)?)
             .await
             .map_err(failed)?;
-        let name = found.name_any();
         let inventory = overview::of_machine(client, &found).await;
-        let view = machine_view(
-            &found,
-            &inventory.map_err(failed)?.machine(&name, clock::now()),
-        );
+        let view = machine_view(&found, &inventory.map_err(failed)?, clock::now());
         return Ok(machine(&found, view, common(client, &found).await));
     }
     let name = fields::name("name", &object.name)?;

@@ -6,6 +6,7 @@ use crate::actions::backup::find_backup;
 use crate::actions::cluster::find_cluster;
 use crate::actions::find::{find_machine, find_operation, machines_of};
 use crate::actions::operation::{self, ClusterRequest, NodeRequest, State};
+use crate::actions::overview;
 use crate::actions::plan::{self, Plan, Question};
 use crate::actions::rows::visible;
 use crate::actions::{creation, object};
@@ -218,7 +219,10 @@ async fn of_machine(
     } else {
         node.build(namespace)
     };
-    Ok(Plan::node(&machine, &node, operation))
+    let inventory = overview::of_machine(client, &machine)
+        .await
+        .map_err(failed)?;
+    Ok(Plan::node(&machine, &inventory, &node, operation))
 }
 
 async fn of_cluster(

@@ -104,6 +104,14 @@ impl Kubectl {
         Ok(Self::new(&crate::paths::kubernetes()?, kubeconfig))
     }
 
+    /// Lets a command act as this user. Its process ends when it is dropped.
+    pub(crate) fn prepare<'a>(&self, command: &'a mut Command) -> &'a mut Command {
+        command
+            .env("KUBECONFIG", &self.kubeconfig)
+            .env("KUBECACHEDIR", self.kubeconfig.with_extension("cache"))
+            .kill_on_drop(true)
+    }
+
     /// Returns the path of its kubeconfig.
     pub fn kubeconfig(&self) -> &Path {
         &self.kubeconfig
@@ -260,14 +268,12 @@ impl Kubectl {
         args: &[&str],
         input: &str,
     ) -> Result<CommandOutput> {
-        let mut child = command
+        let mut child = self
+            .prepare(&mut command)
             .args(args)
-            .env("KUBECONFIG", &self.kubeconfig)
-            .env("KUBECACHEDIR", self.kubeconfig.with_extension("cache"))
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .stderr(Stdio::piped())
-            .kill_on_drop(true)
             .spawn()
             .with_context(|| format!("start {command:?}"))?;
         let mut stdin = child.stdin.take().context("no standard input")?;

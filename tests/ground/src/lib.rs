@@ -32,6 +32,7 @@ pub mod scheduler;
 pub mod sentinels;
 pub mod service;
 mod shared;
+pub mod terminal;
 pub mod wait;
 pub mod world;
 

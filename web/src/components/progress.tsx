@@ -26,16 +26,16 @@ export function newestFirst(operations: Operation[]): Operation[] {
 export function stepOf(machine: OperationMachine, operation: Operation): [Tone, string] {
   if (machine.failed && operation.failureReason) return ["failed", "Failed"];
   if (machine.phase === "InProgress") return [operation.failureReason ? "waiting" : "working", words(machine.stepTitle || "Started")];
-  if (machine.phase === "Stopped" && operation.kind === "shutdown") return ["waiting", words(machine.stepTitle)];
+  if (machine.notAsked || (machine.phase === "Stopped" && operation.kind === "shutdown")) return ["waiting", words(machine.stepTitle)];
   if (machine.phase === "Held") return ["inactive", "Held"];
   return machine.phase === "Pending" ? ["inactive", "Queued"] : ["good", "Done"];
 }
 
 export function Done({ operation }: { operation: Operation }): ReactNode {
-  const all = operation.machines.length;
-  const done = operation.machines.filter(
-    (it) => it.phase === "Completed" || (it.phase === "Stopped" && operation.phase !== "ShutDown"),
-  ).length;
+  const asked = operation.machines.filter((machine) => !machine.notAsked);
+  const all = asked.length;
+  const notAsked = operation.machines.length - all;
+  const done = asked.filter((it) => it.phase === "Completed" || (it.phase === "Stopped" && operation.phase !== "ShutDown")).length;
   const { stages } = operation;
   const stagesDone = stages.filter((it) => it.phase === "Completed").length;
   const isInStage = stages.some((it) => it.phase === "InProgress");
@@ -48,6 +48,7 @@ export function Done({ operation }: { operation: Operation }): ReactNode {
         <Text size="xs" c="dimmed" style={{ whiteSpace: "nowrap" }}>
           {stages.length > 0 ? `${stagesDone} of ${stages.length} stages` : `${done} of ${all}`}
           {operation.phase === "ShutDown" && " powered on again"}
+          {notAsked > 0 && `, ${notAsked} not asked`}
         </Text>
       </Group>
     )

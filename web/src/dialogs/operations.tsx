@@ -195,7 +195,7 @@ function NodeAction({ machine, kind, verb }: { machine: Machine; kind: string; v
       )}
       {["reboot", "powerOff"].includes(kind) && <Checkbox label={DRAIN} {...form.flag("noDrain")} />}
       {["remove", "replaceControlPlane"].includes(kind) && (
-        <Checkbox label="The machine is gone: do not wipe it" {...form.flag("unreachable")} />
+        <Checkbox label="The machine is gone: do not wipe it (--unreachable)" {...form.flag("unreachable")} />
       )}
       {["reset", "remove"].includes(kind) && (
         <Checkbox label="Force: continue even if etcd loses its quorum or its last control plane" {...form.flag("force")} />

@@ -21,6 +21,7 @@ use crate::machines::joining::installation::show_failure;
 use crate::machines::power;
 use crate::machines::rules::pending;
 use crate::node::address::record_address;
+use crate::node::membership::condition_of;
 use crate::node::membership::{MAINTENANCE, ready};
 use crate::support::status::set_progress;
 use crate::support::text::field;
@@ -185,7 +186,11 @@ fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
                 .status
                 .as_ref()
                 .and_then(|it| it.image_record.clone());
-            other_image(&updated, cluster)
+            if is_image_declared(facts, cluster) {
+                other_image(&updated, cluster)
+            } else {
+                None
+            }
         }
         (Reading::Maintenance(_), _) => None,
         _ => return,
@@ -194,6 +199,20 @@ fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
         .as_deref()
         .map(|text| (true, cluster_reason::VERSIONS_DIFFER, text));
     set_condition(status, facts, VERSIONS_DIFFER, value);
+}
+
+/// Whether a spec or a patch names an image for the machine. Otherwise, the image in its configuration is only left over.
+fn is_image_declared(facts: &Facts, cluster: &TalosCluster) -> bool {
+    if !configures_machines(cluster)
+        || image::Source::of(&facts.machine.spec, &cluster.spec) != Ok(None)
+    {
+        return true;
+    }
+    match facts.upkeep.as_ref().and_then(Upkeep::update) {
+        Some(update) => update.has_patched_image,
+        // The patches were not rendered, so the last result stands.
+        None => condition_of(&facts.machine, VERSIONS_DIFFER).is_some(),
+    }
 }
 
 fn other_image(machine: &TalosMachine, cluster: &TalosCluster) -> Option<String> {

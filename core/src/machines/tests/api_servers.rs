@@ -48,8 +48,8 @@ fn a_control_plane_is_ready_only_while_what_has_answered_still_does() {
         (answered(), refused(), up(), reason::NOT_RUNNING, "10.5.0.7:6443 does not respond: the connection was refused"),
         (answered(), up(), refused(), reason::UNHEALTHY, "endpoint https://10.5.0.1:6443 does not respond"),
         (never(), starting(), refused(), reason::NOT_RUNNING, "is not ready"),
-        (never(), up(), refused(), reason::CONVERGED, "no answer there: the endpoint"),
-        (never(), refused(), refused(), reason::CONVERGED, "no answer there: the API server at 10.5.0.7:6443 and the endpoint"),
+        (never(), up(), refused(), reason::CONVERGED, "no response there: the endpoint"),
+        (never(), refused(), refused(), reason::CONVERGED, "no response there: the API server at 10.5.0.7:6443 and the endpoint"),
     ] {
         let mut facts = member(machine.clone(), "", "");
         ask(&mut facts, own.clone(), endpoint.clone());

@@ -1,6 +1,6 @@
 //! Tests which installer image a new machine gets, and when that of a machine that runs differs from the specs.
 
-use super::upkeep::{joined, spec};
+use super::upkeep::{joined, member, spec, upkeep};
 use super::*;
 use ichor_crds::conditions::VERSIONS_DIFFER;
 
@@ -131,5 +131,39 @@ fn a_limited_role_is_not_signed_while_a_machine_ignores_roles() {
         facts.machine.status = Some(reported(&facts).status);
         let blocked = crate::cluster::access::ignored_role(role, [&facts.machine].into_iter());
         assert_eq!(blocked.is_some(), is_blocked, "{features} {version} {role}");
+    }
+}
+
+#[test]
+fn the_image_of_a_patch_is_reported_only_while_a_patch_has_it() {
+    let image = format!("f.example/metal-installer/{}:v1.13.4", "a".repeat(64));
+    let patch = format!("machine: {{install: {{image: '{image}'}}}}");
+    let commented = format!("# {patch}\nmachine: {{}}");
+    let mut machine = joined("worker");
+    for (wanted, want) in [
+        (patch.as_str(), true),
+        ("", false),
+        (&patch, true),
+        (&commented, false),
+    ] {
+        for is_compared in [true, false] {
+            let mut facts = member(machine.clone(), &patch, wanted);
+            spec(&mut facts).install_image = None;
+            if !is_compared {
+                upkeep(&mut facts).comparison = Comparison::Unchanged;
+            }
+            let seen = running(&mut facts);
+            seen.talos_version = Some("v1.13.4".to_owned());
+            seen.configuration.get_or_insert_default().install.image = Some(image.clone());
+            seen.image =
+                serde_json::from_value(json!({"schematic": "b".repeat(64)})).expect("an image");
+            let status = reported(&facts).status;
+            let differs = status
+                .conditions
+                .iter()
+                .any(|one| one.type_ == VERSIONS_DIFFER);
+            assert_eq!(differs, want, "{wanted} {is_compared}");
+            machine.status = Some(status);
+        }
     }
 }

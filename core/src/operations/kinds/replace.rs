@@ -83,7 +83,8 @@ impl Planner for Stage<'_> {
         let has_joined = joined.is_some();
         (self.joins && !has_joined && !is_running(old)).then(|| {
             format!(
-                "the old machine is not running, and etcd admits no member while one is down. If it is gone, replace it with --unreachable. If it \
+                "the old machine is not running, and etcd admits no member while one is down. If it is gone, power it off, cancel any operation that waits for it, \
+                 and replace it with --unreachable, which wipes nothing. If it \
                  still responds: ichor machine remove {name}{flag}. Then the new one joins by itself"
             )
         })

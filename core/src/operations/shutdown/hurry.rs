@@ -201,7 +201,9 @@ pub fn hurry<F>(
 /// Returns the last status if the shutdown must send nothing more.
 fn end<F>(facts: &OperationFacts, deadline: Deadline, survey: &Survey<F>) -> Option<Draft> {
     if let Some(other) = &facts.superseded_by {
-        let result = format!("{other} has shut down this cluster, so this operation has ended");
+        let result = format!(
+            "{other} has already asked the machines to shut down, so this operation has ended"
+        );
         return Some(facts.draft().completed(&result));
     }
     if follows_ups(facts) && survey.need == Need::Nothing {

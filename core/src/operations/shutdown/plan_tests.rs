@@ -594,3 +594,58 @@ fn a_deleted_shutdown_asks_no_more_machines() {
     snapshot.operation.metadata.deletion_timestamp = Some(Time(at(100)));
     assert_eq!(watches(&snapshot), ["worker-1"]);
 }
+
+fn summary(status: &TalosOperationStatus) -> &str {
+    let mark = status
+        .conditions
+        .iter()
+        .find(|condition| condition.type_ == "Shutdown");
+    &mark.expect("the condition").message
+}
+
+#[test]
+fn a_machine_that_was_not_asked_is_named_until_the_end() {
+    let mut snapshot = shut_down();
+    let start = "1 of 2 machines were asked to shut down, and the operation completes when all run again. Not asked to shut down";
+    assert_eq!(
+        summary(&snapshot.status()),
+        format!("{start}, and perhaps still running: cp-2.example.com")
+    );
+    let slow = seen("cp-2", running("boot-1"), Duration::ZERO);
+    let off = seen("cp-1", Presence::Silence, SETTINGS.silence);
+    let status = watch(&mut snapshot, vec![off, slow]);
+    assert_eq!(
+        summary(&status),
+        format!("{start}, and running now: cp-2.example.com")
+    );
+    let status = watch(
+        &mut snapshot,
+        vec![seen("cp-1", running("boot-2"), Duration::ZERO)],
+    );
+    assert_eq!(status.phase, OperationPhase::Completed);
+    assert!(
+        summary(&status).ends_with("Not asked to shut down, and running now: cp-2.example.com")
+    );
+}
+
+#[test]
+fn another_shutdown_is_advised_only_while_no_machine_is_on_again() {
+    let mut snapshot = new();
+    snapshot.machines.truncate(2);
+    ask(
+        &mut snapshot,
+        vec![look("cp-1", "boot-1"), look("cp-2", "boot-1")],
+    );
+    snapshot.now = at(100) + SETTINGS.observe;
+    for (other, want) in [
+        (Presence::Silence, "and create it again"),
+        (running("boot-2"), "so only cancel this operation"),
+    ] {
+        let refusing = seen("cp-1", running("boot-1"), Duration::ZERO);
+        let status = watch(
+            &mut snapshot,
+            vec![refusing, seen("cp-2", other, SETTINGS.silence)],
+        );
+        assert!(summary(&status).ends_with(want), "{status:?}");
+    }
+}

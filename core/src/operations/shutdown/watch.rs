@@ -4,6 +4,7 @@ use super::ask::FirstLook;
 use super::stage::is_shut_down;
 use crate::Next;
 use crate::node::effect::{Call, Effect};
+use crate::operations::status::was_not_asked;
 use crate::operations::{OperationFacts, Presence, Report, Settings};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::time::in_words;
@@ -186,19 +187,29 @@ fn await_return(
             [] => "all machines are back and healthy".to_owned(),
             some => format!("all machines are back. Not healthy yet: {}", listed(some)),
         };
+        let result = result + &draft.not_asked();
         return draft
             .completed(&shorten(&result, LINE_MAX))
             .report(Next::OnEvent);
     }
+    let remedy = if draft.machines().iter().any(is_powered_on_again) {
+        "Other machines are on again, and another shutdown would stop them, so only cancel this operation"
+    } else {
+        "Ichor sends it only once. To send it again, cancel this operation and create it again"
+    };
     let late = (!late.is_empty()).then(|| {
         format!(
-            "these machines still run after the request to shut down: {}. Ichor sends it only once. To send it again, cancel this operation and create \
-             it again",
+            "these machines still run after the request to shut down: {}. {remedy}",
             listed(&late)
         )
     });
     let draft = draft.shut_down(late.as_deref());
     draft.report(Next::After(settings.recheck))
+}
+
+/// Whether a machine was asked to shut down, and has booted since.
+pub fn is_powered_on_again(entry: &MachineOperationStatus) -> bool {
+    entry.phase == MachineOperationPhase::Completed && !was_not_asked(entry)
 }
 
 fn called(entry: &MachineOperationStatus) -> String {

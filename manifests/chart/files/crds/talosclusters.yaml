@@ -271,8 +271,8 @@ spec:
               externalStorageDrivers:
                 description: >-
                   Names of further CSI drivers whose data is not on the machines of the cluster,
-                  so that a wipe needs no confirmation of their PVCs. The usual ones for NFS,
-                  SMB, iSCSI and clouds are known.
+                  so that a wipe needs no confirmation of their PVCs. The usual ones for NFS, SMB,
+                  iSCSI and clouds are known.
                 items:
                   maxLength: 63
                   pattern: ^[a-zA-Z0-9]([-_.a-zA-Z0-9]*[a-zA-Z0-9])?$

@@ -52,8 +52,7 @@ spec:
               accept:
                 description: >-
                   The other failed preflight checks that do not hold the operation, as
-                  status.findings names them. Changing this requires the same verb as creating the
-                  operation.
+                  status.findings names them. Changing this requires the same verb as creating the operation.
                 items:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
@@ -789,8 +788,8 @@ spec:
                 type: string
               findings:
                 description: >-
-                  Failed preflight checks that hold the operation before its next machine,
-                  until their cause is gone or spec.accept lists them.
+                  Failed preflight checks that hold the operation before its next machine, until
+                  their cause is gone or spec.accept lists them.
                 items:
                   description: A finding of the preflight that holds an operation.
                   properties:
@@ -955,9 +954,8 @@ spec:
                           type: boolean
                         lost:
                           description: >-
-                            PVCs that lose their last copy or may, as NAMESPACE/NAME; "*" if there are
-                            too many, and "unknown" if they cannot be listed. spec.confirmDataLoss must list
-                            them.
+                            PVCs that lose their last copy or may, as NAMESPACE/NAME; "*" if there are too
+                            many, and "unknown" if they cannot be listed. spec.confirmDataLoss must list them.
                           items:
                             maxLength: 317
                             type: string

@@ -61,7 +61,9 @@ export function Next({ agenda }: { agenda: Appointment[] }): ReactNode {
             tone="inactive"
             title={operation ? <To href={`/operations/${operation.name}`}>{titleOf(operation, machines)}</To> : subject}
             about={
-              (time ? `${when}, in ${duration(Date.parse(time) - now)}` : sentence(operation?.state?.message || when.replace("a person", "manual action"))) +
+              (time
+                ? `${when}, in ${duration(Date.parse(time) - now)}`
+                : sentence(operation?.state?.message || when.replace("a person", "manual action"))) +
               (operation ? ` · by ${requesterOf(operation)}` : "")
             }
           >

@@ -64,7 +64,7 @@ mod tests {
                 },
             ),
             (
-                Some("10.5.0.7 answers"),
+                Some("10.5.0.7 responds"),
                 Absence {
                     answers_at: Some("10.5.0.7".to_owned()),
                     ..gone()

@@ -132,7 +132,7 @@ fn forced(force: bool, why: &str) -> Result<(), Halt> {
         return Ok(());
     }
     Err(Halt::Fail(format!(
-        "the machine was not removed from etcd: {why}. To remove it anyway, delete this operation and create a new one with force and \
+        "the machine was not removed from etcd: {why}. To remove it anyway, cancel this operation and create a new one with force and \
          confirmClusterName"
     )))
 }

@@ -97,7 +97,7 @@ fn a_pass_ends_when_the_next_credentials_work_and_the_machine_is_as_before() {
         (Talos, Drop, "accepted", 101, |fake| fake.expired_ca = Some(OLD_CA), "done: Ichor could not try"),
         (Kubernetes, Issue, "accepted", 160, |fake| fake.report.node_name = None, "watches: the machine does not report"),
         (Talos, Issue, "accepted", 101, |fake| beats(fake, 90, true), "done"),
-        (Talos, Issue, "pending", 100, silent, "waits: no answer. No pass ends without it"),
+        (Talos, Issue, "pending", 100, silent, "waits: no response. No pass ends without it"),
         (Talos, Issue, "accepted", 101, silent, "watches"),
         (Talos, Issue, "accepted", 220, silent, "waits"),
         (Talos, Issue, "pending", 100, |fake| *fake = fake.clone().failing(Cause::Maintenance), "done"),
