@@ -26,7 +26,7 @@ help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
 .PHONY: demo
-demo: ## Adopt a cluster and back it up, create one, change and upgrade it, and reclaim an orphan, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: until the last step)
+demo: ## Reclaim an orphan, adopt and back up a cluster, and create, change and upgrade one, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: test the README's transcripts, and end)
 	@scripts/tools linux cargo go cc npm
 	@$(MAKE) --jobs page demo-go demo-rust
 	@$(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-demo"

@@ -1,7 +1,8 @@
-//! The first part of the demo: alice adopts a cluster that was made with talosctl years ago.
+//! The second part of the demo: alice adopts a cluster that was made with talosctl years ago.
 
 use crate::person::Person;
 use crate::print;
+use crate::step::Step;
 use anyhow::{Context as _, Result, ensure};
 use ichor_ground::{ControlPlane, ExistingCluster, ExistingMachine};
 
@@ -12,7 +13,7 @@ const LINK: &str = "machine: {network: {interfaces: [{interface: eth0, addresses
 
 /// Runs the steps. The machines run until the returned cluster is dropped.
 pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<ExistingCluster> {
-    print("\n=== 1. An existing cluster ===");
+    print("\n=== 2. An existing cluster ===");
     print(
         "\nThe cluster home was made with talosctl 1.9 and some patches, and has been upgraded since. alice has its talosconfig.",
     );
@@ -22,7 +23,9 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Existing
         "ichor adopt --cluster home --talosconfig {} --yes",
         talosconfig.display()
     );
-    alice.run(&adopt).await?;
+    alice
+        .show(Step::new(&adopt).showing(&["  versions  ", "  secrets  ", "done  "]))
+        .await?;
     alice.wait_until_ready("home").await?;
     alice.run("ichor machine list --cluster home").await?;
     let mut nodes = home.fleet.nodes().iter();

@@ -1,4 +1,4 @@
-//! The second part of the demo: alice backs up etcd to a volume, and verifies the snapshot.
+//! The third part of the demo: alice backs up etcd to a volume, and verifies the snapshot.
 
 use crate::person::Person;
 use crate::print;
@@ -14,26 +14,23 @@ pub(crate) fn claims(plane: &ControlPlane) -> PathBuf {
 
 /// Runs the steps.
 pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<()> {
-    print("\n=== 2. A backup ===");
+    print("\n=== 3. A backup ===");
     print(
-        "\nalice has a volume on her NAS, and a key from age-keygen. She backs up the cluster home every night, and checks that her key opens the snapshot.",
+        "\nalice backs up the etcd of home to her NAS every night, and checks that her age key opens the snapshot.",
     );
     let volume = claims(plane).join("nas");
     std::fs::create_dir_all(&volume)?;
     #[allow(deprecated, reason = "age-keygen makes such keys")]
     let identity = age::x25519::Identity::generate();
-    let key = plane.folder().join("key.txt");
-    std::fs::write(&key, identity.to_string().expose_secret())?;
+    alice.save("key.txt", identity.to_string().expose_secret())?;
 
     let create = format!(
         "ichor backup create nightly --cluster home --claim nas --recipient {}",
         identity.to_public()
     );
     alice.run(&create).await?;
-    let verify = format!(
-        "ichor backup verify --from {}/nightly --identity {}",
-        volume.display(),
-        key.display()
-    );
-    alice.run(&verify).await.map(drop)
+    alice
+        .run("ichor backup verify --from claims/nas/nightly --identity key.txt")
+        .await
+        .map(drop)
 }

@@ -1,8 +1,8 @@
-//! Adopts a cluster and backs it up, creates one, changes and upgrades it, and reclaims an orphan, with a real API server and simulated Talos
-//! machines (`make demo`).
+//! Reclaims an orphan, adopts a cluster and backs it up, and creates, changes and upgrades another one, with a real API server and simulated
+//! Talos machines (`make demo`).
 //!
-//! With `DEMO_ONCE=1`, it ends after the last step, with an error code if a step failed. Otherwise, everything keeps running until Ctrl-C,
-//! for further commands of the user. `DEMO_WITHOUT_PAGE=1` accepts a program that has no web page.
+//! With `DEMO_ONCE=1`, it is a test: after the last step, it checks its own length and the README's transcripts, and ends. Otherwise, everything
+//! keeps running until Ctrl-C, for further commands of the user. `DEMO_WITHOUT_PAGE=1` accepts a binary that has no web UI.
 
 mod adopt;
 mod backup;
@@ -12,8 +12,10 @@ mod operations;
 mod page;
 mod person;
 mod progress;
+mod readme;
 mod reclaim;
 mod result;
+mod step;
 mod surroundings;
 mod upkeep;
 
@@ -34,6 +36,9 @@ use tokio::signal::unix::{SignalKind, signal};
 const INTERRUPTED: u8 = 130;
 /// The time that a machine needs to boot after the story, so that a person can watch an operation.
 const WATCHABLE_BOOT: Duration = Duration::from_secs(12);
+
+/// Maximum number of lines of the story.
+const LINES_MAX: usize = 200;
 
 #[tokio::main]
 async fn main() -> ExitCode {
@@ -166,24 +171,36 @@ async fn show(world: &World, around: &Surroundings, ichor: &Path, start: Instant
     let alice = Person::administrator("alice", world, ichor).await?;
     let page = Page::serve(&alice, ichor).await?;
     let lab = adopt::start(&world.plane, &around.lab, "lab").await?;
-    print(&format!("Ready after {} s.", start.elapsed().as_secs()));
+    print(&format!(
+        "Ready after {} s. Below, … means that only some lines of an output follow.",
+        start.elapsed().as_secs()
+    ));
     print_access(&alice, &page, &lab);
 
+    let prod = reclaim::run(&alice, &world.plane, around).await?;
     let home = adopt::run(&alice, &world.plane).await?;
     around.give_factory(&alice, "home").await?;
     backup::run(&alice, &world.plane).await?;
     let edge = new_cluster::run(&alice, &world.plane, around).await?;
     upkeep::run(&alice, &world.plane, &edge).await?;
     operations::run(&alice, &edge).await?;
-    let prod = reclaim::run(&alice, &world.plane, around).await?;
     result::run(&alice, &edge, &prod).await?;
     result::leave_a_fault(&alice, &home.fleet).await?;
+    print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
+    if is_set("DEMO_ONCE") {
+        let lines = progress::printed_lines();
+        ensure!(
+            lines <= LINES_MAX,
+            "the story has {lines} lines; shorten it to {LINES_MAX}"
+        );
+        readme::check(&alice, &prod.node("orphan-2")?).await?;
+    }
     for fleet in [&home.fleet, &lab.fleet, &edge, &prod.fleet] {
         for node in fleet.nodes() {
             node.delay_boots(WATCHABLE_BOOT);
         }
     }
-    print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
+
     Ok(Stage {
         alice,
         page,
@@ -196,10 +213,10 @@ async fn show(world: &World, around: &Surroundings, ichor: &Path, start: Instant
 
 /// Prints how the user can act as alice.
 fn print_access(alice: &Person, page: &Page, lab: &ExistingCluster) {
-    print("\nWatch on the web page. A link works once, and the next one then appears here:");
-    print(&format!("\n  {}", page.link()));
-    print("\nOr use another terminal as alice, who has only the role ichor-admin:");
-    print(&format!("\n  export KUBECONFIG={}", alice.kubeconfig()));
+    print("\nWatch in the web UI. A link works once, and the next one then appears here:");
+    print(&format!("  {}", page.link()));
+    print("\nOr use another terminal as alice, who has the role ichor-admin:");
+    print(&format!("  export KUBECONFIG={}", alice.kubeconfig()));
     let talosconfig = lab.talosconfig();
     print(&format!("  export TALOSCONFIG={}", talosconfig.display()));
     print(&format!("  export PATH={}:$PATH", alice.path()));
@@ -264,7 +281,7 @@ fn keep_logs(folder: &Path) -> Result<PathBuf> {
 }
 
 fn print(text: &str) {
-    progress::note_output();
+    progress::note_output(text.trim_end());
     // Errors are ignored, because a closed terminal must not interrupt the reset of a machine.
     writeln!(std::io::stdout(), "{}", text.trim_end()).ok();
 }

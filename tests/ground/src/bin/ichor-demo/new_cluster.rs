@@ -1,8 +1,9 @@
-//! The third part of the demo: alice creates a cluster from nothing. Its machines are found, approved and configured.
+//! The fourth part of the demo: alice creates a cluster from nothing. Its machines are found, approved and configured.
 
 use crate::kubernetes;
 use crate::person::Person;
 use crate::print;
+use crate::step::Step;
 use crate::surroundings::Surroundings;
 use anyhow::{Context, Result, ensure};
 use ichor_crds::{BUNDLE_KEY, TalosCluster};
@@ -28,27 +29,33 @@ pub(crate) async fn run(
     let socket = TcpSocket::new_v4()?;
     socket.bind(SocketAddr::new(subnet.address(100), 0))?;
 
-    print("\n=== 3. A new cluster ===");
+    print("\n=== 4. A new cluster ===");
     print("\nalice creates the cluster edge. Ichor creates its keys, and stores them in a Secret.");
     let (endpoint, network) = (socket.local_addr()?, subnet.address(0));
     let create = format!(
         "ichor cluster create edge --endpoint https://{endpoint} --discovery-cidrs {network}/24"
     );
-    alice.run(&create).await?;
+    alice
+        .show(Step::new(&create).showing(&[" created"]))
+        .await?;
     around.give_factory(alice, "edge").await?;
 
     print("\nFour machines are booted with Talos, and wait for a configuration. Ichor finds them.");
     let fleet = start(plane, subnet).await;
     let fleet = fleet.context("the simulated machines did not start")?;
-    alice.run("ichor machine discover --cluster edge").await?;
+    alice
+        .show(Step::new("ichor machine discover --cluster edge").showing(&["found  "]))
+        .await?;
 
     print(
         "\nalice approves the first one with the fingerprint on its console, so that no other machine gets the keys.",
     );
     let (first, others) = fleet.nodes().split_first().context("no machine")?;
-    alice.run(&approval(first)?).await?;
+    alice
+        .show(Step::new(&approval(first)?).showing(&["will be installed", "done  "]))
+        .await?;
     print(
-        "\nShe approves the others in the same way. Ichor installs them, creates etcd, and lets the control planes join one after the other.",
+        "\nShe approves the others in the same way. Ichor installs them, and bootstraps etcd once.",
     );
     for node in others {
         alice.run_unseen(&approval(node)?).await?;
@@ -102,6 +109,10 @@ fn machine(subnet: Subnet, (number, host): (u8, &str)) -> NodeSpec {
     NodeSpec {
         name: host.to_owned(),
         address: subnet.address(number),
+        talos_version: "v1.14.0".to_owned(),
+        manufacturer: "Intel".to_owned(),
+        product: "NUC".to_owned(),
+        serial: Some(format!("G6JY{number}")),
         uuid: Some(format!("5f0e8400-3c55-4b1d-9a58-2f8c1e1d7a0{number}")),
         ..NodeSpec::default()
     }

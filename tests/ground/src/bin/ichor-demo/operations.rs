@@ -1,21 +1,17 @@
-//! The fifth part of the demo: alice upgrades Talos, and removes a worker.
+//! The sixth part of the demo: alice upgrades Talos, and removes a worker.
 
 use crate::person::Person;
 use crate::print;
+use crate::step::Step;
 use anyhow::{Context, Result, ensure};
 use ichor_simulator::{Fleet, NodeHandle};
 
 /// Exit code of a command whose operation waits for a person.
 const WAITING: i32 = 3;
 
-/// The command asks for the name of the machine, because it will be wiped.
-const REMOVE: &str = "ichor machine remove edge-worker-1 --watch <<'EOF'
-edge-worker-1
-EOF";
-
 /// Runs the steps, and fails at the first one with an unexpected result.
 pub(crate) async fn run(alice: &Person, fleet: &Fleet) -> Result<()> {
-    print("\n=== 5. Operations ===");
+    print("\n=== 6. Operations ===");
     let worker = fleet.node("edge-worker-1")?;
     upgrade(alice, fleet.nodes(), &worker).await?;
     remove(alice, &worker).await
@@ -28,10 +24,18 @@ async fn upgrade(alice: &Person, nodes: &[NodeHandle], worker: &NodeHandle) -> R
     );
     worker.fail_next_boot();
     let upgrade = "ichor upgrade talos v1.14.3 --cluster edge --yes --watch";
-    let output = alice.run_with_code(upgrade, WAITING).await?;
+    let output = alice
+        .show(
+            Step::new(upgrade)
+                .exiting(WAITING)
+                .showing(&["   done  ", "paused  "]),
+        )
+        .await?;
     print("\nalice resumes the operation, and Ichor installs the image again.");
     let resume = format!("ichor operation resume {} --watch", created(&output)?);
-    alice.run_briefly(&resume).await?;
+    alice
+        .show(Step::new(&resume).showing(&["edge-worker-1   done", "machines are done"]))
+        .await?;
     ensure!(
         nodes.iter().all(|node| node.talos_version() == "v1.14.3"),
         "not all machines were upgraded"
@@ -46,8 +50,16 @@ async fn upgrade(alice: &Person, nodes: &[NodeHandle], worker: &NodeHandle) -> R
 
 /// Removes a worker from the cluster.
 async fn remove(alice: &Person, worker: &NodeHandle) -> Result<()> {
-    print("\nalice removes edge-worker-1. She types its name, because the machine is wiped.");
-    alice.run(REMOVE).await?;
+    print(
+        "\nalice removes edge-worker-1. To wipe a managed machine, she needs the verb wipe, and types its name.",
+    );
+    alice
+        .show(
+            Step::new("ichor machine remove edge-worker-1 --watch")
+                .typing(worker.name())
+                .showing(&["Type ", "is wiped and removed"]),
+        )
+        .await?;
     let left = alice
         .run_unseen("ichor machine list --cluster edge")
         .await?;

@@ -35,14 +35,14 @@ impl Page {
             }
             if line.contains(NO_PAGE) {
                 let is_expected = crate::is_set("DEMO_WITHOUT_PAGE");
-                ensure!(is_expected, "the page is missing; `make page` builds it");
+                ensure!(is_expected, "the web UI is missing; `make page` builds it");
                 print(&line);
             }
         };
         let (latest, link) = watch::channel(first);
         tokio::spawn(async move {
             while let Ok(Some(line)) = lines.next_line().await {
-                print(&format!("The next link to the page: {line}"));
+                print(&format!("The next link to the web UI: {line}"));
                 latest.send_replace(line);
             }
         });

@@ -1,10 +1,11 @@
 //! Runs commands for the user of the demo and prints them.
 
 use crate::print;
+use crate::step::Step;
 use anyhow::{Result, ensure};
-use ichor_ground::World;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::kubectl::{CommandOutput, Kubectl, retry_if_late};
+use ichor_ground::{World, terminal};
 use std::path::{Display, Path, PathBuf};
 use tokio::process::Command;
 
@@ -12,6 +13,8 @@ use tokio::process::Command;
 pub(crate) struct Person {
     kubectl: Kubectl,
     path: PathBuf,
+    /// The working directory of the commands.
+    folder: PathBuf,
 }
 
 impl Person {
@@ -32,7 +35,11 @@ impl Person {
         admin.granted(name, &[], "create", "talosclusters").await?;
         let kubectl = plane.kubectl_as(name, &[])?;
         let path = programs(plane.folder(), ichor, kubectl.bin())?;
-        Ok(Self { kubectl, path })
+        Ok(Self {
+            kubectl,
+            path,
+            folder: plane.folder().to_owned(),
+        })
     }
 
     /// Returns the path of the user's kubeconfig.
@@ -40,36 +47,39 @@ impl Person {
         self.kubectl.kubeconfig().display()
     }
 
+    /// Saves a file in the working directory.
+    pub(crate) fn save(&self, name: &str, text: &str) -> Result<()> {
+        Ok(std::fs::write(self.folder.join(name), text)?)
+    }
+
     /// Returns the folder for PATH.
     pub(crate) fn path(&self) -> Display<'_> {
         self.path.display()
     }
 
-    /// Runs a command in a shell. Prints the command and its output.
+    /// Runs a command on a terminal. Prints the command and its output.
     pub(crate) async fn run(&self, command: &str) -> Result<String> {
-        self.run_with_code(command, 0).await
+        self.show(Step::new(command)).await
     }
 
-    /// Does the same with a command that must end with this exit code.
-    pub(crate) async fn run_with_code(&self, command: &str, code: i32) -> Result<String> {
-        print(&format!("\n$ {command}"));
-        let output = self.exec(command).await?;
-        print(&format!("{}{}", output.out, output.err));
-        ensure!(output.code == Some(code), "this command failed: {command}");
-        Ok(output.out)
-    }
-
-    /// Runs a command whose progress would repeat an earlier one. Prints the command and its last line.
-    pub(crate) async fn run_briefly(&self, command: &str) -> Result<()> {
-        print(&format!("\n$ {command}"));
-        let output = self.run_unseen(command).await?;
-        print(&format!("…\n{}", output.lines().last().unwrap_or_default()));
-        Ok(())
+    /// Does the same with more settings. Returns the whole output, also if only a part is printed.
+    pub(crate) async fn show(&self, step: Step<'_>) -> Result<String> {
+        let command = step.command;
+        print(&format!("$ {command}"));
+        let output = self.exec(command, step.reply).await?;
+        let text = output.out + &output.err;
+        ensure!(
+            output.code == Some(step.code),
+            "this command did not exit with {}: {command}\n{text}",
+            step.code
+        );
+        print(&step.excerpt(&text)?);
+        Ok(text)
     }
 
     /// Runs a command that would add nothing to the story. Only its error is shown.
     pub(crate) async fn run_unseen(&self, command: &str) -> Result<String> {
-        let output = self.exec(command).await?;
+        let output = self.exec(command, None).await?;
         ensure!(output.ok, "this command failed: {command}\n{}", output.err);
         Ok(output.out)
     }
@@ -85,17 +95,19 @@ impl Person {
         self.run_unseen(&wait).await.map(drop)
     }
 
-    async fn exec(&self, command: &str) -> Result<CommandOutput> {
-        retry_if_late(|| self.exec_once(command)).await
+    /// Runs a command in a shell on a terminal, and types `reply` if it asks.
+    pub(crate) async fn exec(&self, command: &str, reply: Option<&str>) -> Result<CommandOutput> {
+        retry_if_late(|| self.exec_once(command, reply)).await
     }
 
-    async fn exec_once(&self, command: &str) -> Result<CommandOutput> {
+    async fn exec_once(&self, command: &str, reply: Option<&str>) -> Result<CommandOutput> {
         let others = std::env::var("PATH").unwrap_or_default();
         let mut shell = Command::new("sh");
         shell.env("PATH", format!("{}:{others}", self.path.display()));
         // The shell becomes the command, so that nothing keeps running if the demo is stopped.
         let script = format!("exec {command}");
-        self.kubectl.exec(shell, &["-c", &script], "").await
+        shell.args(["-c", &script]).current_dir(&self.folder);
+        terminal::run(&self.kubectl, shell, reply).await
     }
 }
 

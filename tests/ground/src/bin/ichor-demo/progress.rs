@@ -14,12 +14,17 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// Number of checks without progress after which the demo fails. They are counted instead of the time, so that a laptop may sleep.
 const IDLE_CHECKS: u32 = 30;
 
-/// Number of texts that the demo has printed.
+/// Number of lines that the demo has printed.
 static PRINTED: AtomicUsize = AtomicUsize::new(0);
 
 /// Notes that the story has gone on.
-pub(crate) fn note_output() {
-    PRINTED.fetch_add(1, Ordering::Relaxed);
+pub(crate) fn note_output(text: &str) {
+    PRINTED.fetch_add(text.split('\n').count(), Ordering::Relaxed);
+}
+
+/// Returns the length of the story so far.
+pub(crate) fn printed_lines() -> usize {
+    PRINTED.load(Ordering::Relaxed)
 }
 
 /// Returns when the demo has printed nothing for a long time, and no object has reached a new state.
@@ -30,7 +35,7 @@ pub(crate) async fn wait_until_stuck(plane: &ControlPlane) -> anyhow::Error {
         // An API server that does not answer shows no progress.
         let read = tokio::time::timeout(INTERVAL, read_states(plane)).await;
         let mut states = read.ok().and_then(Result::ok).unwrap_or_default();
-        states.push(PRINTED.load(Ordering::Relaxed).to_string());
+        states.push(printed_lines().to_string());
         progress.check(states);
     }
     let minutes = (INTERVAL * IDLE_CHECKS).as_secs() / 60;

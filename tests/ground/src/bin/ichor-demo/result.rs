@@ -1,4 +1,4 @@
-//! The last part of the demo: the health of the clusters, and something left to do on the web page.
+//! The last part of the demo: the health of the clusters, and something left to do in the web UI.
 
 use crate::person::Person;
 use crate::print;
@@ -18,23 +18,19 @@ EOF";
 /// Shows that all machines are ready. Then leaves a pending machine, an orphan and a paused operation.
 pub(crate) async fn run(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> Result<()> {
     print("\n=== 7. The result ===");
+    print("\nEvery machine is healthy, and one worker of home still runs an older Talos.");
     for cluster in ["home", "edge", "prod"] {
         alice.wait_until_ready(cluster).await?;
     }
     eventually("the cluster edge to be healthy", async || {
         let shown = alice.run_unseen(SHOW).await?;
-        ensure!(
-            shown.contains("every machine is healthy") && !shown.contains("Differ"),
-            "{shown}"
-        );
+        ensure!(shown.contains("healthy, up to date"), "{shown}");
         Ok(Some(()))
     })
     .await?;
-    alice.run(SHOW).await?;
-    print("\nEvery approved machine is ready. A wiped one waits until somebody approves it again.");
-    alice.run("ichor machine list").await?;
+    alice.run("ichor cluster list").await?;
     print(
-        "\nOn the web page, some work is left for you: machines to approve, an orphan, and a paused operation.",
+        "\nIn the web UI, some work is left for you: machines to approve, an orphan, and a paused operation.",
     );
     let removed = edge.node("edge-worker-1")?;
     let found = alice
@@ -66,7 +62,7 @@ pub(crate) async fn leave_a_fault(alice: &Person, home: &Fleet) -> Result<()> {
     let log = alice.run_unseen(logs).await?;
     ensure!(log.contains("no space left"), "{log}");
     print(
-        "A service of home-worker-1 has just begun to fail. Find out why, on the page or with ichor machine show.",
+        "A service of home-worker-1 has just begun to fail. Find out why, in the web UI or with ichor machine show.",
     );
     Ok(())
 }

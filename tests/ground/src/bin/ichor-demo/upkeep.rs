@@ -1,7 +1,8 @@
-//! The fourth part of the demo: Ichor keeps the machines of the new cluster at what the objects say.
+//! The fifth part of the demo: Ichor keeps the machines of the new cluster at what the objects say.
 
 use crate::person::Person;
 use crate::print;
+use crate::step::Step;
 use anyhow::{Context, Result, ensure};
 use ichor_crds::conditions::machine::DRIFT_CORRECTED;
 use ichor_ground::controller::NAMESPACE;
@@ -10,58 +11,60 @@ use ichor_simulator::{Fleet, NodeHandle};
 use k8s_openapi::api::core::v1::Event;
 use kube::Api;
 use kube::api::ListParams;
-use std::path::Path;
 
 /// The value of the setting in the patch.
 const WANTED: &str = "262144";
 
+const FILE: &str = "more-maps.yaml";
 const PATCH: &str = r#"apiVersion: ichor.maesh.dev/v1alpha1
 kind: TalosConfigPatch
-metadata:
-  name: more-maps
+metadata: {name: more-maps}
 spec:
-  clusterRef:
-    name: edge
+  clusterRef: {name: edge}
   patch: |
-    machine:
-      sysctls:
-        vm.max_map_count: "262144"
+    machine: {sysctls: {vm.max_map_count: "262144"}}
 "#;
 
 /// Runs the steps, and fails at the first one with an unexpected result.
 pub(crate) async fn run(alice: &Person, plane: &ControlPlane, fleet: &Fleet) -> Result<()> {
-    print("\n=== 4. A change ===");
+    print("\n=== 5. A change ===");
     let events = Api::namespaced(plane.client().await?, NAMESPACE);
     let worker = fleet.node("edge-worker-1")?;
-    let file = plane.folder().join("more-maps.yaml");
-    write(alice, &file).await?;
-    patch(alice, &file, fleet).await?;
+
+    write(alice).await?;
+    patch(alice, fleet).await?;
     correct(alice, &events, &worker).await
 }
 
 /// Writes a patch, at first with a typo.
-async fn write(alice: &Person, file: &Path) -> Result<()> {
+async fn write(alice: &Person) -> Result<()> {
     print(
         "\nalice needs another kernel setting on all machines, and writes a file for Git. The check for pull requests needs no cluster.",
     );
     let mistyped = PATCH.replace("sysctls", "sysctl");
-    print(&format!("\n{mistyped}"));
-    std::fs::write(file, mistyped)?;
+    print(&mistyped);
+    alice.save(FILE, &mistyped)?;
     alice
-        .run_with_code(&format!("ichor config validate {}", file.display()), 1)
+        .show(
+            Step::new(&format!("ichor config validate {FILE}"))
+                .exiting(1)
+                .showing(&[": error: "]),
+        )
         .await?;
-    Ok(std::fs::write(file, PATCH)?)
+    alice.save(FILE, PATCH)
 }
 
 /// Changes a setting of all machines.
-async fn patch(alice: &Person, file: &Path, fleet: &Fleet) -> Result<()> {
-    print(
-        "\nShe corrects the typo, and looks at what the file would do to each machine. A pull request can show the same, without a cluster.",
-    );
-    let file = file.display();
+async fn patch(alice: &Person, fleet: &Fleet) -> Result<()> {
+    print("\nShe corrects the typo, and looks at what the file would do to each machine.");
+
     // The exit code says that there are differences.
     alice
-        .run_with_code(&format!("ichor config diff --objects {file}"), 1)
+        .show(
+            Step::new(&format!("ichor config diff --objects {FILE}"))
+                .exiting(1)
+                .showing(&["no reboot", "  + "]),
+        )
         .await?;
 
     print(
@@ -70,9 +73,9 @@ async fn patch(alice: &Person, file: &Path, fleet: &Fleet) -> Result<()> {
     let nodes = fleet.nodes();
     let boots = || nodes.iter().map(NodeHandle::boot_id).collect::<Vec<_>>();
     let before = boots();
-    alice.run(&format!("kubectl apply -f {file}")).await?;
+    alice.run(&format!("kubectl apply -f {FILE}")).await?;
     alice
-        .run("kubectl wait talosconfigpatch more-maps --for=condition=Ready --timeout=1h")
+        .run_unseen("kubectl wait talosconfigpatch more-maps --for=condition=Ready --timeout=1h")
         .await?;
     ensure!(boots() == before, "a machine has rebooted");
     for node in nodes {
@@ -81,7 +84,7 @@ async fn patch(alice: &Person, file: &Path, fleet: &Fleet) -> Result<()> {
     check_order(nodes)
 }
 
-/// Shows when the machines got the patch. Ichor must have read the first machine again before it changed any other, and each control plane before
+/// Shows in which order the machines got the patch. Ichor must have read the first machine again before it changed any other, and each control plane before
 /// it changed the next one.
 fn check_order(nodes: &[NodeHandle]) -> Result<()> {
     let mut changes = Vec::new();
@@ -92,11 +95,14 @@ fn check_order(nodes: &[NodeHandle]) -> Result<()> {
     }
     changes.sort_by_key(|(time, _)| *time);
     let (start, first) = *changes.first().context("a machine")?;
-    print(&format!("\n{} got the patch first.", first.name()));
+    let order: Vec<&str> = changes.iter().map(|(_, node)| node.name()).collect();
+    print(&format!(
+        "\nThe machines got the patch in this order: {}.",
+        order.join(", ")
+    ));
     let mut previous = (start, first);
     for (time, node) in changes.into_iter().skip(1) {
-        let (name, seconds) = (node.name(), time.duration_since(start).as_secs_f64());
-        print(&format!("{name} got it {seconds:.1} s later."));
+        let name = node.name();
         let (since, other) = if name.contains("-cp-") {
             std::mem::replace(&mut previous, (time, node))
         } else {
@@ -123,7 +129,7 @@ async fn correct(alice: &Person, events: &Api<Event>, worker: &NodeHandle) -> Re
     })
     .await?;
     print(
-        "\nSomebody changes the setting on edge-worker-1 by hand, with talosctl. Ichor corrects it.",
+        "Then somebody changes the setting on edge-worker-1 by hand, with talosctl. Ichor corrects it.",
     );
     worker.edit_config(&config(worker)?.replace(WANTED, "65530"))?;
     reported(alice, events).await?;
@@ -140,7 +146,7 @@ async fn reported(alice: &Person, events: &Api<Event>) -> Result<()> {
     })
     .await?;
     let list = format!(
-        "kubectl get events --field-selector={selector} -o custom-columns=MESSAGE:.message"
+        "kubectl get events --field-selector={selector} -o custom-columns=:.message --no-headers"
     );
     alice.run(&list).await.map(drop)
 }
