@@ -89,7 +89,7 @@ pub async fn if_cluster(
     find::<TalosCluster>(client, namespace, name).await.ok()?;
     let list = ichor_command(&format!("{group} list --cluster {name}"), namespace);
     Some(format!(
-        "{name} is a cluster, so name it with --cluster {name}. To list its {group}s: {list}"
+        "{name} is a cluster. Commands for all its {group}s take --cluster {name}, for example: {list}"
     ))
 }
 

@@ -46,6 +46,7 @@ fn lay_out_paragraph(paragraph: &str, width: usize) -> Vec<String> {
     if columns(paragraph) <= width || is_command(paragraph) {
         return vec![paragraph.to_owned()];
     }
+    let paragraph = &without_brackets(paragraph);
     let Some((prose, command)) = split_command(paragraph) else {
         return wrap(paragraph, width);
     };
@@ -57,6 +58,19 @@ fn lay_out_paragraph(paragraph: &str, width: usize) -> Vec<String> {
         lines.extend(lay_out_paragraph(rest, width));
     }
     lines
+}
+
+/// Turns the first `cause (ichor … --flag); more` into `cause: ichor … --flag. more`. Without a flag, the brackets may have a remark.
+fn without_brackets(paragraph: &str) -> String {
+    if let Some((cause, rest)) = paragraph.split_once(" (ichor ")
+        && let Some((arguments, more)) = rest.split_once(')')
+        && arguments.contains(" --")
+        && split_command(cause).is_none()
+    {
+        let more = more.trim_start_matches([',', ';', '.', ' ']);
+        return format!("{cause}: ichor {arguments}. {more}");
+    }
+    paragraph.to_owned()
 }
 
 /// Splits `do this: ichor …` before the command. The colon stays with the text.
@@ -200,13 +214,16 @@ mod tests {
         let text = "a runs v1.12.11, not v1.13.9 (ichor upgrade talos v1.13.9 --cluster home); keep b with ichor adopt --cluster home, or wipe it";
         for width in 10..100 {
             let lines = lay_out(text, width);
-            assert_eq!(lines.join(" "), text);
-            for command in [
-                "ichor upgrade talos v1.13.9 --cluster home",
-                "ichor adopt --cluster home",
-            ] {
-                assert!(lines.iter().any(|line| line.contains(command)), "{lines:?}");
-            }
+            assert!(
+                lines.contains(&"  ichor upgrade talos v1.13.9 --cluster home".to_owned()),
+                "{lines:?}"
+            );
+            assert!(
+                lines
+                    .iter()
+                    .any(|line| line.contains("ichor adopt --cluster home")),
+                "{lines:?}"
+            );
         }
     }
 

@@ -27,7 +27,7 @@ const POLICIES: &[Policy] = &[
     Policy {
         name: "ichor-storages",
         rule: "creating a TalosStorage or changing its spec requires verb `approve` on talosmachines",
-        message: "cannot create or change storages in namespace",
+        message: "cannot create or change TalosStorages in namespace",
     },
     Policy {
         name: "ichor-abandon",

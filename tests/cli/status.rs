@@ -31,11 +31,11 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     let mut world = World::start_with(ichor(), &flags).await?;
     let setup = ClusterSetup {
         workers: 1,
-        adjust: |node| "v1.14.0".clone_into(&mut node.talos_version),
+
         ..ClusterSetup::new("prod")
     };
     let cluster = world.cluster(&setup).await?;
-    cluster.name_kubelet_images(setup.kubernetes)?;
+
     cluster.settled().await?;
     let (admin, worker) = (world.plane.kubectl(), cluster.node("worker-1")?);
     let viewer = world.plane.kubectl_as("viewer", &[])?;
@@ -59,7 +59,7 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
         .granted("viewer", &[], "list", "talosclusters")
         .await?;
 
-    let output = status_with(&viewer, "Cluster prod: healthy, up to date").await?;
+    let output = status_with(&viewer, "Cluster prod: healthy, only watched").await?;
     check_output(
         &output,
         3,
@@ -87,19 +87,7 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
         &[concat!("controller ", env!("CARGO_PKG_VERSION"))],
     )?;
     let orphan = cluster.node("orphan-1")?.address().to_string();
-    let spec =
-        json!({"address": orphan, "clusterRef": {"name": "prod"}, "clusterCredentials": true});
-    admin.put(&json!({"apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "MachineReclaim", "metadata": {"name": "old"}, "spec": spec})).await?;
-    let output = status_with(&admin, "nothing is wiped until").await?;
-    check_output(
-        &output,
-        3,
-        &["To review and confirm it: ichor machine reclaim --request old"],
-    )?;
-    admin
-        .run(&["delete", "machinereclaim", "old", "-n", NAMESPACE])
-        .await?;
-
+    a_waiting_reclaim_has_its_command(&admin, &orphan).await?;
     let name = worker.hostname();
     check_output(
         &ichor_as(&admin, &format!("node power-off {name} --yes")).await?,
@@ -125,7 +113,7 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     check_output(&output, 0, &["state powered off", "power it on"])?;
 
     worker.power_on();
-    status_with(&viewer, "Cluster prod: healthy, up to date").await?;
+    status_with(&viewer, "Cluster prod: healthy, only watched").await?;
     worker.power_off();
     let output = status_with(&viewer, &format!("BROKEN {name}")).await?;
     check_output(&output, 1, &["Unreachable, and not ready since"])?;
@@ -160,4 +148,23 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     check_output(&output, 1, &["Ichor's webhook does not respond"])?;
     drop(cluster);
     world.plane.stop().await
+}
+
+async fn a_waiting_reclaim_has_its_command(admin: &Kubectl, orphan: &str) -> Result<()> {
+    let spec =
+        json!({"address": orphan, "clusterRef": {"name": "prod"}, "clusterCredentials": true});
+    admin.put(&json!({"apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "MachineReclaim", "metadata": {"name": "old"}, "spec": spec})).await?;
+    let output = status_with(admin, "nothing is wiped until").await?;
+    check_output(
+        &output,
+        3,
+        &[
+            "Reclaim of",
+            "To review and confirm it: ichor machine reclaim --request old",
+        ],
+    )?;
+    admin
+        .run(&["delete", "machinereclaim", "old", "-n", NAMESPACE])
+        .await?;
+    Ok(())
 }

@@ -100,6 +100,13 @@ async fn all_views_give_each_machine_the_same_state() -> Result<()> {
 }
 
 async fn compare_views(user: &Kubectl, rows: &[Row]) -> Result<()> {
+    eventually("the views to agree", async || {
+        compare_once(user, rows).await.map(Some)
+    })
+    .await
+}
+
+async fn compare_once(user: &Kubectl, rows: &[Row]) -> Result<()> {
     let mut list = Command::new(ichor());
     list.args(["machine", "list"]);
     let for_people = terminal::run(user, list, None).await?.out;
@@ -157,7 +164,7 @@ async fn mistakes_get_advice(admin: &Kubectl, viewer: &Kubectl) -> Result<()> {
     for line in ["backup list home", "config diff home"] {
         let output = ichor_as(admin, line).await?;
         ensure!(
-            !output.ok && output.err.contains("name it with --cluster home"),
+            !output.ok && output.err.contains("take --cluster home"),
             "{output:?}"
         );
     }
@@ -187,6 +194,11 @@ async fn the_removal_of_a_dead_machine_has_advice_that_works(admin: &Kubectl) ->
     };
     check_output(&remove(&[]).await?, 0, &advice)?;
     check_output(&status_with(admin, "with --unreachable").await?, 1, &advice)?;
+    check_output(
+        &ichor_as(admin, "machine show failed").await?,
+        0,
+        &["To keep the machine, cancel that before"],
+    )?;
     let refused = remove(&["--unreachable"]).await?;
     check_output(
         &refused,
@@ -210,6 +222,23 @@ async fn an_old_crd_gets_an_event(admin: &Kubectl) -> Result<()> {
         admin,
         &format!("patch crd talosmachines.ichor.maesh.dev --type=json -p {shorter}"),
     )
+    .await?;
+    let machine = kubectl(
+        admin,
+        "get talosmachines --field-selector=spec.hostname=cp -o name",
+    )
+    .await?;
+    let status = json!({"status": {"configHash": "ab"}});
+    let trial = format!(
+        "patch {} --subresource=status --dry-run=server --type=merge -p {status}",
+        machine.trim()
+    );
+    eventually("the API server to use the edited CRD", async || {
+        Ok(kubectl(admin, &trial)
+            .await
+            .err()
+            .filter(|error| error.to_string().contains("Too long")))
+    })
     .await?;
     let spec = json!({"clusterRef": {"name": "home"}, "patch": "machine: {sysctls: {vm.swappiness: '1'}}"});
     admin.put(&json!({"apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": "swap"}, "spec": spec})).await?;

@@ -38,7 +38,7 @@ pub fn report(
         return status.conditions.retain(|one| one.type_ != ROLLOUT_BLOCKED);
     };
     let flag = namespace_flag(cluster.metadata.namespace.as_deref());
-    let text = format!("an operation needs a person: ichor operation show {name}{flag}");
+    let text = format!("an operation needs manual action: ichor operation show {name}{flag}");
     condition(
         &mut status.conditions,
         ROLLOUT_BLOCKED,

@@ -259,7 +259,7 @@ impl Draft {
         for (phase, title) in [
             (
                 MachineOperationPhase::Stopped,
-                ". Not asked to shut down, and perhaps still running: ",
+                ". Not asked to shut down, so still running unless already off: ",
             ),
             (
                 MachineOperationPhase::Completed,
@@ -289,7 +289,7 @@ impl Draft {
             .filter(|entry| !was_not_asked(entry))
             .count();
         let summary = format!(
-            "{asked} of {all} machines were asked to shut down, and the operation completes when all run again"
+            "{asked} of {all} machines were asked to shut down, and the operation completes when all {all} run again"
         );
         let message = &format!("{}{}", late.unwrap_or(&summary), self.not_asked());
         let mut draft = self.running(reason::SHUT_DOWN, message);

@@ -3,6 +3,7 @@
 use super::minute;
 use crate::operations::{NodeAction, Request, is_over, step_label};
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Stopped};
+use ichor_crds::conditions::{POWERED_OFF, reclaim::UNREACHABLE};
 use ichor_crds::{MachineOperationStatus, REQUESTED_BY, TalosOperation};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
@@ -20,6 +21,8 @@ pub(super) enum Activity {
     /// The operation has ended this boot of the machine. Until `unnoticed_until`, the status of the machine may be from before.
     PoweredOff {
         boot_id: String,
+        /// `Unreachable` if nothing shows that the machine has got the request.
+        reason: &'static str,
         message: String,
         unnoticed_until: Timestamp,
     },
@@ -27,6 +30,8 @@ pub(super) enum Activity {
     InProgress { message: String },
     /// The operation has failed, and keeps the Node of the machine cordoned.
     Cordoned { message: String },
+    /// The operation wipes the machine, and has sent it nothing yet.
+    WillWipe,
     /// The machine has just returned, and may start its services until this time.
     Returned { until: Timestamp },
 }
@@ -36,7 +41,24 @@ impl Activities {
     pub fn of(operation: &TalosOperation, now: Timestamp) -> Self {
         let entries = operation.status.iter().flat_map(|it| &it.machines);
         let all = entries.filter_map(|it| Some((it.name.clone(), read(operation, it, now)?)));
-        Self(all.collect())
+        let mut all: BTreeMap<String, Activity> = all.collect();
+        if let Request::Node(NodeAction::Reset | NodeAction::Remove, node) =
+            Request::of(&operation.spec)
+            && let Some(machine) = &node.machine
+            && node.unreachable != Some(true)
+            && !is_over(operation)
+            && operation
+                .status
+                .iter()
+                .all(|status| status.failure_reason.is_none())
+        {
+            all.entry(machine.clone()).or_insert(Activity::WillWipe);
+        }
+        Self(all)
+    }
+
+    pub(super) fn will_wipe(&self, machine: &str) -> bool {
+        self.get(machine) == Some(&Activity::WillWipe)
     }
 
     pub(super) fn get(&self, machine: &str) -> Option<&Activity> {
@@ -62,7 +84,8 @@ fn read(
         let user = operation.annotations().get(REQUESTED_BY);
         let user = user.map(|it| format!(" by {it}")).unwrap_or_default();
         let when = minute(time.0);
-        let message = if request.is_shutdown() && entry.accepted_at.is_none() {
+        let lacks_response = request.is_shutdown() && entry.accepted_at.is_none();
+        let message = if lacks_response {
             format!(
                 "Asked to shut down{user}, with operation {name}. Ichor has no response to that, and has not reached the machine since {when}"
             )
@@ -71,6 +94,11 @@ fn read(
         };
         return Some(Activity::PoweredOff {
             boot_id: entry.boot_id.clone()?,
+            reason: if lacks_response {
+                UNREACHABLE
+            } else {
+                POWERED_OFF
+            },
             unnoticed_until: time.0.checked_add(RESTART).ok()?,
             message,
         });

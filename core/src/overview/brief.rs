@@ -59,6 +59,8 @@ fn subjects(item: &Item, inventory: &Inventory) -> Vec<String> {
             .iter()
             .map(|name| inventory.label(name).to_owned())
             .collect(),
+        // JSON keeps the released subject, but a reset is another command.
+        "MachineReclaim" => vec![item.subject.replacen("Reset", "Reclaim", 1)],
         _ => vec![item.subject.clone()],
     };
     if let Some(first) = all
@@ -115,7 +117,7 @@ fn command(item: &Item, inventory: &Inventory) -> Option<(&'static str, String)>
             ("To go on anyway", format!("operation confirm {name}"))
         }
         ("TalosOperation", "ShutDown") => (
-            "If a machine never returns",
+            "If a machine never stops or never returns",
             format!("operation cancel {name}"),
         ),
         ("TalosOperation", _) => ("To follow it", format!("operation follow {name}")),

@@ -36,8 +36,8 @@ pub struct ClusterDigest {
     /// The state, if it does not depend on the machines.
     own: Option<Assessment>,
     is_managed: bool,
-    /// The versions of Talos and Kubernetes in its spec.
-    wanted_versions: [String; 2],
+    /// The versions of Talos and Kubernetes in its spec, if Ichor configures or upgrades it.
+    wanted_versions: Option<[String; 2]>,
     has_external_backup: bool,
     /// The CA that ends first.
     first_end: Option<(Timestamp, String)>,
@@ -46,10 +46,10 @@ pub struct ClusterDigest {
     /// The state of its UPS, unless that is on mains and has no warning.
     pub(super) power: Option<Assessment>,
     /// The flag of commands for its namespace.
-    flag: String,
+    pub(super) flag: String,
 }
 
-/// How the versions and the image of a machine compare with the specs. What says most comes first.
+/// How a ready machine compares with the specs. What says most comes first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SpecMatch {
     /// It runs another version of Talos or Kubernetes.
@@ -58,6 +58,10 @@ pub enum SpecMatch {
     OtherImage,
     /// Its TalosCluster was not read.
     ClusterNotRead,
+    /// Ichor does not configure its cluster.
+    OnlyWatched,
+    /// Its configuration is not confirmed yet.
+    BeingChecked,
     /// Its status lacks a version.
     VersionsNotRead,
     /// It runs what the specs have.
@@ -103,10 +107,14 @@ impl ClusterDigest {
         Self {
             own: own.or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
-            wanted_versions: [
-                cluster.spec.talos_version.clone(),
-                cluster.spec.kubernetes_version.clone(),
-            ],
+            wanted_versions: (cluster.is_managed() || cluster.spec.upgrade_policy.is_some()).then(
+                || {
+                    [
+                        cluster.spec.talos_version.clone(),
+                        cluster.spec.kubernetes_version.clone(),
+                    ]
+                },
+            ),
             has_external_backup: external.is_some_and(|it| it == YES),
             first_end: ends.map(|(name, end)| (end.0, name.clone())).min(),
             differences: differences
@@ -132,11 +140,15 @@ impl ClusterDigest {
 
     /// Compares the versions and the image of a machine with the specs.
     pub(super) fn compare(&self, machine: &MachineDigest) -> SpecMatch {
-        let mut versions = self.wanted_versions.iter().zip(&machine.versions);
+        let mut versions = self.wanted_versions.iter().flatten().zip(&machine.versions);
         if versions.any(|(wanted, runs)| runs.as_ref().is_some_and(|runs| runs != wanted)) {
             SpecMatch::OtherVersions
         } else if machine.has_other_image {
             SpecMatch::OtherImage
+        } else if !self.is_managed {
+            SpecMatch::OnlyWatched
+        } else if machine.is_unchecked {
+            SpecMatch::BeingChecked
         } else if machine.versions.contains(&None) {
             SpecMatch::VersionsNotRead
         } else {
@@ -350,7 +362,11 @@ pub(super) fn assess_by_machines(machines: &[(&MachineDigest, Level)]) -> Assess
             return Assessment::new(Level::Working, READY, "every machine is healthy");
         }
         Level::PoweredOff if levels.max() == Some(level) => {
-            return Assessment::new(level, "PoweredOff", "every machine is powered off");
+            return Assessment::new(
+                level,
+                "PoweredOff",
+                "every machine is powered off or unreachable",
+            );
         }
         Level::PoweredOff => PARTLY_POWERED_OFF,
         Level::Broken => "Degraded",

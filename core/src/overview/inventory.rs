@@ -1,8 +1,9 @@
 //! Keeps a digest of each object in a namespace, and answers how they are.
 
 use super::cluster::{ClusterDigest, Surroundings, assess_by_machines};
-use super::machine::MachineDigest;
+use super::machine::{MachineDigest, UNREACHABLE};
 use super::{Activities, Agenda, Assessment, Item, Level};
+use crate::cluster::unmanaged::named_in;
 use crate::support::text::listed;
 use ichor_crds::conditions::UNMANAGED_NODES;
 use k8s_openapi::jiff::Timestamp;
@@ -24,8 +25,8 @@ pub enum Digest {
     Machine(MachineDigest),
     /// A TalosOperation.
     Operation(Item, Activities),
-    /// A MachineReclaim that has not ended, with its address.
-    Reclaim(Item, String),
+    /// A MachineReclaim that has not ended, with its address and the name of its Node.
+    Reclaim(Item, Vec<String>),
     /// An object whose state depends on no other.
     Other(Item),
 }
@@ -47,8 +48,8 @@ pub struct Inventory {
     pub(super) others: BTreeMap<(&'static str, String), Item>,
     /// The addresses of Nodes without a TalosMachine, by cluster (record 0136).
     orphans: BTreeMap<String, Vec<String>>,
-    /// The addresses of the reclaims that have not ended, by their names.
-    reclaimed: BTreeMap<String, String>,
+    /// The addresses and Nodes of the reclaims that have not ended, by their names.
+    reclaimed: BTreeMap<String, Vec<String>>,
     /// The kinds that the user may not read.
     pub(super) forbidden: BTreeSet<&'static str>,
 }
@@ -92,8 +93,8 @@ impl Inventory {
                 }
                 self.others.insert((item.kind, name), item);
             }
-            Digest::Reclaim(item, address) => {
-                self.reclaimed.insert(name.clone(), address);
+            Digest::Reclaim(item, targets) => {
+                self.reclaimed.insert(name.clone(), targets);
                 self.others.insert((item.kind, name), item);
             }
             Digest::Other(item) => {
@@ -176,6 +177,21 @@ impl Inventory {
         }
     }
 
+    /// Whether a machine is off or unreachable, or may be.
+    pub fn may_be_down(&self, name: &str, now: Timestamp) -> bool {
+        let state = self.machine(name, now);
+        state.reason == UNREACHABLE || matches!(state.level, Level::PoweredOff | Level::NotKnown)
+    }
+
+    /// Returns the operation that waits to wipe a machine that is down. A user must know that before they power the machine on.
+    pub fn waiting_wipe(&self, name: &str, now: Timestamp) -> Option<&str> {
+        let (operation, _) = self
+            .activities
+            .iter()
+            .find(|(_, activities)| activities.will_wipe(name))?;
+        self.may_be_down(name, now).then_some(operation)
+    }
+
     /// Whether a machine is healthy; `None` if it is not approved, was not read, or its status is old.
     pub fn is_healthy(&self, name: &str, now: Timestamp) -> Option<bool> {
         let machine = self.machines.get(name).filter(|it| it.is_approved)?;
@@ -256,16 +272,25 @@ impl Inventory {
             has_unfinished_operation: has(OPERATION, |level| level < Level::Working),
         };
         let mut all = cluster.advise(&around, now);
-        // Nobody should adopt a machine that is about to be wiped. The condition names Nodes and no addresses, so all of it waits.
-        if has(RECLAIM, |level| level < Level::Working) {
-            all.retain(|advice| advice.reason != UNMANAGED_NODES);
-        }
+        // Nobody should adopt a machine that is about to be wiped.
+        let is_reclaimed = |orphan: &str| {
+            self.reclaimed
+                .values()
+                .flatten()
+                .any(|target| target == orphan)
+        };
+        all.retain(|advice| {
+            advice.reason != UNMANAGED_NODES
+                || !named_in(&advice.message).is_some_and(|mut nodes| nodes.all(is_reclaimed))
+        });
         let mut orphans = self.orphans.get(name).cloned().unwrap_or_default();
-        orphans.retain(|orphan| self.reclaimed.values().all(|address| address != orphan));
+        orphans.retain(|orphan| !is_reclaimed(orphan));
         if !orphans.is_empty() {
             let text = format!(
-                "Nodes run without a TalosMachine: {}. Adopt or reclaim them",
-                listed(&orphans)
+                "Nodes run without a TalosMachine: {}. Adopt or reclaim them. To wipe one: ichor machine reclaim {} --cluster {name}{}",
+                listed(&orphans),
+                orphans[0],
+                cluster.flag
             );
             all.push(Assessment::new(Level::Waiting, "Orphans", text));
         }

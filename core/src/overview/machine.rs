@@ -81,6 +81,8 @@ pub struct MachineDigest {
     pub(super) is_approved: bool,
     /// Whether the specs have another image than it runs.
     pub(super) has_other_image: bool,
+    /// Whether Ichor has yet to find that it runs the rendered configuration, after an adoption or a change.
+    pub(super) is_unchecked: bool,
     pub(super) is_control_plane: bool,
     /// `None` if it was not read.
     pub(super) is_healthy: Option<bool>,
@@ -131,6 +133,7 @@ impl MachineDigest {
             node: node.map(str::to_owned),
             is_approved: machine.is_approved(),
             has_other_image: is_true(machine, VERSIONS_DIFFER),
+            is_unchecked: ready(machine).is_some_and(|ready| ready.reason == reason::APPLIED),
             is_control_plane: is_control_plane(machine),
             // An earlier release has written no condition `Healthy`.
             is_healthy: (health(machine).map(|it| it.status == "True"))
@@ -180,6 +183,7 @@ impl MachineDigest {
             match activity {
                 Activity::PoweredOff {
                     boot_id,
+                    reason,
                     message,
                     unnoticed_until,
                 } => {
@@ -190,7 +194,7 @@ impl MachineDigest {
                         let warning = self.staged.map(|warning| format!(". But {warning}"));
                         return Assessment::new(
                             Level::PoweredOff,
-                            POWERED_OFF,
+                            reason,
                             format!("{message}{}", warning.unwrap_or_default()),
                         );
                     }
@@ -199,7 +203,7 @@ impl MachineDigest {
                 Activity::Cordoned { message } if own.level == Level::Working => {
                     own = Assessment::new(Level::Working, STEP_FAILED, message);
                 }
-                Activity::Cordoned { .. } => {}
+                Activity::Cordoned { .. } | Activity::WillWipe => {}
                 Activity::Returned { until } => deadline = deadline.max(Some(*until)),
             }
         }

@@ -5,14 +5,14 @@ use super::machine::{AWAITS_APPROVAL, UNREACHABLE};
 use super::{Assessment, Inventory, Item, Level, SCHEDULED, SpecMatch, spaced};
 use ichor_crds::conditions::cluster::{ON_BATTERY, POWER_CUT};
 use ichor_crds::conditions::{
-    LOCKED_OUT, VERSIONS_DIFFER, machine as reason, operation::STEP_FAILED,
+    LOCKED_OUT, VERSIONS_DIFFER, machine as reason,
+    operation::{SHUT_DOWN, STEP_FAILED},
 };
 use k8s_openapi::jiff::Timestamp;
 use std::fmt;
 
-const UP_TO_DATE: &str = "up to date";
 const NOT_KNOWN: &str = "not known";
-const VERSIONS_NOT_KNOWN: &str = "versions not known";
+const OPERATIONS_NOT_KNOWN: &str = "operations not known";
 const OTHER_VERSIONS: &str = "versions differ from the spec";
 
 /// How a machine or a cluster is, in a few words.
@@ -60,13 +60,13 @@ impl Inventory {
             None => NOT_KNOWN,
         };
         let progress = if state.level == Level::Working && state.reason != STEP_FAILED {
-            let words = match self.spec_match(name) {
-                SpecMatch::OtherVersions | SpecMatch::OtherImage => "differs from the spec",
-                SpecMatch::ClusterNotRead => "spec not known",
-                SpecMatch::VersionsNotRead => VERSIONS_NOT_KNOWN,
-                SpecMatch::Same => UP_TO_DATE,
-            };
-            words.to_owned()
+            in_words(self.spec_match(name)).to_owned()
+        } else if state.reason == UNREACHABLE
+            && state.level == Level::Broken
+            && self.forbidden.contains(OPERATION)
+        {
+            // An operation may have switched it off.
+            OPERATIONS_NOT_KNOWN.to_owned()
         } else {
             progress(&state)
         };
@@ -148,19 +148,29 @@ impl Inventory {
         let words = match (worst, differences.first()) {
             (Some(SpecMatch::OtherVersions | SpecMatch::OtherImage), _) => OTHER_VERSIONS,
             (_, Some(difference)) => return progress(difference),
-            (Some(SpecMatch::ClusterNotRead | SpecMatch::VersionsNotRead) | None, None) => {
-                VERSIONS_NOT_KNOWN
-            }
-            (Some(SpecMatch::Same), None) if self.forbidden.contains(OPERATION) => {
-                "operations not known"
-            }
-            (Some(SpecMatch::Same), None) => UP_TO_DATE,
+            _ if self.forbidden.contains(OPERATION) => OPERATIONS_NOT_KNOWN,
+            (Some(worst), None) => in_words(worst),
+            (None, None) => NOT_KNOWN,
         };
         words.to_owned()
     }
 }
 
+fn in_words(spec_match: SpecMatch) -> &'static str {
+    match spec_match {
+        SpecMatch::OtherVersions | SpecMatch::OtherImage => "differs from the spec",
+        SpecMatch::ClusterNotRead => "spec not known",
+        SpecMatch::OnlyWatched => "only watched",
+        SpecMatch::BeingChecked => "being checked",
+        SpecMatch::VersionsNotRead => "versions not known",
+        SpecMatch::Same => "up to date",
+    }
+}
+
 fn of_operation(item: &Item) -> String {
+    if item.assessment.word == SHUT_DOWN {
+        return "shutdown waits for its machines".to_owned();
+    }
     let subject = if item.subject == "Reboot" {
         "reboot"
     } else {

@@ -549,15 +549,25 @@ fn only_a_machine_with_the_versions_of_the_spec_is_up_to_date() {
 
 #[test]
 fn an_orphan_with_an_open_reclaim_is_not_offered_for_adoption() {
-    let mut adopted = cluster();
-    set_condition(&mut adopted, "UnmanagedNodes", "True", "UnmanagedNodes");
-    let mut all = inventory(adopted, &[machine("a", "Converged")]);
+    let mut adopted: ichor_crds::TalosCluster =
+        serde_json::from_value(cluster()).expect("a cluster");
+    let mut status = adopted.status.take().expect("a status");
+    crate::cluster::unmanaged::report(&mut status, &adopted, &["old.lan".to_owned()], now());
+    adopted.status = Some(status);
+    let mut all = inventory(json!(adopted), &[machine("a", "Converged")]);
     all.set_orphans("prod", vec!["10.5.0.7".to_owned()]);
-    let open =
-        |address: &str| Digest::Reclaim(other("MachineReclaim", Waiting), address.to_owned());
+    let open = |targets: [&str; 2]| {
+        Digest::Reclaim(
+            other("MachineReclaim", Waiting),
+            targets.map(str::to_owned).into(),
+        )
+    };
     for (reclaim, want) in [
-        (open("10.5.0.8"), &["Orphans", "MachineReclaim"][..]),
-        (open("10.5.0.7"), &["MachineReclaim"]),
+        (
+            open(["10.5.0.8", "old"]),
+            &["UnmanagedNodes", "Orphans", "MachineReclaim"][..],
+        ),
+        (open(["10.5.0.7", "old.lan"]), &["MachineReclaim"]),
         (
             Digest::Other(other("MachineReclaim", Inactive)),
             &["UnmanagedNodes", "Orphans"],
@@ -583,4 +593,44 @@ fn a_machine_does_not_repeat_what_the_reboot_of_the_policy_waits_for() {
     ]);
     let all = inventory(cluster(), &[one]);
     assert_eq!(all.machine("a", now()).cause(), "patch motd needs a reboot");
+}
+
+#[test]
+fn a_configuration_that_was_not_compared_is_not_up_to_date() {
+    let mut one = machine("a", "Converged");
+    one["status"]["conditions"][0]["reason"] = "Applied".into();
+    for (is_managed, talos, want) in [
+        (true, "v1.14.0", "being checked"),
+        (false, "v1.14.0", "only watched"),
+        (false, "v1.14.3", "only watched"),
+    ] {
+        let mut prod = cluster();
+        prod["spec"]["bootstrap"] = is_managed.into();
+        one["status"]["talosVersion"] = talos.into();
+        let all = inventory(prod, std::slice::from_ref(&one));
+        assert_eq!(all.machine_standing("a", now()).progress, want);
+        assert_eq!(all.cluster_standing("prod", now()).progress, want);
+    }
+}
+
+#[test]
+fn a_silent_machine_is_powered_off_only_if_it_has_accepted_the_shutdown() {
+    let mut all = inventory(cluster(), &[machine("a", "CurrentConfigUnavailable")]);
+    all.set_forbidden("TalosOperation", true);
+    assert_eq!(
+        all.machine_standing("a", now()).to_string(),
+        "unreachable, operations not known"
+    );
+    all.set_forbidden("TalosOperation", false);
+    for (accepted, want) in [(Some(EARLIER), "powered off"), (None, "unreachable")] {
+        let entry = json!({"name": "a", "phase": "Stopped", "bootID": "boot-1", "stoppedAt": EARLIER, "acceptedAt": accepted});
+        all.insert(
+            "x",
+            operation(
+                "shutdown",
+                &json!({"phase": "ShutDown", "machines": [entry]}),
+            ),
+        );
+        assert_eq!(all.machine_standing("a", now()).health, want);
+    }
 }

@@ -343,10 +343,18 @@ fn words(effect: Effect) -> &'static str {
 
 /// Every warning about the effects of the wipe was shown.
 fn warnings(looks: &Looks) -> Option<String> {
+    // Up to 0.5.0, the same warnings were stored with other words.
+    let in_todays_words = |warning: &String| {
+        warning
+            .replace("it answers at", "it responds at")
+            .replace("does not answer on", "does not respond on")
+            .replace("these claims:", "these PVCs:")
+    };
+    let shown: Vec<String> = looks.shown.warnings.iter().map(in_todays_words).collect();
     let grave = lines(&looks.assessment.grave);
     let new: Vec<String> = grave
         .into_iter()
-        .filter(|warning| !looks.shown.warnings.contains(warning))
+        .filter(|warning| !shown.contains(warning))
         .collect();
     (!new.is_empty()).then(|| format!("has a warning that was not shown: {}", new.join(", ")))
 }

@@ -462,3 +462,36 @@ fn an_expired_consent_says_why_it_could_not_be_used() {
     status.consented_at = None;
     assert_eq!(expired(&status, at(99_999), valid), None);
 }
+
+#[test]
+fn a_warning_that_an_earlier_release_has_shown_needs_no_new_consent() {
+    for (stored, fresh, is_shown) in [
+        (
+            "it answers at its own address",
+            "it responds at its own address",
+            true,
+        ),
+        (
+            "etcd does not answer on 10.5.0.7",
+            "etcd does not respond on 10.5.0.7",
+            true,
+        ),
+        (
+            "the last copy of these claims: shop/db",
+            "the last copy of these PVCs: shop/db",
+            true,
+        ),
+        (
+            "the last copy of these claims: shop/db",
+            "the last copy of these PVCs: shop/files",
+            false,
+        ),
+    ] {
+        let earlier = ReclaimInspection {
+            warnings: entries(&[stored]),
+            ..shown()
+        };
+        let changes = look_at(&earlier, true, |_, now| now.grave.push(fresh.to_owned()));
+        assert_eq!(changes.is_empty(), is_shown, "{fresh}");
+    }
+}

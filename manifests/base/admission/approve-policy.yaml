@@ -122,7 +122,7 @@ spec:
       .namespace(request.namespace).check('approve').allowed()
     reason: Forbidden
     messageExpression: >-
-      'user "' + request.userInfo.username + '" cannot create or change storages in namespace ' + request.namespace +
+      'user "' + request.userInfo.username + '" cannot create or change TalosStorages in namespace ' + request.namespace +
       ': requires verb "approve" on talosmachines.ichor.maesh.dev (granted by role ichor-approver)'
 ---
 apiVersion: admissionregistration.k8s.io/v1

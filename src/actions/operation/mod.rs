@@ -20,4 +20,4 @@ pub use progress::{
 };
 pub use readings::{VOLUMES, in_time};
 pub use request::{ClusterRequest, NodeRequest, blocker, new_operation, new_restore, refusal};
-pub use state::{State, failure, is_on_again, message, unconfirmed_findings, word};
+pub use state::{State, failure, message, unconfirmed_findings, word};

@@ -3,16 +3,14 @@
 use crate::actions::text::ichor_command;
 use ichor_core::operations::preflight::{losses, unaccepted, unconfirmed_claims};
 use ichor_core::operations::queue::{is_scheduled, waiting_reason};
-use ichor_core::operations::shutdown::{is_incomplete, is_powered_on_again};
+use ichor_core::operations::shutdown::is_incomplete;
 use ichor_core::operations::{Request, was_withdrawn};
 use ichor_core::overview::SCHEDULED;
 use ichor_crds::conditions::operation::COMPLETED;
 use ichor_crds::conditions::{
     COMPLETE, SHUTDOWN, WAITING, machine::OUTSIDE_WINDOW, reclaim::UNREACHABLE,
 };
-use ichor_crds::{
-    COPIED, MachineOperationPhase, OperationPhase, RETRY, TalosOperation, YES, is_copied,
-};
+use ichor_crds::{COPIED, OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
 
 /// The state of an operation for a person.
@@ -67,12 +65,8 @@ impl<'a> State<'a> {
                 format!("To start it now: {}", command("resume --now"))
             }
             Self::Working => format!("To follow it: {}", command("follow")),
-            Self::ShutDown if is_on_again(operation) => format!(
-                "No machine is off. To end the operation: {}",
-                command("cancel")
-            ),
             Self::ShutDown => format!(
-                "Power on all machines. The operation then completes by itself. If a machine never returns: {}",
+                "Power on all machines that are off. The operation then completes by itself. If a machine never stops or never returns: {}",
                 command("cancel")
             ),
             Self::Paused => format!("To continue: {}", command("resume")),
@@ -98,13 +92,6 @@ impl<'a> State<'a> {
             Self::Completed => "Nothing to do.".to_owned(),
         }
     }
-}
-
-/// Whether a shutdown waits only for machines that have never stopped.
-pub fn is_on_again(operation: &TalosOperation) -> bool {
-    let mut entries = operation.status.iter().flat_map(|status| &status.machines);
-    entries.clone().any(is_powered_on_again)
-        && entries.all(|entry| entry.phase != MachineOperationPhase::Stopped)
 }
 
 /// Returns the word for the state of an operation. Its phase says less: `Paused` and `Completed` each stand for several states.

@@ -113,7 +113,19 @@ impl Assessed for MachineReclaim {
         let mut item = item(self, cluster, subject, assess_reclaim(self));
         match reclaim::next(self) {
             reclaim::Next::Wait | reclaim::Next::Ask => {
-                Digest::Reclaim(item, self.spec.address.clone())
+                let inspection = self
+                    .status
+                    .as_ref()
+                    .and_then(|status| status.inspection.as_ref());
+                let node = inspection
+                    .and_then(|seen| seen.node.as_ref())
+                    .map(|node| node.name.clone());
+                Digest::Reclaim(
+                    item,
+                    std::iter::once(self.spec.address.clone())
+                        .chain(node)
+                        .collect(),
+                )
             }
             // An ended request cannot be continued, and is kept only as a record.
             reclaim::Next::End(_) => {
@@ -192,11 +204,6 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
             Assessment::new(Level::InProgress, "Waiting", message)
         }
         State::Working => Assessment::new(Level::InProgress, &name, message),
-        State::ShutDown if operation::is_on_again(object) => {
-            let mut running = Assessment::new(Level::Waiting, &name, message);
-            running.purpose = Some("No machine is off. To end the operation");
-            running
-        }
         State::ShutDown | State::Paused => Assessment::new(Level::Waiting, &name, message),
         State::Failed(why) => Assessment::new(Level::Broken, "Failed", why),
         State::Unconfirmed => {

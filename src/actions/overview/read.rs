@@ -50,7 +50,7 @@ pub async fn read_controller(client: &Client, namespace: &str) -> Assessment {
         },
         404 => controller(None, namespace, now),
         403 => controller_not_known(
-            "you may not get it. The roles of this release of Ichor allow that",
+            "you may not get it. The role ichor-viewer of this release allows that",
         ),
         _ => controller_not_known(&format!("the API server responds {}", head.status)),
     }

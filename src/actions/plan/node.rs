@@ -19,7 +19,7 @@ impl Plan {
     ) -> Self {
         let now = clock::now();
         let mut texts = about(request);
-        let may_be_gone = inventory.is_healthy(request.machine, now) != Some(true);
+        let may_be_gone = inventory.may_be_down(request.machine, now);
         if request.kind == OperationKind::Remove && !request.unreachable && may_be_gone {
             texts.push(format!(
                 "This removal waits until the machine responds. {REMOVE_IF_GONE}."
@@ -136,10 +136,6 @@ mod tests {
         let machine = serde_json::from_value(machine).expect("a machine");
         for (request, words) in [
             (
-                request(OperationKind::Remove, false, false),
-                "remove the machine with --unreachable",
-            ),
-            (
                 request(OperationKind::Reboot, false, false),
                 "and waits until it is back",
             ),
@@ -181,6 +177,7 @@ mod tests {
             let text = format!("{:?}", (plan.rows, plan.texts));
             assert!(text.contains("worker, cluster prod"), "{text}");
             assert!(text.contains(words), "{words}: {text}");
+            assert!(!text.contains("--unreachable"), "{text}");
         }
     }
 

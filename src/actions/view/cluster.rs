@@ -1,5 +1,6 @@
 //! The view of a TalosCluster.
 
+use super::machine::before_power_on;
 use super::{
     State, TRYING, View, WAITING, name_and_creator, other_conditions, state_rows, stopped,
     unreported,
@@ -110,7 +111,13 @@ pub fn cluster_view(
         label: "upcoming",
         values: agenda_lines(&agenda).into_iter().collect(),
     });
-    let next = next(cluster, &status.conditions, &counts, &assessment);
+    let wipe = machines.iter().find_map(|machine| {
+        Some(before_power_on(
+            machine,
+            inventory.waiting_wipe(&machine.name_any(), now)?,
+        ))
+    });
+    let next = wipe.unwrap_or_else(|| next(cluster, &status.conditions, &counts, &assessment));
     View { rows, next }
 }
 

@@ -18,6 +18,9 @@ use ichor_crds::{Approval, BootImage, MachineRole, TalosMachine};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
+/// The next step for a machine that fails its health check.
+const NEEDS_REPAIR: &str = "It needs repair, and Ichor keeps checking it.";
+
 /// Creates the view of a machine that is in the inventory.
 pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestamp) -> View {
     let name = machine.name_any();
@@ -32,6 +35,15 @@ pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestam
     rows.extend(health_row(conditions, assessment));
     rows.extend(other_conditions(conditions));
     let next = match assessment.level {
+        _ if let Some(operation) = inventory.waiting_wipe(&name, now) => {
+            before_power_on(machine, operation)
+        }
+        Level::Broken
+            if State::of(conditions) == State::Trying(reasons::UNHEALTHY)
+                && ChangeState::of(machine).failure().is_none() =>
+        {
+            NEEDS_REPAIR.to_owned()
+        }
         Level::NotKnown => stopped(&machine.namespace().unwrap_or_default()),
         Level::PoweredOff => "To use it again, power it on.".to_owned(),
         Level::Working if assessment.reason == STEP_FAILED => format!(
@@ -43,6 +55,18 @@ pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestam
     View { rows, next }
 }
 
+/// The next step for a machine that is down, while an operation waits to wipe it.
+pub(super) fn before_power_on(machine: &TalosMachine, operation: &str) -> String {
+    let cancel = ichor_command(
+        &format!("operation cancel {operation}"),
+        &machine.namespace().unwrap_or_default(),
+    );
+    format!(
+        "An operation waits to wipe {}. To keep the machine, cancel that before you power it on: {cancel}",
+        visible(&machine.label())
+    )
+}
+
 /// Replaces the rows of a view with those that were read from the machine. Its logs can then be read, too, so the next step may name them.
 pub fn with_vitals(view: View, vitals: View, machine: &TalosMachine) -> View {
     let is_healthy = machine
@@ -51,7 +75,7 @@ pub fn with_vitals(view: View, vitals: View, machine: &TalosMachine) -> View {
         .any(|status| if_true(&status.conditions, HEALTHY).is_some());
     let next = if !vitals.next.is_empty() {
         vitals.next
-    } else if view.next == TRYING && !is_healthy {
+    } else if [TRYING, NEEDS_REPAIR].contains(&view.next.as_str()) && !is_healthy {
         let logs = format!("machine logs {} --tail 50", visible(&machine.label()));
         let command = ichor_command(&logs, &machine.namespace().unwrap_or_default());
         let api_server = if machine.spec.role == Some(MachineRole::ControlPlane) {
@@ -59,7 +83,10 @@ pub fn with_vitals(view: View, vitals: View, machine: &TalosMachine) -> View {
         } else {
             ""
         };
-        format!("{TRYING}{api_server} To see what the machine logs: {command}")
+        format!(
+            "{}{api_server} To see what the machine logs: {command}",
+            view.next
+        )
     } else {
         view.next
     };
@@ -266,7 +293,10 @@ fn next_when_ready(machine: &TalosMachine, cluster: &str, spec_match: SpecMatch)
             let text = "Its version of Talos or Kubernetes is not known, so it may need an upgrade. Ichor reads the version of Kubernetes from the tag of the kubelet image in its configuration.";
             text.to_owned()
         }
-        SpecMatch::Same => "Nothing to do. The machine is protected from reclaims.".to_owned(),
+        SpecMatch::BeingChecked => "Wait until Ichor has checked its configuration.".to_owned(),
+        SpecMatch::OnlyWatched | SpecMatch::Same => {
+            "Nothing to do. The machine is protected from reclaims.".to_owned()
+        }
     }
 }
 
@@ -323,7 +353,7 @@ mod tests {
             "Approved",
             &json!({"conditions": [ready], "nodeName": "worker-7"}),
         );
-        assert_eq!(view(&sick).next, TRYING);
+        assert_eq!(view(&sick).next, NEEDS_REPAIR);
         for (cause, want) in [
             ("", "logs: ichor machine logs worker-7 --tail 50"),
             ("To see why kubelet fails", "To see why kubelet fails"),

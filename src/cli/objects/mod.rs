@@ -286,7 +286,10 @@ async fn list<K: Assessed + Namespaced>(
         if !print_table::<K>(&client, namespace, &selector, cluster, args.output).await? {
             check_cluster(&client, namespace, cluster).await?;
             let kind = K::plural(&());
-            remark(&format!("no {kind} found in namespace {namespace}\n{next}"));
+            let scope = cluster.map_or(String::new(), |name| format!(" for cluster {name}"));
+            remark(&format!(
+                "no {kind} found in namespace {namespace}{scope}\n{next}"
+            ));
         }
         return Ok(Outcome::Done);
     };

@@ -24,7 +24,7 @@ pub(super) fn arrange<K: Assessed>(table: &mut Table, inventory: &Inventory, now
             &[
                 "Name", "Cluster", "Role", "Address", "Talos", "Health", "State",
             ],
-            &["Talos", "Role", "Cluster", "Address"],
+            &["Role", "Talos", "Cluster", "Address"],
         )
     } else if K::KIND == TalosCluster::KIND {
         add_standing(table, |name| inventory.cluster_standing(name, now));

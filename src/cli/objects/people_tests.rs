@@ -58,7 +58,7 @@ fn terminal(machines: [&Value; 3], operation: Option<(&str, Value)>) -> String {
     let window = json!({"schedule": "0 22 * * sat", "duration": "4h", "timeZone": "Europe/Berlin"});
     let spec = json!({
         "endpoint": "https://192.0.2.1:6443", "talosVersion": "v1.14.2", "kubernetesVersion": "v1.36.1", "secretsBundleRef": {"name": "home"},
-        "kubernetesAccess": "self", "maintenanceWindows": [window],
+        "bootstrap": true, "kubernetesAccess": "self", "maintenanceWindows": [window],
     });
     add::<TalosCluster>(
         &mut inventory,

@@ -270,7 +270,7 @@ fn storages() -> Vec<Row> {
             "creating a TalosStorage or changing its spec requires verb approve on talosmachines, because Talos destroys content of disks that it does not recognize",
             as_is(),
             by_editor(as_is()),
-            "user \"editor\" cannot create or change storages in namespace ichor-system: requires verb \"approve\" on talosmachines.ichor.maesh.dev (granted by role ichor-approver)",
+            "user \"editor\" cannot create or change TalosStorages in namespace ichor-system: requires verb \"approve\" on talosmachines.ichor.maesh.dev (granted by role ichor-approver)",
         ),
         row(
             kind,

@@ -187,18 +187,6 @@ impl GroundCluster {
         .await
     }
 
-    /// Adds the kubelet image of this version to each configuration. Without one, Ichor does not know the version of Kubernetes.
-    pub fn name_kubelet_images(&self, version: &str) -> Result<()> {
-        for node in self.fleet.nodes() {
-            let mut config: Value =
-                serde_saphyr::from_str(&node.config().context("a configuration")?)?;
-            config["machine"]["kubelet"]["image"] =
-                json!(format!("ghcr.io/siderolabs/kubelet:{version}"));
-            node.edit_config(&serde_saphyr::to_string(&config)?)?;
-        }
-        Ok(())
-    }
-
     /// Returns the node `NAME-SHORT`, for example with SHORT `orphan-1`.
     pub fn node(&self, short: &str) -> Result<NodeHandle> {
         self.fleet

@@ -14,4 +14,4 @@ pub use deadline::{Deadline, Need, SHORTEST_AND_LONGEST, is_incomplete};
 pub use hurry::{Answering, Look, Patience, Round, Survey, TICK, hurry};
 pub use plan::{Plan, Reading, decide, withheld};
 pub use stage::{Visit, is_superseded, visit};
-pub use watch::{Budgets, Seen, are_back, is_powered_on_again};
+pub use watch::{Budgets, Seen, are_back};

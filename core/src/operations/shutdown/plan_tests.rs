@@ -606,10 +606,10 @@ fn summary(status: &TalosOperationStatus) -> &str {
 #[test]
 fn a_machine_that_was_not_asked_is_named_until_the_end() {
     let mut snapshot = shut_down();
-    let start = "1 of 2 machines were asked to shut down, and the operation completes when all run again. Not asked to shut down";
+    let start = "1 of 2 machines were asked to shut down, and the operation completes when all 2 run again. Not asked to shut down";
     assert_eq!(
         summary(&snapshot.status()),
-        format!("{start}, and perhaps still running: cp-2.example.com")
+        format!("{start}, so still running unless already off: cp-2.example.com")
     );
     let slow = seen("cp-2", running("boot-1"), Duration::ZERO);
     let off = seen("cp-1", Presence::Silence, SETTINGS.silence);

@@ -208,7 +208,7 @@ fn await_return(
 }
 
 /// Whether a machine was asked to shut down, and has booted since.
-pub fn is_powered_on_again(entry: &MachineOperationStatus) -> bool {
+fn is_powered_on_again(entry: &MachineOperationStatus) -> bool {
     entry.phase == MachineOperationPhase::Completed && !was_not_asked(entry)
 }
 

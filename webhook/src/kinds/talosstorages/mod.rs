@@ -65,7 +65,7 @@ impl AdmissionKind for TalosStorage {
             verb: "approve",
             resource: TalosMachine::RESOURCE,
             name: String::new(),
-            action: "create or change storages",
+            action: "create or change TalosStorages",
             role: "ichor-approver",
         })
     }

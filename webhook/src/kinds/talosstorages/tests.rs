@@ -56,7 +56,7 @@ async fn a_storage_requires_the_verb_approve_on_machines() {
         verb: Ok(Access::Denied),
         ..Stub::default()
     };
-    let refusal = "user \"alice\" cannot create or change storages in namespace ichor-system: requires verb \"approve\" on talosmachines.ichor.maesh.dev (granted by role ichor-approver)";
+    let refusal = "user \"alice\" cannot create or change TalosStorages in namespace ichor-system: requires verb \"approve\" on talosmachines.ichor.maesh.dev (granted by role ichor-approver)";
     create(denied(), &storage(&[])).await.check(refusal);
     let old = with(storage(&[]), &[by_alice()]);
     let target = [("/spec/target", json!({"role": "worker"}))];

@@ -24,7 +24,7 @@ pub(crate) async fn run(alice: &Person, plane: &ControlPlane) -> Result<Existing
         talosconfig.display()
     );
     alice
-        .show(Step::new(&adopt).showing(&["  versions  ", "  secrets  ", "done  "]))
+        .show(Step::new(&adopt).showing(&["  secrets  ", "done  "]))
         .await?;
     alice.wait_until_ready("home").await?;
     alice.run("ichor machine list --cluster home").await?;

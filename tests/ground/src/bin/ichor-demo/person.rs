@@ -5,7 +5,7 @@ use crate::step::Step;
 use anyhow::{Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::kubectl::{CommandOutput, Kubectl, retry_if_late};
-use ichor_ground::{World, terminal};
+use ichor_ground::{World, eventually, terminal};
 use std::path::{Display, Path, PathBuf};
 use tokio::process::Command;
 
@@ -92,7 +92,12 @@ impl Person {
         );
         let names = self.run_unseen(&get).await?;
         let wait = format!("kubectl wait talosmachines {names} --for=condition=Ready --timeout=1h");
-        self.run_unseen(&wait).await.map(drop)
+        self.run_unseen(&wait).await?;
+        let list = format!("ichor machine list --cluster {cluster}");
+        eventually("the configurations to be checked", async || {
+            Ok((!self.run_unseen(&list).await?.contains("being checked")).then_some(()))
+        })
+        .await
     }
 
     /// Runs a command in a shell on a terminal, and types `reply` if it asks.

@@ -32,7 +32,10 @@ pub(crate) async fn run(
     let cluster = GroundCluster::start(plane, &around.prod, &setup()).await;
     let cluster = cluster.context("the simulated cluster did not start")?;
     around.give_factory(alice, "prod").await?;
-    cluster.name_kubelet_images(setup().kubernetes)?;
+    plane
+        .kubectl()
+        .granted("bob", &[], "create", "machinereclaims")
+        .await?;
     cluster.settled().await?;
     let orphan = cluster.node("orphan-1")?;
     let (address, uuid) = (orphan.address(), orphan.uuid());

@@ -18,7 +18,9 @@ EOF";
 /// Shows that all machines are ready. Then leaves a pending machine, an orphan and a paused operation.
 pub(crate) async fn run(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> Result<()> {
     print("\n=== 7. The result ===");
-    print("\nEvery machine is healthy, and one worker of home still runs an older Talos.");
+    print(
+        "\nOne worker of home still runs an older Talos. Ichor has the keys of prod, but does not configure its machines.",
+    );
     for cluster in ["home", "edge", "prod"] {
         alice.wait_until_ready(cluster).await?;
     }
