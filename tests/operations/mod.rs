@@ -331,7 +331,7 @@ async fn a_machine_is_only_gone_if_it_does_not_answer() -> Result<()> {
     node["unreachable"] = json!(true);
     let remove = json!({"kind": "remove", "node": node});
     target.request("gone", remove).await?;
-    target.seen("gone", fails("answers")).await?;
+    target.seen("gone", fails("responds")).await?;
     worker.clear_faults();
 
     let off = json!({"kind": "powerOff", "node": {"name": name}});
