@@ -182,7 +182,6 @@ fn of_operation(item: &Item) -> String {
 fn progress(state: &Assessment) -> String {
     let words = match state.reason.as_str() {
         STEP_FAILED => "cordoned",
-
         _ if state.level == Level::PoweredOff => "waits for power",
         _ if state.word == SCHEDULED => "reboot scheduled",
         AWAITS_APPROVAL => "needs approval",
