@@ -126,7 +126,7 @@ async fn every_living_machine_is_asked_although_the_api_server_dies_with_the_mai
     check_output(
         &shown,
         0,
-        &["not asked, and perhaps still running: rack-cp-1"],
+        &["Not asked to shut down, so still running unless already off: rack-cp-1"],
     )?;
     ensure_eq!(controller.get("/readyz").await?.0, 200);
     Ok(())

@@ -55,7 +55,6 @@ async fn healthy_machines_wait_for_their_window_and_the_work_runs_as_listed() ->
     ] {
         worker.set_disk_full(is_sick);
         let is_healthy = if is_sick { "False" } else { "True" };
-        let lower = word.to_lowercase();
         home.prints("status", &[&format!("Cluster home: {message}")])
             .await?;
         home.prints(
@@ -68,7 +67,7 @@ async fn healthy_machines_wait_for_their_window_and_the_work_runs_as_listed() ->
             &["worker-1", &format!("{word} v1.13.9 {is_healthy}")],
         )
         .await?;
-        home.prints("cluster show", &[&format!("state {lower}")])
+        home.prints("cluster show", &[&format!("state {message}")])
             .await?;
         home.lists("talosclusters", &[&format!("{count} v1.13.9 v1.32.3")])
             .await?;

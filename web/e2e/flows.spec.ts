@@ -203,7 +203,7 @@ test("a failing backup waits for a person, and takes a snapshot on request", asy
   const destination = (claimName) => ({ destination: { volume: { claimName } } });
   await press(section(page, "Waiting for you"), "Create backup");
   await page.getByLabel("Store the snapshots in").selectOption("claim");
-  await page.getByLabel(/^Claim/).fill("typo");
+  await page.getByLabel(/^PVC/).fill("typo");
   await page.getByLabel("Public key").fill("AGE-SECRET-KEY-1HUNTER2");
   await inspect(page, "new-backup");
   await press(page, "Review");
