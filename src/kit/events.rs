@@ -152,13 +152,11 @@ impl EventQueue {
         metadata: &ObjectMeta,
         error: &anyhow::Error,
     ) {
-        let mut refusals = error
-            .chain()
-            .filter_map(|cause| match cause.downcast_ref() {
-                Some(kube::Error::Api(status)) if status.is_invalid() => status.details.as_ref(),
-                _ => None,
-            });
-        let Some(refusal) = refusals.next() else {
+        let refusal = error.chain().find_map(|cause| match cause.downcast_ref() {
+            Some(kube::Error::Api(status)) if status.is_invalid() => status.details.as_ref(),
+            _ => None,
+        });
+        let Some(refusal) = refusal else {
             return;
         };
         // The message of a cause may repeat the value.

@@ -23,7 +23,7 @@ pub mod volumes;
 pub mod warnings;
 
 pub use health::{add_health, affects_health};
-pub use versions::{add_versions, versions};
+pub use versions::{add_versions, declares_versions, versions};
 
 pub use crate::config::reach::runs_ichor;
 

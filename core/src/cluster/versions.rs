@@ -71,6 +71,11 @@ pub fn versions(machine: &TalosMachine) -> [Option<&str>; 3] {
     ]
 }
 
+/// Whether machines are compared with the versions and the image in the spec: Ichor configures or upgrades them.
+pub fn declares_versions(cluster: &TalosCluster) -> bool {
+    cluster.is_managed() || cluster.spec.upgrade_policy.is_some()
+}
+
 /// Adds the versions of the machines that run to the status of their cluster. Only clusters that Ichor configures or upgrades have them.
 /// `policy` says what the upgrade policy does about a difference.
 pub fn add_versions<'a>(
@@ -80,7 +85,7 @@ pub fn add_versions<'a>(
     policy: Option<&str>,
     now: Timestamp,
 ) {
-    if !cluster.is_managed() && cluster.spec.upgrade_policy.is_none() {
+    if !declares_versions(cluster) {
         return;
     }
     let (mut talos, mut kubernetes) = (Running::new(), Running::new());

@@ -27,6 +27,11 @@ pub fn was_not_asked(entry: &MachineOperationStatus) -> bool {
     ) && (entry.recorded_at.is_none() || entry.boot_id.is_none())
 }
 
+/// Returns the host name of a machine, or else the name of its object.
+pub(super) fn called(entry: &MachineOperationStatus) -> String {
+    entry.hostname.as_ref().unwrap_or(&entry.name).clone()
+}
+
 /// A new status, built step by step.
 #[derive(Clone, Debug)]
 pub(super) struct Draft {
@@ -269,7 +274,7 @@ impl Draft {
             let entries = self.status.machines.iter();
             let names: Vec<String> = entries
                 .filter(|entry| entry.phase == phase && was_not_asked(entry))
-                .map(|entry| entry.hostname.as_ref().unwrap_or(&entry.name).clone())
+                .map(called)
                 .collect();
             if !names.is_empty() {
                 text.extend([title, &listed(&names)]);

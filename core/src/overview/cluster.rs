@@ -4,6 +4,7 @@ use super::machine::{Etcd, MachineDigest};
 use super::{Assessment, Level, SCHEDULED};
 use crate::backup::wiped::deleted_restore;
 use crate::cluster::database::{is_nearly_full, percent_of_quota};
+use crate::cluster::declares_versions;
 use crate::cluster::defragment::CORRUPT;
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::conditions::{
@@ -107,14 +108,12 @@ impl ClusterDigest {
         Self {
             own: own.or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
-            wanted_versions: (cluster.is_managed() || cluster.spec.upgrade_policy.is_some()).then(
-                || {
-                    [
-                        cluster.spec.talos_version.clone(),
-                        cluster.spec.kubernetes_version.clone(),
-                    ]
-                },
-            ),
+            wanted_versions: declares_versions(cluster).then(|| {
+                [
+                    cluster.spec.talos_version.clone(),
+                    cluster.spec.kubernetes_version.clone(),
+                ]
+            }),
             has_external_backup: external.is_some_and(|it| it == YES),
             first_end: ends.map(|(name, end)| (end.0, name.clone())).min(),
             differences: differences

@@ -4,6 +4,7 @@ pub(super) mod report;
 
 use crate::Notice;
 use crate::cluster::database;
+use crate::cluster::declares_versions;
 use crate::config::assessment::Basis;
 use crate::config::image::{self, Upgrade};
 use crate::machines::change::{settings, tries};
@@ -21,8 +22,7 @@ use crate::machines::joining::installation::show_failure;
 use crate::machines::power;
 use crate::machines::rules::pending;
 use crate::node::address::record_address;
-use crate::node::membership::condition_of;
-use crate::node::membership::{MAINTENANCE, ready};
+use crate::node::membership::{MAINTENANCE, condition_of, ready};
 use crate::support::status::set_progress;
 use crate::support::text::field;
 use crate::support::version::Minor;
@@ -216,7 +216,7 @@ fn is_image_declared(facts: &Facts, cluster: &TalosCluster) -> bool {
 }
 
 fn other_image(machine: &TalosMachine, cluster: &TalosCluster) -> Option<String> {
-    if !configures_machines(cluster) && cluster.spec.upgrade_policy.is_none() {
+    if !declares_versions(cluster) {
         return None;
     }
     let status = machine.status.as_ref()?;

@@ -163,6 +163,7 @@ fn a_machine_that_cannot_be_read_delays_no_other_and_is_asked_if_it_answers_late
     assert_eq!(case.phase(), OperationPhase::ShutDown);
     assert!(case.says("it was not asked: it hangs"));
     assert!(case.says("Not asked to shut down, so still running unless already off: cp-2"));
+    assert!(!case.says("cp-2,"), "no other machine is named");
     assert!(!case.says("was shut down"));
 }
 

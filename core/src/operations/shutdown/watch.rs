@@ -4,7 +4,7 @@ use super::ask::FirstLook;
 use super::stage::is_shut_down;
 use crate::Next;
 use crate::node::effect::{Call, Effect};
-use crate::operations::status::was_not_asked;
+use crate::operations::status::{called, was_not_asked};
 use crate::operations::{OperationFacts, Presence, Report, Settings};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::time::in_words;
@@ -210,9 +210,4 @@ fn await_return(
 /// Whether a machine was asked to shut down, and has booted since.
 fn is_powered_on_again(entry: &MachineOperationStatus) -> bool {
     entry.phase == MachineOperationPhase::Completed && !was_not_asked(entry)
-}
-
-fn called(entry: &MachineOperationStatus) -> String {
-    let hostname = entry.hostname.as_ref();
-    hostname.unwrap_or(&entry.name).clone()
 }
