@@ -6,7 +6,7 @@ use ichor_ground::paths::workspace;
 use std::path::Path;
 
 /// Pages and headings that released programs and manifests name.
-const RELEASED: [&str; 15] = [
+const RELEASED: [&str; 18] = [
     "docs/guides/add-existing-cluster.md#protect-machines-in-use",
     "docs/guides/add-extension.md",
     "docs/guides/alerts.md",
@@ -20,8 +20,11 @@ const RELEASED: [&str; 15] = [
     "docs/guides/rotate-cas.md#update-git",
     "docs/guides/try-with-qemu.md",
     "docs/guides/web-page.md",
+    "docs/reference/admission.md",
     "docs/reference/cli.md",
+    "docs/reference/metrics.md",
     "docs/reference/runtime.md#traces",
+    "docs/reference/security.md",
 ];
 
 /// Released paths that only point to the new place of their text. The index leaves them out.

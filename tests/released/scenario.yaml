@@ -82,6 +82,14 @@ staged:
   - - {kind: TalosCluster, spec: *running}
   - - {kind: TalosConfigPatch, spec: {patch: 'machine: {env: {STAGED: "yes"}}'}}
 
+# The version of the machine has decided what the staged change needs.
+assessed:
+  machines: {cp: null}
+  cluster: *new
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - - {kind: TalosConfigPatch, spec: {patch: 'machine: {env: {STAGED: "yes"}, udev: {rules: [a]}}'}}
+
 # One control plane has the change, and its API server has not come back yet. The other one waits.
 trial:
   machines: {cp: ApplyConfiguration, cp2: ApplyConfiguration}

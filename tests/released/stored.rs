@@ -31,7 +31,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Only the work of this version makes the controller report every released metric.
 const WITH_ALL_CASES: &str = "0.4.0";
-const LAST_VERSION: &str = "0.5.0";
+const LAST_VERSION: &str = "0.6.0";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_of_the_first_version_open_whole_and_their_work_continues() -> Result<()> {
@@ -55,6 +55,11 @@ async fn objects_of_the_fourth_version_open_whole_and_their_work_continues() -> 
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_of_the_fifth_version_open_whole_and_their_work_continues() -> Result<()> {
+    Box::pin(upgrade_from("0.5.0", 2)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn objects_of_the_sixth_version_open_whole_and_their_work_continues() -> Result<()> {
     Box::pin(upgrade_from(LAST_VERSION, 2)).await
 }
 

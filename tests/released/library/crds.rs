@@ -19,12 +19,13 @@ use ichor_crds::{ABANDON, ADOPTED, AGE_IDENTITY_KEY, ALLOW_UNKNOWN, AUTOMATIC, A
     TalosOperationStatus, TalosRole, TalosStorage, TalosStorageSpec, TalosStorageStatus, TalosUpgrade, TrialRecord, TryRecord,
     UnprovenChange, UpcomingOperation, UpgradePolicy, UpsAddress, UpsAddressError, UserVolume, UuidError, VERSION, VolumeCheck,
     VolumeDestination, VolumeDiskSelector, VolumeEncryption, VolumeFilesystem, VolumeKey, VolumePhase, VolumeView, WIPED_PARTITIONS, YES,
-    all_crds, condition, is_copied, is_local_network, is_namespace_name, is_object_name, is_request_id, is_worker_role, kubelet_may_set,
+    all_crds, condition, crd_of, kind_names,
+    is_copied, is_local_network, is_namespace_name, is_object_name, is_request_id, is_worker_role, kubelet_may_set,
     node_name, request_id};
 fields!(Acceptance: setting value);
 methods!(Acceptance: BLOCKING_POD CEPH_WARNING CLOSED_BUDGET CLOSED_PORT CLOSED_TO_PODS CNI DISK_ENCRYPTION ENDPOINT HOSTNAME KUBE_PRISM
     LAST_HEALTHY_NODE LAST_REPLICA NEXT_BOOT OTHER_SETTINGS OUTSIDE_SUBNETS OVERLAY PRUNED REMOVE_ADDRESS REMOVE_FROM_IMAGE SHARED_ADDRESS
-    TRY_AGAIN UNTESTED_TALOS WITHOUT_VIP is_for_operations);
+    TRY_AGAIN UNTESTED_TALOS WITHOUT_TRY WITHOUT_VIP is_for_operations);
 variants!(AccessApproval: Approved Denied Pending);
 variants!(AccessMode: Bundle OwnCluster);
 fields!(ActiveSnapshot: cause machine name started_at);
@@ -199,6 +200,7 @@ mod conditions {
         HEALTHY, INSTALLER_FAILED, LOCKED_OUT, MAINS_POWER, MANIFESTS_DIFFER, NEEDS_REBOOT, OVERDUE, PAUSED, PRUNED, READY, RECONCILING,
         REMOVAL, ROLLOUT_BLOCKED, SHUTDOWN, SNAPSHOT_MISSING, STALE, STALLED, STORE_IN_CLUSTER, UNMANAGED_NODES, UNSAFE_TO_REBOOT,
         UPS_WARNING, UUID_MISMATCH, VERSIONS_DIFFER, WAITING};
+    use ichor_crds::conditions::{CHANGE_ASSESSED, FAILED_PATCHES, MACHINE_OFF, POWERED_OFF, SERVERS_UNREACHABLE};
 }
 
 mod conditions_access {
@@ -235,7 +237,7 @@ mod conditions_machine {
         IDENTITY_MISMATCH, INSTALLING, INSTALL_DISK_REFUSED, INSTALL_TIME_ONLY_CHANGE, JOINING, MAINTENANCE_CERTIFICATE_CHANGED,
         NETWORK_TRY_FAILED, NODE_DRIFTED, NOT_RUNNING, OPERATION_IN_PROGRESS, OUTSIDE_WINDOW, PAUSED, REBOOTING, REBOOT_REQUIRED,
         RECORDED_NOT_OBSERVED, REJECTED, RENDER_FAILED, RESTORE_DELETED, SECRETS_BUNDLE_UNAVAILABLE, TALOS_CLIENT_NOT_CONFIGURED,
-        TALOS_CONNECT_FAILED, TALOS_WARNING, TRYING_API_SERVER, TRYING_NETWORK, UNHEALTHY, UNSUPPORTED_TALOS_VERSION};
+        TALOS_CONNECT_FAILED, TALOS_WARNING, TRYING_API_SERVER, TRYING_KUBELET, TRYING_NETWORK, UNHEALTHY, UNSUPPORTED_TALOS_VERSION};
 }
 
 mod conditions_operation {

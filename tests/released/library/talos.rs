@@ -18,7 +18,8 @@ methods!(Connection: address addresses api_server apply_configuration boot_id bo
     configuration diagnostics discovered_volumes disks etcd_defragment etcd_disarm_alarms etcd_forfeit_leadership etcd_leave
     etcd_local_member_id etcd_members etcd_remove_member etcd_snapshot etcd_status fingerprint hardware hardware_noting_macs
     has_current_api_server_pod hostname identity install installation installation_error is_etcd_empty is_init is_usable kernel_command_line
-    kernel_log load log_names machine_status machine_type manifests mounts next_configuration node_identity node_name peer_certificate
+    kernel_log kubelet_healthy_since lacks_name_server lacks_time_server
+    load log_names machine_status machine_type manifests mounts next_configuration node_identity node_name peer_certificate
     peer_verified_by power_cycle pull_image pull_pod_image readiness reboot reboot_with recover_etcd reset reset_with resources_as_yaml
     restart_kubelet service_log service_states services shutdown stage static_pod try_configuration upgrade upgrade_with version
     versioned_configuration volume_errors volumes wipe_etcd wipe_etcd_partition);
