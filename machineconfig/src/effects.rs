@@ -265,7 +265,7 @@ const TABLE: &[(Effect, &[&str], &[&str])] = &[
 ];
 
 /// The file that customizes containerd.
-pub(crate) const CRI_FILE: &str = "/etc/cri/conf.d/20-customization.part";
+pub const CRI_FILE: &str = "/etc/cri/conf.d/20-customization.part";
 
 /// Whether Talos applies a setting at once from 1.14 on (`controllers/files/udev.go` and `controllers/cri`, v1.14.0-rc.1).
 pub(crate) fn is_live_since_1_14(kind: &str, path: &str) -> bool {

@@ -9,7 +9,7 @@ use crate::merge::merge;
 use crate::reject::CONTROL_PLANE_ONLY;
 use crate::schema::{self, Type};
 use crate::yaml::{self, Data, Node};
-use crate::{Allowed, Error, Typos};
+use crate::{Allowed, Error, Typos, merged};
 use operations::Operations;
 use serde_json::Value;
 
@@ -29,13 +29,15 @@ enum Step {
     Merge(Document),
     /// Version and kind may be unknown: any document can be deleted.
     Delete(Id, Delete),
+    /// Removes a field of a document, if it exists, so that the next step replaces it.
+    Clear(Id, &'static str),
 }
 
 impl Step {
     fn id(&self) -> &Id {
         match self {
             Self::Merge(document) => &document.id,
-            Self::Delete(id, _) => id,
+            Self::Delete(id, _) | Self::Clear(id, _) => id,
         }
     }
 
@@ -119,6 +121,22 @@ impl Patch {
         })
     }
 
+    /// The patch as Talos applies it, which replaces each [`MergedField`](crate::MergedField). `None` if it has no such field.
+    pub fn replacing(&self) -> Option<Self> {
+        let Form::Merge(steps) = &self.0 else {
+            return None;
+        };
+        let mut all = Vec::new();
+        for step in steps {
+            if let Step::Merge(document) = step {
+                let fields = merged::of_document(document);
+                all.extend(fields.map(|field| Step::Clear(document.id.clone(), field.name)));
+            }
+            all.push(step.clone());
+        }
+        (all.len() > steps.len()).then_some(Self(Form::Merge(all)))
+    }
+
     /// The patch without the documents that Talos rejects on a worker.
     #[must_use]
     pub fn for_workers(&self) -> Self {
@@ -137,7 +155,7 @@ impl Patch {
         };
         let documents = steps.filter_map(|step| match step {
             Step::Merge(document) => document.value.as_object(),
-            Step::Delete(..) => None,
+            Step::Delete(..) | Step::Clear(..) => None,
         });
         let fields = documents.flatten();
         let fields = fields.filter(|(key, _)| !Id::FIELDS.contains(&key.as_str()));
@@ -208,6 +226,12 @@ fn take_step(
                 let (left, right) = (old.value.take(), document.value.clone());
                 let merged = merge(ty, Some(left), Some(right), false, &id.prefix())?;
                 old.value = merged.unwrap_or_default();
+            }
+        }
+        (Step::Clear(_, field), position) => {
+            let old = position.and_then(|at| documents.get_mut(at)?.value.as_object_mut());
+            if let Some(fields) = old {
+                fields.remove(*field);
             }
         }
         (Step::Delete(..), None) => missing.push(Missing {

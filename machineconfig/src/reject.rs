@@ -7,6 +7,8 @@
 //! `tests/oracle` end at 1.13, so these tables contain the source files.
 
 mod addresses;
+mod authentication;
+mod containerd;
 mod exemptions;
 mod files;
 mod labels;
@@ -79,6 +81,8 @@ pub fn findings_allowing(config: &Config, allowed: &Allowed) -> Vec<Finding> {
         found.extend(kernel_arguments(main));
     }
     for document in config.documents().iter().filter(|it| it.is_known()) {
+        authentication::check(document, &mut found);
+        containerd::check(document, &mut found);
         exemptions::check(document, &mut found);
         labels::check(document, &mut found);
         machine::check(document, is_worker, &mut found);

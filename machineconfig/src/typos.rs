@@ -55,6 +55,39 @@ impl Typos {
         added.map(Typo::error)
     }
 
+    /// Returns the line of the first list item without a value, such as one whose variable Flux has replaced with nothing. Talos drops it, or
+    /// reads it as an empty value. Some people mean that, so it is none of the mistakes above.
+    pub fn empty_item(text: &str) -> Option<usize> {
+        // Most texts have no such line, and this is much faster than parsing.
+        let is_dash = |line: &str| {
+            line.split('#')
+                .next()
+                .is_some_and(|code| code.trim_end().ends_with('-') && !code.contains("---"))
+        };
+        if !text.lines().any(is_dash) {
+            return None;
+        }
+        let mut are_lists = Vec::new();
+        for next in yaml::events(text) {
+            let (event, span) = next.ok()?;
+            match &event {
+                Event::SequenceStart(..) => are_lists.push(true),
+                Event::MappingStart(..) => are_lists.push(false),
+                Event::SequenceEnd | Event::MappingEnd => drop(are_lists.pop()),
+                // The parser reports a value that was left out as "~".
+                Event::Scalar(value, ScalarStyle::Plain, ..)
+                    if are_lists.last() == Some(&true)
+                        && value == "~"
+                        && span.slice(text) != Some("~") =>
+                {
+                    return Some(span.start.line());
+                }
+                _ => {}
+            }
+        }
+        None
+    }
+
     /// The keys that are probably parts of values.
     pub(crate) fn stray_keys(self) -> impl Iterator<Item = String> {
         let typos = self.0.into_iter();
@@ -160,6 +193,21 @@ mod tests {
             ("a: {b", None),
         ] {
             assert_eq!(Typos::of(text).first(), want, "{text}");
+        }
+    }
+
+    #[test]
+    fn an_empty_list_item_is_found_by_its_line() {
+        for (text, want) in [
+            ("a:\n  - b\n  -\n  - c\n", Some(3)),
+            ("a:\r\n  - \r\nb: c\r\n", Some(2)),
+            ("\u{feff}a: 1\n---\nb:\n  - c\n  - # d\n\n# e\n", Some(5)),
+            ("a:\n  -\n    b: c\n", None),
+            ("a: |\n  -\nb:\n", None),
+            ("a:\n  - ~\n  - ''\n  - b-\n", None),
+        ] {
+            assert_eq!(Typos::empty_item(text), want, "{text}");
+            assert_eq!(Typos::of(text).first(), None, "{text}");
         }
     }
 

@@ -468,7 +468,8 @@ impl Objects {
         };
         let has_problem =
             |config: &Config| findings(config).iter().any(|found| found.text == new.text);
-        Err(self.conceal(self.blame(&new.text, has_problem, current, secrets)))
+        let problem = patch_text::with_file_sources(&new.text, &self.patches);
+        Err(self.conceal(self.blame(&problem, has_problem, current, secrets)))
     }
 
     /// Finds the patch with which a problem appears.

@@ -3,8 +3,10 @@
 
 pub use ichor_machineconfig::contract_of;
 
+use crate::support::text::listed;
 use ichor_crds::{ALLOW_UNKNOWN, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
-use ichor_machineconfig::{Allowed, Concealed, Config, Patch, Typos};
+use ichor_machineconfig::{Allowed, CRI_FILE, Concealed, Config, Patch, Typos};
+use kube::ResourceExt as _;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
@@ -111,6 +113,30 @@ pub fn awaited<'a>(
 pub fn typo_warning(spec: &TalosConfigPatchSpec) -> Option<String> {
     let typo = Typos::of(&spec.patch).first()?;
     Some(format!("probably has a typo: {typo}"))
+}
+
+/// Adds to a problem of containerd's customization the patches that have this file. No single one of them is at fault.
+pub(crate) fn with_file_sources<'a>(
+    problem: &str,
+    patches: impl IntoIterator<Item = &'a TalosConfigPatch>,
+) -> String {
+    let sources = patches
+        .into_iter()
+        .filter(|patch| patch.spec.patch.contains(CRI_FILE));
+    let mut names: Vec<String> = sources.map(TalosConfigPatch::name_any).collect();
+    names.sort_unstable();
+    if names.len() < 2 || !problem.contains(CRI_FILE) {
+        return problem.to_owned();
+    }
+    format!("TalosConfigPatches {}: {problem}", listed(&names))
+}
+
+/// Describes the first list item of a patch that has no value.
+pub fn empty_item_warning(spec: &TalosConfigPatchSpec) -> Option<String> {
+    let line = Typos::empty_item(&spec.patch)?;
+    Some(format!(
+        "has an empty list item in line {line}, as after the substitution of a variable that is not set; give it a value, or remove the line"
+    ))
 }
 
 /// Returns the values of those patches that come from Secrets, and the keys that typos have split from values in any patch.

@@ -30,8 +30,13 @@ struct Row {
 const TABLE: &[Row] = &[
     Row {
         topic: Topic::Time,
+        paths: &["machine.install.extensions"],
+        applies: |difference| difference.rendered.is_some(),
+        text: "machine.install.extensions has no effect since Talos 1.10. Put the extensions into spec.schematic of the TalosCluster",
+    },
+    Row {
+        topic: Topic::Time,
         paths: &[
-            "machine.install.extensions",
             "machine.install.extraKernelArgs",
             "machine.install.grubUseUKICmdline",
             "machine.install.legacyBIOSSupport",

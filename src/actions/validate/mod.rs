@@ -40,8 +40,9 @@ const REQUESTS: [&str; 3] = ["MachineReclaim", "TalosAccessRequest", "TalosOpera
 /// How admission's warning about access to the Talos API begins.
 pub const API_ACCESS: &str = "the patch decides which Pods may use the Talos API";
 /// Parts of the warnings of admission that a healthy cluster may keep for ever. They are notes, so that it passes `--strict`.
-const LASTING: [&str; 3] = [
+const LASTING: [&str; 4] = [
     API_ACCESS,
+    "where Talos replaces it",
     "is a vendor default that many boards share",
     "this cluster can never get contract",
 ];

@@ -21,6 +21,7 @@ use ichor_machineconfig::{
     render_noting,
 };
 use kube::ResourceExt;
+use std::borrow::Cow;
 use std::cell::{Cell, OnceCell};
 use std::collections::HashMap;
 use std::net::IpAddr;
@@ -250,6 +251,15 @@ impl<'a> Fleet<'a> {
         &self,
         machine: &TalosMachine,
     ) -> Option<Result<(Config, Vec<Skipped>), RenderError>> {
+        self.render_by(machine, |_| None)
+    }
+
+    /// Does the same with each patch in the form that `convert` returns, if it has one.
+    fn render_by(
+        &self,
+        machine: &TalosMachine,
+        convert: fn(&Patch) -> Option<Patch>,
+    ) -> Option<Result<(Config, Vec<Skipped>), RenderError>> {
         let patches: Vec<_> = self.patches_of(machine).collect();
         self.spend(RENDER + patches.iter().map(|it| it.text().len()).sum::<usize>())?;
         let patches = patches.into_iter().filter_map(|entry| {
@@ -257,10 +267,8 @@ impl<'a> Fleet<'a> {
                 .parsed
                 .get_or_init(|| Patch::parse_allowing(entry.text(), &Allowed::all()).ok());
             let spec = &entry.object.spec;
-            Some((
-                entry,
-                for_role(spec, parsed.as_ref()?, is_control_plane(machine)),
-            ))
+            let own = for_role(spec, parsed.as_ref()?, is_control_plane(machine));
+            Some((entry, convert(&own).map_or(own, Cow::Owned)))
         });
         let patches: Vec<_> = patches.collect();
         let patches = patches.iter().map(|(entry, patch)| RankedPatch {

@@ -288,3 +288,140 @@ fn few_of_many_machines_are_rendered() {
         "{verdict:?}"
     );
 }
+
+fn customization(name: &str, content: &str) -> TalosConfigPatch {
+    let file = json!({"op": "create", "path": "/etc/cri/conf.d/20-customization.part", "content": content});
+    patch(
+        name,
+        &Value::Null,
+        &json!({"machine": {"files": [file]}}).to_string(),
+    )
+}
+
+#[test]
+fn two_customizations_of_containerd_are_refused_with_both_patches_unless_one_is_renamed() {
+    let machines = machines();
+    for (second, is_refused) in [("b = 1", true), ("a = 1", false)] {
+        let patches = [
+            customization("nvidia", "a = 1"),
+            customization("spegel", second),
+        ];
+        let verdict = judged(&machines, &patches);
+        let texts = if is_refused {
+            &verdict.refusals
+        } else {
+            &verdict.warnings
+        };
+        assert!(
+            texts[0].starts_with("TalosConfigPatches nvidia, spegel: "),
+            "{verdict:?}"
+        );
+        let objects = objects(&machines[0], &patches);
+        let error = objects
+            .render_first(&secrets())
+            .expect_err("no configuration");
+        assert!(error.to_string().contains("nvidia, spegel"), "{error}");
+    }
+}
+
+/// [old-defects-may-stay]
+#[test]
+fn a_machine_that_runs_an_unusable_setting_gets_other_changes() {
+    let machines = machines();
+    let mirror = "machine: {registries: {mirrors: {docker.io: {endpoints: ['user:hunter2@192.0.2.9:5000']}}}}";
+    let anonymous = "{apiVersion: v1alpha1, kind: KubeAuthenticationConfig, configuration: {anonymous: {enabled: false}}}";
+    let control_planes = json!({"role": "controlplane"});
+    for (bad, want) in [
+        (
+            customization("bad", "[plugins]\nhunter2: false\n"),
+            "not valid TOML in line 2",
+        ),
+        (
+            customization("bad", "[a]\n[b]\n[a]\n"),
+            "not valid TOML in line 3",
+        ),
+        (
+            patch("bad", &Value::Null, mirror),
+            "mirror for \"docker.io\" has no scheme",
+        ),
+        (
+            patch("bad", &control_planes, anonymous),
+            "conditions: {$patch: delete}",
+        ),
+    ] {
+        let refusals = judged(&machines, std::slice::from_ref(&bad)).refusals;
+        assert!(
+            refusals[0].contains(want) && !refusals[0].contains("hunter2"),
+            "{refusals:?}"
+        );
+        let both = [
+            bad,
+            patch("good", &Value::Null, "machine: {sysctls: {a: b}}"),
+        ];
+        assert_eq!(judged(&machines, &both).refusals, [""; 0]);
+        let runs = objects(&machines[0], &both[..1])
+            .render(None, &secrets())
+            .expect("rendered");
+        let update = objects(&machines[0], &both).update(&runs, &secrets());
+        assert_eq!(update.expect("an update").differences.len(), 1, "{want}");
+    }
+}
+
+/// [patch-like-talos]
+#[test]
+fn a_merge_that_talos_would_not_make_warns_with_an_edit_that_ends_the_warning() {
+    let machines = machines();
+    let control_planes = json!({"role": "controlplane"});
+    for (kind, field, earlier, value) in [
+        (
+            "KubeAuthenticationConfig",
+            "configuration",
+            "{jwt: []}",
+            "{jwt: [{issuer: {url: 'https://a'}}]}",
+        ),
+        (
+            "KubeAuthenticationConfig",
+            "configuration",
+            "{jwt: []}",
+            "{anonymous: {enabled: false, conditions: {$patch: delete}}}",
+        ),
+        (
+            "KubeStaticPodConfig, name: a",
+            "pod",
+            "{spec: {containers: [{name: a}]}}",
+            "{spec: {containers: [{name: a, image: b}]}}",
+        ),
+        (
+            "KubeCredentialProviderConfig",
+            "configuration",
+            "{providers: [{name: a}]}",
+            "{providers: [{name: b}]}",
+        ),
+        ("CRIBaseRuntimeSpecConfig", "overrides", "{a: 1}", "{b: 1}"),
+        (
+            "BGPInstanceConfig, name: a",
+            "advertise",
+            "[eth0]",
+            "[eth1]",
+        ),
+    ] {
+        let document =
+            |value: &str| format!("{{apiVersion: v1alpha1, kind: {kind}, {field}: {value}}}");
+        let warnings = |text: &str| {
+            let patches = [
+                patch("a", &control_planes, &document(earlier)),
+                patch("b", &control_planes, text),
+            ];
+            let verdict = judged(&machines, &patches);
+            assert_eq!(verdict.refusals, [""; 0], "{text}");
+            verdict.warnings
+        };
+        let found = warnings(&document(value));
+        assert!(
+            found[0].contains(&format!("{field}: {{$patch: delete}}")),
+            "{found:?}"
+        );
+        let edited = format!("{}\n---\n{}", document("{$patch: delete}"), document(value));
+        assert_eq!(warnings(&edited), [""; 0], "{edited}");
+    }
+}

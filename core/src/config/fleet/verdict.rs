@@ -1,11 +1,15 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
 use super::{Fleet, claims, is_control_plane, kubernetes_version, skew};
-use crate::config::patch_text::{allowed_by, concealed, contract_of, is_unread, typo_warning};
+use crate::config::patch_text::{
+    allowed_by, concealed, contract_of, is_unread, typo_warning, with_file_sources,
+};
 use crate::support::version::Minor;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
-use ichor_machineconfig::{Concealed, Config, Skipped, Weight, findings, findings_allowing};
+use ichor_machineconfig::{
+    Concealed, Config, MergedField, Patch, Skipped, Weight, findings, findings_allowing,
+};
 use std::collections::HashSet;
 
 /// Maximum number of messages of each sort.
@@ -91,8 +95,12 @@ impl Fleet<'_> {
         let allowed = allowed_by(self.patches_of(machine).map(|patch| patch.object));
         for finding in findings_allowing(after, &allowed) {
             let is_known = known.contains(&finding.text);
-            let text = concealed.message(&finding.text);
+            let patches = self.patches_of(machine).map(|patch| patch.object);
+            let text = concealed.message(&with_file_sources(&finding.text, patches));
             verdict.note(text, is_known, finding.weight >= refused);
+        }
+        for text in self.merged_fields(machine, before, after) {
+            verdict.note(concealed.message(&text), false, false);
         }
         for patch in self.patches_of(machine) {
             if let Some(typo) = typo_warning(&patch.object.spec) {
@@ -131,6 +139,34 @@ impl Fleet<'_> {
             }
         }
         verdict
+    }
+
+    /// Names the changed fields in which Talos's patcher would give another result [patch-like-talos].
+    fn merged_fields(
+        &self,
+        machine: &TalosMachine,
+        before: &Config,
+        after: &Config,
+    ) -> Vec<String> {
+        let mut changed = after.merged_fields();
+        let earlier = before.merged_fields();
+        changed.retain(|field| !earlier.contains(field));
+        if changed.is_empty() {
+            return Vec::new();
+        }
+        let Some(Ok((of_talos, _))) = self.render_by(machine, Patch::replacing) else {
+            return Vec::new();
+        };
+        let replaced = of_talos.merged_fields();
+        changed.retain(|field| !replaced.contains(field));
+        let describe = |field: MergedField<'_>| {
+            format!(
+                "{}: Ichor merges {name} with its earlier value, where Talos replaces it. For the same result, write the whole value, and put a document with {name}: {{$patch: delete}} before it",
+                bounded(&field.document, 64),
+                name = field.name
+            )
+        };
+        changed.into_iter().map(describe).collect()
     }
 
     /// Names the added settings that the machine's Talos does not know. It rejects the whole configuration because of them.

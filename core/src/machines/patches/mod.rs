@@ -5,7 +5,7 @@ pub mod hostnames;
 #[cfg(test)]
 mod tests;
 
-use crate::config::patch_text::{other_contract, typo_warning};
+use crate::config::patch_text::{empty_item_warning, other_contract, typo_warning};
 use crate::config::target::applies;
 use crate::machines::change::failed_patches;
 use crate::machines::{Stored, configures_machines, is_left_off};
@@ -154,7 +154,7 @@ pub fn report(
             format!("{}: {}", why_pending(patch, seen), listed(&pending)),
         ),
     };
-    let text = match typo_warning(&patch.spec) {
+    let text = match typo_warning(&patch.spec).or_else(|| empty_item_warning(&patch.spec)) {
         Some(typo) => format!("{text}. The patch {typo}"),
         None => text,
     };

@@ -60,6 +60,7 @@ impl AdmissionKind for TalosConfigPatch {
         trial::still_broken,
         trial::api_access,
         trial::worker_taint,
+        render::empty_item,
         render::findings,
         installer::installer,
         cluster_missing,

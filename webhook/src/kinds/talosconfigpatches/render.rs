@@ -8,7 +8,7 @@ use crate::lookups::ClusterLookup;
 use crate::rendered::{self, Cluster};
 use crate::target::{Overlap, Target};
 use ichor_core::config::fleet::{Fleet, Verdict};
-use ichor_core::config::patch_text::other_contract;
+use ichor_core::config::patch_text::{empty_item_warning, other_contract};
 use ichor_core::machines::patches::hostnames;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
@@ -73,6 +73,11 @@ fn taken_hostname(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<St
         patches,
     )
     .err()
+}
+
+pub(super) fn empty_item(snapshot: &Snapshot) -> Option<String> {
+    let spec = snapshot.findings.source.spec(&snapshot.facts)?;
+    Some(format!("the patch {}", empty_item_warning(spec)?))
 }
 
 pub(super) fn findings(snapshot: &Snapshot) -> Option<String> {

@@ -1,0 +1,84 @@
+//! Settings of containerd that Talos accepts, and cannot use (`controllers/files` in `internal/app/machined/pkg`). The texts are the same in
+//! both formats, so that a migration does not see a new problem.
+
+use super::{Finding, Weight, shown};
+use crate::config::Document;
+use crate::effects::CRI_FILE;
+use crate::network::items;
+use crate::schema::MAIN;
+use serde_json::Value;
+
+pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
+    let value = document.value();
+    match document.kind() {
+        MAIN => {
+            let files = items(&value["machine"]["files"]).iter();
+            let files: Vec<_> = files.filter(|file| file["path"] == CRI_FILE).collect();
+            found.extend(repeated_file(&files));
+            found.extend(files.into_iter().filter_map(invalid_toml));
+            let mirrors = value["machine"]["registries"]["mirrors"].as_object();
+            for (registry, mirror) in mirrors.into_iter().flatten() {
+                found.extend(missing_scheme(registry, items(&mirror["endpoints"])));
+            }
+        }
+        "CRICustomizationConfig" => found.extend(invalid_toml(value)),
+        "RegistryMirrorConfig" => {
+            let urls = items(&value["endpoints"]).iter().map(|entry| &entry["url"]);
+            found.extend(missing_scheme(document.name().unwrap_or_default(), urls));
+        }
+        _ => {}
+    }
+}
+
+/// Talos 1.9 to 1.13 fail each boot with a second file (`injectCRIConfigPatch`), and 1.14 ignores it.
+fn repeated_file(files: &[&Value]) -> Option<Finding> {
+    let [first, others @ ..] = files else {
+        return None;
+    };
+    let (weight, remedy) = if others.is_empty() {
+        return None;
+    } else if others.iter().all(|other| other == first) {
+        // While a patch is renamed, it exists twice. Admission only warns of this weight, and the controller waits [whole-commits].
+        (
+            Weight::Dependent,
+            "the machine gets no change until one is gone; if you have renamed a patch, delete the old one",
+        )
+    } else {
+        (
+            Weight::Invalid,
+            "Talos would not boot, or would ignore one; put all its content into one of the patches",
+        )
+    };
+    let text = format!("machine.files has {CRI_FILE} twice, so {remedy}");
+    Some(Finding { text, weight })
+}
+
+/// The parser's own message is left out, because it quotes the text.
+fn invalid_toml(file: &Value) -> Option<Finding> {
+    let content = file["content"].as_str()?;
+    let error = toml::de::DeTable::parse(content).err()?;
+    let start = error.span().unwrap_or_default().start;
+    let before = content.bytes().take(start);
+    let line = before.filter(|byte| *byte == b'\n').count() + 1;
+    Some(Finding::invalid(format!(
+        "the customization of containerd is not valid TOML in line {line} of its content, so containerd would not start; write each setting once, as key = value"
+    )))
+}
+
+/// The URL is left out, because it may have a password.
+fn missing_scheme<'a>(
+    registry: &str,
+    urls: impl IntoIterator<Item = &'a Value>,
+) -> Option<Finding> {
+    let has_scheme = |url: &str| {
+        let scheme = url.split_once("://").unwrap_or_default().0;
+        scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https")
+    };
+    let mut urls = urls.into_iter().filter_map(Value::as_str);
+    (!urls.all(has_scheme)).then(|| {
+        Finding::invalid(format!(
+            "an endpoint of the mirror for {} has no scheme, so pulls could fail; begin it with http:// or https://",
+            shown(registry)
+        ))
+    })
+}
