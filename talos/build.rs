@@ -5,8 +5,9 @@ use prost_types::field_descriptor_proto::Label;
 
 /// The lists that the client reads or sends. An empty element has two bytes on the wire and up to a hundred in memory,
 /// so all other lists are left out of its messages, and prost skips them.
-const LISTS: [&str; 17] = [
+const LISTS: [&str; 18] = [
     "addresses",
+    "alt_names",
     "cpu",
     "details",
     "errors",

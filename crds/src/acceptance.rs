@@ -8,7 +8,7 @@ use std::fmt;
 /// A setting with the new value that Ichor may send to machines.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, KubeSchema)]
 pub struct Acceptance {
-    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "closedToPods", "outsideSubnets", "withoutVIP", "withoutTry", "tryAgain", "nextBoot", "untestedTalos", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode", "closedBudget", "lastReplica", "blockingPod" or "cephWarning".
+    /// "endpoint", "removeAddress", "sharedAddress", "cni", "kubePrism", "diskEncryption", "hostname", "closedPort", "closedToPods", "outsideSubnets", "withoutVIP", "withoutTry", "tryAgain", "nextBoot", "untestedTalos", "otherSettings", or a path as "ichor config diff" prints it. For operations: "overlay", "removeFromImage", "lastHealthyNode", "closedBudget", "lastReplica", "blockingPod", "cephWarning" or "failingController".
     #[schemars(length(min = 1, max = 512))]
     pub setting: String,
     /// Its new value, such as https://10.5.0.3:6443.
@@ -65,6 +65,8 @@ impl Acceptance {
     pub const BLOCKING_POD: &str = "blockingPod";
     /// A rollout does not wait for this health code of Ceph.
     pub const CEPH_WARNING: &str = "cephWarning";
+    /// The machine with this name reboots although a controller of Talos fails that its boot needs.
+    pub const FAILING_CONTROLLER: &str = "failingController";
 
     /// Whether it confirms a finding of an operation, and not a change of a configuration.
     pub fn is_for_operations(&self) -> bool {
@@ -76,6 +78,7 @@ impl Acceptance {
             Self::LAST_REPLICA,
             Self::BLOCKING_POD,
             Self::CEPH_WARNING,
+            Self::FAILING_CONTROLLER,
         ];
         settings.contains(&self.setting.as_str())
     }

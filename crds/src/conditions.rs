@@ -56,6 +56,15 @@ pub const BOOTSTRAP_LOST: &str = "BootstrapLost";
 pub const CHANGE_FAILED: &str = "ChangeFailed";
 /// The message lists the patches that still have a part of the failed change of a TalosMachine, separated by commas. Only present while it is true.
 pub const FAILED_PATCHES: &str = "FailedPatches";
+/// The message lists the controllers of Talos that have failed with the last change of a TalosMachine, and `nameServers` if those have stopped
+/// responding with it, separated by commas. Only present until the machine is healthy again.
+pub const FAILED_CHECKS: &str = "FailedChecks";
+/// No name server of a TalosMachine responded even before its last change of them. Only present until that change is proven.
+pub const HAD_NO_NAME_SERVER: &str = "HadNoNameServer";
+/// A controller of Talos fails on a TalosMachine without failing a change, or their log cannot be read. Only present while it is true.
+pub const CONTROLLER_WARNING: &str = "ControllerWarning";
+/// The configuration of a TalosMachine has an address on a link that the machine lacks. Only present while it is true.
+pub const LINK_MISSING: &str = "LinkMissing";
 /// Ichor has powered off this worker, and has not seen it since. Only present while it is true.
 pub const POWERED_OFF: &str = "PoweredOff";
 /// The reason of a machine, patch or storage that waits only for a worker that is off on purpose. Flux and Argo CD need not wait for it.
@@ -89,6 +98,16 @@ pub mod change {
     pub const ACCEPTED: &str = "Accepted";
     /// The machine has got a correction, and has yet to become healthy.
     pub const RETRYING: &str = "Retrying";
+}
+
+/// Reasons of the condition `ControllerWarning`.
+pub mod controller {
+    /// The kubelet, containerd or the static Pods may not start after the next boot.
+    pub const BREAKS_NEXT_BOOT: &str = "BreaksNextBoot";
+    /// Talos cannot apply a setting, such as a sysctl or a route.
+    pub const SETTING_NOT_APPLIED: &str = "SettingNotApplied";
+    /// The log cannot be read, so a change is judged by the health of the machine alone.
+    pub const LOG_NOT_READ: &str = "LogNotRead";
 }
 
 /// Reasons of the conditions of a MachineReclaim.

@@ -4,11 +4,12 @@ use super::conditions::if_true;
 use super::error::{ActionError, bounded};
 use super::find::machines_of;
 use super::object::{merge, siblings};
-use super::operation::{VOLUMES, as_administrator, in_time};
+use super::operation::{VOLUMES, as_administrator, ask_endpoint, in_time};
 use ichor_core::cluster::volumes::{Fate, Impact, Wipe};
 use ichor_core::config::consequences::{old_node, warning};
 use ichor_core::config::lifetime::Lifetime;
 use ichor_core::config::untried::ADVICE;
+use ichor_core::node::readyz::silence_warning;
 use ichor_core::support::text::listed;
 use ichor_core::support::version::{Minor, NEWEST_TALOS};
 use ichor_crds::conditions::READY;
@@ -176,6 +177,13 @@ pub async fn warnings(client: &Client, cluster: &TalosCluster, pending: &Pending
     for change in pending.changes.keys() {
         texts.extend(warning(change, contract_of(&cluster.spec)));
         nodes.extend(old_node(change).map(str::to_owned));
+    }
+    let mut settings = pending.changes.keys().map(|change| &change.setting);
+    // Without the bundle, the conditions of the control planes say the same.
+    if settings.any(|setting| setting == Acceptance::ENDPOINT)
+        && let Ok(answer) = Box::pin(ask_endpoint(client, cluster)).await
+    {
+        texts.extend(silence_warning(&answer));
     }
     if nodes.is_empty() {
         return texts;

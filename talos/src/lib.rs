@@ -44,7 +44,10 @@ pub use model::{
 };
 pub use observer::{Observer, Unobserved};
 pub use options::{Clock, DialerOptions, PORT};
-pub use reads::{Addresses, ApiServer, Diagnostic, Load, Mount, Readiness, ServiceState};
+pub use reads::{
+    Addresses, ApiServer, ControllerEvent, Diagnostic, LinkNames, Load, Mount, Readiness,
+    ServiceState,
+};
 #[allow(deprecated)]
 pub use released::{Pool, RebootMode};
 pub use talosconfig::{Talosconfig, TalosconfigError};

@@ -1,6 +1,7 @@
 //! Read calls.
 
 mod addresses;
+mod controllers;
 mod etcd;
 mod hardware;
 mod health;
@@ -13,6 +14,9 @@ mod storage;
 mod vitals;
 
 pub use addresses::Addresses;
+pub use controllers::ControllerEvent;
+pub use hardware::LinkNames;
+pub(crate) use health::STATIC_PODS;
 pub use health::{ApiServer, Readiness};
 pub use vitals::{Diagnostic, Load, Mount, ServiceState};
 

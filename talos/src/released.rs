@@ -6,7 +6,10 @@ use crate::connection::Connection;
 use crate::credential::Credential;
 use crate::dialer::Dialer;
 use crate::error::TalosError;
+use crate::meter::MESSAGE_LIMIT;
 use crate::proto::machine::reboot_request::Mode;
+use crate::reads::STATIC_PODS;
+use crate::resource::Type;
 use jiff::Timestamp;
 use rustls_pki_types::CertificateDer;
 use std::collections::VecDeque;
@@ -15,6 +18,20 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of connections in a [`Pool`].
 const CAPACITY: usize = 256;
+/// The types and IDs of the resources from which Talos makes the Pod of the API server. Older versions lack some.
+const API_SERVER_SETTINGS: [(&str, &str); 5] = [
+    ("APIServerConfigs.kubernetes.talos.dev", "kube-apiserver"),
+    (
+        "AdmissionControlConfigs.kubernetes.talos.dev",
+        "admission-control",
+    ),
+    ("AuditPolicyConfigs.kubernetes.talos.dev", "audit-policy"),
+    (
+        "AuthenticationConfigs.kubernetes.talos.dev",
+        "authentication-config",
+    ),
+    ("AuthorizationConfigs.kubernetes.talos.dev", "authorization"),
+];
 
 /// How a machine reboots.
 #[deprecated(since = "0.2.0", note = "use `Connection::reboot`")]
@@ -36,6 +53,24 @@ impl Connection {
             RebootMode::PowerCycle => Mode::Powercycle,
         };
         self.request_reboot(mode).await
+    }
+
+    /// Whether the Pod of the API server is as new as its settings. Talos accepts some from which it then makes no Pod, such as a flag that it
+    /// reserves. The old Pod keeps running, but after the next boot there is none. This requires os:admin.
+    #[deprecated(since = "0.7.0", note = "use `controller_events`")]
+    pub async fn has_current_api_server_pod(&self) -> Result<bool, TalosError> {
+        let updated = async |kind: Type, id: &str| {
+            let resource = self.resource(kind, id, MESSAGE_LIMIT).await?;
+            let time = resource.and_then(|it| it.metadata?.updated);
+            Ok::<_, TalosError>(time.map(|it| (it.seconds, it.nanos)))
+        };
+        let mut newest = None;
+        for (name, id) in API_SERVER_SETTINGS {
+            let namespace = "controlplane";
+            newest = newest.max(updated(Type { namespace, name }, id).await?);
+        }
+        let pod = updated(STATIC_PODS, "kube-apiserver").await?;
+        Ok(pod.is_some() && pod >= newest)
     }
 
     /// Whether further calls can succeed: the connection is open, and no call has ended without an answer.

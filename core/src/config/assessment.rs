@@ -4,6 +4,7 @@
 use super::lookup::{MAIN, find};
 use crate::support::text::hash;
 use crate::support::version::Minor;
+use ichor_crds::conditions::machine::{INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED};
 use ichor_crds::conditions::{CHANGE_ASSESSED, READY};
 use ichor_crds::{Install, TalosMachine};
 use ichor_machineconfig::{
@@ -111,7 +112,14 @@ fn is_inherited(machine: &TalosMachine, declared: &Config) -> bool {
             let mut conditions = status.conditions.iter();
             conditions.any(|condition| condition.type_ == kind && condition.status == "True")
         };
+        // The machine has run this configuration before. Unless its correction is staged or held, the difference is only drift.
+        let is_drift = status.applied_hash == status.config_hash
+            && status.reboot.is_none()
+            && !status.conditions.iter().any(|condition| {
+                [INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED].contains(&condition.reason.as_str())
+            });
         !has(READY)
+            && !is_drift
             && !has(CHANGE_ASSESSED)
             && status.config_hash == Some(hash(&declared.to_yaml()))
     })

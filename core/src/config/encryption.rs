@@ -50,8 +50,12 @@ pub fn lacking(new: &Config, reported: &[Acceptance]) -> Option<&'static str> {
     let mut keys = encryption.key_digests().into_iter();
     let resources = encryption.resources();
     let issuers = Issuers::of(new).map(|issuers| issuers.digest());
+    // The first key encrypts, so the other control planes could not read what is written with another one.
+    let writes_alike = words(reported, KEYS)
+        .next()
+        .is_none_or(|first| keys.as_slice().first().is_some_and(|own| own == first));
     // Each search goes on after the last match, so the order counts.
-    if !words(reported, KEYS).all(|wanted| keys.any(|own| own == wanted)) {
+    if !writes_alike || !words(reported, KEYS).all(|wanted| keys.any(|own| own == wanted)) {
         Some("the encryption keys, with their names and their order")
     } else if !words(reported, RESOURCES).all(|wanted| covers(&resources, wanted)) {
         Some("the encrypted resources")
@@ -103,4 +107,32 @@ pub(crate) fn covers(resources: &[String], wanted: &str) -> bool {
     resources
         .iter()
         .any(|own| own == wanted || own == "*.*" || own.strip_prefix("*.") == Some(group))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_new_control_plane_must_encrypt_with_the_key_of_the_others() {
+        let config = |names: &str| {
+            let provider =
+                |name: &str| json!({(name): {"keys": [{"name": "key", "secret": name}]}});
+            let providers: Vec<_> = names.split(' ').map(provider).collect();
+            let resources = json!([{"resources": ["secrets"], "providers": providers}]);
+            let document = json!({"apiVersion": "v1alpha1", "kind": "KubeEtcdEncryptionConfig", "config": {"resources": resources}});
+            Config::parse(&document.to_string()).expect("a configuration")
+        };
+        let reported = report(&config("secretbox"));
+        for (new, want) in [
+            ("secretbox", false),
+            ("secretbox aesgcm", false),
+            ("aesgcm secretbox", true),
+            ("kms secretbox", true),
+            ("aesgcm", true),
+        ] {
+            assert_eq!(lacking(&config(new), &reported).is_some(), want, "{new}");
+        }
+    }
 }

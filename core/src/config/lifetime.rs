@@ -57,6 +57,7 @@ pub fn meant_setting(entry: &Acceptance) -> Option<&'static str> {
         Name::LAST_REPLICA,
         Name::BLOCKING_POD,
         Name::CEPH_WARNING,
+        Name::FAILING_CONTROLLER,
     ];
     let exists = known.contains(&entry.setting.as_str())
         || entry.setting.contains(['.', ' '])

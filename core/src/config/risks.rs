@@ -299,7 +299,11 @@ fn exact_changes(current: &Config, rendered: &Config, concealed: &Concealed) -> 
 }
 
 fn is_of_network(difference: &Difference) -> bool {
-    let path = difference.path.trim_start_matches("document ");
+    is_network_path(difference.path.trim_start_matches("document "))
+}
+
+/// Whether a path is one of links, routes or the firewall.
+pub(crate) fn is_network_path(path: &str) -> bool {
     let kind = path.split([' ', ':']).next().unwrap_or_default();
     NETWORK_KINDS.contains(&kind) || NETWORK_FIELDS.iter().any(|field| path.starts_with(field))
 }

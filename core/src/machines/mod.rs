@@ -23,6 +23,10 @@ pub use crate::node::address::{addresses, is_spec_endpoint};
 pub use crate::node::membership::{
     condition_of, health, is_locked_out, is_powered_off, is_running, node_of,
 };
+pub(crate) use change::defects::is_known_not_to_boot;
+pub use change::defects::{
+    add_defects, needs_controller_log, needs_name_servers, needs_name_servers_first,
+};
 pub use change::reboot::reboot_since;
 pub use change::settings::first_settings_record;
 pub(crate) use change::tries::risks_only_kubelet;
@@ -36,11 +40,12 @@ pub use facts::identity::{describe_new_hardware, has_other_parts, is_same, recog
 pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
 pub use facts::moved::{may_have_moved, other_addresses};
 pub use facts::{
-    ControlPlaneSettings, Discovered, Evidence, Facts, Leader, Reading, RebootProgress, Running,
-    RunningConfiguration, Servers, Stored, Trace, Trial, Waiting, configures_machines, is_rolling,
-    lacks_configuration,
+    ControlPlaneSettings, ControllerLog, Discovered, Evidence, Facts, Leader, NameServers, Reading,
+    RebootProgress, Running, RunningConfiguration, Servers, Stored, Trace, Trial, Waiting,
+    configures_machines, is_rolling, lacks_configuration,
 };
 pub use health::api_server::record_answers;
+pub use health::links::needs_links;
 pub use health::readiness::{NO_POD_NETWORK, needs_node};
 pub use health::servers::needs_servers;
 pub(crate) use hold::Hold;
@@ -60,7 +65,7 @@ pub(crate) use upkeep::expected;
 pub use upkeep::{
     ApplyPlan, Change, ConfirmPlan, Intent, Rank, Rollout, Turn, converged, holds_endpoint,
     may_uncordon, needs_addresses, needs_comparison, needs_dry_run, needs_staged, node_settings,
-    report_node_failure, report_refusal, report_turn, report_wait,
+    report_node_failure, report_operation, report_refusal, report_turn, report_wait,
 };
 
 use std::time::Duration;

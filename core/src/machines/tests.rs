@@ -3,8 +3,10 @@
 mod acceptances;
 mod addressing;
 mod api_servers;
+mod beside;
 mod bootstraps;
 mod commits;
+mod defects;
 mod gate;
 mod health;
 mod inside;

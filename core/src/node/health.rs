@@ -32,6 +32,8 @@ pub struct Health {
     pub node: Node,
     /// Why its first installation has failed, in the form of a status.
     pub installation_error: Option<String>,
+    /// What its last change has broken, although Talos stays ready [ask-talos-about-use]. Only the reconciler of machines reads this.
+    pub defect: Option<String>,
 }
 
 /// The state of a machine's etcd member.
@@ -150,22 +152,30 @@ impl Health {
                 Some(format!("the Kubernetes Node is not ready{why}"))
             }
         };
-        match self.outage().or_else(|| self.endpoint_problem()).or(node) {
+        let symptom = match self.outage().or_else(|| self.endpoint_problem()).or(node) {
             Some(text) => Some(self.with_unmet(&text)),
             None if self.unmet.is_empty() => None,
             None => Some(format!("Talos is not ready: {}", self.unmet.join("; "))),
+        };
+        match (symptom, &self.defect) {
+            (Some(symptom), Some(defect)) => Some(format!("{symptom}; {defect}")),
+            (symptom, defect) => symptom.or(defect.clone()),
         }
     }
 
     /// Whether the machine passes the check, whatever the endpoint of its cluster does.
     pub fn is_good(&self) -> bool {
-        self.outage().is_none() && self.node == Node::Ready && self.unmet.is_empty()
+        self.outage().is_none() && self.node == Node::Ready && self.is_whole()
     }
 
     /// Whether everything works that does not need a pod network.
     pub fn may_lack_only_pod_network(&self) -> bool {
         let serves = self.outage().is_none() && self.endpoint_problem().is_none();
-        serves && self.unmet.is_empty() && matches!(self.node, Node::NotReady(_))
+        serves && self.is_whole() && matches!(self.node, Node::NotReady(_))
+    }
+
+    fn is_whole(&self) -> bool {
+        self.unmet.is_empty() && self.defect.is_none()
     }
 
     /// Adds the unmet conditions of Talos to a message.

@@ -2,6 +2,7 @@
 
 pub(crate) mod address;
 pub mod calls;
+pub mod controllers;
 pub mod disks;
 pub mod effect;
 pub mod halt;
@@ -9,6 +10,7 @@ pub mod health;
 pub mod identity;
 pub mod installation;
 pub mod limits;
+pub mod links;
 pub(crate) mod membership;
 pub mod outcome;
 pub mod presence;

@@ -154,6 +154,16 @@ fn failed_checks(body: &str) -> Vec<String> {
         .collect()
 }
 
+/// Warns before a person accepts a new endpoint with this answer. A VIP that the same change brings does not exist yet.
+pub fn silence_warning(answer: &Answer) -> Option<String> {
+    let Answer::Missing(cause) = answer else {
+        return None;
+    };
+    Some(format!(
+        "No API server of the cluster responds at the new endpoint ({cause}). Unless the same change adds its VIP, the machines would lose Kubernetes"
+    ))
+}
+
 impl Probe {
     /// Says what is wrong with the server.
     pub fn problem(&self) -> Option<String> {

@@ -6,6 +6,7 @@
 
 pub mod acting;
 mod batch;
+pub mod beside;
 pub mod blocked;
 mod conclude;
 mod conflicts;

@@ -8,12 +8,13 @@ use crate::cluster::declares_versions;
 use crate::cluster::defragment::CORRUPT;
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::conditions::{
-    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, READY, SERVERS_UNREACHABLE,
-    UNMANAGED_NODES, UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
+    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, READY, UNMANAGED_NODES,
+    UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
 };
 use ichor_crds::{EXTERNAL_BACKUP, EtcdAlarm, TalosCluster, YES};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
+use std::collections::BTreeMap;
 
 /// The reason of a cluster whose etcd has no leader.
 pub const QUORUM_LOST: &str = "QuorumLost";
@@ -22,6 +23,8 @@ pub const ETCD_FULL: &str = "EtcdFull";
 /// The reason of a cluster in which only some machines are powered off.
 pub(super) const PARTLY_POWERED_OFF: &str = "PartlyPoweredOff";
 
+/// Maximum number of different warnings of machines that are listed.
+const WARNINGS_MAX: usize = 8;
 /// A CA is reported this long before its end, as by the alert.
 const CA_WARNING: SignedDuration = SignedDuration::from_hours(90 * 24);
 /// The reasons of the condition `Cilium` that ask for a decision.
@@ -248,13 +251,17 @@ impl ClusterDigest {
                 ),
             ));
         }
-        if let Some(text) = around
-            .machines
-            .iter()
-            .find_map(|machine| machine.servers.as_ref())
-        {
-            let names = listed(&labels(|machine| machine.servers.is_some()));
-            all.push(waiting(SERVERS_UNREACHABLE, format!("{names}: {text}")));
+        let mut warnings: BTreeMap<&(&str, String), Vec<String>> = BTreeMap::new();
+        for machine in &around.machines {
+            for warning in &machine.warnings {
+                warnings
+                    .entry(warning)
+                    .or_default()
+                    .push(machine.label.clone());
+            }
+        }
+        for ((kind, text), names) in warnings.into_iter().take(WARNINGS_MAX) {
+            all.push(waiting(kind, format!("{}: {text}", listed(&names))));
         }
         let behind = || {
             around

@@ -11,9 +11,9 @@ use crate::node::membership::{
 use crate::support::text::listed;
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
-    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF,
-    READY, SERVERS_UNREACHABLE, STALLED, VERSIONS_DIFFER, WAITING, health::UNHEALTHY,
-    machine as reason,
+    AWAITING_POD_NETWORK, CHANGE_FAILED, CONTROLLER_WARNING, ETCD_HAS_LEADER, LINK_MISSING,
+    LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF, READY, SERVERS_UNREACHABLE, STALLED, VERSIONS_DIFFER,
+    WAITING, health::UNHEALTHY, machine as reason,
 };
 use ichor_crds::{Approval, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -25,6 +25,8 @@ pub(super) const AWAITS_APPROVAL: &str = "AwaitsApproval";
 /// The reason of a machine that does not answer.
 pub(super) const UNREACHABLE: &str = "Unreachable";
 
+/// The conditions that warn about a machine that is ready.
+const WARNINGS: [&str; 3] = [CONTROLLER_WARNING, LINK_MISSING, SERVERS_UNREACHABLE];
 /// Ichor is changing the machine, or the machine waits for its turn.
 const IN_PROGRESS: [&str; 12] = [
     reason::AWAITING_CONTROL_PLANE,
@@ -97,8 +99,8 @@ pub struct MachineDigest {
     pub(super) is_left_off: bool,
     /// Whether it is a worker that is unreachable for an unknown reason, so that an upgrade would stop at it.
     pub(super) stops_upgrades: bool,
-    /// The warning about its name servers or time servers.
-    pub(super) servers: Option<String>,
+    /// The type and the message of each condition that warns about it.
+    pub(super) warnings: Vec<(&'static str, String)>,
     /// What a power-off means for its staged configuration.
     staged: Option<&'static str>,
     /// Its state without operations, once its time is over.
@@ -148,8 +150,10 @@ impl MachineDigest {
             stops_upgrades: own.reason == UNREACHABLE
                 && !is_left_off(machine)
                 && !is_control_plane(machine),
-            servers: condition_of(machine, SERVERS_UNREACHABLE)
-                .map(|warning| warning.message.clone()),
+            warnings: WARNINGS
+                .into_iter()
+                .filter_map(|kind| Some((kind, condition_of(machine, kind)?.message.clone())))
+                .collect(),
             staged: staged_warning(machine),
             has_failed_change: is_true(machine, CHANGE_FAILED),
             own,

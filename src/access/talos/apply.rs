@@ -100,18 +100,6 @@ impl Machine {
         Applied::new(sent.await, rendered, "the configuration to try")
     }
 
-    /// Says why the tried settings of the API server must not become permanent, although it works.
-    pub async fn unused_api_server_settings(&self) -> Option<String> {
-        match Box::pin(self.connection.has_current_api_server_pod()).await {
-            Ok(true) => None,
-            Ok(false) => Some(
-                "Talos has made no Pod from the new settings of the API server, so it would have none after a boot. The log controller-runtime says why"
-                    .to_owned(),
-            ),
-            Err(error) => Some(format!("the settings of its API server were not read: {error}")),
-        }
-    }
-
     /// Makes the configuration with this hash permanent, if the machine still runs it. The objects may have changed since it was rendered.
     pub async fn confirm(&self, tried: &str) -> Answer {
         let text = self.connection.configuration().await.ok().flatten();

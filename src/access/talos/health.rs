@@ -8,8 +8,9 @@ use crate::kit::Key;
 use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_core::cluster::nodes::Capacity;
-use ichor_core::machines::Servers;
+use ichor_core::machines::{NameServers, Servers};
 use ichor_core::node::health::{ApiServer, Etcd, Health, Node};
+use ichor_core::node::links::{Link, Links};
 use ichor_core::node::readyz::{Probe, Question};
 use ichor_core::support::text::{field, listed};
 use ichor_crds::{MachineRole, TalosMachine};
@@ -31,6 +32,29 @@ impl Machine {
         } else {
             Servers::NoProblemFound
         })
+    }
+
+    /// Lets the machine ask only its name servers.
+    pub async fn name_servers(&self) -> NameServers {
+        match self.connection.lacks_name_server().await {
+            Ok(true) => NameServers::Silent,
+            Ok(false) => NameServers::Responding,
+            Err(_) => NameServers::Unreadable,
+        }
+    }
+
+    /// Compares the links of the machine with those in its configuration.
+    pub async fn links(&self) -> Result<Option<Links>, ReadError> {
+        let read = self.connection.link_names().await?.into_iter();
+        let links: Vec<Link> = read
+            .map(|link| Link {
+                name: field(&link.name, 64).unwrap_or_default(),
+                aliases: link.aliases,
+                is_physical: link.is_physical,
+            })
+            .collect();
+        let configuration = self.current_configuration().await?;
+        Ok(configuration.map(|(_, config)| Links::of(&config, &links)))
     }
 
     /// Names the services that have not come up. The conditions of Talos leave out those of extensions.

@@ -4,6 +4,7 @@
 mod apply;
 mod components;
 mod control_planes;
+mod controllers;
 mod database;
 mod defragmenter;
 mod description;
@@ -27,6 +28,7 @@ mod volumes;
 
 pub use apply::Applied;
 pub use components::control_plane;
+pub use controllers::next_boot;
 pub use defragmenter::Defragmenter;
 pub use failure::{ReadError, contact};
 pub use ichor_core::machines::node_of;

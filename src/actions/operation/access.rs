@@ -1,25 +1,59 @@
-//! Access to the Kubernetes API of a cluster for a plan, with the rights of the user.
+//! Access to the Kubernetes API and the machines of a cluster for a plan, with the rights of the user.
 
 use crate::access::{KubernetesAccess, Managed, Nodes};
 use crate::actions::credentials::bundle;
 use crate::runtime::api_server::Roots;
+use crate::runtime::clock;
 use anyhow::Context as _;
+use ichor_certs::Role;
+use ichor_certs::mint::mint_client;
+use ichor_core::node::readyz::{Answer, Question};
 use ichor_crds::TalosCluster;
+use ichor_talos::Credential;
 use kube::{Client, ResourceExt as _};
 use std::sync::Arc;
 use std::time::Duration;
 
 /// Time limit for reading the Pods or other objects of the cluster, whose API may be down.
 pub const PODS: Duration = Duration::from_secs(5);
+const NO_BUNDLE: &str = "you may not read the secrets bundle of the cluster";
 
 /// Connects to the endpoint of a cluster with a certificate from its secrets bundle.
 pub async fn as_administrator(client: &Client, cluster: &TalosCluster) -> anyhow::Result<Nodes> {
+    let (access, managed) = kubernetes(client, cluster).await?;
+    Ok(access.as_administrator(&managed)?)
+}
+
+async fn kubernetes(
+    client: &Client,
+    cluster: &TalosCluster,
+) -> anyhow::Result<(KubernetesAccess, Managed)> {
     let bundle = bundle(client, cluster).await?;
     let managed = Managed {
         name: cluster.name_any(),
         object: Arc::new(cluster.clone().into()),
-        bundle: Arc::new(bundle.context("you may not read the secrets bundle of the cluster")?),
+        bundle: Arc::new(bundle.context(NO_BUNDLE)?),
     };
     let access = KubernetesAccess::new(client.clone(), Roots::default(), true);
-    Ok(access.as_administrator(&managed)?)
+    Ok((access, managed))
+}
+
+/// Returns a certificate for `os:admin` from the secrets bundle of a cluster.
+pub(super) async fn talos_administrator(
+    client: &Client,
+    cluster: &TalosCluster,
+) -> anyhow::Result<Credential> {
+    let bundle = bundle(client, cluster).await?.context(NO_BUNDLE)?;
+    let now = clock::now();
+    let ca = bundle.os_ca(now)?;
+    Ok(Credential::minted(ca, &mint_client(ca, Role::Admin, now)?)?)
+}
+
+/// Asks for `/readyz` at the endpoint in the spec of a cluster.
+pub async fn ask_endpoint(client: &Client, cluster: &TalosCluster) -> anyhow::Result<Answer> {
+    let (access, managed) = kubernetes(client, cluster).await?;
+    Ok(access
+        .ask(&managed, Question::endpoint(cluster, []))
+        .await
+        .answer)
 }

@@ -11,7 +11,7 @@ mod readings;
 mod request;
 mod state;
 
-pub use access::as_administrator;
+pub use access::{as_administrator, ask_endpoint};
 pub use change::{CANCELLING, confirm, delete, deletion_warning, pause, resume, resume_now};
 pub use planned::planned_machines;
 pub use preview::{MachineUpgrade, Preview, preview};

@@ -1,20 +1,28 @@
 //! Reads what the preflight of a plan needs, with the rights of the user.
 
-use super::access::{PODS, as_administrator};
-use crate::access::{Factory, Nodes};
-use crate::actions::config::{read_cluster, render};
+use super::access::{PODS, as_administrator, talos_administrator};
+use crate::access::{Factory, Nodes, next_boot};
+use crate::actions::config::{connect, read_cluster, render};
+use crate::actions::live::dialer;
 use futures::future::join_all;
 use ichor_core::config::breaking;
 use ichor_core::config::image::{Installer, Origin, factory_url};
+use ichor_core::node::controllers::NextBoot;
 use ichor_core::operations::preflight::{Components, Facts, Reading, Readings};
 use ichor_core::operations::steps::check;
 use ichor_core::support::version::Minor;
 use ichor_crds::{AccessMode, Snapshot, TalosCluster, TalosEtcdBackup};
 use kube::{Api, Client, ResourceExt as _};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Time limit for reading the volumes of the cluster, whose API may be down.
 pub const VOLUMES: Duration = Duration::from_secs(15);
+
+/// Maximum number of machines whose logs a plan reads.
+const BOOTS_MAX: usize = 32;
+/// Time limit for connecting to one of them. A firewall may keep this computer from all.
+const DIAL: Duration = Duration::from_secs(3);
 
 /// Makes the readings that a plan needs. `allow_local_addresses` is for the Image Factory.
 pub(super) async fn read(
@@ -83,7 +91,12 @@ pub(super) async fn read(
         readings.factory = Ok(missing);
     };
     let talos = async { readings.breaks = Box::pin(breaks(client, facts)).await };
-    tokio::join!(drains, gates, storage, impact, kubernetes, factory, talos);
+    let boots = async {
+        readings.next_boots = Box::pin(next_boots(client, facts, allow_local_addresses)).await;
+    };
+    tokio::join!(
+        drains, gates, storage, impact, kubernetes, factory, talos, boots
+    );
     readings
 }
 
@@ -96,6 +109,28 @@ pub async fn in_time<T>(
         Ok(read) => read.map_err(|error| error.to_string()),
         Err(_) => Err("the Kubernetes API of the cluster does not respond".to_owned()),
     }
+}
+
+/// Asks the first machines of a plan what their next boot would bring. The controller asks each one before its turn.
+async fn next_boots(
+    client: &Client,
+    facts: &Facts<'_>,
+    allow_local_addresses: bool,
+) -> Reading<BTreeMap<String, Reading<NextBoot>>> {
+    if facts.rebooted().next().is_none() {
+        return Ok(BTreeMap::new());
+    }
+    let credential = &in_time(PODS, talos_administrator(client, facts.cluster)).await?;
+    let dialer = &dialer(allow_local_addresses);
+    let reads = facts.rebooted().take(BOOTS_MAX).map(|machine| async move {
+        let dial = tokio::time::timeout(DIAL, connect(machine, credential, dialer));
+        let boot = match dial.await {
+            Ok(Ok(connection)) => next_boot(&connection).await,
+            Ok(Err(_)) | Err(_) => Err("a machine does not respond to this computer".to_owned()),
+        };
+        (machine.name_any(), boot)
+    });
+    Ok(join_all(reads).await.into_iter().collect())
 }
 
 /// Returns why the first health check of the cluster that does not pass fails.

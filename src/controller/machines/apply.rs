@@ -5,14 +5,15 @@ use super::memory::Converged;
 use super::report::{report, with_trial};
 use super::turns;
 use crate::access::{Applied, Machine};
-use crate::kit::{Next, spec_changed, status};
+use crate::kit::{Next, live, spec_changed, status};
 use crate::runtime::clock;
 use ichor_core::Notice;
 use ichor_core::machines::{
-    ApplyPlan, Comparison, ConfirmPlan, Facts, record_answers, report_refusal, report_turn,
-    tries_api_server,
+    ApplyPlan, Comparison, ConfirmPlan, Facts, record_answers, report_operation, report_refusal,
+    report_turn, tries_api_server,
 };
 use ichor_core::node::calls::Answer;
+use ichor_core::operations::beside::operation_on;
 use ichor_crds::conditions::machine::TALOS_WARNING;
 use kube::{Resource as _, ResourceExt};
 
@@ -31,17 +32,27 @@ pub async fn apply(
     context.rollout(&facts.machine, |rollout| plan.adapt(rollout, settings));
     let before = facts.machine.status.clone();
     let sent = Box::pin(send(context, facts, &mut plan)).await;
-    let answer = sent
-        .as_ref()
-        .ok()
-        .and_then(|sent| Some(&sent.as_ref()?.answer));
+    let answer = match &sent {
+        Ok(Sent::Called(applied)) => Some(&applied.answer),
+        Ok(Sent::Outdated | Sent::GaveWay(_)) | Err(_) => None,
+    };
     context.rollout(&facts.machine, |rollout| {
         plan.note_answer(rollout, answer, clock::monotonic());
     });
     // The time of a try counts from the answer.
     context.tried_for(&facts.machine);
-    let Some(applied) = sent? else {
-        return Ok(Next::After(settings.watch));
+    let unrecorded = || {
+        let mut unrecorded = Box::new(facts.clone());
+        unrecorded.machine.status = before;
+        unrecorded
+    };
+    let applied = match sent? {
+        Sent::Outdated => return Ok(Next::After(settings.watch)),
+        Sent::GaveWay(operation) => {
+            let waits = report_operation(&unrecorded(), &operation, settings);
+            return report(context, facts, waits).await;
+        }
+        Sent::Called(applied) => applied,
     };
     match show_warnings(context, facts, applied).await {
         Answer::Accepted => {
@@ -51,28 +62,45 @@ pub async fn apply(
         // The next reading shows what the machine runs.
         Answer::Unknown => Ok(Next::After(settings.watch)),
         Answer::NotCarriedOut { why, .. } => {
-            let mut unrecorded = Box::new(facts.clone());
-            unrecorded.machine.status = before;
-            report(context, facts, report_refusal(&unrecorded, &why, settings)).await
+            report(
+                context,
+                facts,
+                report_refusal(&unrecorded(), &why, settings),
+            )
+            .await
         }
     }
 }
 
-/// Stores the record, and sends the configuration. `None` if the plan is outdated.
+/// What has become of a plan.
+enum Sent {
+    /// Its objects have changed.
+    Outdated,
+    /// Its record is stored, but the operation with this name has begun on another control plane.
+    GaveWay(String),
+    Called(Applied),
+}
+
+/// Stores the record, and sends the configuration.
 async fn send(
     context: &Context,
     facts: &mut Facts,
     plan: &mut ApplyPlan<Machine>,
-) -> anyhow::Result<Option<Applied>> {
+) -> anyhow::Result<Sent> {
     if plan.checks_cluster && !is_cluster_current(context, facts).await? {
-        return Ok(None);
+        return Ok(Sent::Outdated);
     }
     if let Some(mut status) = plan.announced.take() {
         record_answers(&mut status, facts);
         let changed = with_trial(context, facts, status);
         facts.machine = status::put(&context.statuses, &facts.machine, changed).await?;
     }
-    Ok(Some(match plan.timeout {
+    if plan.gives_way
+        && let Some(operation) = operation_beside(context, facts).await?
+    {
+        return Ok(Sent::GaveWay(operation));
+    }
+    Ok(Sent::Called(match plan.timeout {
         Some(timeout) => {
             context.rollout(&facts.machine, |rollout| rollout.expect_try(&facts.machine));
             plan.connection.try_out(&plan.configuration, timeout).await
@@ -83,6 +111,19 @@ async fn send(
                 .await
         }
     }))
+}
+
+/// Asks the API server for an operation on another control plane. The record of the change is stored, so a later operation waits for it
+/// [one-control-plane-at-a-time].
+async fn operation_beside(context: &Context, facts: &Facts) -> Result<Option<String>, kube::Error> {
+    if facts.control_planes.is_empty() {
+        return Ok(None);
+    }
+    let selector = format!("spec.clusterRef.name={}", cluster_of(&facts.machine));
+    let found = live::list(&context.operations_live, Some(&selector), |operation| {
+        operation_on(&facts.control_planes, [&*operation])
+    });
+    Ok(found.await?.into_iter().min())
 }
 
 /// Writes an Event for each warning of Talos about a configuration, and returns its answer.
@@ -108,9 +149,6 @@ pub async fn confirm(
     let (name, settings) = (facts.machine.name_any(), &context.settings);
     // The new API server must accept this process, and not only be ready [try-the-only-api-server].
     if tries_api_server(&facts.machine) {
-        if let Some(why) = plan.connection.unused_api_server_settings().await {
-            return report(context, facts, report_refusal(facts, &why, settings)).await;
-        }
         context.services.machines.lease_renewed().await?;
     }
     match plan.connection.confirm(&plan.hash).await {

@@ -41,6 +41,8 @@ pub struct Context {
     pub reclaims: Store<MachineReclaim>,
     /// The operations in the store.
     pub operations: Store<TalosOperation>,
+    /// Reads operations from the API server.
+    pub operations_live: Api<Parsed<TalosOperation>>,
     /// Measures for how long this process has known the Bootstrap of a cluster.
     pub bootstraps: FirstSeen,
     /// What this process remembers about each machine. The box keeps the free slots of the map small.
@@ -70,6 +72,7 @@ impl Context {
             sources: SourceReader::new(manager, services),
             reclaims: manager.store(),
             operations: manager.store(),
+            operations_live: manager.api(),
             bootstraps: FirstSeen::default(),
             memory: Memory::default(),
             rollouts: Mutex::default(),

@@ -11,14 +11,16 @@ use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
 use ichor_core::config::image;
 use ichor_core::machines::{
-    Connection, Evidence, Facts, Leader, Reading, Running, Servers, Stored, Trace, Trial, Waiting,
-    is_new, is_same, is_trying, lacks_configuration, may_have_moved, needs_comparison,
-    needs_evidence, needs_failed_patches, needs_node, needs_render, needs_servers, reboot_since,
-    tried_address, tries_api_server, tries_kubelet,
+    Connection, ControllerLog, Evidence, Facts, Leader, NameServers, Reading, Running, Servers,
+    Stored, Trace, Trial, Waiting, add_defects, is_new, is_same, is_trying, lacks_configuration,
+    may_have_moved, needs_comparison, needs_controller_log, needs_evidence, needs_failed_patches,
+    needs_links, needs_name_servers, needs_name_servers_first, needs_node, needs_render,
+    needs_servers, reboot_since, tried_address, tries_api_server, tries_kubelet,
 };
 use ichor_core::node::calls::{Cause, ReadFailure};
 use ichor_core::operations::acting::{awaits, has_powered_off, rebooted_on, replaces, request};
 use ichor_core::operations::awaits_endpoint;
+use ichor_core::operations::beside::operation_on;
 use ichor_core::operations::reboot_policy::{self, RebootProgress};
 use ichor_core::support::text::field;
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster, TalosMachine, node_name};
@@ -87,6 +89,9 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
     {
         machines.add_node(&cluster, read, &mut seen.health).await;
     }
+    if let Connection::Running(read) = &connection {
+        Box::pin(read_defects(&mut facts, read)).await;
+    }
     // Without the lease, no machine answers.
     let leads = machines.still_leads();
     leads.or_else(|error| failure(error).map(drop))?;
@@ -128,6 +133,17 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
     Ok((facts, connection))
 }
 
+/// Reads what the last change of a machine may have broken, although Talos stays ready.
+async fn read_defects(facts: &mut Facts, read: &Machine) {
+    if needs_controller_log(facts) {
+        facts.controller_log = read.controller_log().await;
+    }
+    if needs_name_servers(facts) {
+        facts.name_servers = read.name_servers().await;
+    }
+    add_defects(facts);
+}
+
 /// Adds what the verdict on the last change of a machine, and its warnings, need.
 async fn add_change(context: &Context, facts: &mut Facts, cluster: &Managed, connection: &ReadOn) {
     if needs_render(facts)
@@ -141,9 +157,16 @@ async fn add_change(context: &Context, facts: &mut Facts, cluster: &Managed, con
     {
         facts.failed_patches = Box::pin(sources.patches_of_last_change(&facts.machine)).await;
     }
-    if let Connection::Running(read) = connection
-        && needs_servers(facts)
-    {
+    let Connection::Running(read) = connection else {
+        return;
+    };
+    if facts.name_servers == NameServers::NotNeeded && needs_name_servers_first(facts) {
+        facts.name_servers = Box::pin(read.name_servers()).await;
+    }
+    if needs_links(facts) {
+        facts.links = Box::pin(read.links()).await.ok().flatten();
+    }
+    if needs_servers(facts) {
         facts.servers = Some(
             Box::pin(read.servers())
                 .await
@@ -171,6 +194,7 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
     };
     let cluster = machine.spec.cluster_ref.as_ref();
     let control_planes = cluster.map(|cluster| others(&Key::ControlPlane(cluster.name.clone())));
+    let control_planes = control_planes.unwrap_or_default();
     let mut keys = machine.keys();
     keys.retain(|key| matches!(key, Key::Uuid(_) | Key::Address(_) | Key::Node(_)));
     let status = machine.status.as_ref();
@@ -205,7 +229,8 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
             "the machine has no cluster",
         )),
         bootstrap_for: Duration::ZERO,
-        control_planes: control_planes.unwrap_or_default(),
+        operation_beside: operation_on(&control_planes, operations().map(|operation| &**operation)),
+        control_planes,
         configuration: None,
         reading: Reading::Nothing,
         trial: Trial::default(),
@@ -217,6 +242,9 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         uncompared: None,
         failed_patches: None,
         servers: None,
+        controller_log: ControllerLog::NotNeeded,
+        name_servers: NameServers::NotNeeded,
+        links: None,
         was_powered_off: has_powered_off(machine, operations().map(|operation| &**operation)),
         edits_end_in: None,
         owned_by_git: 0,

@@ -38,7 +38,11 @@ pub fn wait(
         }));
         yields_since
     });
-    waited.or_else(|| wake_earlier(context, machine, turn, yields_since?).then_some(Duration::ZERO))
+    if yields_since.is_some_and(|epoch| wake_earlier(context, machine, turn, epoch)) {
+        context.rollout(machine, |rollout| rollout.note_yield(turn));
+        return Some(Duration::ZERO);
+    }
+    waited
 }
 
 /// Lets a machine change. The error is the result of [`wait`].

@@ -2,12 +2,15 @@
 
 use super::context::Context;
 use crate::kit::Key;
-use ichor_core::operations::preflight::{self, Facts, Readings};
+use futures::future::join_all;
+use ichor_core::node::controllers::NextBoot;
+use ichor_core::operations::preflight::{self, Facts, Reading, Readings};
 use ichor_core::operations::steps::{StepError, Task};
 use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halted};
 use ichor_crds::TalosMachine;
 use kube::ResourceExt as _;
 use std::borrow::Cow;
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 /// Time limit for the objects of operators, without which a drain may begin.
@@ -75,6 +78,31 @@ pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task])
     {
         return Some(halted(snapshot, Halt::Wait(wait), &context.settings));
     }
+    readings.next_boots = Box::pin(next_boots(context, &facts)).await;
     let findings = preflight::findings(&facts, &readings);
     preflight::hold(snapshot, &findings, &context.settings)
+}
+
+async fn next_boots(
+    context: &Context,
+    facts: &Facts<'_>,
+) -> Reading<BTreeMap<String, Reading<NextBoot>>> {
+    if facts.rebooted().next().is_none() {
+        return Ok(BTreeMap::new());
+    }
+    let machines = &context.services.machines;
+    let cluster = machines.visited(&facts.cluster.name_any()).await;
+    let cluster = &cluster.map_err(|_| "the secrets of the cluster cannot be read")?;
+    let reads = facts.rebooted().map(|machine| async move {
+        let boot = machines.next_boot(cluster, machine).await;
+        if let Err(why) = &boot {
+            tracing::warn!(
+                why,
+                machine = machine.name_any(),
+                "not checked whether the machine would come back"
+            );
+        }
+        (machine.name_any(), boot)
+    });
+    Ok(join_all(reads).await.into_iter().collect())
 }

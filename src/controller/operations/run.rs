@@ -6,13 +6,15 @@ use super::preflight;
 use crate::access::Fresh;
 use crate::controller::runner::send;
 use crate::controller::taints;
+use crate::kit::Key;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
-use futures::future::join_all;
+use futures::future::{join_all, try_join_all};
 use futures::stream::FuturesUnordered;
 use ichor_core::Parsed;
 use ichor_core::cluster::disruption::Transition as _;
+use ichor_core::operations::beside::{awaited_change, contender};
 use ichor_core::operations::preflight::needs_preflight;
 use ichor_core::operations::queue::older_rollout;
 use ichor_core::operations::steps::{Lock, Progress, State, StepError, Task, Wait, pull};
@@ -21,6 +23,7 @@ use ichor_core::operations::{
     moved, next, without_removal, worked_on,
 };
 use ichor_crds::{MachineOperationPhase, TalosOperation};
+use kube::ResourceExt as _;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
@@ -49,6 +52,9 @@ pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Resu
             None => tasks,
         },
     };
+    if let Some(wait) = change_beside(context, facts, &tasks).await? {
+        return Ok(halted(facts, Halt::Wait(wait), settings));
+    }
     let lock = match lock(context, &facts.operation, &tasks).await {
         Ok(lock) => Ok(lock),
         Err(error) => Err(error.into_halt()?),
@@ -110,6 +116,27 @@ async fn gate(context: &Context, facts: &OperationFacts, tasks: &[Task]) -> Opti
         let complete = all.iter().filter(|it| it.is_complete());
         older_rollout(facts, complete.map(|it| &***it))
     })
+}
+
+/// Returns the change of another control plane for whose verdict these tasks wait [one-control-plane-at-a-time].
+async fn change_beside(
+    context: &Context,
+    facts: &OperationFacts,
+    tasks: &[Task],
+) -> Result<Option<Wait>, kube::Error> {
+    let Some(task) = contender(&facts.operation, tasks) else {
+        return Ok(None);
+    };
+    let cluster = facts.operation.spec.cluster_ref.name.clone();
+    let mut others = context.machines.find(&Key::ControlPlane(cluster));
+    others.retain(|other| other.metadata.name != task.machine.metadata.name);
+    let names: Vec<String> = others.iter().map(|other| other.name_any()).collect();
+    let reads = names.iter().map(|name| context.machines_live.get_opt(name));
+    let live = try_join_all(reads).await?;
+    Ok(awaited_change(
+        task,
+        live.iter().flatten().map(|other| &**other),
+    ))
 }
 
 /// Whether an operation installs Cilium. A cluster without a pod network cannot wait for a window, a health check or a snapshot.

@@ -11,8 +11,36 @@ use std::collections::{HashMap, HashSet};
 const UNKNOWN: &str = "unknown content";
 /// The label of the partition with the data of etcd.
 const EPHEMERAL: &str = "EPHEMERAL";
+/// Maximum number of aliases that are kept of a link. It usually has three.
+const ALIASES_MAX: usize = 16;
+
+/// The names of a link.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LinkNames {
+    /// Its name, such as `enp2s0`.
+    pub name: String,
+    /// Its alias, and the alternative names from the kernel. A configuration may use any of them.
+    pub aliases: Vec<String>,
+    /// Whether it is a network card.
+    pub is_physical: bool,
+}
 
 impl Connection {
+    /// The names of all links, including virtual ones.
+    pub async fn link_names(&self) -> Result<Vec<LinkNames>, TalosError> {
+        let names = |name: String, link: specs::LinkStatus| LinkNames {
+            name,
+            is_physical: physical_mac(&link).is_ok(),
+            aliases: [link.alias]
+                .into_iter()
+                .chain(link.alt_names)
+                .take(ALIASES_MAX)
+                .collect(),
+        };
+        self.list(LINKS, names).await
+    }
+
     /// The disks and physical links of the machine.
     pub async fn hardware(&self) -> Result<Hardware, TalosError> {
         Ok(self.hardware_noting_macs().await?.0)

@@ -11,7 +11,7 @@ use crate::resource::Type;
 use jiff::Timestamp;
 use serde::Deserialize;
 
-const STATIC_PODS: Type = Type {
+pub(crate) const STATIC_PODS: Type = Type {
     namespace: "k8s",
     name: "StaticPods.kubernetes.talos.dev",
 };
@@ -19,20 +19,6 @@ const STATIC_POD_STATUSES: Type = Type {
     namespace: "k8s",
     name: "StaticPodStatuses.kubernetes.talos.dev",
 };
-/// The types and IDs of the resources from which Talos makes the Pod of the API server. Older versions lack some.
-const API_SERVER_SETTINGS: [(&str, &str); 5] = [
-    ("APIServerConfigs.kubernetes.talos.dev", "kube-apiserver"),
-    (
-        "AdmissionControlConfigs.kubernetes.talos.dev",
-        "admission-control",
-    ),
-    ("AuditPolicyConfigs.kubernetes.talos.dev", "audit-policy"),
-    (
-        "AuthenticationConfigs.kubernetes.talos.dev",
-        "authentication-config",
-    ),
-    ("AuthorizationConfigs.kubernetes.talos.dev", "authorization"),
-];
 /// Maximum size of the answer with the status of a Pod, in bytes. It usually has 5 kB.
 const POD_STATUS_LIMIT: usize = 128 << 10;
 /// Seconds within which Talos reports a new static Pod, if it can read the kubelet. It usually takes less than a minute.
@@ -111,23 +97,6 @@ impl Connection {
         let status = reported.and_then(|it| it.spec).map(|it| it.yaml_spec);
         api_server(&wanted, status.as_deref(), now)
             .ok_or_else(|| self.invalid_answer(STATIC_POD_STATUSES.name))
-    }
-
-    /// Whether the Pod of the API server is as new as its settings. Talos accepts some from which it then makes no Pod, such as a flag that it
-    /// reserves. The old Pod keeps running, but after the next boot there is none. This requires os:admin.
-    pub async fn has_current_api_server_pod(&self) -> Result<bool, TalosError> {
-        let updated = async |kind: Type, id: &str| {
-            let resource = self.resource(kind, id, MESSAGE_LIMIT).await?;
-            let time = resource.and_then(|it| it.metadata?.updated);
-            Ok::<_, TalosError>(time.map(|it| (it.seconds, it.nanos)))
-        };
-        let mut newest = None;
-        for (name, id) in API_SERVER_SETTINGS {
-            let namespace = "controlplane";
-            newest = newest.max(updated(Type { namespace, name }, id).await?);
-        }
-        let pod = updated(STATIC_PODS, "kube-apiserver").await?;
-        Ok(pod.is_some() && pod >= newest)
     }
 
     /// The image of a static Pod, such as `kube-scheduler`, on the control plane with this Node name, and whether it is ready.

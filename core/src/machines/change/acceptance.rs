@@ -11,6 +11,7 @@ use crate::machines::change::reboot::recorded;
 use crate::machines::change::settings::learned;
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
+use crate::node::readyz::silence_warning;
 use crate::support::text::{LINE_MAX, lines, listed, namespace_flag, shorten};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
@@ -96,6 +97,15 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
     }
     let mut sentences = vec![shorten(&listed(&missing), LINE_MAX)];
     sentences.extend(lines(&update.risks.warnings));
+    let moves_endpoint = required
+        .iter()
+        .any(|change| change.setting == Acceptance::ENDPOINT && is_missing(change));
+    let endpoint = facts
+        .running()
+        .and_then(|seen| seen.health.endpoint.as_ref());
+    if moves_endpoint {
+        sentences.extend(endpoint.and_then(|probe| silence_warning(&probe.answer)));
+    }
     let mut revert = "Revert the change";
     if let Some(untried) = untried.filter(|untried| is_missing(&untried.entry)) {
         let changes = untried.entry.current.as_deref().unwrap_or_default();

@@ -1,5 +1,6 @@
 //! Writes a change into the status of its machine: its content into `unprovenChange`, and its verdict into the condition `ChangeFailed`.
 
+use super::defects::{cause_of_failure, show_baseline};
 use super::reboot::recorded;
 use super::state::{
     ChangeState, Failure, Release, failed_patches, unproven, was_corrected_in_part,
@@ -91,6 +92,9 @@ pub(crate) fn note(
     };
     let verdict = judge(facts, settings);
     let edit = Edit::of(facts, update, &earlier, state, verdict.failure());
+    for status in [&mut *accepted, &mut announced] {
+        show_baseline(status, facts, edit != Edit::New);
+    }
     let content = match edit {
         // If the parts that it runs stayed in the record, their failure elsewhere would hold a reboot that does not bring them.
         Edit::New if state == ChangeState::Staged && has_stayed_healthy(facts, settings) => {
@@ -224,6 +228,11 @@ fn show_failure(status: &mut TalosMachineStatus, facts: &Facts, failure: Failure
         Failure::Undone => (reason::UNDONE, "it was undone"),
         Failure::Unhealthy => (reason::UNHEALTHY, "the machine has not stayed healthy"),
         Failure::Lost => (reason::LOST, "the machine has stopped responding"),
+    };
+    let outcome = match (failure, cause_of_failure(facts, failure)) {
+        (Failure::Unhealthy, Some(cause)) => cause,
+        (Failure::Undone, Some(cause)) => format!("{outcome}. {cause}"),
+        (Failure::Lost, _) | (_, None) => outcome.to_owned(),
     };
     let text = format!(
         "{} has failed, and no other machine gets it: {outcome}",

@@ -17,21 +17,29 @@ use crate::node::health::Node;
 use crate::node::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine};
+use ichor_machineconfig::{Effect, Part};
 use std::time::Duration;
 
 /// The cause of a failed try. Ichor cannot tell whether the change or something else prevented the connection.
 pub(crate) const NOT_CONFIRMED: &str =
     "Ichor could not confirm a change of the network on a new connection in time";
 
-/// The starts of the paths of the kubelet's settings.
-const KUBELET_PATHS: [&str; 6] = [
+/// The starts of the paths of the settings that restart the kubelet, or containerd below it.
+const KUBELET_PATHS: [&str; 11] = [
+    "machine.baseRuntimeSpecOverrides",
+    FILES,
     "machine.kubelet",
+    "CRIBaseRuntimeSpecConfig",
+    "CRICustomizationConfig",
     "KubeletConfig",
     "KubeCredentialProviderConfig",
     "KubeNodeConfig: nodeIP",
     "KubeNodeConfig: registerWithFQDN",
     "KubeNodeConfig: skipNodeRegistration",
+    "KubeNodeConfig: taints",
 ];
+/// Of all files, Talos applies only containerd's customization without a reboot, and only since 1.14.
+const FILES: &str = "machine.files";
 /// Time after which a kubelet that is not ready counts as broken.
 const KUBELET_START: Duration = Duration::from_secs(90);
 
@@ -60,7 +68,12 @@ pub(crate) fn risks_only_api_server(facts: &Facts, update: &Update) -> bool {
 ///
 /// Talos must not undo a repair that works only in part. But for a while after a boot or a rollback, a good kubelet is not ready, either.
 pub(crate) fn risks_only_kubelet(facts: &Facts, update: &Update) -> bool {
-    if !is_only_control_plane(facts) || !update.parts.iter().any(|part| is_of_kubelet(&part.path)) {
+    let has_live_file = update.differences.iter().any(|difference| {
+        difference.path.starts_with(FILES) && difference.effect == Effect::Immediate
+    });
+    let restarts_it =
+        |part: &Part| is_of_kubelet(&part.path) && (has_live_file || !part.path.starts_with(FILES));
+    if !is_only_control_plane(facts) || !update.parts.iter().any(restarts_it) {
         return false;
     }
     let is_down = facts.running().is_some_and(|seen| {

@@ -212,7 +212,8 @@ pub(crate) fn is_blamed(facts: &Facts) -> bool {
     let was_ready = trial.is_some_and(|trial| trial.was_ready == Some(true));
     // Without a quorum, no control plane recovers before the others have the change, too.
     let lacks_quorum = trial.is_some_and(|trial| trial.repairs == Some(true));
-    (is_new || has_stopped || was_ready || has_verdict(facts)) && !lacks_quorum
+    let has_defect = own_reading(facts).is_some_and(|seen| seen.health.defect.is_some());
+    has_defect || ((is_new || has_stopped || was_ready || has_verdict(facts)) && !lacks_quorum)
 }
 
 /// Whether a change of Ichor keeps the machine from working. It then gets every edit, because any of them may be its repair.

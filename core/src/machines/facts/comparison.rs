@@ -2,6 +2,7 @@
 
 use crate::config::configuration::{Rendered, Update};
 use crate::node::disks::{Disk, selects_system_disk};
+use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_machineconfig::{Effect, effect};
 use std::time::Duration;
 
@@ -41,6 +42,12 @@ pub enum Comparison {
 }
 
 impl Update {
+    /// Lists the settings that differ.
+    pub(crate) fn changed_paths(&self) -> String {
+        let paths = self.differences.iter().map(|change| change.path.clone());
+        shorten(&listed(&paths.collect::<Vec<_>>()), LINE_MAX)
+    }
+
     /// Ends the hold of a new installation disk if it is only another name for the one with Talos. `disks` are all that the machine has.
     pub fn confirm_disk(&mut self, disks: &[Disk]) {
         self.unconfirmed_disk

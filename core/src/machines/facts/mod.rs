@@ -11,9 +11,11 @@ use crate::config::configuration::{Rendered, Update};
 use crate::config::install_settings::InstallSettings;
 use crate::machines::facts::comparison::Upkeep;
 use crate::node::calls::ReadFailure;
+use crate::node::controllers::Failed;
 use crate::node::disks::Disk;
 use crate::node::halt::Wait;
 use crate::node::health::Health;
+use crate::node::links::Links;
 use ichor_crds::{
     Acceptance, Hardware, MachineIdentity, MachineOperationStatus, MachineRole, NodeAddress,
     RebootPolicy, TalosCluster, TalosMachine, node_name,
@@ -84,6 +86,14 @@ pub struct Facts {
     pub failed_patches: Option<Vec<String>>,
     /// What its name servers and time servers do, if they were checked.
     pub servers: Option<Servers>,
+    /// What the log of Talos's controllers says.
+    pub controller_log: ControllerLog,
+    /// What its name servers do, before and after a change of them.
+    pub name_servers: NameServers,
+    /// Whether it has the links of its configuration, if they were read.
+    pub links: Option<Links>,
+    /// The operation that has another control plane in progress.
+    pub operation_beside: Option<String>,
     /// Hash of the keys in the secrets bundle. `None` unless the machine would get other keys than it has.
     pub keys: Option<String>,
     /// The address where it was found, if it has moved (record 0086).
@@ -128,6 +138,30 @@ pub enum Servers {
     NoTimeServer,
     /// The check has failed.
     NotChecked,
+}
+
+/// What the log of Talos's controllers says.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum ControllerLog {
+    /// It was not read, because the machine is at rest.
+    NotNeeded,
+    /// It cannot be read.
+    Unreadable,
+    /// The last run of these controllers has failed.
+    Read(Vec<Failed>),
+}
+
+/// What the name servers of a machine do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameServers {
+    /// They were not checked, because no change concerns them.
+    NotNeeded,
+    /// The check has failed.
+    Unreadable,
+    /// One responds, or Talos cannot tell.
+    Responding,
+    /// None responds.
+    Silent,
 }
 
 /// Where the reboot policy stands for one machine.
@@ -339,6 +373,10 @@ impl Facts {
             uncompared: None,
             failed_patches: None,
             servers: None,
+            controller_log: ControllerLog::NotNeeded,
+            name_servers: NameServers::NotNeeded,
+            links: None,
+            operation_beside: None,
             was_powered_off: false,
             keys: None,
             moved_to: None,

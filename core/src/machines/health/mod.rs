@@ -1,5 +1,6 @@
 //! Decides whether a machine works [one-health-check].
 
 pub(super) mod api_server;
+pub(super) mod links;
 pub(super) mod readiness;
 pub(super) mod servers;

@@ -14,6 +14,7 @@ use crate::machines::facts::identity::is_same;
 use crate::machines::facts::pod_network::{awaits_pod_network, note_pod_network};
 use crate::machines::facts::{Facts, Reading, configures_machines};
 use crate::machines::health::api_server::{record_answers, with_unchecked};
+use crate::machines::health::links::show_links;
 use crate::machines::health::readiness::{NO_POD_NETWORK, show_health, show_leader};
 use crate::machines::health::servers::show_servers;
 use crate::machines::hold::{Hold, set_condition, set_ready};
@@ -100,6 +101,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     power::show(&mut status, facts);
     show_health(&mut status, facts);
     show_servers(&mut status, facts);
+    show_links(&mut status, facts);
     show_pause(&mut status, facts);
     show_lockout(&mut status, facts);
     let cause = facts

@@ -1,7 +1,7 @@
 //! The status updates for a machine and its cluster.
 
 use crate::Next;
-use crate::machines::change::{ChangeState, gate, reboot, record, verdict};
+use crate::machines::change::{ChangeState, defects, gate, reboot, record, verdict};
 use crate::machines::facts::Facts;
 use crate::machines::facts::Trial;
 use crate::machines::health::{api_server, readiness};
@@ -82,6 +82,7 @@ pub(crate) fn report(
     reboot::note_progress(&mut status, facts, settings);
     let state = verdict::judge(facts, settings);
     record::show(&mut status, facts, state);
+    defects::show_defects(&mut status, facts);
     gate::show_boot(&mut status, facts, state);
     // A converged machine is read again, "so an unreachable node ends up Ready=False" (record 0086).
     let again = match facts.trial {

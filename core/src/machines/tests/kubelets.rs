@@ -18,6 +18,15 @@ fn trying() -> Facts {
     facts.machine.status = plan.announced;
     facts.upkeep = None;
     facts.tried_for = SETTINGS.try_delay;
+    if let Some(record) = facts
+        .machine
+        .status
+        .get_or_insert_default()
+        .network_try
+        .as_mut()
+    {
+        record.recorded_at = ago(SETTINGS.settle);
+    }
     plan.configuration.hash().clone_into(
         &mut running(&mut facts)
             .configuration
@@ -59,6 +68,38 @@ fn kubelet_settings_are_tried_for_less_than_five_minutes() {
             sent(&facts).timeout,
             is_tried.then_some(Duration::from_secs(270)),
             "{what}"
+        );
+    }
+}
+
+#[test]
+fn what_restarts_the_kubelet_or_containerd_is_tried_too() {
+    let file = |path: &str| {
+        format!("machine: {{files: [{{op: create, path: {path}, content: 'a = 1'}}]}}")
+    };
+    let document = |fields: &str| format!("{{apiVersion: v1alpha1, kind: {fields}}}");
+    for (patch, want) in [
+        (file("/etc/cri/conf.d/20-customization.part"), true),
+        (
+            document("CRICustomizationConfig, name: a, content: 'a = 1'"),
+            true,
+        ),
+        (document("KubeNodeConfig, taints: {a: NoSchedule}"), true),
+        (document("KubeNodeConfig, labels: {a: b}"), false),
+        (file("/var/a"), false),
+    ] {
+        let mut machine = joined("controlplane");
+        machine.status.get_or_insert_default().talos_version = Some("v1.14.1".to_owned());
+        let [runs, wanted] = ["", &patch].map(|text| {
+            let mut objects = super::upkeep::objects(&machine, text);
+            objects.cluster.spec.version_contract = Some("v1.14".to_owned());
+            objects
+        });
+        let update = super::upkeep::between(&runs, &wanted);
+        assert_eq!(
+            risks_only_kubelet(&only(machine, ""), &update),
+            want,
+            "{patch}"
         );
     }
 }

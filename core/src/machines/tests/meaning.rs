@@ -134,6 +134,17 @@ fn what_an_earlier_release_has_held_stays_held_until_an_edit() {
 }
 
 #[test]
+fn another_order_by_hand_is_no_hold_of_an_earlier_release() {
+    let modules = |list: &str| format!("machine: {{kernel: {{modules: [{list}]}}}}");
+    let declared = modules("{name: a}, {name: b}");
+    let mut machine = inherited(&declared);
+    let status = machine.status.get_or_insert_default();
+    status.applied_hash = status.config_hash.clone();
+    let facts = compared(&machine, &modules("{name: b}, {name: a}"), &declared);
+    assert_eq!(outcome(&facts), ("report", reason::CONVERGED.to_owned()));
+}
+
+#[test]
 fn what_an_earlier_release_has_staged_stays_staged() {
     for (runs, wanted) in [(FILES, SWAPPED), ("", UDEV)] {
         let mut machine = inherited(wanted);

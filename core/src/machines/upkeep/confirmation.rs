@@ -4,19 +4,19 @@
 //! While the record is open, the machine is not compared and gets no other call: it shows the tried configuration, and even a dry run would cancel
 //! the rollback.
 
-use super::rules::changes;
 use crate::Next;
 use crate::config::configuration::Update;
 use crate::machines::change::ChangeState;
+use crate::machines::change::defects::{Usability, show_defects, usability};
 use crate::machines::change::reboot::{postpone, unstage};
 use crate::machines::change::record::{forget, note};
 use crate::machines::change::tries::{
     has_failed_try, has_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
-    tries_api_server, tries_kubelet,
+    tries_api_server, tries_kubelet, try_record,
 };
 use crate::machines::health::readiness::show_health;
 use crate::machines::hold::set_ready;
-use crate::machines::{Facts, Report, Settings, rules};
+use crate::machines::{ControllerLog, Facts, Report, Settings, rules};
 use crate::node::address::record_address;
 use crate::node::health::{ApiServer, Node};
 use crate::node::readyz::Answer;
@@ -102,7 +102,7 @@ pub(super) fn begin(
     report.status.network_try = Some(record);
     let text = format!(
         "the machine is trying new settings, and Talos reverts them unless {condition}. Changed settings: {}",
-        changes(update)
+        update.changed_paths()
     );
     set_ready(
         &mut report.status,
@@ -138,6 +138,9 @@ fn has_new_api_server(facts: &Facts) -> bool {
 fn has_new_kubelet(facts: &Facts, settings: &Settings) -> bool {
     let needed = settings.settle.min(kubelet_timeout(settings) / 4);
     let since = facts.running().and_then(|seen| seen.kubelet_healthy_since);
+    // After a change of containerd, the old kubelet may have yet to stop.
+    let tried_at = try_record(&facts.machine).and_then(|record| record.recorded_at.as_ref());
+    let since = since.map(|since| tried_at.map_or(since, |tried_at| since.max(tried_at.0)));
     since.is_some_and(|since| elapsed(since, facts.now) >= needed) && has_node(facts)
 }
 
@@ -173,7 +176,12 @@ pub(in crate::machines) fn confirm<C>(
     }
     let is_for_api_server = tries_api_server(&facts.machine);
     let is_for_kubelet = tries_kubelet(&facts.machine);
-    if (is_for_api_server && !has_new_api_server(facts))
+    // Health does not show settings that Talos has ignored, and nobody could repair the only control plane after its next boot.
+    let is_unchecked =
+        (is_for_api_server || is_for_kubelet) && facts.controller_log == ControllerLog::Unreadable;
+    if is_unchecked
+        || usability(facts) != Usability::Usable
+        || (is_for_api_server && !has_new_api_server(facts))
         || (is_for_kubelet && !has_new_kubelet(facts, settings))
     {
         return None;
@@ -216,9 +224,11 @@ pub(in crate::machines) fn confirm<C>(
 pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
     let mut status = facts.machine.status.clone().unwrap_or_default();
     // A try of the network may hide a healthy machine, but a kubelet that is down must show.
-    if tries_kubelet(&facts.machine) && runs_tried(facts) {
+    let has_defect = usability(facts) != Usability::Usable;
+    if (tries_kubelet(&facts.machine) || has_defect) && runs_tried(facts) {
         show_health(&mut status, facts);
     }
+    show_defects(&mut status, facts);
     let record = status.network_try.get_or_insert_default();
     let times = record.recorded_at.as_ref().zip(record.deadline.as_ref());
     let timeout = times.map_or(Duration::ZERO, |(from, to)| elapsed(from.0, to.0));

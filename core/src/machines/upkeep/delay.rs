@@ -1,5 +1,6 @@
 //! Reports why a change that was planned is not made now.
 
+use super::rules::awaited_operation;
 use crate::machines::change::ChangeState;
 use crate::machines::hold::Hold;
 use crate::machines::status::report::report;
@@ -30,6 +31,12 @@ pub fn report_wait(facts: &Facts, wait: Wait, settings: &Settings) -> Report {
 pub fn report_refusal(facts: &Facts, why: &str, settings: &Settings) -> Report {
     let text = format!("the machine did not accept the configuration: {why}");
     report_wait(facts, Wait::new(reason::APPLY_FAILED, text), settings)
+}
+
+/// Builds the report for a control plane that has found an operation on another one after it stored its record.
+pub fn report_operation(facts: &Facts, operation: &str, settings: &Settings) -> Report {
+    let hold = awaited_operation(operation, settings);
+    report_wait(facts, Wait::new(hold.reason, hold.message), settings)
 }
 
 /// Changes the report of a machine whose Node did not get its labels and taints.

@@ -15,7 +15,7 @@ mod rollout;
 mod rules;
 
 pub use confirmation::ConfirmPlan;
-pub use delay::{report_node_failure, report_refusal, report_turn, report_wait};
+pub use delay::{report_node_failure, report_operation, report_refusal, report_turn, report_wait};
 pub use node::{may_uncordon, node_settings};
 pub use order::{holds_endpoint, needs_addresses};
 pub use plan::{ApplyPlan, Change};

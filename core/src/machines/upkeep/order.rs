@@ -1,6 +1,6 @@
 //! Determines the turn that a machine asks for in the rollout of its change [order-by-harm].
 
-use super::rollout::{Rank, Turn};
+use super::rollout::{Rank, Turn, awaits_correction};
 use super::rules::needs_repair;
 use crate::config::configuration::Update;
 use crate::machines::change::ChangeState;
@@ -53,7 +53,18 @@ pub(super) fn turn(facts: &Facts, update: &Update, settings: &Settings) -> Turn 
         alone: facts.is_control_plane(),
         // Members of etcd change one at a time, even if only their API servers are down. A restored etcd has only one.
         repairs: (!votes || facts.restore_awaits_endpoint) && needs_repair(facts, settings),
+        follows_failure: follows_failure(facts, update),
     }
+}
+
+fn follows_failure(facts: &Facts, update: &Update) -> bool {
+    let broken = facts
+        .unsettled
+        .iter()
+        .filter(|other| awaits_correction(other));
+    let mut failed = broken.filter_map(|other| content(other));
+    !ChangeState::of(&facts.machine).is_judged()
+        && failed.any(|change| change.shares_section(update))
 }
 
 fn rank(facts: &Facts, update: &Update) -> Rank {

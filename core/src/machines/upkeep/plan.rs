@@ -5,7 +5,7 @@ use super::delay::{report_turn, with_health};
 use super::order::turn;
 use super::reboot::{awaited, is_automatic};
 use super::rollout::{Rollout, Turn};
-use super::rules::{Step, changes, converged, step};
+use super::rules::{Step, converged, gives_way, step};
 use crate::Next;
 use crate::config::configuration::{Rendered, Update};
 use crate::machines::change::reboot::{note_staged, recorded, unstage};
@@ -42,6 +42,9 @@ pub struct ApplyPlan<C> {
     pub connection: C,
     /// Whether the spec of the cluster is read again before the call [read-live-before-acting].
     pub checks_cluster: bool,
+    /// Whether the operations are read after the record is stored, and one on another control plane takes precedence
+    /// [one-control-plane-at-a-time].
+    pub gives_way: bool,
     /// The configuration.
     pub configuration: Rendered,
     /// Whether the machine must use it only after its next boot.
@@ -156,7 +159,7 @@ fn apply<C>(
         } else {
             (reason::APPLIED, "changed settings were applied")
         };
-        let text = format!("{what}: {}", changes(update));
+        let text = format!("{what}: {}", update.changed_paths());
         set_ready(status, machine, true, reason, &text, now);
     }
     // An OK does not mean that the machine keeps running [verify-the-effect].
@@ -164,6 +167,7 @@ fn apply<C>(
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         checks_cluster: true,
+        gives_way: gives_way(facts, update, settings),
         configuration: update.rendered.clone(),
         staged: false,
         timeout: None,
@@ -187,6 +191,7 @@ fn try_out<C>(
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         checks_cluster: true,
+        gives_way: gives_way(facts, update, settings),
         configuration: update.rendered.clone(),
         staged: false,
         timeout: Some(timeout),
@@ -215,6 +220,7 @@ fn stage<C>(
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         checks_cluster: true,
+        gives_way: false,
         configuration: update.rendered.clone(),
         staged: true,
         timeout: None,

@@ -1,6 +1,6 @@
 //! Decides who reboots a machine that has staged its configuration, and says what it waits for.
 
-use super::rules::{changes, stopped_control_plane};
+use super::rules::stopped_control_plane;
 use crate::config::configuration::Update;
 use crate::machines::change::reboot::{staged_change, was_requested};
 use crate::machines::hold::Hold;
@@ -87,7 +87,7 @@ fn reboot_required(facts: &Facts, update: &Update, settings: &Settings) -> Hold 
     let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
     let text = format!(
         "{why}: ichor machine reboot {name} -n {namespace}. Changed settings: {}",
-        changes(update)
+        update.changed_paths()
     );
     Hold::person(reason::REBOOT_REQUIRED, text).with_recheck(settings.probe)
 }

@@ -1,5 +1,6 @@
 //! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
+use super::confirmation;
 use crate::config::assessment::{Basis, is_install_disk};
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
@@ -126,7 +127,7 @@ fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Up
 /// Returns the hold for a machine whose configuration differs; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Upkeep, &Settings) -> Option<Hold>;
 
-pub(super) const RULES: [Rule; 15] = [
+pub(super) const RULES: [Rule; 16] = [
     drift_policy,
     paused,
     one_actor,
@@ -141,6 +142,7 @@ pub(super) const RULES: [Rule; 15] = [
     dry_run,
     unread_boot,
     own_trial,
+    operation_beside,
     control_planes,
 ];
 /// Number of rules before [`dry_run`].
@@ -218,13 +220,6 @@ fn may_replace_staged(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> bo
         && obstacle(&[paused, one_actor], facts, upkeep, settings).is_none()
 }
 
-/// Lists the settings that differ.
-pub(super) fn changes(update: &Update) -> String {
-    let paths = update.differences.iter().map(|it| it.path.clone());
-    let paths: Vec<String> = paths.collect();
-    shorten(&listed(&paths), LINE_MAX)
-}
-
 /// `NodeDrifted`: "`driftPolicy: warnOnly` asks to be left alone" (record 0060).
 fn drift_policy(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let cluster = facts.cluster.as_ref().ok()?;
@@ -232,7 +227,7 @@ fn drift_policy(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<H
     let policy = policy.or(cluster.spec.drift_policy);
     let text = format!(
         "the configuration of the machine differs from the rendered one, and driftPolicy is warnOnly: {}",
-        changes(upkeep.update()?)
+        upkeep.update()?.changed_paths()
     );
     let hold = Hold::person(reason::NODE_DRIFTED, text).with_recheck(settings.probe);
     (policy == Some(DriftPolicy::WarnOnly)).then_some(hold)
@@ -251,7 +246,7 @@ fn paused(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let why = facts.paused()?;
     let text = format!(
         "{why}, so the configuration of the machine is not changed: {}",
-        changes(upkeep.update()?)
+        upkeep.update()?.changed_paths()
     );
     Some(Hold::person(reason::PAUSED, text).with_recheck(settings.probe))
 }
@@ -339,15 +334,48 @@ fn unread_boot(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Ho
         .then(|| Hold::time(reason::CONFIG_DIFF_FAILED, text, settings.recheck))
 }
 
-/// `ClusterTransitioning`: a record is either staged or on trial. If both were mixed, a repair by hand would look like a missing reboot.
+/// `ClusterTransitioning`: a record is either staged or on trial. If both were mixed, a repair by hand would look like a missing reboot. A try
+/// waits, too: if Talos undid it, the earlier change would be blamed for its aftermath.
 fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
-    let waits = upkeep.effect() == Effect::Reboot
+    let update = upkeep.update()?;
+    let last = content(&facts.machine)?;
+    let is_other_try = confirmation::timeout(facts, update, settings).is_some()
+        && verdict::judge(facts, settings) == ChangeState::Settling
+        && !last.shares_section(update);
+    let waits = (upkeep.effect() == Effect::Reboot || is_other_try)
         && matches!(facts.trial, Trial::Watched(_))
         && (verdict::arrival(facts) == Arrival::Arrived
             || ChangeState::of(&facts.machine) == ChangeState::Unanswered)
-        && content(&facts.machine)?.remains_in(&upkeep.update()?.rendered);
-    let text = "the machine must stay healthy with its last change before it stages the next one";
+        && last.remains_in(&update.rendered);
+    let text = "the machine must stay healthy with its last change before it gets the next one";
     waits.then(|| Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.watch))
+}
+
+/// `ClusterTransitioning`: an operation has another control plane in progress [one-control-plane-at-a-time].
+fn operation_beside(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let operation = facts.operation_beside.as_ref()?;
+    let waits =
+        upkeep.effect() == Effect::Immediate && gives_way(facts, upkeep.update()?, settings);
+    waits.then(|| awaited_operation(operation, settings))
+}
+
+pub(super) fn awaited_operation(operation: &str, settings: &Settings) -> Hold {
+    let text = format!("operation {operation} has another control plane in progress");
+    Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck)
+}
+
+/// Whether an update waits for the operations on other control planes. A revert never does. Nor does the repair of a control plane that is out of
+/// service, because the operation may be waiting for it.
+pub(super) fn gives_way(facts: &Facts, update: &Update, settings: &Settings) -> bool {
+    let others = facts.unsettled.iter().map(|other| &***other);
+    let mut unproven = others.chain([&facts.machine]).filter_map(content);
+    let is_revert =
+        unproven.any(|change| update.parts.iter().any(|part| change.is_reverted_by(part)));
+    facts.is_control_plane()
+        && !update.differences.is_empty()
+        && !is_revert
+        && !facts.restore_awaits_endpoint
+        && rules::outage(facts, settings).is_none()
 }
 
 /// `ClusterTransitioning`: etcd loses its quorum if two of three control planes stop, and a change may have unexpected effects.

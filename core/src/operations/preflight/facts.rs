@@ -6,11 +6,13 @@ use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::Guard;
 use crate::cluster::volumes::{Impact, Wipe};
 use crate::config::breaking;
+use crate::node::controllers::NextBoot;
 use crate::node::membership::node_of;
 use crate::operations::kinds::{Batch, Kind, Procedure, Request};
 use crate::support::version::Minor;
 use ichor_crds::{Snapshot, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
+use std::collections::BTreeMap;
 
 /// What was read, or why it was not.
 pub type Reading<T> = Result<T, String>;
@@ -55,6 +57,8 @@ pub struct Readings {
     pub components: Reading<Components>,
     /// What the Image Factory lacks.
     pub factory: Reading<Vec<String>>,
+    /// What the next boot would bring, by the name of the machine. A plan reads only its first machines.
+    pub next_boots: Reading<BTreeMap<String, Reading<NextBoot>>>,
 }
 
 impl Default for Readings {
@@ -71,6 +75,7 @@ impl Default for Readings {
             removed_apis: unread(),
             components: unread(),
             factory: unread(),
+            next_boots: unread(),
         }
     }
 }
@@ -107,6 +112,12 @@ impl<'a> Facts<'a> {
                 Some((*machine, breaking::new_release(machine, &upgrade.version)?))
             })
             .collect()
+    }
+
+    /// Returns the machines that must come back from a reboot. A shutdown, a wipe and a restore have none.
+    pub fn rebooted(&self) -> impl Iterator<Item = &'a TalosMachine> {
+        let batches = self.plan.batches.iter().filter(|batch| batch.reboots());
+        batches.flat_map(|batch| batch.machines.iter().copied())
     }
 
     /// Whether the plan reboots, powers off or wipes a machine.

@@ -4,6 +4,7 @@
 //! line and the page show the findings of the whole plan. The controller runs the same list for each batch, and [`hold`] stops the batch until
 //! a person has confirmed the findings that need it.
 
+mod boot;
 mod components;
 mod data;
 mod drain;
@@ -30,7 +31,7 @@ use ichor_crds::Acceptance;
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order of a plan. The data comes last, next to the question.
-const CHECKS: [Check; 21] = [
+const CHECKS: [Check; 22] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -46,6 +47,7 @@ const CHECKS: [Check; 21] = [
     images::warnings,
     images::ignored_arguments,
     images::lost_parts,
+    boot::failing_controllers,
     staged::failed_changes,
     staged::power_offs,
     drain::last_healthy_node,

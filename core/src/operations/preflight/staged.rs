@@ -13,13 +13,20 @@ pub(super) fn failed_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         .iter()
         .filter(|other| gate::concerns_others(other))
         .collect();
-    let rebooting = facts.plan.batches.iter().filter(|batch| batch.reboots());
-    by_machine(rebooting.flat_map(|batch| &batch.machines).filter_map(|machine| {
+    by_machine(facts.rebooted().filter_map(|machine| {
         let blocker = gate::of_boot(machine, unsettled.iter().copied())?;
-        let text = format!("a reboot would activate a staged configuration, but {}. Revert or correct the change", blocker.cause);
+        let text = format!(
+            "a reboot would activate a staged configuration, but {}. Revert or correct the change",
+            blocker.cause
+        );
         let by_name = || Acceptance::new(Acceptance::TRY_AGAIN, machine.label());
-        let consent = blocker.consent.map_or_else(by_name, |again| again.acceptance());
-        Some((machine.label(), Finding::warning(text).holding(Hold::UntilAccepted(vec![consent]))))
+        let consent = blocker
+            .consent
+            .map_or_else(by_name, |again| again.acceptance());
+        Some((
+            machine.label(),
+            Finding::warning(text).holding(Hold::UntilAccepted(vec![consent])),
+        ))
     }))
 }
 

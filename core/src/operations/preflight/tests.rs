@@ -5,6 +5,7 @@ use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::Impact;
 use crate::cluster::volumes::guards::{Guard, Guarded};
 use crate::config::image::Schematic;
+use crate::node::controllers::{self, Event, NextBoot};
 use crate::operations::steps::Task;
 use crate::operations::tests::{SETTINGS, at, machine, snapshot};
 use crate::operations::{OperationFacts, Procedure, Turn, may_act_on, needs_lock, next, waits_for};
@@ -75,6 +76,9 @@ impl Case {
             removed_apis: Ok(Vec::new()),
             components: Ok(Components::default()),
             factory: Ok(Vec::new()),
+            next_boots: Ok(["a", "b"]
+                .map(|name| (name.to_owned(), Ok(NextBoot::default())))
+                .into()),
         };
         Self { facts, readings }.running(EMPTY)
     }
@@ -547,5 +551,64 @@ fn a_failed_read_of_an_operator_does_not_end_its_hold() {
         case.readings.guards = guards;
         case.reconcile();
         assert_eq!(is_held(&case.facts.operation), want);
+    }
+}
+
+/// [ask-talos-about-use]
+#[test]
+fn a_failing_controller_holds_a_reboot_and_an_upgrade_unless_its_correction_is_staged() {
+    const KUBELET: &str = "k8s.KubeletSpecController";
+    let typo = "machine: {kubelet: {extraConfig: {maxPod: 1}}}";
+    let both = "machine: {kubelet: {extraConfig: {maxPod: 1, podsPerCore: 1}}, env: {A: b}}";
+    let shutdown = json!({"kind": "shutdown"});
+    for (request, controller, next, want) in [
+        (on_a("reboot"), KUBELET, typo, true),
+        (upgrade(), KUBELET, typo, true),
+        (on_a("reboot"), KUBELET, both, true),
+        (
+            on_a("reboot"),
+            KUBELET,
+            "machine: {kubelet: {extraConfig: {maxPods: 1}}}",
+            false,
+        ),
+        (on_a("reboot"), KUBELET, "machine: {env: {A: b}}", false),
+        (on_a("reboot"), "network.RouteSpecController", typo, false),
+        (on_a("remove"), KUBELET, typo, false),
+        (on_a("powerOff"), KUBELET, typo, false),
+        (shutdown, KUBELET, typo, false),
+    ] {
+        let mut case = Case::new(request.clone());
+        let failure = Event {
+            controller,
+            at: at(0),
+            is_failure: true,
+        };
+        let parse = |text| ichor_machineconfig::Config::parse(text).expect("a configuration");
+        let boot = NextBoot {
+            failed: controllers::failed(&[failure], at(0)),
+            staged: Some(ichor_machineconfig::diff(&parse(typo), &parse(next))),
+        };
+        case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
+        let (accepted, _) = consent(&case.in_the_plan());
+        let entry = Acceptance::new(Acceptance::FAILING_CONTROLLER, "a");
+        assert_eq!(
+            accepted.contains(&entry),
+            want,
+            "{request} {controller} {next}"
+        );
+    }
+}
+
+#[test]
+fn an_unread_log_holds_only_a_machine_that_is_known_not_to_boot() {
+    for (reason, want) in [("BreaksNextBoot", true), ("SettingNotApplied", false)] {
+        let mut case = Case::new(on_a("reboot"));
+        case.readings.next_boots = Err("why".to_owned());
+        case.status().conditions.push(object(json!({
+            "type": "ControllerWarning", "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
+        })));
+        let findings = case.in_the_plan();
+        assert!(texts(&findings)[0].starts_with("not checked (why)"));
+        assert_eq!(!consent(&findings).0.is_empty(), want, "{reason}");
     }
 }

@@ -1,6 +1,6 @@
 //! Does for a machine of the simulation what its reconciler does.
 
-use super::world::World;
+use super::world::{Model, World};
 use crate::machines::change::ChangeState;
 use crate::machines::tests::{
     SETTINGS, connection, facts, failure, in_maintenance, machine, running, runs, stored,
@@ -8,7 +8,7 @@ use crate::machines::tests::{
 use crate::machines::*;
 use crate::node::calls::Cause;
 use crate::node::health::{Etcd, Node};
-use crate::operations::{acting, reboot_policy};
+use crate::operations::{acting, beside, reboot_policy};
 use crate::support::time::elapsed;
 use ichor_crds::{MachineRole, TalosMachine, TalosMachineStatus};
 use kube::ResourceExt as _;
@@ -99,6 +99,14 @@ impl World {
     fn gather(&mut self, index: usize) -> Facts {
         let mut facts = self.stored_facts(index);
         self.read(index, &mut facts);
+        if needs_controller_log(&facts) {
+            facts.controller_log = if self.race(40) {
+                ControllerLog::Unreadable
+            } else {
+                ControllerLog::Read(self.machines[index].kubelet_controller.failed())
+            };
+        }
+        add_defects(&mut facts);
         facts.edits_end_in = self.fault(10).then_some(Duration::ZERO);
         let now = self.instant();
         facts.trial = self.controller.rollout.observe(&facts, now, &LIMITS);
@@ -141,6 +149,8 @@ impl World {
         };
         let operations = self.open_operations();
         let request = acting::request(machine, [], &operations);
+        let control_planes: Vec<Stored> =
+            others(|other| other.spec.role == Some(MachineRole::ControlPlane));
         Facts {
             now: self.now(),
             machine: machine.clone(),
@@ -149,7 +159,8 @@ impl World {
                 .and_then(|record| record.recorded_at.as_ref())
                 .map_or(Duration::ZERO, |at| elapsed(at.0, self.now())),
             cluster: Ok(self.cluster.clone()),
-            control_planes: others(|other| other.spec.role == Some(MachineRole::ControlPlane)),
+            operation_beside: beside::operation_on(&control_planes, &self.operations),
+            control_planes,
             unsettled: others(change::gate::concerns_others),
             is_awaited: request
                 .iter()
@@ -192,7 +203,7 @@ impl World {
                 .hash()
                 .clone_into(&mut configuration.hash);
             configuration.version = machine.version;
-            if machine.runs.harm() {
+            if machine.is_sick() {
                 seen.health.node = Node::NotReady(None);
             }
         } else {
@@ -202,7 +213,7 @@ impl World {
 
     fn write(&mut self, index: usize, mut status: TalosMachineStatus) {
         let now = self.now();
-        let is_late = !self.is_basic && self.fault(15);
+        let is_late = self.model != Model::Basic && self.fault(15);
         let machine = &mut self.machines[index];
         self.controller
             .rollout
@@ -228,19 +239,50 @@ impl World {
         );
     }
 
+    /// The process may be killed before it has taken its record back.
+    fn give_way(&mut self, index: usize, facts: &Facts, plan: &ApplyPlan<()>, operation: &str) {
+        self.log
+            .push(format!("{:?} {index} gives way", self.elapsed));
+        if self.race(5) {
+            self.log.push("killed before the withdrawal".to_owned());
+            let wanted = self.wanted(index);
+            let machine = &mut self.machines[index];
+            machine.recent.extend(wanted.parts_since(machine.runs));
+            machine.is_disturbed = true;
+            machine.has_lost_call = true;
+            return self.restart();
+        }
+        let now = self.instant();
+        plan.note_answer(&mut self.controller.rollout, None, now);
+        self.write(index, report_operation(facts, operation, &LIMITS).status);
+    }
+
     /// The process may be killed before the call, and before it writes the answer.
-    fn apply(&mut self, index: usize, facts: &Facts, plan: ApplyPlan<()>) {
+    fn apply(&mut self, index: usize, facts: &Facts, mut plan: ApplyPlan<()>) {
         let now = self.instant();
         if let Some(turn) = plan.turn.clone()
             && let Err(waited) = self.controller.rollout.begin(turn, now, LIMITS.overdue)
         {
             return self.write(index, report_turn(facts, waited, &LIMITS).status);
         }
-
-        if let Some(status) = plan.announced {
+        // An operation may begin, and even make its call, after the facts were read.
+        for _ in 0..3 {
+            if plan.gives_way && self.race(2) {
+                self.operate_beside(index);
+            }
+        }
+        if let Some(status) = plan.announced.take() {
             self.write(index, status);
         }
+        if plan.gives_way
+            && let Some(operation) = beside::operation_on(&facts.control_planes, &self.operations)
+        {
+            return self.give_way(index, facts, &plan, &operation);
+        }
         let wanted = self.wanted(index);
+        if !plan.staged {
+            self.check_change_beside_operation(index, wanted);
+        }
         let machine = &mut self.machines[index];
         machine.recent.extend(wanted.parts_since(machine.runs));
         if plan.timeout.is_some() {

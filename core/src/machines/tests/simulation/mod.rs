@@ -6,11 +6,12 @@
 mod controller;
 mod operations;
 mod patches;
+mod talos;
 mod world;
 
 pub(super) use operations::completed_power_off;
 use patches::{Setting, Value};
-use world::{Event, World};
+use world::{Event, Model, World};
 
 const SEEDS: std::ops::Range<u64> = 0..20;
 /// Rounds after which every time limit has passed.
@@ -22,13 +23,13 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
         let (first, end) = text.split_once("..").expect("a range");
         first.parse().expect("a number")..end.parse().expect("a number")
     });
-    let has_failed = |seed: &u64| std::panic::catch_unwind(|| play(*seed, false)).is_err();
+    let has_failed = |seed: &u64| std::panic::catch_unwind(|| play(*seed, Model::Whole)).is_err();
     assert_eq!(seeds.filter(has_failed).collect::<Vec<_>>(), [0; 0]);
 }
 
-fn play(seed: u64, is_basic: bool) {
+fn play(seed: u64, model: Model) {
     let mut world = World::new(seed);
-    world.is_basic = is_basic;
+    world.model = model;
     world.has_faults = true;
     world.happen(Event::Rolling(seed.is_multiple_of(2)));
     for _ in 0..10 {
@@ -126,13 +127,26 @@ fn rare_schedules_pass() {
     // One consent for two failures, a lost call during a trial, a bad edit during a recovery, a revert without an answer, and a kill
     // before the first verdict.
     for seed in [425, 1615, 5210, 5447, 9283] {
-        play(seed, true);
+        play(seed, Model::Basic);
     }
     // A part that returns at once (live and staged), a stale status after a failed try, a staged record with parts that run already, an
     // upgrade during a try, and an accepted try beside a dead control plane.
     for seed in [557, 5900, 3350, 6778, 8648, 7790] {
-        play(seed, false);
+        play(seed, Model::WithoutRaces);
     }
+}
+
+#[test]
+fn a_setting_that_talos_cannot_use_stays_on_one_machine_which_is_not_rebooted() {
+    let mut world = broken_by(Setting::Sysctl, Value::Unusable);
+    let broken = world.broken()[0];
+    let boot = world.machines[broken].boot;
+    world.happen(Event::Upgrade);
+    world.run(3 * LONG);
+    assert_eq!(world.broken(), [broken]);
+    assert_eq!(world.machines[broken].boot, boot);
+    world.correct_everything();
+    assert_eq!(world.cluster.spec.accept, []);
 }
 
 #[test]

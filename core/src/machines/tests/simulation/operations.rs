@@ -1,19 +1,21 @@
 //! Runs the reboot policy and an upgrade in the simulation.
 
-use super::world::World;
+use super::world::{Machine, World};
 use crate::Parsed;
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{Answer, Cause, EtcdAnswer, Order};
+use crate::node::controllers::NextBoot;
 use crate::operations::preflight::{self, Hold, Readings, needs_preflight};
 use crate::operations::reboot_policy::{self, is_policy_reboot};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{Halt, Progress, Task};
 use crate::operations::{
     self, Entry, OperationFacts, Plan, Procedure, Report, RequestPlan, Settings, Turn, acting,
-    is_over,
+    beside, is_over,
 };
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::{EtcdMemberView, MachineOperationPhase, TalosMachine, TalosOperation};
+use ichor_machineconfig::{Difference, Effect};
 use kube::ResourceExt as _;
 use serde_json::json;
 use std::time::Duration;
@@ -68,6 +70,38 @@ impl World {
         acting::request(&self.machines[index].object, [], &self.open_operations())
     }
 
+    /// Whether an operation has rebooted a machine, and waits for its return.
+    pub fn is_rebooting(&self, index: usize) -> bool {
+        let name = self.machines[index].object.name_any();
+        let working = self
+            .operations
+            .iter()
+            .filter(|operation| is_working(operation));
+        let statuses = working.flat_map(|operation| &operation.status);
+        statuses.flat_map(|status| &status.machines).any(|entry| {
+            entry.name == name
+                && entry.phase == MachineOperationPhase::InProgress
+                && entry.recorded_request.is_some()
+        })
+    }
+
+    /// Reconciles the operations in the middle of the reconcile of a machine, unless they work on that machine.
+    pub fn operate_beside(&mut self, index: usize) {
+        let name = self.machines[index].object.name_any();
+        let open = self
+            .operations
+            .iter()
+            .filter(|operation| !is_over(operation));
+        let next: Vec<_> = open.map(operations::worked_on).collect();
+        let is_elsewhere = |names: &Option<Vec<String>>| {
+            names.as_ref().is_some_and(|names| !names.contains(&name))
+        };
+        if next.len() == 1 && next.iter().all(is_elsewhere) {
+            self.log.push(format!("an operation overtakes {index}"));
+            self.operate();
+        }
+    }
+
     /// Reconciles the cluster, and each operation unless another one has the lock.
     pub fn operate(&mut self) {
         let machines: Vec<_> = self.objects().collect();
@@ -105,6 +139,14 @@ impl World {
             Turn::Start(tasks) | Turn::Continue(tasks) => {
                 if let Some(report) = self.preflight(&facts, &tasks) {
                     Plan::Report(Box::new(report))
+                } else if let Some(task) = beside::contender(&facts.operation, &tasks)
+                    && let Some(wait) = beside::awaited_change(task, self.objects())
+                {
+                    Plan::Report(Box::new(operations::halted(
+                        &facts,
+                        Halt::Wait(wait),
+                        &LIMITS,
+                    )))
                 } else {
                     let progress = tasks.iter().map(|task| self.step(task)).collect();
                     operations::conclude(&facts, progress, &LIMITS)
@@ -132,7 +174,15 @@ impl World {
             plan: &Procedure::of_tasks(&self.cluster, &tasks),
             now: snapshot.now,
         };
-        let mut findings = preflight::findings(&facts, &Readings::default());
+        let boots = self
+            .machines
+            .iter()
+            .map(|machine| (machine.object.name_any(), next_boot(machine)));
+        let readings = Readings {
+            next_boots: Ok(boots.collect()),
+            ..Readings::default()
+        };
+        let mut findings = preflight::findings(&facts, &readings);
         // The model has no Kubernetes.
         findings.retain(|finding| finding.hold != Hold::UntilRead);
         preflight::hold(snapshot, &findings, &LIMITS)
@@ -162,8 +212,7 @@ impl World {
                 ..Etcd::default()
             }),
             problem: machine
-                .runs
-                .harm()
+                .is_sick()
                 .then(|| "the Node is not ready".to_owned()),
             silent_for: task.waited,
             ..Fake::on_boot(&machine.boot.to_string(), index)
@@ -187,6 +236,7 @@ impl World {
                 other => panic!("{other:?}"),
             };
             self.check_spread(index, self.machines[index].saved, way);
+            self.check_reboot_beside_change(index);
             self.machines[index].is_upgraded |= way == "upgrade";
             self.boot(index, way == "policy");
             answers.push((name, Answer::Accepted));
@@ -194,6 +244,23 @@ impl World {
         self.operations[at].status =
             operations::answered(&recorded, &recorded, &answers, self.now());
     }
+}
+
+fn next_boot(machine: &Machine) -> Result<NextBoot, String> {
+    if machine.is_silent() {
+        return Err("it does not respond".to_owned());
+    }
+    let correction = Difference {
+        path: "machine.kubelet".to_owned(),
+        current: Some(String::new()),
+        rendered: None,
+        effect: Effect::Immediate,
+    };
+    let is_corrected = machine.saved.are_usable() && !machine.runs.are_usable();
+    Ok(NextBoot {
+        failed: machine.kubelet_controller.failed(),
+        staged: Some(Vec::from_iter(is_corrected.then_some(correction))),
+    })
 }
 
 pub fn is_working(operation: &TalosOperation) -> bool {

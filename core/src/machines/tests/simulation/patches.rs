@@ -30,6 +30,8 @@ pub enum Value {
     Sickens,
     /// The machine does not answer.
     Kills,
+    /// A controller of Talos fails. The Node is ready until the next boot.
+    Unusable,
 }
 
 /// The value of each setting.
@@ -47,7 +49,7 @@ thread_local! {
 
 impl Value {
     pub fn is_bad(self) -> bool {
-        matches!(self, Self::Sickens | Self::Kills)
+        matches!(self, Self::Sickens | Self::Kills | Self::Unusable)
     }
 }
 
@@ -56,7 +58,15 @@ impl Patches {
         self.0.contains(&Value::Kills)
     }
 
+    pub fn are_usable(self) -> bool {
+        !self.0.contains(&Value::Unusable)
+    }
+
     pub fn harm(self) -> bool {
+        self.harm_at_once() || !self.are_usable()
+    }
+
+    pub fn harm_at_once(self) -> bool {
         let is_cured = self.0[Setting::Remedy as usize] == Value::Good;
         self.kill() || (self.0.contains(&Value::Sickens) && !is_cured)
     }

@@ -3,6 +3,7 @@
 use super::controller::{Controller, LIMITS};
 use super::operations::is_working;
 use super::patches::{Part, Patches, Setting, Value};
+use super::talos::KubeletController;
 use crate::machines::change::{self, ChangeState};
 use crate::machines::tests::{cluster, configured, machine, now, ready};
 use crate::machines::{has_failed_try, is_powered_off};
@@ -43,6 +44,16 @@ pub enum Event {
     HideBoot(usize),
 }
 
+/// What can happen. The recorded schedules keep the model in which they were found.
+#[derive(Clone, Copy, PartialEq)]
+pub enum Model {
+    /// There are no commits, tries, power-offs and stale stores.
+    Basic,
+    /// Talos can use every setting, and one reconcile ends before the next one begins.
+    WithoutRaces,
+    Whole,
+}
+
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Machine {
     pub object: TalosMachine,
@@ -67,12 +78,29 @@ pub struct Machine {
     /// Whether somebody else than Ichor has changed or rebooted it, or a call was lost.
     pub is_disturbed: bool,
     pub has_lost_call: bool,
+    pub kubelet_controller: KubeletController,
+    /// Whether it has booted with a setting that Talos cannot use, and still runs that.
+    pub lacks_kubelet: bool,
+    /// When it has got a new change that takes effect at once.
+    pub changed_at: Option<Duration>,
     failure: Option<Failure>,
 }
 
 impl Machine {
     pub fn is_silent(&self) -> bool {
         self.is_off || self.runs.kill()
+    }
+
+    pub fn is_sick(&self) -> bool {
+        self.runs.harm_at_once() || self.lacks_kubelet
+    }
+
+    /// Notes that `runs` has changed.
+    fn configure(&mut self, at: Duration) {
+        self.version += 1;
+        self.kubelet_controller
+            .configure(at, self.runs.are_usable());
+        self.lacks_kubelet &= !self.runs.are_usable();
     }
 }
 
@@ -93,8 +121,9 @@ pub struct World {
     pub elapsed: Duration,
     pub has_faults: bool,
     pub only_workers: bool,
-    /// Whether it has no commits, tries, power-offs and stale stores.
-    pub is_basic: bool,
+    pub model: Model,
+    /// Decides about what only the whole model has.
+    races: Random,
     pub cluster: TalosCluster,
     patches: Patches,
     pub machines: Vec<Machine>,
@@ -112,7 +141,8 @@ impl World {
             random: Random::new(seed),
             elapsed: Duration::ZERO,
             has_faults: false,
-            is_basic: false,
+            model: Model::Whole,
+            races: Random::new(!seed),
             only_workers: seed % 3 == 1,
             cluster: cluster(),
             patches: Patches::default(),
@@ -150,6 +180,9 @@ impl World {
             is_off: false,
             is_disturbed: false,
             has_lost_call: false,
+            kubelet_controller: KubeletController::default(),
+            lacks_kubelet: false,
+            changed_at: None,
             failure: None,
         });
     }
@@ -161,6 +194,11 @@ impl World {
     /// Whether a fault happens, which it does once in so many times.
     pub fn fault(&mut self, times: usize) -> bool {
         self.has_faults && self.random.below(times) == 0
+    }
+
+    /// Whether a race happens, which it does once in so many times.
+    pub fn race(&mut self, times: usize) -> bool {
+        self.has_faults && self.model == Model::Whole && self.races.below(times) == 0
     }
 
     pub fn wanted(&self, index: usize) -> Patches {
@@ -188,8 +226,14 @@ impl World {
             [Value::Absent, Value::Good, Value::Sickens, Value::Kills][self.random.below(4)];
         let or_absent = |other| if value.is_bad() { other } else { Value::Absent };
         let index = self.random.below(self.machines.len());
-        match self.random.below(if self.is_basic { 26 } else { 34 }) {
-            0..3 => Event::Edit(Setting::Sysctl, value),
+        let is_basic = self.model == Model::Basic;
+        let live = if value.is_bad() && self.race(3) {
+            Value::Unusable
+        } else {
+            value
+        };
+        match self.random.below(if is_basic { 26 } else { 34 }) {
+            0..3 => Event::Edit(Setting::Sysctl, live),
             3..7 => Event::Edit(Setting::Env, value),
             7 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
             8..11 => Event::Edit(Setting::Label, or_absent(Value::Good)),
@@ -202,7 +246,7 @@ impl World {
             20 => Event::AddMachine,
             21..23 => Event::Upgrade,
             23 => Event::HideBoot(index),
-            24..26 if !self.is_basic => Event::Commit(Setting::Sysctl, value),
+            24..26 if !is_basic => Event::Commit(Setting::Sysctl, live),
             26..28 => Event::Commit(Setting::Env, value),
             28 => Event::Edit(Setting::Link, or_absent(Value::Kills)),
             29 => Event::Edit(Setting::Link, or_absent(Value::Good)),
@@ -271,7 +315,7 @@ impl World {
         machine.runs = Patches(machine.runs.0.map(repaired));
         machine.saved = machine.runs;
         machine.rollback = None;
-        machine.version += 1;
+        machine.configure(self.elapsed);
         machine.is_disturbed = true;
     }
 
@@ -298,9 +342,13 @@ impl World {
         for _ in 0..rounds {
             self.elapsed += ROUND;
             for machine in &mut self.machines {
+                let is_usable = machine.runs.are_usable();
+                machine
+                    .kubelet_controller
+                    .run_until(self.elapsed, is_usable);
                 if let Some((_, before)) = machine.rollback.take_if(|(at, _)| *at <= self.elapsed) {
                     machine.runs = before;
-                    machine.version += 1;
+                    machine.configure(self.elapsed);
                     machine.is_disturbed = true;
                 }
             }
@@ -327,6 +375,8 @@ impl World {
     pub fn boot(&mut self, index: usize, is_by_operation: bool) {
         self.machines[index].boot += 1;
         self.machines[index].is_off = false;
+        self.machines[index].kubelet_controller = KubeletController::default();
+        self.machines[index].lacks_kubelet = true;
         self.activate(index, self.machines[index].saved, is_by_operation);
     }
 
@@ -346,7 +396,42 @@ impl World {
         }
         machine.runs = next;
         machine.rollback = None;
-        machine.version += 1;
+        machine.configure(self.elapsed);
+    }
+
+    /// Requires that a control plane in service gets nothing new while an operation waits for the return of another one.
+    pub fn check_change_beside_operation(&mut self, index: usize, next: Patches) {
+        let runs = self.machines[index].runs;
+        let recent = || self.machines.iter().flat_map(|machine| &machine.recent);
+        let is_correction = next
+            .changed(runs)
+            .any(|at| recent().any(|part| part.0 == at));
+        if index >= 3 || next == runs {
+            return;
+        }
+        let is_beside = (0..3).any(|other| other != index && self.is_rebooting(other));
+        self.require(
+            is_correction || !is_beside,
+            "a control plane is changed while an operation reboots another one",
+        );
+        if !is_correction {
+            self.machines[index].changed_at = Some(self.elapsed);
+        }
+    }
+
+    /// Requires that an operation reboots no control plane before the verdict on the new change of another one.
+    pub fn check_reboot_beside_change(&self, index: usize) {
+        let is_on_trial = |machine: &Machine| {
+            let is_new = machine
+                .changed_at
+                .is_some_and(|at| self.elapsed < at + LIMITS.settle);
+            is_new && !ChangeState::of(&machine.object).is_judged()
+        };
+        let is_beside = (0..3).any(|other| other != index && is_on_trial(&self.machines[other]));
+        self.require(
+            index >= 3 || !is_beside,
+            "an operation reboots a control plane while another one has an unproven change",
+        );
     }
 
     /// Requires that a machine that works does not get the bad part of a change that has failed.

@@ -9,8 +9,10 @@ mod trial;
 mod turn;
 mod waiting;
 
+pub(super) use turn::awaits_correction;
 pub use turn::{Intent, Rank, Turn};
 
+use crate::machines::change::defects::may_not_boot;
 use crate::machines::change::tries::try_record;
 use crate::machines::change::verdict::is_unwell;
 use crate::machines::change::{ChangeState, Failure};
@@ -93,7 +95,13 @@ impl Rollout {
 
     /// Whether a machine may have to let another one go first.
     pub fn may_yield(&self, turn: &Turn) -> bool {
-        turn.rank == Rank::Last || (turn.rank == Rank::Later && self.kept(&turn.change) == 0)
+        let is_new = self.kept(&turn.change) == 0;
+        turn.rank == Rank::Last || (is_new && (turn.rank == Rank::Later || turn.follows_failure))
+    }
+
+    /// Notes that a machine lets another one go first, so that the end of that trial wakes it.
+    pub fn note_yield(&mut self, turn: &Turn) {
+        self.waiting.insert(turn);
     }
 
     /// Whether a machine lets another one go first [order-by-harm].
@@ -192,7 +200,8 @@ impl Rollout {
         {
             // A machine that was sick before, or that has lost the change again, proves nothing.
             let is_undone = ChangeState::of(&facts.machine).failure() == Some(Failure::Undone);
-            self.learn(current, !is_undone && !is_unwell(facts));
+            let is_sick = is_unwell(facts) || may_not_boot(facts);
+            self.learn(current, !is_undone && !is_sick);
         }
         trial
     }

@@ -1,6 +1,7 @@
 //! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
 use super::turn::Turn;
+use crate::machines::change::defects::{Usability, usability};
 use crate::machines::change::reboot::{has_inherited, is_active, record, was_requested};
 use crate::machines::change::tries::{has_failed_try, is_trying, try_record};
 use crate::machines::change::{ChangeState, verdict::is_blamed};
@@ -151,7 +152,9 @@ impl Current {
             self.boot = boot.cloned();
             self.ready_since = None;
         }
-        let is_ready = seen.is_some_and(|seen| runs && self.is_as_before(&seen.health));
+        let usability = usability(facts);
+        let is_ready = usability == Usability::Usable
+            && seen.is_some_and(|seen| runs && self.is_as_before(&seen.health));
         self.ready_since = self.ready_since.or(Some(now)).filter(|_| is_ready);
         let age = |at: Instant| now.saturating_duration_since(at);
         match self.ready_since.map(age) {
@@ -159,6 +162,8 @@ impl Current {
             Some(_) if self.turn.alone => Trial::Watched(settings.watch),
             // There may be thousands of workers, so they are not polled while they settle.
             Some(ready) => Trial::Watched(settings.settle.saturating_sub(ready)),
+            None if usability == Usability::Unusable => Trial::Failed,
+            None if usability == Usability::Undecided => Trial::Watched(settings.watch),
             // For example, the kubelet is restarting with its new settings.
             None if age(self.last) < settings.settle && !self.may_be_unsent => {
                 Trial::Watched(settings.watch)

@@ -1,6 +1,8 @@
 //! The place of one machine in a rollout. A bad change should reach first the machine that the cluster misses least [order-by-harm].
 
+use crate::machines::change::ChangeState;
 use crate::node::membership::health;
+use ichor_crds::conditions::health::UNHEALTHY;
 use ichor_crds::{MachineRole, TalosMachine};
 
 /// A machine that is being changed, or is about to be.
@@ -25,6 +27,8 @@ pub struct Turn {
     pub alone: bool,
     /// Whether it may need the change to recover while other machines are waiting for it. If so, it does not wait for them.
     pub repairs: bool,
+    /// Whether its change may correct one that has failed on another machine. That machine goes first, so a wrong correction breaks no other.
+    pub follows_failure: bool,
 }
 
 /// Which machines get a change before this one.
@@ -58,6 +62,14 @@ impl Turn {
         intent: Intent<'_>,
         is_new: impl Fn(&Self) -> bool,
     ) -> bool {
+        let shares_part = |turn: &Self| turn.marks.iter().any(|mark| self.marks.contains(mark));
+        if self.follows_failure && is_new(self) && awaits_correction(other) {
+            return match intent {
+                Intent::Unknown => true,
+                Intent::Waits(turn) => shares_part(turn),
+                Intent::Nothing => false,
+            };
+        }
         let is_worker = other.spec.role == Some(MachineRole::Worker);
         let precedes = if is_worker {
             self.rank > Rank::First && is_new(self)
@@ -67,11 +79,16 @@ impl Turn {
         let takes_it = match intent {
             Intent::Unknown => true,
             Intent::Waits(turn) => {
-                let shares_part = turn.marks.iter().any(|mark| self.marks.contains(mark));
-                shares_part && turn.rank < self.rank && (!is_worker || is_new(turn))
+                shares_part(turn) && turn.rank < self.rank && (!is_worker || is_new(turn))
             }
             Intent::Nothing => false,
         };
         precedes && takes_it && health(other).is_some_and(|healthy| healthy.status == "True")
     }
+}
+
+/// Whether a machine responds, and is still broken by a failed change.
+pub(in crate::machines::upkeep) fn awaits_correction(machine: &TalosMachine) -> bool {
+    ChangeState::of(machine).is_judged()
+        && health(machine).is_some_and(|healthy| healthy.reason == UNHEALTHY)
 }

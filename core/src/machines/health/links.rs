@@ -1,0 +1,36 @@
+//! Warns if the configuration of a machine has an address or a VIP on a link that the machine lacks. Talos waits for that link without a word.
+
+use crate::config::risks::is_network_path;
+use crate::machines::change::defects::{is_own_reading, runs_unproven};
+use crate::machines::change::record::content;
+use crate::machines::hold::set_condition;
+use crate::machines::{Facts, Trial};
+use crate::node::links::Links;
+use crate::node::membership::condition_of;
+use crate::support::text::{LINE_MAX, shorten};
+use ichor_crds::TalosMachineStatus;
+use ichor_crds::conditions::LINK_MISSING;
+
+/// Whether the links are read now: when a change of the network has passed its trial, and while the warning lasts.
+pub fn needs_links(facts: &Facts) -> bool {
+    let were_changed = runs_unproven(facts)
+        && content(&facts.machine)
+            .is_some_and(|change| change.paths().iter().any(|path| is_network_path(path)));
+    is_own_reading(facts)
+        && facts.trial == Trial::Passed
+        && (were_changed || condition_of(&facts.machine, LINK_MISSING).is_some())
+}
+
+/// Sets or removes the condition `LinkMissing`. It does not name the missing link, because a Secret may have set it.
+pub(crate) fn show_links(status: &mut TalosMachineStatus, facts: &Facts) {
+    let text = match &facts.links {
+        None if facts.waiting().is_none() => return,
+        None | Some(Links::Complete) => None,
+        Some(Links::Incomplete(cards)) => Some(format!(
+            "the configuration has an address or a VIP on a link that the machine lacks, so Talos does not assign it. Use one of its links: {}",
+            shorten(&cards.join(", "), LINE_MAX)
+        )),
+    };
+    let value = text.as_deref().map(|text| (true, LINK_MISSING, text));
+    set_condition(status, facts, LINK_MISSING, value);
+}

@@ -1,0 +1,443 @@
+//! Tests changes that Talos accepts, and cannot use [ask-talos-about-use].
+
+use super::undone::{only, sent};
+use super::upkeep::{SYSCTL, joined, member, outcome, spec};
+use super::*;
+use crate::machines::change::{ChangeState, Failure, Release};
+use crate::node::controllers::{self, Event};
+use crate::node::links::{Link, Links};
+use ichor_crds::conditions::{CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, LINK_MISSING};
+use std::time::Instant;
+
+const TYPO: &str = "machine: {kubelet: {extraConfig: {maxPod: 200}}}";
+const OTHER_TYPO: &str = "machine: {kubelet: {extraConfig: {maxPodz: 200}}}";
+const CORRECT: &str = "machine: {kubelet: {extraConfig: {maxPods: 200}}}";
+const NAME_SERVERS: &str =
+    "{apiVersion: v1alpha1, kind: ResolverConfig, nameservers: [{address: 10.5.0.53}]}";
+const KUBELET: &str = "k8s.KubeletSpecController";
+const FAILED: ChangeState = ChangeState::Failed(Failure::Unhealthy);
+
+/// Reads starts such as `s2` and failures such as `f-0.5`, in seconds since the machine got its configuration.
+fn events(controller: &'static str, words: &str) -> Vec<Event> {
+    let event = |word: &str| Event {
+        controller,
+        at: now() + SignedDuration::from_secs_f64(word[1..].parse().expect("seconds")),
+        is_failure: word.starts_with('f'),
+    };
+    words.split_whitespace().map(event).collect()
+}
+
+fn log(controller: &'static str, words: &str) -> ControllerLog {
+    ControllerLog::Read(controllers::failed(&events(controller, words), now()))
+}
+
+#[test]
+fn only_a_run_with_the_current_configuration_counts() {
+    for (what, words, want) in [
+        ("healthy", "s-900", None),
+        ("recovered", "s-900 f0.1 s0.7", None),
+        ("failed once", "s-900 f0", Some((false, false))),
+        (
+            "fails on",
+            "s-900 f0.1 s0.6 f0.6 s1.4 f1.4",
+            Some((true, false)),
+        ),
+        ("asleep since before", "s-20 f-20", Some((false, true))),
+        (
+            "started with old inputs",
+            "f-20 s0.01 f0.02",
+            Some((false, true)),
+        ),
+        ("fails again", "s-20 f-20 s60 f60", Some((true, true))),
+        (
+            "recovered before",
+            "f-90 s-20 f0.1 s2 f2",
+            Some((true, false)),
+        ),
+        (
+            "the start of the log is lost",
+            "f7000 s7060 f7060",
+            Some((true, false)),
+        ),
+    ] {
+        let failed = controllers::failed(&events(KUBELET, words), now());
+        let found = failed.first().map(|one| (one.is_current, one.is_older));
+        assert_eq!(found, want, "{what}");
+    }
+}
+
+#[test]
+fn a_start_counts_only_if_a_second_reading_has_no_failure() {
+    for (first, second, is_read_twice, has_failed) in [
+        ("s0", "s0", false, false),
+        ("s0 f1", "s0 f1 s2", false, true),
+        ("f1 s2", "f1 s2", true, false),
+        ("f1 s2", "f1 s2 f2.1", true, true),
+        ("f1 s2", "f1 s2 f2.1 s2.9", true, true),
+    ] {
+        let mut read = events(KUBELET, first);
+        assert_eq!(controllers::has_restart(&read), is_read_twice, "{first}");
+        controllers::add_failures(&mut read, &events(KUBELET, second));
+        assert_eq!(controllers::has_failure(&read), has_failed, "{second}");
+    }
+}
+
+/// A worker and its rollout, over time.
+struct Worker {
+    machine: TalosMachine,
+    runs: &'static str,
+    accept: Vec<ichor_crds::Acceptance>,
+    name_servers: NameServers,
+    rollout: Rollout,
+    start: Instant,
+    elapsed: Duration,
+}
+
+impl Worker {
+    fn new() -> Self {
+        Self {
+            machine: joined("worker"),
+            runs: "",
+            accept: Vec::new(),
+            name_servers: NameServers::Responding,
+            rollout: Rollout::default(),
+            start: Instant::now(),
+            elapsed: Duration::ZERO,
+        }
+    }
+
+    /// Reconciles it after some seconds, when its objects have this patch.
+    fn after(&mut self, seconds: u64, wanted: &'static str, log: ControllerLog) -> ChangeState {
+        self.elapsed += Duration::from_secs(seconds);
+        let instant = self.start + self.elapsed;
+        let mut facts = member(self.machine.clone(), self.runs, wanted);
+        facts.now = now() + self.elapsed;
+        facts.failed_patches = Some(vec!["p".to_owned()]);
+        spec(&mut facts).accept.clone_from(&self.accept);
+        running(&mut facts)
+            .configuration
+            .get_or_insert_default()
+            .version = self.elapsed.as_secs();
+        if needs_controller_log(&facts) {
+            facts.controller_log = log;
+        }
+        if needs_name_servers(&facts) || needs_name_servers_first(&facts) {
+            facts.name_servers = self.name_servers;
+        }
+        add_defects(&mut facts);
+        facts.trial = self.rollout.observe(&facts, instant, &SETTINGS);
+        let mut status = match plan(&facts) {
+            Plan::Apply(plan) => {
+                let turn = plan.turn.expect("a turn");
+                assert_eq!(self.rollout.begin(turn, instant, SETTINGS.overdue), Ok(()));
+                self.runs = wanted;
+                plan.report.status
+            }
+            _ => reported(&facts).status,
+        };
+        self.rollout.record(&uuid(1), &mut status, facts.now);
+        self.machine.status = Some(status);
+        ChangeState::of(&self.machine)
+    }
+
+    fn broken() -> Self {
+        let mut worker = Self::new();
+        worker.after(0, TYPO, healthy());
+        assert_eq!(worker.after(5, TYPO, failing()), FAILED);
+        worker
+    }
+
+    fn says(&self, kind: &str) -> String {
+        let condition = condition_of(&self.machine, kind);
+        condition.map_or(String::new(), |found| {
+            format!("{}: {}", found.reason, found.message)
+        })
+    }
+
+    fn is_at_rest(&self) -> bool {
+        let facts = member(self.machine.clone(), self.runs, self.runs);
+        ChangeState::of(&self.machine) == ChangeState::Settled
+            && !needs_controller_log(&facts)
+            && !needs_name_servers(&facts)
+    }
+}
+
+fn healthy() -> ControllerLog {
+    log(KUBELET, "s-900")
+}
+
+fn failing() -> ControllerLog {
+    log(KUBELET, "s-900 f0.1 s2 f2")
+}
+
+fn asleep() -> ControllerLog {
+    log(KUBELET, "s-20 f-20")
+}
+
+fn failing_as_before() -> ControllerLog {
+    log(KUBELET, "s-20 f-20 s60 f60")
+}
+
+#[test]
+fn the_verdict_names_the_patch_the_controller_and_the_log() {
+    let message = Worker::broken().says(CHANGE_FAILED);
+    for part in [
+        "in patch p",
+        KUBELET,
+        "ichor machine logs node-1 controller-runtime",
+    ] {
+        assert!(message.contains(part), "{message}");
+    }
+}
+
+#[test]
+fn a_correction_is_judged_at_the_next_start_of_the_controller() {
+    for (correction, log, want) in [
+        (OTHER_TYPO, failing_as_before(), FAILED),
+        (CORRECT, healthy(), ChangeState::Settled),
+        ("", healthy(), ChangeState::Settled),
+    ] {
+        let mut worker = Worker::broken();
+        worker.after(100, correction, failing());
+        assert_eq!(worker.runs, correction);
+        for _ in 0..3 {
+            let state = worker.after(29, correction, asleep());
+            assert!(
+                state != ChangeState::Settled && state != FAILED,
+                "{state:?}"
+            );
+        }
+        worker.after(5, correction, log.clone());
+        assert_eq!(worker.after(60, correction, log), want, "{correction}");
+        assert_eq!(worker.is_at_rest(), want == ChangeState::Settled);
+    }
+}
+
+#[test]
+fn neither_another_edit_nor_an_unread_log_ends_a_failure() {
+    const WITH_SYSCTL: &str =
+        "machine: {kubelet: {extraConfig: {maxPod: 200}}, sysctls: {vm.x: '1'}}";
+    let mut worker = Worker::broken();
+    for log in [
+        failing(),
+        asleep(),
+        failing_as_before(),
+        ControllerLog::Unreadable,
+        ControllerLog::Unreadable,
+    ] {
+        assert_eq!(worker.after(70, WITH_SYSCTL, log), FAILED);
+    }
+}
+
+#[test]
+fn other_failures_only_warn() {
+    let of = |controller| log(controller, "s-900 f0.1 s2 f2");
+    for (log, want) in [
+        (
+            failing_as_before(),
+            "BreaksNextBoot: Talos's controller k8s.KubeletSpecController",
+        ),
+        (of("runtime.KernelParamSpecController"), "SettingNotApplied"),
+        (of("network.RouteSpecController"), "a route is not applied"),
+        (ControllerLog::Unreadable, "LogNotRead"),
+        (of("k8s.NodeApplyController"), ""),
+    ] {
+        let mut worker = Worker::new();
+        worker.after(0, SYSCTL, healthy());
+        assert_eq!(
+            worker.after(60, SYSCTL, log),
+            ChangeState::Settled,
+            "{want}"
+        );
+        let warning = worker.says(CONTROLLER_WARNING);
+        assert!(warning.contains(want), "{warning}");
+        assert_eq!(worker.is_at_rest(), want.is_empty(), "{want}");
+        worker.after(120, SYSCTL, healthy());
+        assert!(worker.is_at_rest(), "{want}");
+    }
+}
+
+#[test]
+fn a_machine_whose_controller_failed_before_proves_nothing_for_others() {
+    for (log, want) in [
+        (healthy(), Some(Outcome::KeptRunning(1))),
+        (failing_as_before(), None),
+    ] {
+        let mut worker = Worker::new();
+        worker.after(0, TYPO, healthy());
+        worker.after(60, TYPO, log);
+        let change = upkeep::update(&worker.machine, "", TYPO).id();
+        assert_eq!(worker.rollout.outcome(&change), want);
+    }
+}
+
+#[test]
+fn an_accepted_failure_becomes_a_warning() {
+    let mut worker = Worker::broken();
+    let blocker = change::gate::of_update(
+        &Facts {
+            unsettled: vec![stored(worker.machine.clone())],
+            ..member(joined("controlplane"), "", TYPO)
+        },
+        &SETTINGS,
+    );
+    worker.accept = vec![blocker.expect("a hold").awaits[0].acceptance()];
+    assert_eq!(
+        worker.after(5, TYPO, failing()),
+        ChangeState::Released(Release::Accepted)
+    );
+    worker.after(5, TYPO, failing());
+    assert_eq!(worker.after(60, TYPO, failing()), ChangeState::Settled);
+    worker.after(60, TYPO, failing());
+    assert!(
+        worker
+            .says(CONTROLLER_WARNING)
+            .starts_with("BreaksNextBoot")
+    );
+    assert_eq!(worker.says(FAILED_CHECKS), "");
+}
+
+#[test]
+fn the_broken_machine_gets_a_correction_first() {
+    let broken = Worker::broken().machine;
+    for (wanted, want) in [(OTHER_TYPO, [true, true, false]), (SYSCTL, [false; 3])] {
+        let other = Facts {
+            unsettled: vec![stored(broken.clone())],
+            ..member(joined("worker"), "", wanted)
+        };
+        let turn = sent(&other).turn.expect("a turn");
+        let own = sent(&member(broken.clone(), TYPO, wanted))
+            .turn
+            .expect("a turn");
+        let intents = [Intent::Waits(&own), Intent::Unknown, Intent::Nothing];
+        let rollout = Rollout::default();
+        let yields = intents
+            .map(|intent| rollout.may_yield(&turn) && rollout.yields(&turn, &broken, intent));
+        assert_eq!(yields, want, "{wanted}");
+    }
+}
+
+#[test]
+fn a_change_fails_if_the_name_servers_stop_responding_with_it() {
+    use NameServers::{Responding, Silent, Unreadable};
+    for (before, after, want) in [
+        (Responding, Silent, FAILED),
+        (Unreadable, Silent, FAILED),
+        (Silent, Silent, ChangeState::Settled),
+        (Responding, Responding, ChangeState::Settled),
+        (Responding, Unreadable, ChangeState::Settled),
+    ] {
+        let mut worker = Worker::new();
+        worker.name_servers = before;
+        worker.after(0, NAME_SERVERS, healthy());
+        worker.name_servers = after;
+        assert_eq!(
+            worker.after(5, NAME_SERVERS, healthy()),
+            ChangeState::Settling
+        );
+        assert_eq!(
+            worker.after(60, NAME_SERVERS, healthy()),
+            want,
+            "{before:?} {after:?}"
+        );
+        worker.after(20, "", healthy());
+        worker.name_servers = Responding;
+        worker.after(5, "", healthy());
+        worker.after(60, "", healthy());
+        assert!(worker.is_at_rest(), "{before:?} {after:?}");
+    }
+}
+
+#[test]
+fn a_try_is_not_confirmed_while_a_controller_fails() {
+    const LINK: &str = "machine: {network: {interfaces: [{interface: eth1, mtu: 1400}]}}";
+    for (patch, log, want) in [
+        (LINK, healthy(), true),
+        (LINK, ControllerLog::Unreadable, true),
+        (LINK, failing(), false),
+        (TYPO, healthy(), true),
+        (TYPO, failing_as_before(), true),
+        (TYPO, log(KUBELET, "s-900 f0.1"), false),
+        (TYPO, ControllerLog::Unreadable, false),
+    ] {
+        let mut facts = only(joined("controlplane"), patch);
+        let tried = sent(&facts);
+        facts.machine.status = tried.announced;
+        facts.upkeep = None;
+        facts.tried_for = SETTINGS.settle;
+        facts.now = now() + SETTINGS.settle;
+        let seen = running(&mut facts);
+        seen.kubelet_healthy_since = Some(now());
+        seen.configuration.get_or_insert_default().hash = tried.configuration.hash().to_owned();
+        assert!(needs_controller_log(&facts));
+        facts.controller_log = log.clone();
+        add_defects(&mut facts);
+        assert_eq!(
+            matches!(plan(&facts), Plan::Confirm(_)),
+            want,
+            "{patch} {log:?}"
+        );
+    }
+}
+
+#[test]
+fn a_try_waits_for_the_proof_of_an_earlier_change() {
+    const FLAG: &str =
+        "machine: {sysctls: {vm.x: '1'}}\ncluster: {apiServer: {extraArgs: {v: '2'}}}";
+    let mut machine = joined("controlplane");
+    machine.status = Some(sent(&only(machine.clone(), SYSCTL)).report.status);
+    for (trial, want) in [
+        (
+            Trial::Watched(SETTINGS.watch),
+            reason::CLUSTER_TRANSITIONING,
+        ),
+        (Trial::Passed, reason::TRYING_API_SERVER),
+    ] {
+        let mut facts = member(machine.clone(), SYSCTL, FLAG);
+        spec(&mut facts).kubernetes_access = AccessMode::OwnCluster;
+        facts.trial = trial;
+        assert_eq!(outcome(&facts).1, want);
+    }
+}
+
+#[test]
+fn an_address_on_a_missing_link_warns_with_the_links_of_the_machine() {
+    let link = |name: &str, alias: &str, is_physical| Link {
+        name: name.to_owned(),
+        aliases: vec![alias.to_owned()],
+        is_physical,
+    };
+    let links = [
+        link("enp1s0", "lan", true),
+        link("enp2s0", "", true),
+        link("bond0", "", false),
+    ];
+    for (interface, is_missing) in [
+        ("interface: eth0, vip: {ip: 10.5.0.100}", true),
+        ("interface: eth0, addresses: [10.5.0.9/24]", true),
+        (
+            "interface: eth0, vlans: [{vlanId: 7, addresses: [10.7.0.9/24]}]",
+            true,
+        ),
+        ("interface: eth0, dhcp: true", false),
+        ("interface: lan, vip: {ip: 10.5.0.100}", false),
+        (
+            "interface: bond0, vlans: [{vlanId: 7, addresses: [10.7.0.9/24]}]",
+            false,
+        ),
+        (
+            "deviceSelector: {physical: true}, vip: {ip: 10.5.0.100}",
+            false,
+        ),
+    ] {
+        let text = format!("machine: {{network: {{interfaces: [{{{interface}}}]}}}}");
+        let config = ichor_machineconfig::Config::parse(&text).expect("a configuration");
+        let mut facts = member(joined("controlplane"), "", "");
+        facts.links = Some(Links::of(&config, &links));
+        facts.machine.status = Some(reported(&facts).status);
+        let warning = condition_of(&facts.machine, LINK_MISSING);
+        let lists_links = warning.is_some_and(|found| found.message.ends_with(": enp1s0, enp2s0"));
+        assert_eq!(lists_links, is_missing, "{interface}");
+        assert_eq!(needs_links(&facts), is_missing, "{interface}");
+    }
+}

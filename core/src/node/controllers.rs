@@ -1,0 +1,270 @@
+//! Judges the controllers of Talos by their log [ask-talos-about-use].
+//!
+//! Talos validates little when it takes a configuration. A controller that cannot use a setting fails, and keeps its old output, so the machine
+//! stays healthy until its next boot. Talos restarts the controller after a pause that grows to 90 seconds, and logs no success.
+
+use crate::support::text::{listed, namespace_flag};
+use ichor_crds::TalosMachine;
+use ichor_machineconfig::Difference;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
+
+/// Time in which a new configuration has reached the inputs of each controller. An earlier run may have failed with the old one.
+const PROPAGATION: SignedDuration = SignedDuration::from_secs(1);
+
+/// What a controller works for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Purpose {
+    /// The start of a part of the machine. The controller computes its output from the configuration alone.
+    Start(Part),
+    /// A setting that also depends on hardware or servers. The text names it, such as "a sysctl".
+    Setting(&'static str),
+}
+
+/// A part without which a machine does not work.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Part {
+    /// The kubelet.
+    Kubelet,
+    /// The container runtime.
+    Containerd,
+    /// The API server, the controller manager and the scheduler.
+    StaticPods,
+}
+
+/// The controllers that can fail because of a setting, from `internal/app/machined/pkg/controllers` of Talos 1.9 to 1.14. No name has two
+/// meanings, so one list serves all versions.
+const CONTROLLERS: [(Purpose, &[&str]); 7] = [
+    (
+        Purpose::Start(Part::Kubelet),
+        &[
+            "k8s.KubeletConfigController",
+            "k8s.KubeletServiceController",
+            "k8s.KubeletSpecController",
+            "k8s.NodeIPConfigController",
+            "k8s.NodeIPController",
+        ],
+    ),
+    (
+        Purpose::Start(Part::Containerd),
+        &[
+            "files.CRIBaseRuntimeSpecController",
+            // Up to 1.13.
+            "files.CRIConfigPartsController",
+            "files.CRIRegistryConfigController",
+            // Since 1.14.
+            "files.CRIConfigController",
+        ],
+    ),
+    (
+        Purpose::Start(Part::StaticPods),
+        &[
+            "k8s.ControlPlaneStaticPodController",
+            "k8s.RenderConfigsStaticPodController",
+            // Since 1.14.
+            "k8s.ControlPlaneAPIServerFinalController",
+            "k8s.ControlPlaneAuthenticationController",
+            "k8s.ControlPlaneControllerManagerFinalController",
+            "k8s.ControlPlaneSchedulerFinalController",
+            "k8s.EtcdEncryptionConfigController",
+        ],
+    ),
+    (
+        Purpose::Setting("a sysctl or a sysfs value"),
+        &["runtime.KernelParamSpecController"],
+    ),
+    (
+        Purpose::Setting("a route"),
+        &["network.RouteSpecController"],
+    ),
+    (
+        Purpose::Setting("a kernel module"),
+        &["runtime.KernelModuleSpecController"],
+    ),
+    (
+        Purpose::Setting("a manifest"),
+        &["k8s.ExtraManifestController"],
+    ),
+];
+
+/// A line of the log.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Event {
+    /// The name of the controller.
+    pub controller: &'static str,
+    /// The time, by the clock of the machine.
+    pub at: Timestamp,
+    /// Whether the controller has failed. Otherwise, it has started.
+    pub is_failure: bool,
+}
+
+/// A controller whose last run has failed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Failed {
+    /// Its name.
+    pub name: &'static str,
+    /// What it works for.
+    pub purpose: Purpose,
+    /// Whether that run had the current configuration. If not, only the next start shows whether the controller can use it.
+    pub is_current: bool,
+    /// Whether it had failed already when the machine got its current configuration.
+    pub is_older: bool,
+}
+
+/// What the preflight knows about the next boot of a machine.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct NextBoot {
+    /// The controllers that fail now.
+    pub failed: Vec<Failed>,
+    /// How the configuration of that boot differs from the running one. `None` if Talos does not return it, or if nothing fails.
+    pub staged: Option<Vec<Difference>>,
+}
+
+/// Returns the controllers whose lines are read.
+pub fn names() -> Vec<&'static str> {
+    known().map(|(name, _)| name).collect()
+}
+
+/// Returns each controller of the list with its purpose.
+pub(crate) fn known() -> impl Iterator<Item = (&'static str, Purpose)> {
+    let rows = CONTROLLERS.into_iter();
+    rows.flat_map(|(purpose, names)| names.iter().map(move |name| (*name, purpose)))
+}
+
+/// Whether a controller has started after a failure, and has not failed again. It may be about to, so the log is read once more.
+pub fn has_restart(events: &[Event]) -> bool {
+    known().any(|(name, _)| {
+        let mut own = newest_first(events, name);
+        own.next().is_some_and(|last| !last.is_failure) && own.any(|event| event.is_failure)
+    })
+}
+
+/// Adds the failures that a later reading has. Its new starts are left out, because their outcome is just as open.
+pub fn add_failures(events: &mut Vec<Event>, later: &[Event]) {
+    let last = events.last().copied();
+    let new = later.iter().rev().take_while(|event| Some(**event) != last);
+    let failures: Vec<Event> = new.filter(|event| event.is_failure).copied().collect();
+    events.extend(failures.into_iter().rev());
+}
+
+/// Whether the last run of any controller has failed.
+pub fn has_failure(events: &[Event]) -> bool {
+    !failed(events, Timestamp::MIN).is_empty()
+}
+
+/// Returns the controllers whose last run has failed. The machine has got its configuration at `configured_at`, by its own clock.
+pub fn failed(events: &[Event], configured_at: Timestamp) -> Vec<Failed> {
+    // The log has only milliseconds, and a controller may fail within the first one.
+    let is_before = |event: &&Event| event.at.as_millisecond() < configured_at.as_millisecond();
+    let judge = |(name, purpose)| {
+        let own = || newest_first(events, name);
+        if !own().next()?.is_failure {
+            return None;
+        }
+        let last_start = own().find(|event| !event.is_failure);
+        Some(Failed {
+            name,
+            purpose,
+            is_current: last_start
+                .is_some_and(|start| start.at.duration_since(configured_at) >= PROPAGATION),
+            is_older: own().find(is_before).is_some_and(|event| event.is_failure),
+        })
+    };
+    known().filter_map(judge).collect()
+}
+
+fn newest_first<'a>(events: &'a [Event], name: &'a str) -> impl Iterator<Item = &'a Event> {
+    let all = events.iter().rev();
+    all.filter(move |event| event.controller == name)
+}
+
+impl Failed {
+    /// Whether the machine may not work after its next boot.
+    pub fn breaks_boot(&self) -> bool {
+        matches!(self.purpose, Purpose::Start(_))
+    }
+
+    /// Whether these differences edit or remove a setting that the controller reads. Only the boot shows whether that is enough.
+    pub fn may_be_corrected_by(&self, differences: &[Difference]) -> bool {
+        let Purpose::Start(part) = self.purpose else {
+            return false;
+        };
+        let mut edits = differences.iter().filter(|edit| edit.current.is_some());
+        edits.any(|edit| {
+            let path = edit.path.trim_start_matches("document ");
+            part.settings().iter().any(|start| path.starts_with(start))
+        })
+    }
+
+    fn describe(&self) -> String {
+        let consequence = match self.purpose {
+            Purpose::Start(part) => format!("{} may not start after a boot", part.name()),
+            Purpose::Setting(setting) => format!("{setting} is not applied"),
+        };
+        format!("Talos's controller {} fails, so {consequence}", self.name)
+    }
+}
+
+impl Part {
+    fn name(self) -> &'static str {
+        match self {
+            Self::Kubelet => "the kubelet",
+            Self::Containerd => "containerd",
+            Self::StaticPods => "the static Pods",
+        }
+    }
+
+    /// Returns the starts of the paths of its settings.
+    fn settings(self) -> &'static [&'static str] {
+        match self {
+            Self::Kubelet => &[
+                "machine.kubelet",
+                "KubeletConfig",
+                "KubeCredentialProviderConfig",
+                "KubeNodeConfig: nodeIP",
+            ],
+            Self::Containerd => &[
+                "machine.baseRuntimeSpecOverrides",
+                "machine.files",
+                "machine.registries",
+                "CRI",
+                "Registry",
+            ],
+            Self::StaticPods => &[
+                "cluster.apiServer",
+                "cluster.controllerManager",
+                "cluster.scheduler",
+                "KubeAPIServerConfig",
+                "KubeAdmissionControlConfig",
+                "KubeAuditPolicyConfig",
+                "KubeAuth",
+                "KubeControllerManagerConfig",
+                "KubeEtcdEncryptionConfig",
+                "KubeSchedulerConfig",
+            ],
+        }
+    }
+}
+
+/// Says what these controllers break, and how to read their errors. Those are never repeated, because they quote values of the configuration
+/// [never-show-secrets].
+pub(crate) fn describe(failed: &[Failed], machine: &TalosMachine) -> String {
+    let texts: Vec<String> = failed.iter().map(Failed::describe).collect();
+    format!("{}. {}", texts.join("; "), log_hint(machine))
+}
+
+/// Does the same for controllers that no longer fail, or whose log was not read.
+pub(crate) fn describe_earlier(names: &[String], machine: &TalosMachine) -> String {
+    format!(
+        "Talos's controller {} could not use it. {}",
+        listed(names),
+        log_hint(machine)
+    )
+}
+
+fn log_hint(machine: &TalosMachine) -> String {
+    format!(
+        "The log has the error: ichor machine logs {} controller-runtime{}",
+        machine.label(),
+        namespace_flag(machine.metadata.namespace.as_deref())
+    )
+}

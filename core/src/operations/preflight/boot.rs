@@ -1,0 +1,74 @@
+//! Checks that each machine would come back from its reboot [ask-talos-about-use].
+
+use super::{Facts, Finding, Hold, Reading, Readings};
+use crate::machines::change::{ChangeState, Release};
+use crate::machines::is_known_not_to_boot;
+use crate::node::controllers::{self, NextBoot};
+use crate::node::membership::condition_of;
+use ichor_crds::conditions::CHANGE_FAILED;
+use ichor_crds::{Acceptance, TalosMachine};
+use kube::ResourceExt as _;
+use std::collections::BTreeMap;
+
+const QUESTION: &str = "whether Talos can use the configuration of each machine after its boot";
+const REMEDY: &str = "Correct the configuration before the reboot";
+
+/// Finds a failing controller, whoever has caused it. An unread log holds only a machine whose status knows of one.
+pub(super) fn failing_controllers(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    let mut unread = None;
+    for machine in facts.rebooted() {
+        let problem = match next_boot(&readings.next_boots, machine) {
+            Ok(boot) => problem(machine, boot),
+            Err(why) => {
+                unread.get_or_insert(why);
+                (is_known_not_to_boot(machine) && !has_staged_correction(machine)).then(|| {
+                    "its status says that a controller of Talos fails, so it may not work after a boot".to_owned()
+                })
+            }
+        };
+        findings.extend(problem.map(|problem| {
+            let name = machine.label();
+            let consent = Acceptance::new(Acceptance::FAILING_CONTROLLER, &name);
+            Finding::warning(format!("{name} may not come back. {REMEDY}: {problem}"))
+                .holding(Hold::UntilAccepted(vec![consent]))
+        }));
+    }
+    findings.extend(unread.map(|why| Finding::unread(QUESTION, &why)));
+    findings
+}
+
+fn next_boot<'a>(
+    all: &'a Reading<BTreeMap<String, Reading<NextBoot>>>,
+    machine: &TalosMachine,
+) -> Reading<&'a NextBoot> {
+    let read = all.as_ref().map_err(String::clone)?;
+    let own = read.get(&machine.name_any());
+    let own = own.ok_or("the controller checks the other machines before their turn")?;
+    own.as_ref().map_err(String::clone)
+}
+
+fn problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
+    let mut failed = boot.failed.clone();
+    failed.retain(|controller| {
+        let is_corrected = match &boot.staged {
+            Some(differences) => controller.may_be_corrected_by(differences),
+            None => has_staged_correction(machine),
+        };
+        controller.breaks_boot() && !is_corrected
+    });
+    (!failed.is_empty()).then(|| controllers::describe(&failed, machine))
+}
+
+/// Whether the status shows that the machine has staged what its objects declare, and that these no longer have its failed change.
+fn has_staged_correction(machine: &TalosMachine) -> bool {
+    let is_corrected = matches!(
+        ChangeState::of(machine),
+        ChangeState::Released(Release::Corrected) | ChangeState::Staged
+    ) && condition_of(machine, CHANGE_FAILED).is_some();
+    is_corrected
+        && machine.status.as_ref().is_some_and(|status| {
+            let staged = status.reboot.as_ref();
+            staged.is_some_and(|staged| staged.config_hash == status.config_hash)
+        })
+}

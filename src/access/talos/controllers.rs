@@ -1,0 +1,99 @@
+//! Reads which controllers of Talos fail [ask-talos-about-use].
+
+use super::failure::ReadError;
+use super::machines::{Machine, Machines};
+use crate::access::clusters::Managed;
+use ichor_core::machines::ControllerLog;
+use ichor_core::node::controllers::{self, Event, Failed, NextBoot};
+use ichor_crds::{NodeAddress, TalosMachine};
+use ichor_machineconfig::{Concealed, Config};
+use ichor_talos::{Connection, TalosError};
+use std::time::Duration;
+use tokio::time::timeout;
+
+/// Maximum duration of all readings of one machine.
+const LIMIT: Duration = Duration::from_secs(10);
+/// Time in which a controller that has started fails again, if it cannot use the configuration.
+const FIRST_RUN: Duration = Duration::from_secs(1);
+/// Why a log was not read. Talos's own text is left out, like all that the log has.
+const UNREADABLE: &str = "Talos's log controller-runtime cannot be read";
+
+impl Machine {
+    /// Reads the log of the controllers.
+    pub async fn controller_log(&self) -> ControllerLog {
+        match timeout(LIMIT, failed(&self.connection)).await {
+            Ok(Ok(failed)) => ControllerLog::Read(failed),
+            Ok(Err(error)) => {
+                tracing::debug!(%error, "{UNREADABLE}");
+                ControllerLog::Unreadable
+            }
+            Err(_) => ControllerLog::Unreadable,
+        }
+    }
+}
+
+impl Machines {
+    /// Dials a machine, and reads what its next boot would bring. The steps check its identity before they act.
+    pub async fn next_boot(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+    ) -> Result<NextBoot, String> {
+        let address = machine.dial_endpoint().map(str::parse::<NodeAddress>);
+        let address = address.and_then(Result::ok).ok_or(UNREADABLE)?.ip();
+        let dial = async {
+            let access = self.minted(cluster, address)?;
+            Ok::<_, ReadError>(self.dialer.connect(address, &access.credential).await?)
+        };
+        next_boot(&dial.await.map_err(|_| UNREADABLE)?).await
+    }
+}
+
+/// Does the same on any connection with the role os:admin.
+pub async fn next_boot(connection: &Connection) -> Result<NextBoot, String> {
+    let read = async {
+        let mut boot = NextBoot {
+            failed: failed(connection).await?,
+            staged: None,
+        };
+        if boot.failed.iter().any(Failed::breaks_boot) {
+            let parse = |text: Option<String>| Config::parse(&text?).ok();
+            let running = parse(connection.configuration().await?);
+            let next = parse(connection.next_configuration().await?);
+            boot.staged = running.zip(next).map(|(running, next)| {
+                let details = Concealed::default().details(&running, &next).into_iter();
+                details.map(|detail| detail.difference).collect()
+            });
+        }
+        Ok::<_, TalosError>(boot)
+    };
+    match timeout(LIMIT, Box::pin(read)).await {
+        Ok(Ok(boot)) => Ok(boot),
+        Ok(Err(_)) | Err(_) => Err(UNREADABLE.to_owned()),
+    }
+}
+
+async fn failed(connection: &Connection) -> Result<Vec<Failed>, TalosError> {
+    let mut events = events(connection).await?;
+    if controllers::has_restart(&events) {
+        tokio::time::sleep(FIRST_RUN).await;
+        controllers::add_failures(&mut events, &self::events(connection).await?);
+    }
+    if !controllers::has_failure(&events) {
+        return Ok(Vec::new());
+    }
+    Ok(controllers::failed(
+        &events,
+        connection.configured_at().await?,
+    ))
+}
+
+async fn events(connection: &Connection) -> Result<Vec<Event>, TalosError> {
+    let read = connection.controller_events(&controllers::names()).await?;
+    let events = read.into_iter().map(|event| Event {
+        controller: event.controller,
+        at: event.at,
+        is_failure: event.is_failure,
+    });
+    Ok(events.collect())
+}
