@@ -246,6 +246,7 @@ impl Kubelet {
             // A kubelet that stops reports this first.
             let reports = ready || state.node_ready;
             let runs = state.on && state.serving && state.runs_kubelet() && reports;
+            let version = state.kubelet_settings()?.kubelet.clone();
             let other = &state.kubernetes_node;
             let hostname = state.hostname(&node.machine);
             (registers && runs).then(|| Self {
@@ -262,7 +263,7 @@ impl Kubelet {
                     .unwrap_or_else(|| state.address.to_string()),
                 registration: config.registration.clone(),
                 talos_version: state.slots.running.version.clone(),
-                version: config.kubernetes.kubelet.clone(),
+                version,
                 ready: ready
                     && !state.lacks_pod_network
                     && state.node_ready_from <= std::time::Instant::now(),

@@ -395,6 +395,8 @@ pub struct Timings {
     pub api_server_down: u64,
     /// From its start until it says that it is ready.
     pub api_server_ready: u64,
+    /// The longest pause of a controller that keeps failing. Its first pause is about half a second.
+    pub controller_pause: u64,
     /// Interval of kubelet heartbeats. Kubelets look for changes five times as often.
     pub heartbeat: u64,
     /// Factor for the timeout of mode TRY, for tests on slow machines.
@@ -437,6 +439,7 @@ impl Default for Timings {
             api_server_stop: 100,
             api_server_down: 200,
             api_server_ready: 100,
+            controller_pause: 2000,
             heartbeat: 5000,
             trial_factor: 1,
         }
@@ -480,6 +483,7 @@ impl Timings {
             api_server_stop: 15_000,
             api_server_down: 45_000,
             api_server_ready: 15_000,
+            controller_pause: 90_000,
             heartbeat: 10_000,
             trial_factor: 1,
         }

@@ -4,6 +4,7 @@
 
 use serde_json::Value;
 
+use super::containerd::CUSTOMIZATION;
 use super::diff::unified;
 use super::text::documents;
 use super::validate::bullets;
@@ -14,7 +15,7 @@ const AT_BOOT: [&str; 12] = [
     // `StartAllServices` in internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_sequencer_tasks.go.
     "machine.type",
     "SecurityProfileConfig.workloadIsolation",
-    // `WriteUserFiles` in the same file. The file for the CRI is an exception that is not simulated.
+    // `WriteUserFiles` in the same file. The customization of containerd is an exception.
     "machine.files",
     // Services keep the settings with which they were started: internal/app/machined/pkg/system/services.
     "debug",
@@ -114,7 +115,17 @@ impl Change {
 
     /// Returns the settings that take effect only at the next boot.
     pub fn waits_for_boot(&self) -> Vec<&'static str> {
-        let changed = AT_BOOT.into_iter().filter(|path| self.affects(path));
+        let at_boot = |documents, path| {
+            let mut values = values(documents, path);
+            values.retain(|value| value["path"] != CUSTOMIZATION);
+            values
+        };
+        let changed = AT_BOOT.into_iter().filter(|path| {
+            let before = at_boot(&self.before, path);
+            let after = at_boot(&self.after, path);
+            let mut all = before.iter().chain(&after);
+            all.any(|value| !before.contains(value) || !after.contains(value))
+        });
         let unloaded = MODULES.into_iter();
         let unloaded = unloaded.filter(|path| lacks(&self.after, &self.before, path));
         changed.chain(unloaded).collect()

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::inputs::Inputs;
 use super::install::Install;
 use super::kubernetes::Kubernetes;
 use super::network::{Firewall, address_without_permanent_mac, static_address, virtual_addresses};
@@ -53,8 +54,8 @@ pub struct MachineConfig {
     pub discovery: bool,
     /// `skipNodeRegistration`.
     pub skip_node_registration: bool,
-    /// The settings of the API server.
-    pub api_server: String,
+    /// What the controllers read.
+    pub inputs: Arc<Inputs>,
     /// The images and manifests of Kubernetes.
     pub kubernetes: Arc<Kubernetes>,
     /// Labels and taints of its Kubernetes Node.
@@ -135,11 +136,7 @@ impl MachineConfig {
             skip_node_registration: [&machine["kubelet"], node]
                 .iter()
                 .any(|source| source["skipNodeRegistration"] == Value::Bool(true)),
-            api_server: format!(
-                "{}{}",
-                main["cluster"]["apiServer"],
-                kind("KubeAPIServerConfig")
-            ),
+            inputs: Arc::new(Inputs::read(main, documents)),
             kubernetes: Arc::new(Kubernetes::read(main, documents)),
             registration: Registration::read(main, node, kind("KubeletConfig"), role),
             install: Install::read(&machine["install"], kind("UnattendedInstallConfig")),

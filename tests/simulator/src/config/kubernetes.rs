@@ -20,8 +20,10 @@ pub struct Kubernetes {
     pub api_server_port: u16,
     /// Whether it exits at its start, as with a flag that it does not know. Only `no-such-flag` is such a flag here.
     pub api_server_exits: bool,
-    /// Whether Talos makes no Pod for it, as with a flag that it reserves. Only `etcd-servers` is such a flag here.
-    pub has_reserved_flag: bool,
+    /// Whether its Pod has probes.
+    pub has_probes: bool,
+    /// Whether it reads the file of `KubeAuthenticationConfig`.
+    pub uses_authentication: bool,
     /// The version that the kubelet reports.
     pub kubelet: String,
     /// The flags of the kubelet. It exits with one that it does not know, and only `no-such-flag` is such a flag here.
@@ -31,13 +33,6 @@ pub struct Kubernetes {
 }
 
 impl Kubernetes {
-    /// Returns whether Talos defines the API server again. A new image of the scheduler has this effect, too.
-    pub fn defines_other_api_server(&self, new: &Self) -> bool {
-        let mut pairs = self.pods.iter().zip(&new.pods);
-        self.api_server_port != new.api_server_port
-            || pairs.any(|(old, new)| old.0 == "kube-scheduler" && old != new)
-    }
-
     /// Returns whether the kubelet has another minor release. It then recreates all static Pods, although their definitions stay.
     pub fn has_other_kubelet_release(&self, new: &Self) -> bool {
         self.kubelet.split('.').nth(1) != new.kubelet.split('.').nth(1)
@@ -90,7 +85,8 @@ impl Kubernetes {
                 .unwrap_or(Ipv4Addr::UNSPECIFIED.into()),
             api_server_port: port.and_then(|it| it.try_into().ok()).unwrap_or(6443),
             api_server_exits: !api_server["extraArgs"]["no-such-flag"].is_null(),
-            has_reserved_flag: !api_server["extraArgs"]["etcd-servers"].is_null(),
+            has_probes: document.is_some_and(|document| document["startupProbes"] != false),
+            uses_authentication: document.is_some(),
             pods: pods
                 .map(|(name, field, kind)| (name, image(&cluster[field], kind, name)))
                 .into(),

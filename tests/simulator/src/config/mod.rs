@@ -1,14 +1,17 @@
 //! Machine configurations: parsing, validation, and generation for nodes that start configured.
 
 mod change;
+mod containerd;
 mod diff;
 mod documents;
 mod generate;
+mod inputs;
 mod install;
 mod kinds;
 mod kubernetes;
 mod network;
 mod registration;
+mod shapes;
 mod text;
 mod validate;
 mod values;
@@ -18,8 +21,10 @@ pub use change::Change;
 pub use diff::unified;
 pub use documents::MachineConfig;
 pub use generate::generate;
+pub use inputs::{Input, Inputs, digest};
 pub use install::Install;
+pub use kubernetes::Kubernetes;
 pub use network::Firewall;
 pub use registration::Registration;
-pub use validate::{Loaded, Partial, load, warnings};
+pub use validate::{Loaded, Partial, bullets, load, warnings};
 pub use volumes::UserVolume;

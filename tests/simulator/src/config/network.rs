@@ -1,4 +1,4 @@
-//! The address and the ingress firewall that a configuration sets.
+//! The address, the gateways and the ingress firewall that a configuration sets.
 
 use std::net::{IpAddr, Ipv4Addr};
 use std::ops::RangeInclusive;
@@ -44,6 +44,49 @@ pub(super) fn virtual_addresses(main: &Value, documents: &[Value]) -> Vec<IpAddr
         .chain(of_kind(documents, "Layer2VIPConfig").map(|it| &it["name"]))
         .filter_map(|address| address.as_str()?.parse().ok())
         .collect()
+}
+
+/// The gateway of a route that neither a static address nor a route without a gateway reaches.
+#[derive(Debug)]
+pub struct Gateway {
+    pub address: IpAddr,
+    /// Whether its link also gets an address from DHCP.
+    has_dhcp: bool,
+}
+
+impl Gateway {
+    /// Returns whether a machine with this lease reaches it. The network of a lease is a /24. What routers advertise for IPv6 is unknown.
+    pub fn is_reached_from(&self, lease: IpAddr) -> bool {
+        let is_near = IpNet::new(lease, 24).is_ok_and(|network| network.contains(&self.address));
+        self.has_dhcp && (is_near || self.address.is_ipv6())
+    }
+}
+
+/// Returns the gateways of `machine.network.interfaces` and of the documents for links that are outside the networks of their links.
+pub(super) fn distant_gateways(main: &Value, documents: &[Value]) -> Vec<Gateway> {
+    let mut gateways = Vec::new();
+    for link in list(&main["machine"]["network"]["interfaces"]).chain(documents) {
+        let routes = || list(&link["routes"]);
+        let direct = routes()
+            .filter(|route| route["gateway"].as_str().is_none_or(str::is_empty))
+            .flat_map(|route| [&route["network"], &route["destination"]]);
+        let networks: Vec<IpNet> = list(&link["addresses"])
+            .flat_map(|address| [address, &address["address"]])
+            .chain([&link["cidr"]])
+            .chain(direct)
+            .filter_map(|network| network.as_str()?.parse().ok())
+            .collect();
+        let is_near = |address: &IpAddr| {
+            matches!(address, IpAddr::V6(address) if address.is_unicast_link_local())
+                || networks.iter().any(|network| network.contains(address))
+        };
+        let has_dhcp = link["dhcp"] == true
+            || of_kind(documents, "DHCPv4Config").any(|dhcp| dhcp["name"] == link["name"]);
+        let addresses = routes().filter_map(|route| route["gateway"].as_str()?.parse().ok());
+        let distant = addresses.filter(|address| !is_near(address));
+        gateways.extend(distant.map(|address| Gateway { address, has_dhcp }));
+    }
+    gateways
 }
 
 /// The API is on `eth0`. An alias or a selector is assumed to name that link.

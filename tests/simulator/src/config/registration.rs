@@ -6,7 +6,7 @@ use serde_json::{Value, json};
 
 use crate::spec::Role;
 
-const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
+pub(super) const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
 /// Labels and taints of a Kubernetes Node.
 #[derive(Clone, Debug, Default)]

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use serde_json::Value;
 
+use super::containerd::mirror_document_error;
 use super::documents::{MachineConfig, pem};
 use super::kinds::{CLUSTER_KEYS, CONTROL_PLANE_KINDS, MACHINE_KEYS, has_kind};
 use super::text::{decode_error, split};
@@ -289,6 +290,8 @@ fn errors(documents: &[Value], container: bool) -> Vec<Fault> {
         let (kind, name) = (volume["kind"].as_str()?, volume["name"].as_str()?);
         Some(Fault::Plain(format!("{kind}/{name}: {error}")))
     }));
+    let mirrors = documents.iter().filter_map(mirror_document_error);
+    errors.extend(mirrors.map(Fault::Plain));
     let host_dns = find("ResolverConfig")
         .is_some_and(|resolver| resolver["hostDNS"]["enabled"] == Value::Bool(true));
     if container && !host_dns {
@@ -385,7 +388,7 @@ fn report(errors: &[Fault]) -> String {
 }
 
 /// Formats a list like Go's multierror.
-pub(super) fn bullets(entries: &[String]) -> String {
+pub fn bullets(entries: &[String]) -> String {
     let lines: Vec<String> = entries
         .iter()
         .map(|entry| format!("\t* {entry}\n"))
@@ -428,6 +431,8 @@ mod tests {
                     panic!("{file}: no v1alpha1 document");
                 };
                 assert_eq!((config.role, config.cluster_id.len()), (role, 44), "{file}");
+                let inputs = format!("{:?}", config.inputs);
+                assert!(!inputs.contains("error: Some"), "{file}: {inputs}");
                 let is_new = matches!(config.install, Some(Install::Expression { .. }));
                 assert_eq!(is_new, contract == "v1.14", "{file}: {:?}", config.install);
             }

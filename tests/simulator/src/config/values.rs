@@ -4,6 +4,7 @@ use std::path::Path;
 
 use serde_json::Value;
 
+use super::containerd::CUSTOMIZATION;
 use super::documents::list;
 use super::validate::bullets;
 
@@ -133,7 +134,7 @@ pub fn can_write(files: &Value) -> bool {
     let can_create = |path: &str| {
         path.trim_start_matches('/').split('/').next() == Some("var")
             || Path::new(path).parent() == Some(Path::new("/etc/kubernetes/manifests"))
-            || path == "/etc/cri/conf.d/20-customization.part"
+            || path == CUSTOMIZATION
     };
     list(files).all(|file| match file["op"].as_str() {
         Some("create") => file["path"].as_str().is_some_and(can_create),

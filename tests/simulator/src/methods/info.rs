@@ -117,15 +117,13 @@ const ZERO_TIME: prost_types::Timestamp = prost_types::Timestamp {
 };
 
 fn service_list(node: &Node) -> Reply {
-    let (seconds, restart) = node.read(|state| (state.boot_time, state.kubelet_restart));
+    let seconds = node.read(|state| state.boot_time);
     let boot = prost_types::Timestamp { seconds, nanos: 0 };
     let services = services(node)
         .into_iter()
         .map(|service| {
-            (
-                restart.filter(|_| service.id == "kubelet").unwrap_or(boot),
-                service,
-            )
+            let restart = node.read(|state| state.restart_of(service.id));
+            (restart.unwrap_or(boot), service)
         })
         .map(|(when, service)| pb::ServiceInfo {
             id: service.id.to_owned(),
@@ -223,7 +221,7 @@ fn read(node: &Node, request: &pb::ReadRequest) -> Result<Reply, Status> {
 }
 
 fn service_action(
-    node: &Node,
+    node: &Arc<Node>,
     action: &str,
     request: &pb::ServiceRequest,
 ) -> Result<Reply, Status> {

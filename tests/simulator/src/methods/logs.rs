@@ -1,10 +1,10 @@
-//! The logs of services and of the kernel. Their first lines are invented.
+//! The logs of services and of the kernel. Their first lines are invented, except those of the controllers.
 
 use futures::{StreamExt as _, stream};
 use prost::Message as _;
 use tonic::Status;
 
-use crate::node::Node;
+use crate::node::{CONTROLLER_LOG, Node, State};
 use crate::proto::{common, machine as pb};
 use crate::resources::services;
 use crate::serve::{Reply, Request};
@@ -40,7 +40,7 @@ pub fn handle(node: &Node, request: &Request) -> Result<Reply, Status> {
 
 fn names(node: &Node) -> Vec<String> {
     let services = services(node).into_iter().map(|it| it.id);
-    let all = services.chain(["controller-runtime"]);
+    let all = services.chain([CONTROLLER_LOG]);
     all.map(str::to_owned).collect()
 }
 
@@ -76,6 +76,9 @@ fn read(node: &Node, id: &str, tail: usize, follow: bool) -> Reply {
 }
 
 fn first_lines(node: &Node, id: &str) -> String {
+    if id == CONTROLLER_LOG {
+        return node.read(State::first_controller_lines);
+    }
     let boot = jiff::Timestamp::from_second(node.read(|state| state.boot_time));
     let boot = boot.unwrap_or_default();
     if id != KERNEL {

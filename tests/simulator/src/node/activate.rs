@@ -7,7 +7,6 @@ use tokio::time::Instant;
 
 use super::Node;
 use crate::config::MachineConfig;
-use crate::resources::timestamp;
 use crate::spec::ms;
 
 /// The timer of mode TRY.
@@ -20,8 +19,8 @@ pub struct Rollback {
 impl Node {
     /// Replaces the active configuration. The network follows soon afterwards.
     pub(super) fn activate(self: &Arc<Self>, config: &MachineConfig) {
-        let Some(before) = self.change(|state| state.config.replace(config.clone())) else {
-            return;
+        let Some(before) = self.change(|state| state.set_config(config.clone())) else {
+            return self.start_controllers();
         };
         self.change(super::State::provision_volumes);
         // If certSANs or CAs change, the server gets a new key and certificate at once.
@@ -30,26 +29,20 @@ impl Node {
         {
             tracing::warn!(node = self.machine.name, %error, "certificate was not renewed");
         }
-        // The kubelet and the static Pods restart with their secrets.
-        let has_other_secrets = before.accepted_kubernetes_cas != config.accepted_kubernetes_cas;
-        if has_other_secrets || before.kubernetes.kubelet_flags != config.kubernetes.kubelet_flags {
-            self.change(|state| state.kubelet_restart = Some(timestamp()));
-        }
-        if self.read(|state| state.etcd_running) {
-            let (old, new) = (&before.kubernetes, &config.kubernetes);
-            if has_other_secrets
-                || before.api_server != config.api_server
-                || old.defines_other_api_server(new)
-            {
-                self.define_api_server();
-            } else if old.has_other_kubelet_release(new) {
-                self.restart_api_server();
+        self.change(|state| {
+            let minor = state.slots.running.minor();
+            if before.inputs.kubelet_digest(minor) != config.inputs.kubelet_digest(minor) {
+                state.kubelet_configured = state.timestamp();
             }
-            if old.pods != new.pods {
-                self.start_static_pods();
+            if before.inputs.api_server.digest != config.inputs.api_server.digest {
+                state.api_server.configured = state.timestamp();
             }
+        });
+        // The kubelet restarts with its secrets.
+        if before.accepted_kubernetes_cas != config.accepted_kubernetes_cas {
+            self.restart_kubelet();
         }
-        self.shared.kubelets.notify_one();
+        self.run_controllers();
         let (node, moves) = (Arc::clone(self), before.address != config.address);
         self.spawn(async move {
             tokio::time::sleep(ms(node.shared.timings.network)).await;
@@ -105,7 +98,8 @@ impl Node {
             return;
         }
         // The kubelet restarts with the new address of its Node.
-        self.change(|state| state.kubelet_restart = Some(timestamp()));
+        self.change(|state| state.kubelet_specified = state.timestamp());
+        self.restart_kubelet();
         if let Err(error) = self.change_address(wanted).await {
             tracing::warn!(node = self.machine.name, %error, "the new address is unreachable");
         }

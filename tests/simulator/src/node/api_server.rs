@@ -1,7 +1,7 @@
 //! The static Pod of the API server, as in `controllers/k8s` of Talos. Talos defines it once etcd runs.
 //!
 //! After a change of its definition, the old container runs until the kubelet has noticed the change. Then the port is refused until the new
-//! container starts, while Talos still reports the old one. Talos reports the new one as ready at once, because the Pod has no probes.
+//! container starts, while Talos still reports the old one. Talos reports the new one as ready at once, unless the Pod has probes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,19 +11,27 @@ use tokio::time::{Instant, sleep};
 
 use super::Node;
 use super::boot::POLL;
+use super::controllers::Controller;
 use super::state::State;
-use crate::resources::timestamp;
 use crate::spec::ms;
+
+/// The error with which Talos fails to read the Pods of a kubelet that restarts.
+const KUBELET_REFUSES: &str = "error refreshing pod status: error fetching pod status: Get \"https://127.0.0.1:10250/pods/?timeout=30s\": \
+                               dial tcp 127.0.0.1:10250: connect: connection refused";
 
 /// The API server of a control plane.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ApiServer {
     /// Version of its definition on this boot, and the time of that version.
     pub defined: (u64, Timestamp),
+    /// The digest of that definition.
+    pub pod: Option<u64>,
     /// Time of the last change of its settings.
     pub configured: Timestamp,
     /// Start of the container that Talos reports.
     pub started: Option<Timestamp>,
+    /// Whether that container has probes.
+    has_probes: bool,
     /// Whether the kubelet starts no new container.
     pub held: bool,
     /// Whether the first one of this kubelet has exited. The kubelet then replaces no static Pod until it restarts.
@@ -36,33 +44,65 @@ pub struct ApiServer {
     restarts: u64,
 }
 
+impl ApiServer {
+    /// Returns whether Talos reports the container as not ready.
+    pub fn fails_probes(&self) -> bool {
+        self.has_probes && self.ready_from.is_some_and(|at| Instant::now() < at)
+    }
+
+    /// Returns whether it is defined, but not ready.
+    pub(super) fn is_down(&self) -> bool {
+        self.pod.is_some() && self.ready_from.is_none_or(|at| Instant::now() < at)
+    }
+}
+
 impl Node {
     /// Starts a machine whose API server has been ready for a long time.
     pub(crate) fn run_api_server(self: &Arc<Self>) {
-        self.change(|state| state.api_server.defined = (1, timestamp()));
+        self.change(|state| {
+            state.api_server.defined = (1, state.timestamp());
+            state.api_server.pod = state.api_server_pod();
+        });
         self.start_api_server(Duration::ZERO);
     }
 
-    /// Writes the next version of the definition, and lets the kubelet start a container for it.
-    pub(crate) fn define_api_server(self: &Arc<Self>) {
-        self.change(|state| state.api_server.configured = timestamp());
-        if self.read(|state| {
-            state
-                .config
-                .iter()
-                .any(|it| it.kubernetes.has_reserved_flag)
-        }) {
-            return;
-        }
-        self.change(|state| {
-            let server = &mut state.api_server;
-            server.defined = (server.defined.0 + 1, timestamp());
+    /// Defines the static Pods from the outputs of the controllers, and lets the kubelet follow. Returns whether the API server restarts.
+    pub(super) fn define_static_pods(self: &Arc<Self>) -> bool {
+        let is_new = self.change(|state| {
+            let pod = state.api_server_pod();
+            let is_new = state.etcd_running && pod.is_some() && pod != state.api_server.pod;
+            if is_new {
+                state.api_server.pod = pod;
+                state.api_server.defined = (state.api_server.defined.0 + 1, state.timestamp());
+            }
+            is_new
         });
-        self.restart_api_server();
+        if is_new {
+            self.restart_api_server();
+        }
+        let has_other_images = self.read(|state| {
+            let differs = |pod: &(&str, String)| {
+                pod.0 != "kube-apiserver" && !state.static_pods.iter().any(|running| running == pod)
+            };
+            // The first API server starts together with the other Pods.
+            let has_started = !state.static_pods.is_empty();
+            state.etcd_running && has_started && state.defined_pods().iter().any(differs)
+        });
+        if has_other_images {
+            self.start_static_pods();
+        }
+        is_new
+    }
+
+    /// Lets the kubelet replace the containers of the static Pods that are defined.
+    pub(super) fn recreate_static_pods(self: &Arc<Self>) {
+        if self.read(|state| state.etcd_running && state.api_server.pod.is_some()) {
+            self.restart_api_server();
+        }
     }
 
     /// Lets the kubelet replace the containers of all static Pods.
-    pub(crate) fn restart_api_server(self: &Arc<Self>) {
+    fn restart_api_server(self: &Arc<Self>) {
         let (restart, runs) = self.change(|state| {
             let server = &mut state.api_server;
             server.restarts += 1;
@@ -74,6 +114,9 @@ impl Node {
             let is_current = || node.read(|state| state.api_server.restarts == restart);
             node.until_kubelet_acts().await;
             sleep(ms(timings.api_server_stop)).await;
+            if is_current() {
+                node.refuse_clients(&Controller::CLIENTS);
+            }
             if runs {
                 if is_current() {
                     node.change(|state| state.api_server.ready_from = None);
@@ -87,8 +130,8 @@ impl Node {
         });
     }
 
-    /// Lets the kubelet start the other static Pods with the images of the configuration.
-    pub(crate) fn start_static_pods(self: &Arc<Self>) {
+    /// Lets the kubelet start the other static Pods with the images of their definitions.
+    fn start_static_pods(self: &Arc<Self>) {
         let node = Arc::clone(self);
         self.spawn(async move {
             node.until_kubelet_acts().await;
@@ -97,16 +140,23 @@ impl Node {
     }
 
     /// Restarts the kubelet.
-    pub(crate) fn restart_kubelet(&self) {
-        self.change(|state| {
-            state.kubelet_restart = Some(timestamp());
+    pub(crate) fn restart_kubelet(self: &Arc<Self>) {
+        let reads_pods = self.change(|state| {
+            state.kubelet_restart = Some(state.timestamp());
             state.api_server.is_stuck = false;
+            state.api_server.pod.is_some()
         });
+        if reads_pods {
+            self.fail_client(Controller::KubeletStaticPod, KUBELET_REFUSES);
+        }
         self.shared.kubelets.notify_one();
     }
 
     async fn until_kubelet_acts(&self) {
-        while self.read(|state| state.api_server.held || state.api_server.is_stuck) {
+        let waits = |state: &State| {
+            state.api_server.held || state.api_server.is_stuck || state.kubelet_settings().is_none()
+        };
+        while self.read(waits) {
             sleep(POLL).await;
         }
     }
@@ -120,7 +170,9 @@ impl Node {
             });
         }
         self.change(|state| {
-            state.api_server.started = Some(timestamp());
+            let settings = state.api_server_settings();
+            state.api_server.has_probes = settings.is_some_and(|settings| settings.has_probes);
+            state.api_server.started = Some(state.timestamp());
             state.api_server.ready_from =
                 Some(Instant::now() + ready_after + state.api_server.delay);
         });
@@ -129,10 +181,10 @@ impl Node {
 
     fn use_images(&self, is_replaced: impl Fn(&str) -> bool) {
         self.change(|state| {
-            let pods = state.config.iter().flat_map(|it| &it.kubernetes.pods);
-            for (pod, image) in pods.filter(|it| is_replaced(it.0)) {
-                state.static_pods.retain(|it| it.0 != *pod);
-                state.static_pods.push((pod, image.clone()));
+            let pods = state.defined_pods().into_iter();
+            for (pod, image) in pods.filter(|(pod, _)| is_replaced(pod)) {
+                state.static_pods.retain(|(running, _)| *running != pod);
+                state.static_pods.push((pod, image));
             }
         });
     }

@@ -181,10 +181,11 @@ impl Node {
                 state.stage = Stage::Installing;
                 state.partial = None;
                 state.address = config.address.unwrap_or(state.address);
-                state.config = Some(config.clone());
+                state.set_config(config.clone());
                 state.save((installed && persist).then_some(config));
                 installed
             });
+            node.start_controllers();
             node.load_firewall();
             tokio::time::sleep(ms(node.shared.timings.stop)).await;
             if !installed {

@@ -4,10 +4,12 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use anyhow::Result;
+use prost_types::Timestamp;
 use tracing::warn;
 
+use super::controllers::Controller;
 use super::slots::Boot;
-use super::{Node, Sequence, Stage};
+use super::{Node, Sequence, Stage, State};
 use crate::etcd::Etcd;
 use crate::spec::{Role, StartMode, ms};
 
@@ -37,6 +39,8 @@ impl Node {
                     state.provision_volumes();
                     state.renew_boot()
                 })?;
+                self.change(State::assume_outputs);
+                self.start_controllers();
                 if self.read(|state| state.is_control_plane() && state.member.is_none()) {
                     self.etcd_not_running();
                     self.start_etcd_when_possible();
@@ -62,6 +66,7 @@ impl Node {
             state.runtime = false;
             state.node_ready = false;
             state.api_server.defined.0 = 0;
+            state.api_server.pod = None;
             state.api_server.started = None;
             state.api_server.is_stuck = false;
             state.api_server.ready_from = None;
@@ -70,6 +75,9 @@ impl Node {
             state.installing = false;
             state.bootstrap = None;
             state.kubelet_restart = None;
+            state.kubelet_configured = Timestamp::default();
+            state.kubelet_specified = Timestamp::default();
+            state.cri_restart = None;
             state.flaps_until = None;
             state.logs = super::logs::Logs::default();
             // The files of a failed recovery keep etcd from starting.
@@ -99,6 +107,7 @@ impl Node {
             warn!(node = self.machine.name, %error, "boot failed");
             return;
         }
+        self.start_controllers();
         let node = Arc::clone(self);
         self.spawn(async move {
             let delay = node.read(|state| state.boot_delay);
@@ -130,13 +139,17 @@ impl Node {
         if maintenance {
             return;
         }
-        if self.read(|state| state.config.as_ref().is_some_and(|config| !config.boots)) {
+        if !self.read(State::can_write_files) {
             // Meanwhile, the API accepts a better configuration.
             tokio::time::sleep(ms(self.shared.timings.boot_pause)).await;
             self.stop(Stage::Rebooting).await;
             return self.restart().await;
         }
         tokio::time::sleep(ms(self.shared.timings.runtime)).await;
+        // A real machine in a container has booted without that file.
+        while !self.machine.spec.container && !self.read(State::has_cri_config) {
+            tokio::time::sleep(POLL).await;
+        }
         let timings = &self.shared.timings;
         self.change(|state| {
             state.runtime = true;
@@ -145,6 +158,7 @@ impl Node {
             state.node_ready_from = state.kubelet_from + ms(timings.node);
         });
         if self.is_worker() {
+            self.refuse_clients(&[Controller::NodeApply]);
             if self.minor_version() < 14 && timings.kubelet > 0 {
                 tokio::time::sleep(ms(timings.kubelet)).await;
             }
@@ -288,11 +302,12 @@ impl Node {
     }
 
     fn etcd_is_running(self: &Arc<Self>) {
-        self.define_api_server();
         self.change(|state| {
+            state.api_server.configured = state.timestamp();
             state.etcd_running = true;
             state.unmet.clear();
         });
+        self.run_controllers();
     }
 
     /// Ends the process of the member.

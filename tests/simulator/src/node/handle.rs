@@ -245,7 +245,7 @@ impl NodeHandle {
         self.node.change(|state| state.dhcp_address = address);
     }
 
-    /// Sets the offset of the machine's clock in seconds. It applies to the validation and the creation of certificates.
+    /// Sets the offset of the machine's clock in seconds. It applies to certificates, and to the times of resources and of controllers.
     #[allow(clippy::unused_async, reason = "the same signature as similar methods")]
     pub async fn set_clock_offset(&self, seconds: i64) -> Result<()> {
         self.node.change(|state| state.clock_offset = seconds);
@@ -411,6 +411,21 @@ impl NodeHandle {
             .change(|state| state.logs.write(id, text.as_bytes()));
     }
 
+    /// Returns the names of the controllers that have failed with a configuration, and wait for their next start.
+    pub fn failing_controllers(&self) -> Vec<&'static str> {
+        self.node.read(super::State::failing_controllers)
+    }
+
+    /// Makes each later pause of a failed controller exactly this long, as after many failures. `None` restores the backoff.
+    pub fn set_controller_pause(&self, pause: Option<std::time::Duration>) {
+        self.node.change(|state| state.controller_pause = pause);
+    }
+
+    /// Returns the time of the last restart of the kubelet on this boot, on the machine's clock.
+    pub fn kubelet_restart(&self) -> Option<prost_types::Timestamp> {
+        self.node.read(|state| state.kubelet_restart)
+    }
+
     /// Returns the number of calls that follow one of its logs.
     pub fn log_followers(&self) -> usize {
         self.node.read(|state| state.logs.followers())
@@ -474,6 +489,7 @@ impl NodeHandle {
             state.member
         }) {
             self.node.with_etcd(|etcd| etcd.start(id, &hostname));
+            self.node.run_controllers();
         }
     }
 

@@ -4,17 +4,14 @@
 use std::sync::Arc;
 
 use super::boot::POLL;
+use super::controllers::log;
 use super::state::node_identity;
 use super::{Node, Sequence, Stage};
 use crate::config::Install;
 use crate::spec::ms;
 
-/// The log of the controllers after a failed installer.
-const FAILED_INSTALLER: &str = concat!(
-    r#"ERROR controller failed {"controller": "runtime.UnattendedInstallController", "#,
-    r#""error": "failed to run installer: task \"upgrade\" failed: exit code 7"}"#,
-    "\n"
-);
+/// The error of Talos's controller after a failed installer.
+const FAILED_INSTALLER: &str = r#"failed to run installer: task "upgrade" failed: exit code 7"#;
 
 /// What follows an installation.
 enum Next {
@@ -118,9 +115,9 @@ impl Node {
             if state.stage == Stage::Installing {
                 return Next::Fail;
             }
-            state
-                .logs
-                .write("controller-runtime", FAILED_INSTALLER.as_bytes());
+            let controller = "runtime.UnattendedInstallController";
+            let line = log::failed(state.clock(), controller, FAILED_INSTALLER);
+            state.logs.write(log::ID, line.as_bytes());
             Next::Boot
         })
     }

@@ -31,6 +31,11 @@ impl Logs {
         self.written.get(id).map_or(&[], Vec::as_slice)
     }
 
+    /// Returns whether the first lines of a log are overwritten.
+    pub fn is_full(&self, id: &str) -> bool {
+        self.read(id).len() == RING
+    }
+
     /// Returns the later writes to a log.
     pub fn follow(&mut self, id: &str) -> mpsc::Receiver<Vec<u8>> {
         let (sender, receiver) = mpsc::channel(BACKLOG);

@@ -5,6 +5,7 @@ mod activate;
 mod api_server;
 mod apply;
 mod boot;
+mod controllers;
 mod handle;
 mod images;
 mod install;
@@ -21,6 +22,7 @@ mod tls;
 mod vip;
 mod volumes;
 
+pub(crate) use controllers::log::ID as CONTROLLER_LOG;
 pub use handle::NodeHandle;
 pub use images::Image;
 pub use sequence::ResetPlan;

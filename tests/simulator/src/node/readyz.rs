@@ -25,7 +25,7 @@ impl Node {
         std::mem::replace(&mut *lock(&self.readyz), token.clone()).cancel();
         let address = self.read(|state| {
             state.api_server.ready_from?;
-            let settings = &state.config.as_ref()?.kubernetes;
+            let settings = state.api_server_settings()?;
             let bound = settings.bind_address;
             let listens = bound.is_unspecified() || bound == state.address;
             let is_served = listens && state.is_control_plane() && state.address.is_loopback();

@@ -5,11 +5,13 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
+use prost_types::Timestamp;
 use sha2::{Digest, Sha256};
 use time::{Duration, OffsetDateTime};
 
 use super::activate::Rollback;
 use super::api_server::ApiServer;
+use super::controllers::Controllers;
 use super::images::Images;
 use super::logs::Logs;
 use super::slots::Slots;
@@ -111,6 +113,8 @@ pub struct State {
     pub serving: bool,
     /// The active configuration, or none in maintenance mode.
     pub config: Option<MachineConfig>,
+    /// The version of the active configuration on this boot, and the time at which it was set.
+    pub config_set: (u64, Timestamp),
     /// Configuration on disk.
     pub persistent: Option<MachineConfig>,
     /// Whether the configuration on disk was saved during this boot. Only then does Talos show it.
@@ -171,8 +175,18 @@ pub struct State {
     pub upload: Option<Arc<Upload>>,
     /// The last event of the service etcd if a recovery has failed.
     pub etcd_failure: Option<&'static str>,
-    /// The time of the last ServiceRestart of the kubelet on this boot.
-    pub kubelet_restart: Option<prost_types::Timestamp>,
+    /// The time of the last restart of the kubelet on this boot.
+    pub kubelet_restart: Option<Timestamp>,
+    /// The time of the last change of its settings on this boot.
+    pub kubelet_configured: Timestamp,
+    /// The time at which Talos has last made something else of these settings.
+    pub kubelet_specified: Timestamp,
+    /// The time of the last restart of the service `cri` on this boot.
+    pub cri_restart: Option<Timestamp>,
+    /// The controllers of this boot.
+    pub controllers: Controllers,
+    /// The pause that a test has set for each failed controller.
+    pub controller_pause: Option<std::time::Duration>,
     /// The logs of this boot.
     pub logs: Logs,
     /// Whether EPHEMERAL has no space left, so that the kubelet fails.
@@ -246,6 +260,7 @@ impl State {
             on: false,
             serving: false,
             config: None,
+            config_set: Default::default(),
             persistent: None,
             saved: false,
             rollback: None,
@@ -280,6 +295,11 @@ impl State {
             upload: None,
             etcd_failure: None,
             kubelet_restart: None,
+            kubelet_configured: Timestamp::default(),
+            kubelet_specified: Timestamp::default(),
+            cri_restart: None,
+            controllers: Controllers::default(),
+            controller_pause: None,
             logs: Logs::default(),
             disk_full: false,
             lacks_name_server: false,
@@ -319,6 +339,20 @@ impl State {
         OffsetDateTime::now_utc() + Duration::seconds(self.clock_offset)
     }
 
+    /// Returns the same time for a log.
+    pub fn clock(&self) -> jiff::Timestamp {
+        crate::clock::now() + jiff::SignedDuration::from_secs(self.clock_offset)
+    }
+
+    /// Returns the same time for a resource.
+    pub fn timestamp(&self) -> Timestamp {
+        let now = self.clock();
+        Timestamp {
+            seconds: now.as_second(),
+            nanos: now.subsec_nanosecond(),
+        }
+    }
+
     /// Returns the current hostname.
     pub fn hostname(&self, machine: &Machine) -> String {
         let configured = self
@@ -339,12 +373,6 @@ impl State {
             .is_some_and(|config| config.role == Role::ControlPlane)
     }
 
-    /// Returns whether this is a control plane whose API server exits at its start.
-    pub fn api_server_exits(&self) -> bool {
-        let mut config = self.config.iter();
-        self.is_control_plane() && config.any(|config| config.kubernetes.api_server_exits)
-    }
-
     /// Returns whether health checks fail because of load.
     pub fn flaps(&self) -> bool {
         self.flaps_until.is_some_and(|end| Instant::now() < end)
@@ -352,11 +380,19 @@ impl State {
 
     /// Returns whether the process of the kubelet has started.
     pub fn runs_kubelet(&self) -> bool {
-        let exits = self
-            .config
-            .iter()
-            .any(|config| !config.kubernetes.kubelet_flags["no-such-flag"].is_null());
-        self.runtime && self.kubelet_from <= Instant::now() && !exits
+        let settings = self.kubelet_settings();
+        let starts =
+            settings.is_some_and(|kubelet| kubelet.kubelet_flags["no-such-flag"].is_null());
+        self.runtime && self.kubelet_from <= Instant::now() && starts
+    }
+
+    /// Returns the time of the last restart of a service on this boot.
+    pub fn restart_of(&self, service: &str) -> Option<Timestamp> {
+        match service {
+            "kubelet" => self.kubelet_restart,
+            "cri" => self.cri_restart,
+            _ => None,
+        }
     }
 
     /// Returns the ID of its cluster, which is empty in maintenance mode.
@@ -370,6 +406,12 @@ impl State {
     /// Returns the active configuration as it was submitted.
     pub fn config_text(&self) -> Option<Arc<str>> {
         self.config.as_ref().map(|config| Arc::clone(&config.text))
+    }
+
+    /// Replaces the active configuration, and returns the previous one. Talos updates the resource even if the content is the same.
+    pub(super) fn set_config(&mut self, config: MachineConfig) -> Option<MachineConfig> {
+        self.config_set = (self.config_set.0 + 1, self.timestamp());
+        self.config.replace(config)
     }
 
     /// Writes the configuration on disk.
@@ -443,6 +485,8 @@ impl State {
     pub(super) fn renew_boot(&mut self) -> Result<()> {
         self.boot_id = uuid();
         self.boot_time = crate::clock::now().as_second() + self.clock_offset;
+        self.controllers = Controllers::new(self.clock());
+        self.config_set = (u64::from(self.config.is_some()), self.timestamp());
         self.partial = None;
         self.console.clear();
         self.maintenance_ca = Some(Authority::new(Algorithm::Ed25519, None)?);

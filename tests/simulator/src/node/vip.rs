@@ -62,7 +62,7 @@ impl Vip {
     fn ready_holder(&self, shared: &Shared) -> Option<Arc<Node>> {
         self.elect(shared).filter(|node| {
             node.read(|state| {
-                let settings = state.config.as_ref().map(|it| &it.kubernetes);
+                let settings = state.api_server_settings();
                 let listens = settings.is_some_and(|it| {
                     it.bind_address.is_unspecified() && it.api_server_port == self.address.port()
                 });

@@ -24,10 +24,10 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
 }
 
 fn configs(node: &Node) -> Vec<Draft> {
-    let (mut active, persistent) = node.read(|state| {
+    let (mut active, set, persistent) = node.read(|state| {
         let persistent = state.persistent.as_ref().filter(|_| state.saved);
         let persistent = persistent.map(|config| Arc::clone(&config.text));
-        (state.config_text(), persistent)
+        (state.config_text(), state.config_set, persistent)
     });
     if active.is_some() && node.ledger.unreadable_config() {
         active = Some("{".into());
@@ -59,7 +59,10 @@ fn configs(node: &Node) -> Vec<Draft> {
             .push(("talos.dev/yaml-spec", "1".to_owned()));
         draft
     };
-    let active = active.map(|text| draft("v1alpha1", &text));
+    let active = active.map(|text| Draft {
+        changed: Some(set),
+        ..draft("v1alpha1", &text)
+    });
     active
         .into_iter()
         .chain(persistent.map(|text| draft("persistent", &text)))

@@ -21,7 +21,7 @@ use prost::Message;
 use prost_types::Timestamp;
 
 use crate::lock;
-use crate::node::Node;
+use crate::node::{Node, State};
 use crate::proto::cosi as pb;
 
 /// A resource without a version.
@@ -114,7 +114,7 @@ pub fn list(node: &Node, namespace: &str, kind: &str) -> Vec<pb::Resource> {
 }
 
 fn publish(node: &Node, draft: Draft) -> pb::Resource {
-    let now = timestamp();
+    let now = node.read(State::timestamp);
     let mut versions = lock(&node.versions);
     let shown = versions
         .0
@@ -133,6 +133,12 @@ fn publish(node: &Node, draft: Draft) -> pb::Resource {
         shown.yaml.clone_from(&draft.yaml);
     }
     let (version, updated) = draft.changed.unwrap_or((shown.version, shown.updated));
+    let is_older = (updated.seconds, updated.nanos) < (shown.created.seconds, shown.created.nanos);
+    let created = if version == 1 || is_older {
+        updated
+    } else {
+        shown.created
+    };
     let texts = |pairs: Vec<(&str, String)>| {
         pairs
             .into_iter()
@@ -147,7 +153,7 @@ fn publish(node: &Node, draft: Draft) -> pb::Resource {
             version: version.to_string(),
             owner: draft.owner.to_owned(),
             phase: "running".to_owned(),
-            created: Some(if version == 1 { updated } else { shown.created }),
+            created: Some(created),
             updated: Some(updated),
             finalizers: Vec::new(),
             labels: texts(draft.labels),

@@ -7,6 +7,14 @@ use super::Draft;
 use crate::lock;
 use crate::node::Node;
 
+const PROBES: &str = "spec:
+    containers:
+        - name: kube-apiserver
+          livenessProbe: {httpGet: {path: /livez}}
+          readinessProbe: {httpGet: {path: /readyz}}
+          startupProbe: {httpGet: {path: /livez}}
+";
+
 pub fn drafts(node: &Node) -> Vec<Draft> {
     let pod = node.read(|state| {
         let is_defined = state.etcd_running && state.api_server.defined.0 > 0;
@@ -21,13 +29,19 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
     let Some((server, name, pods)) = pod else {
         return Vec::new();
     };
+    let has_probes = node.read(|state| {
+        state
+            .api_server_settings()
+            .is_some_and(|pod| pod.has_probes)
+    });
+    let probes = if has_probes { PROBES } else { "" };
     let mut definition = Draft::new(
         "k8s",
         "StaticPods.kubernetes.talos.dev",
         "kube-apiserver",
         "k8s.ControlPlaneStaticPodController",
         &(),
-        "apiVersion: v1\nkind: Pod\n".to_owned(),
+        format!("apiVersion: v1\nkind: Pod\n{probes}"),
     );
     definition.changed = Some(server.defined);
     // After a boot, there is no status until the kubelet has started the Pods.
@@ -36,8 +50,9 @@ pub fn drafts(node: &Node) -> Vec<Draft> {
     };
     started.nanos = 0;
     let statuses = pods.into_iter().map(|(pod, image)| {
+        let ready = pod != "kube-apiserver" || !server.fails_probes();
         let status = format!(
-            "containerStatuses:\n    - image: {image}\n      name: {pod}\n      ready: true\n      state:\n        running:\n            \
+            "containerStatuses:\n    - image: {image}\n      name: {pod}\n      ready: {ready}\n      state:\n        running:\n            \
              startedAt: \"{started}\"\nphase: Running\n"
         );
         Draft::new(
@@ -71,22 +86,25 @@ pub fn settings(node: &Node) -> Vec<Draft> {
 
 /// The resources from which Talos starts the kubelet. Only their time is imitated.
 pub fn kubelet(node: &Node) -> Vec<Draft> {
-    let time = node.read(|state| state.kubelet_restart.unwrap_or_default());
-    let kinds = [
-        (
-            "KubeletConfigs.kubernetes.talos.dev",
-            "k8s.KubeletConfigController",
-        ),
-        (
-            "KubeletSpecs.kubernetes.talos.dev",
-            "k8s.KubeletSpecController",
-        ),
-    ];
-    let draft = |(kind, owner)| Draft {
+    let draft = |kind, owner, time| Draft {
         changed: Some((1, time)),
         ..Draft::new("k8s", kind, "kubelet", owner, &(), String::new())
     };
-    kinds.map(draft).into()
+    node.read(|state| {
+        let mut drafts = vec![draft(
+            "KubeletConfigs.kubernetes.talos.dev",
+            "k8s.KubeletConfigController",
+            state.kubelet_configured,
+        )];
+        if state.kubelet_settings().is_some() {
+            drafts.push(draft(
+                "KubeletSpecs.kubernetes.talos.dev",
+                "k8s.KubeletSpecController",
+                state.kubelet_specified,
+            ));
+        }
+        drafts
+    })
 }
 
 #[derive(prost::Message)]

@@ -53,8 +53,7 @@ pub fn drafts(node: &Node, kind: &str) -> Vec<Draft> {
             .map(|service| Draft {
                 // Talos creates the resource anew at each start of a service.
                 changed: node
-                    .read(|state| state.kubelet_restart)
-                    .filter(|_| service.id == "kubelet")
+                    .read(|state| state.restart_of(service.id))
                     .map(|time| (1, time)),
                 ..service.draft()
             })
@@ -78,7 +77,12 @@ fn machine_status(node: &Node) -> Draft {
     if stage == Stage::Running && !node.read(State::runs_kubelet) {
         unmet.push(("services".to_owned(), "kubelet not running".to_owned()));
     }
-    if node.read(|state| state.stage == Stage::Running && state.api_server_exits()) {
+    if stage == Stage::Running && node.read(|state| state.api_server.fails_probes()) {
+        let name = node.read(|state| state.hostname(&node.machine));
+        let why = format!("kube-system/kube-apiserver-{name} not ready");
+        unmet.push(("staticPods".to_owned(), why));
+    }
+    if stage == Stage::Running && (node.read(State::api_server_exits) || lacks_api_servers(node)) {
         let name = node.read(|state| state.hostname(&node.machine));
         let why = format!("node {name:?} status is not available yet");
         unmet.push(("nodeReady".to_owned(), why));
@@ -122,6 +126,17 @@ fn machine_status(node: &Node) -> Draft {
         &spec,
         yaml,
     )
+}
+
+/// Returns whether Talos has defined no API server for this control plane, and none runs elsewhere in its cluster.
+fn lacks_api_servers(node: &Node) -> bool {
+    if !node.read(|state| state.etcd_running && state.api_server.pod.is_none()) {
+        return false;
+    }
+    let cluster = node.read(State::cluster_id);
+    let serves =
+        |state: &State| state.api_server.ready_from.is_some() && state.cluster_id() == cluster;
+    !node.shared.nodes().iter().any(|other| other.read(serves))
 }
 
 fn boot_id(node: &Node) -> Draft {
@@ -358,7 +373,8 @@ pub fn services(node: &Node) -> Vec<Service> {
             ..Service::waiting("ext-qemu-guest-agent")
         });
     }
-    if configured {
+    // Talos loads this service when it has the settings for it.
+    if configured && node.read(|state| state.kubelet_settings().is_some()) {
         services.push(if runtime && node.read(|state| state.disk_full) {
             Service {
                 message: "Health check failed: connection refused",
