@@ -1,6 +1,7 @@
 //! The integration tests of this crate. They are one program, which is linked once.
 
 mod configuration;
+mod controllers;
 mod engine;
 mod network;
 mod power;
