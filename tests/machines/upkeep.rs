@@ -30,6 +30,8 @@ mod secret;
 mod unchanged;
 #[path = "upkeep_undone.rs"]
 mod undone;
+#[path = "upkeep_unusable.rs"]
+mod unusable;
 
 use super::{NewCluster, ground};
 use anyhow::{Context as _, Result, bail, ensure};

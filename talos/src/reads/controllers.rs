@@ -95,3 +95,64 @@ fn event<'a>(line: &str, names: &[&'a str]) -> Option<ControllerEvent<'a>> {
         is_failure,
     })
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Lines of Talos v1.14.0-rc.1. Those of v1.13.9 have the same form. Each `'` stands for `"`.
+    const RECORDED: &str = "\
+        2027-01-01T09:39:32.973Z \x1b[31mERROR\x1b[0m controller failed {'component': 'controller-runtime', 'controller': 'k8s.KubeletSpecController', \
+        'error': 'error creating kubelet configuration: error unmarshalling extra kubelet configuration: strict decoding error: unknown field \\'maxPod\\''}\n\
+        2027-01-01T09:39:32.973Z \x1b[35mDEBUG\x1b[0m restarting controller in 324.138521ms {'component': 'controller-runtime', 'controller': 'k8s.KubeletSpecController'}\n\
+        2027-01-01T09:39:33.298Z \x1b[35mDEBUG\x1b[0m controller starting {'component': 'controller-runtime', 'controller': 'k8s.KubeletSpecController'}\n\
+        2027-01-01T09:43:47.772Z \x1b[31mERROR\x1b[0m controller failed {'component': 'controller-runtime', 'controller': 'k8s.RenderConfigsStaticPodController', \
+        'error': 'error generating configuration \\'auditpolicy.yaml\\' for \\'kube-apiserver\\': error unmarshaling audit policy configuration: strict \
+        decoding error: unknown field \\'rules[0].verb\\''}\n\
+        2027-01-01T09:55:58.978Z \x1b[35mDEBUG\x1b[0m image cache status {'component': 'controller-runtime', 'controller': 'cri.ImageCacheConfigController', \
+        'status': 'disabled', 'copy_status': 'skipped'}\n\
+        2027-01-01T10:04:26.220Z \x1b[35mDEBUG\x1b[0m controller starting {'component': 'controller-runtime', 'controller': 'k8s.KubeletStaticPodController'}\n";
+    const KUBELET: &str = "k8s.KubeletSpecController";
+    const AUDIT: &str = "k8s.RenderConfigsStaticPodController";
+
+    fn parse(log: &str, chunk_size: usize) -> Vec<(String, &'static str, bool)> {
+        let mut parser = Parser::default();
+        for chunk in log.as_bytes().chunks(chunk_size) {
+            parser.read(chunk, &[KUBELET, AUDIT]);
+        }
+        let events = parser.events.into_iter();
+        events
+            .map(|event| (event.at.to_string(), event.controller, event.is_failure))
+            .collect()
+    }
+
+    #[test]
+    fn a_real_log_gives_the_same_events_in_chunks_of_any_size() {
+        let wanted = [
+            ("2027-01-01T09:39:32.973Z", KUBELET, true),
+            ("2027-01-01T09:39:33.298Z", KUBELET, false),
+            ("2027-01-01T09:43:47.772Z", AUDIT, true),
+        ]
+        .map(|(time, name, is_failure)| (time.to_owned(), name, is_failure));
+        let log = RECORDED.replace('\'', "\"");
+        for chunk_size in [1, 7, 300, log.len()] {
+            assert_eq!(parse(&log, chunk_size), wanted, "{chunk_size}");
+        }
+    }
+
+    #[test]
+    fn text_that_a_line_quotes_is_no_event() {
+        let quoted = format!(r#"controller failed {{"controller": "{KUBELET}"}}"#);
+        let time = "2027-01-01T09:39:32.973Z";
+        for line in [
+            format!(
+                r#"{time} ERROR controller failed {{"controller": "other", "error": "{quoted}"}}"#
+            ),
+            format!("{time} INFO a manifest has {quoted}"),
+            format!("yesterday ERROR {quoted}"),
+            format!("{}{time} ERROR {quoted}", "x".repeat(LINE_MAX)),
+        ] {
+            assert_eq!(parse(&format!("{line}\n"), 64), [], "{line}");
+        }
+    }
+}

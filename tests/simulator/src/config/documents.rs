@@ -8,7 +8,9 @@ use serde_json::Value;
 use super::inputs::Inputs;
 use super::install::Install;
 use super::kubernetes::Kubernetes;
-use super::network::{Firewall, address_without_permanent_mac, static_address, virtual_addresses};
+use super::network::{
+    Firewall, LinkNames, address_without_permanent_mac, static_address, virtual_addresses,
+};
 use super::registration::Registration;
 use super::values::can_write;
 use super::volumes::UserVolume;
@@ -40,6 +42,8 @@ pub struct MachineConfig {
     pub address_without_permanent_mac: Option<IpAddr>,
     /// The virtual addresses that it may hold.
     pub virtual_addresses: Vec<IpAddr>,
+    /// The alias and the links that it creates.
+    pub link_names: LinkNames,
     /// The ingress firewall.
     pub firewall: Firewall,
     /// Whether a boot can write `machine.files`.
@@ -111,6 +115,7 @@ impl MachineConfig {
             address: static_address(main, documents),
             address_without_permanent_mac: address_without_permanent_mac(main, documents),
             virtual_addresses: virtual_addresses(main, documents),
+            link_names: LinkNames::read(main, documents),
             firewall: Firewall::read(documents),
             volumes: documents.iter().filter_map(UserVolume::read).collect(),
             boots: can_write(&machine["files"]),

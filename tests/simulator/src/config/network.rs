@@ -37,6 +37,40 @@ pub(super) fn address_without_permanent_mac(main: &Value, documents: &[Value]) -
     static_address(main, documents).filter(|_| !is_missing)
 }
 
+/// The names that a configuration adds to those of the network cards.
+#[derive(Clone, Default)]
+pub struct LinkNames {
+    /// The alias of `eth0`. The first selector is assumed to match it.
+    pub alias: Option<String>,
+    /// The links that it creates, each with its kind.
+    pub created: Vec<(String, &'static str)>,
+}
+
+impl LinkNames {
+    pub(super) fn read(main: &Value, documents: &[Value]) -> Self {
+        let mut created = Vec::new();
+        for (document, kind) in [
+            ("BondConfig", "bond"),
+            ("BridgeConfig", "bridge"),
+            ("DummyLinkConfig", "dummy"),
+            ("VLANConfig", "vlan"),
+            ("WireguardConfig", "wireguard"),
+        ] {
+            let older = list(&main["machine"]["network"]["interfaces"])
+                .filter(|link| link[kind].is_object() || link[kind] == true)
+                .map(|link| &link["interface"]);
+            let newer = of_kind(documents, document).map(|link| &link["name"]);
+            let names = older.chain(newer).filter_map(Value::as_str);
+            created.extend(names.map(|name| (name.to_owned(), kind)));
+        }
+        let mut aliases = of_kind(documents, "LinkAliasConfig");
+        Self {
+            alias: aliases.find_map(|alias| Some(alias["name"].as_str()?.to_owned())),
+            created,
+        }
+    }
+}
+
 /// Returns the virtual addresses of all links.
 pub(super) fn virtual_addresses(main: &Value, documents: &[Value]) -> Vec<IpAddr> {
     list(&main["machine"]["network"]["interfaces"])

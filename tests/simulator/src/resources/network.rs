@@ -88,6 +88,8 @@ fn links(node: &Node) -> Vec<Draft> {
     let owner = "network.LinkStatusController";
     let container = node.machine.spec.container;
     let has_permanent = !container && node.machine.spec.permanent_macs;
+    let names = node.read(|state| Some(state.config.as_ref()?.link_names.clone()));
+    let names = names.unwrap_or_default();
     let mut drafts = vec![loopback(kind, owner)];
     for (index, mac) in macs(node, kind).iter().enumerate() {
         let number = u32::try_from(index).unwrap_or_default() + 2;
@@ -122,6 +124,11 @@ fn links(node: &Node) -> Vec<Draft> {
             } else {
                 Vec::new()
             },
+            alias: names
+                .alias
+                .clone()
+                .filter(|_| index == 0)
+                .unwrap_or_default(),
             ..specs::LinkStatus::default()
         };
         let permanent = if has_permanent {
@@ -140,6 +147,9 @@ fn links(node: &Node) -> Vec<Draft> {
                 link_kind
             },
         );
+        if !spec.alias.is_empty() {
+            let _ok = writeln!(yaml, "alias: {}", spec.alias);
+        }
         if !container {
             // Writing into a String cannot fail.
             let _ok = writeln!(yaml, "busPath: {}", spec.bus_path);
@@ -156,6 +166,16 @@ fn links(node: &Node) -> Vec<Draft> {
             &spec,
             yaml,
         ));
+    }
+    for (index, (name, link_kind)) in (100..).zip(&names.created) {
+        let spec = specs::LinkStatus {
+            index,
+            r#type: 1,
+            kind: (*link_kind).to_owned(),
+            ..specs::LinkStatus::default()
+        };
+        let yaml = format!("index: {index}\ntype: ether\nkind: {link_kind}\n");
+        drafts.push(Draft::new("network", kind, name, owner, &spec, yaml));
     }
     drafts
 }

@@ -1,0 +1,192 @@
+//! Tests settings that Talos accepts and cannot use [ask-talos-about-use], and a patch beside an operation [one-control-plane-at-a-time].
+
+use super::reasons::wait_for_readings;
+use super::{has, set_spec, sysctl};
+use crate::machines::{NewCluster, ground};
+use anyhow::{Context as _, Result, ensure};
+use ichor_crds::conditions::{CHANGE_FAILED, CONTROLLER_WARNING, LINK_MISSING};
+use ichor_ground::controller::NAMESPACE;
+use ichor_ground::{World, ensure_eq, eventually};
+use ichor_simulator::{Action, Fault, NodeHandle};
+use serde_json::json;
+
+const KUBELET: &str = "k8s.KubeletSpecController";
+
+fn max_pods(value: &str) -> String {
+    format!("{{apiVersion: v1alpha1, kind: KubeletConfig, config: {{maxPods: {value}}}}}")
+}
+
+impl NewCluster {
+    /// Stores the only patch of the cluster in a Secret.
+    async fn secret_patch(&self, text: &str) -> Result<()> {
+        let metadata = json!({"name": self.name, "namespace": NAMESPACE});
+        let secret = json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata, "stringData": {"patch": text}});
+        let patch = json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": metadata,
+            "spec": {"clusterRef": {"name": self.name}, "secretRef": {"name": self.name}},
+        });
+        let kubectl = ground().await?.plane.kubectl();
+        kubectl.apply(&secret.to_string()).await?;
+        kubectl.apply(&patch.to_string()).await.map(drop)
+    }
+
+    /// Creates an operation with the name of the cluster.
+    async fn request_reboot(&self, node: &NodeHandle) -> Result<()> {
+        let reboot = json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": self.name, "namespace": NAMESPACE},
+            "spec": {"clusterRef": {"name": self.name}, "kind": "reboot", "node": {"name": node.hostname(), "noDrain": true}},
+        });
+        let kubectl = ground().await?.plane.kubectl();
+        kubectl.apply(&reboot.to_string()).await.map(drop)
+    }
+
+    async fn operation_says(&self, text: &str) -> Result<()> {
+        let kubectl = ground().await?.plane.kubectl();
+        let get = [
+            "get",
+            "talosoperation",
+            self.name,
+            "-n",
+            NAMESPACE,
+            "-o=jsonpath={.status}",
+        ];
+        eventually(text, async || {
+            let status = kubectl.run(&get).await?;
+            ensure!(status.contains(text), "{status}");
+            Ok(Some(()))
+        })
+        .await
+    }
+
+    async fn message_of(&self, node: &NodeHandle, kind: &str) -> Result<Option<String>> {
+        let status = self.stored(node).await?.status.unwrap_or_default();
+        let mut all = status.conditions.into_iter();
+        Ok(all.find(|one| one.type_ == kind).map(|one| one.message))
+    }
+
+    async fn gets_condition(&self, node: &NodeHandle, kind: &str) -> Result<String> {
+        eventually(kind, async || self.message_of(node, kind).await).await
+    }
+
+    async fn loses_condition(&self, node: &NodeHandle, kind: &str) -> Result<()> {
+        eventually("the condition to go", async || {
+            let message = self.message_of(node, kind).await?;
+            ensure!(message.is_none(), "{kind}: {message:?}");
+            Ok(Some(()))
+        })
+        .await
+    }
+}
+
+#[tokio::test]
+async fn a_setting_that_talos_cannot_use_stays_on_one_machine_and_is_not_quoted() -> Result<()> {
+    let hosts = ["unusable-cp", "unusable-worker"];
+    let cluster = NewCluster::joined_with("unusable", &hosts).await?;
+    let other = cluster.fleet.node(hosts[0])?;
+    let first = cluster.fleet.node(hosts[1])?;
+    first.set_clock_offset(-120).await?;
+    cluster.settled().await?;
+    wait_for_readings(&[&first, &other], 2).await?;
+    ensure_eq!(cluster.calls("Logs"), [0, 0]);
+
+    for marker in ["hunter7", "hunter8"] {
+        cluster.secret_patch(&max_pods(marker)).await?;
+        eventually(marker, async || Ok(has(&first, marker)?.then_some(()))).await?;
+        cluster.gets_condition(&first, CHANGE_FAILED).await?;
+        let failed = "has failed on machine unusable-worker";
+        cluster.wait_for_message(&other, failed).await?;
+        wait_for_readings(&[&first, &other], 2).await?;
+        ensure!(!has(&other, "hunter")?, "{marker} has spread");
+    }
+    let command = "ichor machine logs unusable-worker controller-runtime";
+    for text in ["patch unusable", KUBELET, command] {
+        cluster.wait_for_message(&first, text).await?;
+    }
+    let World {
+        plane, controller, ..
+    } = ground().await?;
+    let get = [
+        "get",
+        "talosclusters,talosmachines,talosconfigpatches,events",
+        "-n",
+        NAMESPACE,
+        "-o=json",
+    ];
+    let said = plane.kubectl().run(&get).await? + &controller.log();
+    ensure!(!said.contains("hunter"), "a value of the Secret is shown");
+
+    cluster.secret_patch(&max_pods("217")).await?;
+    cluster.all_have("maxPods: 217").await?;
+    cluster.settled().await?;
+    cluster.loses_condition(&first, CHANGE_FAILED).await
+}
+
+#[tokio::test]
+async fn a_reboot_into_a_failing_controller_waits_for_a_person() -> Result<()> {
+    let cluster = NewCluster::joined_with("byhand", &["byhand-cp", "byhand-worker"]).await?;
+    let node = cluster.fleet.node("byhand-worker")?;
+    cluster.patch_role("worker", &max_pods("217")).await?;
+    eventually("the patch", async || {
+        Ok(has(&node, "maxPods: 217")?.then_some(()))
+    })
+    .await?;
+    cluster.settled().await?;
+    cluster.set(&json!({"driftPolicy": "warnOnly"})).await?;
+    let config = node.config().context("a configuration")?;
+    node.edit_config(&config.replace("maxPods: 217", "maxPod: 217"))?;
+
+    let boot = node.boot_id();
+    cluster.request_reboot(&node).await?;
+    cluster.operation_says(KUBELET).await?;
+    ensure_eq!(node.boot_id(), boot);
+    let accept = json!({"accept": [{"setting": "failingController", "value": "byhand-worker"}]});
+    let kubectl = ground().await?.plane.kubectl();
+    set_spec(&kubectl, "talosoperation", cluster.name, &accept).await?;
+    eventually("the reboot", async || {
+        Ok((node.boot_id() != boot).then_some(()))
+    })
+    .await
+}
+
+#[tokio::test]
+async fn a_sysctl_and_a_link_that_do_not_exist_are_warnings() -> Result<()> {
+    let cluster = NewCluster::joined_with("warned", &["warned-cp", "warned-worker"]).await?;
+    let node = cluster.fleet.node("warned-worker")?;
+    cluster.settled().await?;
+    let link = "{apiVersion: v1alpha1, kind: LinkConfig, name: eth7, addresses: [{address: 198.51.100.7/24}]}";
+    cluster.patch(&sysctl("no.such")).await?;
+    cluster.all_have("no.such").await?;
+    let warning = cluster.gets_condition(&node, CONTROLLER_WARNING).await?;
+    ensure!(warning.contains("a sysctl"), "{warning}");
+
+    let dhcp = "{apiVersion: v1alpha1, kind: DHCPv4Config, name: eth0}";
+    cluster
+        .patch_role("worker", &format!("{link}\n---\n{dhcp}"))
+        .await?;
+    let warning = cluster.gets_condition(&node, LINK_MISSING).await?;
+    ensure!(warning.ends_with("links: eth0"), "{warning}");
+    cluster.loses_condition(&node, CONTROLLER_WARNING).await?;
+    cluster.patch_role("worker", dhcp).await?;
+    cluster.loses_condition(&node, LINK_MISSING).await
+}
+
+#[tokio::test]
+async fn a_patch_waits_while_an_operation_has_another_control_plane() -> Result<()> {
+    let hosts = ["beside-cp-1", "beside-cp-2", "beside-cp-3"];
+    let cluster = NewCluster::joined_with("beside", &hosts).await?;
+    let rebooted = cluster.fleet.node(hosts[0])?;
+    cluster.settled().await?;
+    // The machine stays healthy, so only the operation shows what is about to happen.
+    rebooted.fault(Fault::on("Reboot", Action::Hold));
+    cluster.request_reboot(&rebooted).await?;
+    cluster.operation_says("recordedAt").await?;
+    cluster.patch(&sysctl("vm.beside")).await?;
+    for host in &hosts[1..] {
+        let other = cluster.fleet.node(host)?;
+        let waits = "operation beside has another control plane in progress";
+        cluster.wait_for_message(&other, waits).await?;
+        ensure!(!has(&other, "vm.beside")?, "{host} is changed");
+    }
+    rebooted.clear_faults();
+    cluster.all_have("vm.beside").await
+}
