@@ -67,9 +67,9 @@ test-rights: ## After both tiers: check that the controller has exactly the perm
 	@ICHOR_AUDIT_DIRS=$(AUDIT)/test:$(AUDIT)/test-more $(INTEGRATION) --quiet audit:: -- --ignored
 
 .PHONY: test-all
-test-all: ## Run both tiers, the audit of the permissions and the linters, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
+test-all: ## Run both tiers, the audit of the permissions and `make check`, then the acceptance suite, the test of the release, the attacks, the soak test and every crash point
 	@scripts/tools linux cargo go cc npm chromium curl zstd shellcheck readelf skopeo
-	@scripts/steps -- test test-more test-rights lint acceptance-simulated test-dist limits soak crash
+	@scripts/steps -- test test-more test-rights check acceptance-simulated test-dist limits soak crash
 
 .PHONY: lint clippy
 lint: ## Check the format and the lints of Rust, Go, TypeScript and shell code, and of the API; warnings are errors

@@ -13,7 +13,7 @@ jobs:
       matrix:
         kubernetes: ${{ fromJSON(github.event_name == 'pull_request' && '["v1.37.2"]' || '["v1.35.4", "v1.36.3", "v1.37.2"]') }}
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: 240
     env:
       CARGO_INCREMENTAL: "0"
       CONFORMANCE_KUBECONFIG: ${{ github.workspace }}/kind.kubeconfig
@@ -46,7 +46,7 @@ jobs:
   dockerfile:
     if: github.event_name == 'schedule'
     runs-on: ubuntu-24.04
-    timeout-minutes: 60
+    timeout-minutes: 120
     steps:
     - uses: actions/checkout@v4
     - run: docker build -t ichor .

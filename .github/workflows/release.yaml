@@ -1,5 +1,5 @@
 # Publishes a tag such as v0.7.0: the files as a GitHub release, and the image and the chart in the repository's registry.
-# A run that is started by hand is a rehearsal: it publishes nothing, and keeps the files as an artifact.
+# A run that is started by hand is a rehearsal: it does everything but the last step, and keeps the files as an artifact.
 name: release
 on:
   push: {tags: ["v*"]}
@@ -17,7 +17,8 @@ jobs:
         - {platform: darwin-amd64, runner: macos-15-intel, target: x86_64-apple-darwin}
         - {platform: darwin-arm64, runner: macos-15, target: aarch64-apple-darwin}
     runs-on: ${{ matrix.runner }}
-    timeout-minutes: 60
+    # The build takes about an hour of CPU time, and the Intel Macs are slow.
+    timeout-minutes: 240
     steps:
     - uses: actions/checkout@v4
       with: {persist-credentials: false}
@@ -37,6 +38,7 @@ jobs:
         npm --prefix web run build
         ICHOR_RELEASE_IMAGE=$(IMAGE="ghcr.io/$(tr '[:upper:]' '[:lower:]' <<<"$GITHUB_REPOSITORY")" scripts/image-name)
         export ICHOR_RELEASE_IMAGE
+        rustup toolchain install
         rustup target add "$TARGET"
         cargo build --locked --release -p ichor --target "$TARGET"
         "target/$TARGET/release/ichor" config validate manifests/examples
@@ -48,8 +50,12 @@ jobs:
   publish:
     needs: [test, build]
     runs-on: ubuntu-24.04
-    timeout-minutes: 30
+    # It compiles kubectl, Helm and cargo-about.
+    timeout-minutes: 120
     permissions: {contents: write, packages: write, id-token: write, attestations: write}
+    env:
+      # GitHub stores attestations of private repositories only for enterprises.
+      ATTESTED: ${{ !github.event.repository.private }}
     steps:
     - uses: actions/checkout@v4
       with: {persist-credentials: false}
@@ -71,6 +77,7 @@ jobs:
     - name: Pack the release
       run: |
         chmod +x programs/*/ichor
+        rustup toolchain install
         scripts/go-build kubectl helm
         make page
         scripts/release-notes | tee notes.md >>"$GITHUB_STEP_SUMMARY"
@@ -80,7 +87,7 @@ jobs:
     - uses: actions/upload-artifact@v4
       with: {name: release, path: target/dist}
     - uses: actions/attest-build-provenance@v3
-      if: github.event_name == 'push'
+      if: env.ATTESTED == 'true'
       with: {subject-checksums: target/dist/SHA256SUMS}
     - name: Publish it
       if: github.event_name == 'push'

@@ -15,7 +15,8 @@ jobs:
       matrix:
         target: [demo, test test-more test-rights, check, test-dist]
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    # test-dist compiles the program three times, twice with optimisation.
+    timeout-minutes: 240
     env:
       CARGO_INCREMENTAL: "0" # each clone is built only once
       DEMO_ONCE: "1"

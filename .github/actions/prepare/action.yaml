@@ -1,5 +1,5 @@
 name: Prepare the runner
-description: Makes room for the build, and installs Go.
+description: Makes room for the build, and installs Rust and Go.
 inputs:
   cache:
     description: Whether Go's modules and compiled packages are kept between runs.
@@ -10,6 +10,8 @@ runs:
   # The build needs 15 GB, and GitHub promises 14.
   - if: runner.environment == 'github-hosted'
     run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet /usr/local/.ghcup
+    shell: bash
+  - run: rustup toolchain install
     shell: bash
   - uses: actions/setup-go@v5
     with:
