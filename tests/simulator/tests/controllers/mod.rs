@@ -19,7 +19,7 @@ const TYPO: &str = "{kind: KubeletConfig, config: {maxPod: 200}}";
 async fn a_failed_controller_sees_a_correction_only_at_its_next_start() {
     let machine = Machine::start(NEW).await;
     let node = &machine.node;
-    node.set_controller_pause(Some(Duration::from_secs(600)));
+    node.set_controller_pause(Some(Duration::from_mins(10)));
     machine.apply(TYPO);
     machine.apply("{kind: KubeletConfig, config: {maxPodz: 200}}");
     let lines = machine.lines(KUBELET).await;
@@ -28,13 +28,13 @@ async fn a_failed_controller_sees_a_correction_only_at_its_next_start() {
     assert!(lines[1].contains("\x1b[31mERROR\x1b[0m controller failed {"));
     assert!(lines[2].contains("restarting controller in 10m0s {"));
 
-    skip(Duration::from_secs(600)).await;
+    skip(Duration::from_mins(10)).await;
     machine.apply("{kind: KubeletConfig, config: {maxPods: 200}}");
     assert!(machine.lines(KUBELET).await[4].contains("maxPodz"));
     assert_eq!(node.failing_controllers(), [KUBELET]);
     assert_eq!(node.kubelet_restart(), None);
 
-    skip(Duration::from_secs(600)).await;
+    skip(Duration::from_mins(10)).await;
     let lines = machine.lines(KUBELET).await;
     assert_eq!(lines.len(), 7, "{lines:?}");
     assert!(lines[6].contains("controller starting"));
@@ -154,7 +154,7 @@ async fn an_api_server_with_probes_is_not_ready_while_it_starts() {
         ("cluster: {apiServer: {extraArgs: {v: '2'}}}", false),
     ] {
         let machine = Machine::start(NEW).await;
-        machine.node.delay_api_server(Duration::from_secs(600));
+        machine.node.delay_api_server(Duration::from_mins(10));
         machine.apply(patch);
         eventually("the stop", async || !machine.node.runs_api_server()).await;
         skip(Duration::from_secs(1)).await;
@@ -163,7 +163,7 @@ async fn an_api_server_with_probes_is_not_ready_while_it_starts() {
         let status = status.await.unwrap().spec.unwrap().yaml_spec;
         assert_eq!(status.contains("ready: false"), has_probes, "{patch}");
         assert_eq!(machine.is_ready().await, !has_probes, "{patch}");
-        skip(Duration::from_secs(600)).await;
+        skip(Duration::from_mins(11)).await;
         assert!(machine.is_ready().await, "{patch}");
     }
 }
