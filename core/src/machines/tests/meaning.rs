@@ -74,7 +74,7 @@ fn the_machine_decides_what_a_change_needs() {
     let small = ephemeral("maxSize: 40GiB");
     let modules = |list: &str| format!("machine: {{kernel: {{modules: [{list}]}}}}");
     let loaded = modules("{name: a}, {name: b}");
-    let cri = |op: &str| format!("machine: {{files: [{{op: {op}, path: /etc/cri/conf.d/20-customization.part, content: a}}]}}");
+    let cri = |op: &str| format!("machine: {{files: [{{op: {op}, path: /etc/cri/conf.d/20-customization.part, content: a = 1}}]}}");
     let rows: &[(&str, &str, &str, &str)] = &[
         ("v1.13.5", FILES, SWAPPED, reason::CONVERGED),
         ("v1.13.5", &loaded, &modules("{name: b}, {name: c}, {name: a}"), reason::APPLIED),

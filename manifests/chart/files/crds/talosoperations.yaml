@@ -57,7 +57,7 @@ spec:
                   description: A setting with the new value that Ichor may send to machines.
                   properties:
                     setting:
-                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"closedToPods\", \"outsideSubnets\", \"withoutVIP\", \"withoutTry\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\", \"lastReplica\", \"blockingPod\" or \"cephWarning\"."
+                      description: "\"endpoint\", \"removeAddress\", \"sharedAddress\", \"cni\", \"kubePrism\", \"diskEncryption\", \"hostname\", \"closedPort\", \"closedToPods\", \"outsideSubnets\", \"withoutVIP\", \"withoutTry\", \"tryAgain\", \"nextBoot\", \"untestedTalos\", \"otherSettings\", or a path as \"ichor config diff\" prints it. For operations: \"overlay\", \"removeFromImage\", \"lastHealthyNode\", \"closedBudget\", \"lastReplica\", \"blockingPod\", \"cephWarning\" or \"failingController\"."
                       maxLength: 512
                       minLength: 1
                       type: string
