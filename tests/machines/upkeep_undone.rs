@@ -5,6 +5,7 @@ use super::mistakes::sent;
 use super::reasons::wait_for_readings;
 use crate::machines::NewCluster;
 use anyhow::{Context as _, Result, ensure};
+use ichor_crds::conditions::CHANGE_FAILED;
 use ichor_crds::conditions::machine::{
     CHANGE_UNDONE, CONVERGED, REBOOT_REQUIRED, TRYING_API_SERVER, TRYING_KUBELET, UNHEALTHY,
 };
@@ -37,7 +38,10 @@ async fn a_bad_flag_of_the_only_api_server_is_reverted_and_a_good_one_stays() ->
     cluster
         .patch_role("controlplane", &flag("etcd-servers"))
         .await?;
-    cluster.wait_for_message(&node, "has made no Pod").await?;
+    let controller = "k8s.ControlPlaneAPIServerFinalController";
+    cluster
+        .condition_says(&node, CHANGE_FAILED, controller)
+        .await?;
     cluster.has_reason(&node, CHANGE_UNDONE).await?;
     ensure_eq!(sent(&node), [Mode::Try; 2]);
 

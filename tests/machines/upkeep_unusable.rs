@@ -64,8 +64,22 @@ impl NewCluster {
         Ok(all.find(|one| one.type_ == kind).map(|one| one.message))
     }
 
-    async fn gets_condition(&self, node: &NodeHandle, kind: &str) -> Result<String> {
-        eventually(kind, async || self.message_of(node, kind).await).await
+    /// Waits until a condition of a machine has a text in its message.
+    pub(super) async fn condition_says(
+        &self,
+        node: &NodeHandle,
+        kind: &str,
+        text: &str,
+    ) -> Result<()> {
+        eventually(text, async || {
+            let message = self
+                .message_of(node, kind)
+                .await?
+                .context("the condition")?;
+            ensure!(message.contains(text), "{kind}: {message}");
+            Ok(Some(()))
+        })
+        .await
     }
 
     async fn loses_condition(&self, node: &NodeHandle, kind: &str) -> Result<()> {
@@ -92,15 +106,17 @@ async fn a_setting_that_talos_cannot_use_stays_on_one_machine_and_is_not_quoted(
     for marker in ["hunter7", "hunter8"] {
         cluster.secret_patch(&max_pods(marker)).await?;
         eventually(marker, async || Ok(has(&first, marker)?.then_some(()))).await?;
-        cluster.gets_condition(&first, CHANGE_FAILED).await?;
+        cluster
+            .condition_says(&first, CHANGE_FAILED, KUBELET)
+            .await?;
         let failed = "has failed on machine unusable-worker";
         cluster.wait_for_message(&other, failed).await?;
         wait_for_readings(&[&first, &other], 2).await?;
         ensure!(!has(&other, "hunter")?, "{marker} has spread");
     }
     let command = "ichor machine logs unusable-worker controller-runtime";
-    for text in ["patch unusable", KUBELET, command] {
-        cluster.wait_for_message(&first, text).await?;
+    for text in ["patch unusable", command] {
+        cluster.condition_says(&first, CHANGE_FAILED, text).await?;
     }
     let World {
         plane, controller, ..
@@ -154,17 +170,26 @@ async fn a_sysctl_and_a_link_that_do_not_exist_are_warnings() -> Result<()> {
     let node = cluster.fleet.node("warned-worker")?;
     cluster.settled().await?;
     let link = "{apiVersion: v1alpha1, kind: LinkConfig, name: eth7, addresses: [{address: 198.51.100.7/24}]}";
-    cluster.patch(&sysctl("no.such")).await?;
-    cluster.all_have("no.such").await?;
-    let warning = cluster.gets_condition(&node, CONTROLLER_WARNING).await?;
-    ensure!(warning.contains("a sysctl"), "{warning}");
+    // Here, a trial may end before Talos has tried again, so only the second change is sure to find the failure.
+    for other in ["vm.first", "vm.second"] {
+        cluster
+            .patch(&format!(
+                "machine: {{sysctls: {{no.such: '1', {other}: '1'}}}}"
+            ))
+            .await?;
+        cluster.all_have(other).await?;
+    }
+    cluster
+        .condition_says(&node, CONTROLLER_WARNING, "a sysctl")
+        .await?;
 
     let dhcp = "{apiVersion: v1alpha1, kind: DHCPv4Config, name: eth0}";
     cluster
         .patch_role("worker", &format!("{link}\n---\n{dhcp}"))
         .await?;
-    let warning = cluster.gets_condition(&node, LINK_MISSING).await?;
-    ensure!(warning.ends_with("links: eth0"), "{warning}");
+    cluster
+        .condition_says(&node, LINK_MISSING, "links: eth0")
+        .await?;
     cluster.loses_condition(&node, CONTROLLER_WARNING).await?;
     cluster.patch_role("worker", dhcp).await?;
     cluster.loses_condition(&node, LINK_MISSING).await
