@@ -465,8 +465,14 @@ fn stage(facts: &Facts, settings: &Settings) -> Option<Hold> {
 fn failed_trial(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let problem = facts.running().and_then(|seen| seen.health.problem());
     let problem = problem.map(|it| format!(": {it}")).unwrap_or_default();
-    let text =
-        format!("the machine is not ready, although it was ready before its last change{problem}");
+    let has_defect = facts
+        .running()
+        .is_some_and(|seen| seen.health.defect.is_some());
+    let text = if has_defect {
+        format!("the machine runs, but its last change has failed{problem}")
+    } else {
+        format!("the machine is not ready, although it was ready before its last change{problem}")
+    };
     let hold = Hold::time(reason::NOT_RUNNING, text, pace(facts, settings));
     (facts.trial == Trial::Failed && !is_rebooting(facts, settings)).then_some(hold)
 }

@@ -6,11 +6,12 @@ use crate::fleet;
 use crate::idle::{self, Idle};
 use crate::report::Table;
 use crate::scale::settled_memory;
-use crate::upkeep::{PROBE_INTERVAL, converged};
+use crate::upkeep::{PROBE_INTERVAL, converged, patch};
 use anyhow::{Result, ensure};
 use ichor_ground::World;
+use ichor_simulator::NodeHandle;
 use std::path::Path;
-use std::time::Instant;
+use std::time::{Duration, Instant};
 use tokio::process::Command;
 
 /// Three control planes and three workers.
@@ -24,6 +25,10 @@ const WAITING: i32 = 3;
 pub struct Small {
     /// What the controller does between two checks of each machine.
     idle: Idle,
+    /// Its calls to all machines in that time.
+    calls: usize,
+    /// Time from the creation of a patch until the last machine has it.
+    patched: Duration,
     /// Median time of `ichor status`, in milliseconds.
     status: f64,
     /// Median time of `kubectl get`, in milliseconds.
@@ -32,12 +37,14 @@ pub struct Small {
 
 /// Starts the machines, and measures the controller and the commands.
 pub async fn measure(world: &World, ichor: &Path) -> Result<Small> {
-    let (_fleet, objects) = fleet::start(&world.plane, MACHINES).await?;
+    let (fleet, objects) = fleet::start(&world.plane, MACHINES).await?;
     objects.create(&world.plane).await?;
     converged(&world.controller, MACHINES).await?;
     // The last Events may still be written.
     settled_memory(&world.controller).await?;
+    fleet.nodes().iter().for_each(NodeHandle::forget_calls);
     let idle = idle::measure(world, PROBE_INTERVAL).await?;
+    let calls = fleet.nodes().iter().map(|node| node.calls().len()).sum();
     let kubectl = world.plane.kubectl().bin().join("kubectl");
     let get = ["get", "talosmachines", "--all-namespaces"];
     let mut status_times = Vec::new();
@@ -49,6 +56,8 @@ pub async fn measure(world: &World, ichor: &Path) -> Result<Small> {
     // The first run fills kubectl's cache of the API's resources.
     Ok(Small {
         idle,
+        calls,
+        patched: patch(world, fleet.nodes()).await?,
         status: median(status_times.into_iter().skip(1)),
         kubectl: median(kubectl_times.into_iter().skip(1)),
     })
@@ -79,6 +88,11 @@ pub fn table(small: &Small) -> Table {
         ("peak memory, MiB", format!("{:.0}", memory.peak)),
         ("CPU time in two minutes, ms", format!("{cpu:.0}")),
         ("writes in two minutes without a change", writes.to_string()),
+        ("calls to machines in that time", small.calls.to_string()),
+        (
+            "time until the last machine has a patch, s",
+            format!("{:.1}", small.patched.as_secs_f64()),
+        ),
         ("`ichor status`, ms", format!("{:.0}", small.status)),
         (
             "`kubectl get talosmachines`, ms",

@@ -82,7 +82,7 @@ pub async fn converged(controller: &Controller, nodes: u16) -> Result<()> {
 }
 
 /// Creates a patch for all machines. Returns the time until the last one has it.
-async fn patch(world: &World, nodes: &[NodeHandle]) -> Result<Duration> {
+pub async fn patch(world: &World, nodes: &[NodeHandle]) -> Result<Duration> {
     let patch = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch",
         "metadata": {"name": CLUSTER, "namespace": NAMESPACE},
