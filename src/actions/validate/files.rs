@@ -118,8 +118,6 @@ pub const ENCRYPTED: &str = "is encrypted with SOPS; if it has a patch, decrypt 
 /// Describes the `others` of [`find_files`] that may have Talos patches: templates, and links that lead to more `files`, or nowhere.
 pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
     let read: HashSet<PathBuf> = files.iter().map(|it| canonical(it)).collect();
-    let is_missed =
-        |path: &Path| is_template(path) || (has_objects(path) && !read.contains(&canonical(path)));
     let unread = others
         .iter()
         .filter(|path| !is_hidden(path))
@@ -131,7 +129,7 @@ pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
             } else if path.is_symlink() && path.is_dir() {
                 // A folder that cannot be listed may have patches.
                 let mut behind = walk(WalkDir::new(path).follow_links(true));
-                if behind.all(|entry| entry.is_ok_and(|it| !is_missed(it.path()))) {
+                if behind.all(|entry| entry.is_ok_and(|it| !is_missed(it.path(), &read))) {
                     return None;
                 }
                 "is a link to a folder, which is not followed; name that folder itself"
@@ -144,6 +142,21 @@ pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
             ))
         });
     unread.collect()
+}
+
+/// Returns the files of which [`unread_patches`] speaks.
+pub fn unread_files(files: &[PathBuf], others: &[PathBuf]) -> Vec<PathBuf> {
+    let read: HashSet<PathBuf> = files.iter().map(|file| canonical(file)).collect();
+    let visible = others.iter().filter(|path| !is_hidden(path));
+    let entries = visible
+        .filter(|path| path.is_symlink() || !path.is_dir())
+        .flat_map(|path| walk(WalkDir::new(path).follow_links(true)).flatten());
+    let paths = entries.map(DirEntry::into_path);
+    paths.filter(|path| is_missed(path, &read)).collect()
+}
+
+fn is_missed(path: &Path, read: &HashSet<PathBuf>) -> bool {
+    is_template(path) || (has_objects(path) && !read.contains(&canonical(path)))
 }
 
 fn is_template(path: &Path) -> bool {
@@ -164,7 +177,7 @@ fn walk(folder: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
         .filter_entry(is_entered)
 }
 
-fn source(path: &Path, text: Result<String, Problem>) -> Source {
+pub(super) fn source(path: &Path, text: Result<String, Problem>) -> Source {
     Source::new(name(path.strip_prefix(".").unwrap_or(path)), text)
 }
 

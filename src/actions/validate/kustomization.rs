@@ -136,14 +136,18 @@ pub(super) fn resource_problem(kustomization: &Path, resource: &Path) -> Option<
     if !resource.is_file() {
         return None;
     }
-    let text = file::read(resource).ok()?;
-    let wrong = document::read(&text)
-        .flatten()
-        .find(|document| !is_resource(&document.value))?;
+    let line = line_of_no_resource(resource)?;
     Some(format!(
-        "the document at {name}:{} lacks kind or metadata.name",
-        wrong.line("")
+        "the document at {name}:{line} lacks kind or metadata.name"
     ))
+}
+
+/// Returns the line of the first document in a file that kustomize does not accept.
+pub(super) fn line_of_no_resource(path: &Path) -> Option<usize> {
+    let text = file::read(path).ok()?;
+    let mut documents = document::read(&text).flatten();
+    let wrong = documents.find(|document| !is_resource(&document.value))?;
+    Some(wrong.line(""))
 }
 
 /// Returns the local files that a kustomization names in any field, also through other kustomizations.

@@ -8,6 +8,7 @@ mod kustomization;
 mod load;
 mod machines;
 mod paths;
+mod refused;
 mod report;
 mod secrecy;
 mod selection;
@@ -18,8 +19,11 @@ mod sourceignore;
 mod tests;
 
 pub use disputes::Disputes;
-pub use files::{ENCRYPTED, Source, UNLISTED, find_files, read, read_as_flux, unread_patches};
+pub use files::{
+    ENCRYPTED, Source, UNLISTED, find_files, read, read_as_flux, unread_files, unread_patches,
+};
 pub use load::{Loaded, load, load_objects, secret_names, secrets_in};
+pub use refused::refused_by_tools;
 pub use report::{Finding, Problem, Report, Severity};
 pub use selection::Selection;
 pub use single::check_object;

@@ -11,7 +11,9 @@ use std::process::ExitCode;
 pub(super) async fn validate(args: &ValidateArgs) -> anyhow::Result<ExitCode> {
     let mut settings = Settings::new(&args.namespace);
     settings.allow_local_addresses = args.allow_local_addresses;
-    let report = validate::validate(&validate::read(&args.paths)?, settings).await?;
+    let mut sources = validate::read(&args.paths)?;
+    sources.extend(validate::refused_by_tools(&args.paths));
+    let report = validate::validate(&sources, settings).await?;
     print(&report.findings.iter().map(line).collect::<String>())?;
     report
         .notes
