@@ -105,6 +105,12 @@ pub(crate) fn is_volume_size(path: &str) -> bool {
         )
 }
 
+/// Whether a path is the document of EPHEMERAL, or a part of its provisioning.
+pub(crate) fn is_ephemeral(path: &str) -> bool {
+    path == "document VolumeConfig EPHEMERAL"
+        || path.starts_with("VolumeConfig EPHEMERAL: provisioning")
+}
+
 /// The status has this configuration already, but no assessment. The reason of `Ready` would not do, because a lost connection replaces it.
 fn is_inherited(machine: &TalosMachine, declared: &Config) -> bool {
     machine.status.as_ref().is_some_and(|status| {
@@ -152,6 +158,13 @@ fn lower_effects(
                 difference.effect = Effect::Immediate;
                 assumed_disk = Some(disk);
             }
+        } else if needs_wipe
+            && difference.rendered.is_none()
+            && is_ephemeral(&difference.path)
+            && loses_its_limit(current, rendered)
+            && !is_held_for_wipe(machine, rendered)
+        {
+            difference.effect = Effect::Reboot;
         } else if needs_wipe && is_volume_size(&difference.path) {
             if grows(&difference.path, current, rendered) == Some(true) {
                 difference.effect = Effect::Reboot;
@@ -233,9 +246,34 @@ fn grows(path: &str, current: &Config, rendered: &Config) -> Option<bool> {
     Some(is_on && limit(new)? >= limit(old)?)
 }
 
+/// Whether EPHEMERAL returns to its defaults, and had only another size. It then grows at the next boot.
+fn loses_its_limit(current: &Config, rendered: &Config) -> bool {
+    let [old, new] =
+        [current, rendered].map(|config| volume_of(config, "EPHEMERAL").unwrap_or(&Value::Null));
+    let disk = &old["provisioning"]["diskSelector"]["match"];
+    new["provisioning"].is_null()
+        && (disk.is_null() || disk == "system_disk")
+        && ["encryption", "filesystem"]
+            .iter()
+            .all(|field| old[field] == new[field])
+}
+
+/// Release 0.6.0 has held the removal of a limit, also in a change that it has assessed. An upgrade of Ichor must not release it.
+fn is_held_for_wipe(machine: &TalosMachine, rendered: &Config) -> bool {
+    machine.status.as_ref().is_some_and(|status| {
+        let mut conditions = status.conditions.iter();
+        conditions.any(|condition| condition.reason == INSTALL_TIME_ONLY_CHANGE)
+            && status.config_hash == Some(hash(&rendered.to_yaml()))
+    })
+}
+
 fn provisioning<'a>(config: &'a Config, volume: &str) -> Option<&'a Value> {
+    Some(&volume_of(config, volume)?["provisioning"])
+}
+
+fn volume_of<'a>(config: &'a Config, volume: &str) -> Option<&'a Value> {
     let mut documents = config.documents().iter();
     let found = documents
         .find(|document| document.kind() == "VolumeConfig" && document.name() == Some(volume))?;
-    Some(&found.value()["provisioning"])
+    Some(found.value())
 }

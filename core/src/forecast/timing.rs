@@ -2,7 +2,7 @@
 
 use super::Upgrade;
 use crate::cluster::skew::Product;
-use crate::config::assessment::is_volume_size;
+use crate::config::assessment::{is_ephemeral, is_volume_size};
 use crate::config::configuration::Objects;
 use crate::config::sections;
 use crate::support::text::listed;
@@ -84,7 +84,8 @@ const TABLE: &[Row] = &[
         topic: Topic::Disk,
         paths: &["VolumeConfig"],
         applies: |difference| {
-            difference.effect == Effect::Reboot && is_volume_size(&difference.path)
+            difference.effect == Effect::Reboot
+                && (is_volume_size(&difference.path) || is_ephemeral(&difference.path))
         },
         text: "Talos grows the volume at the reboot only if free space follows its partition, and never shrinks it",
     },

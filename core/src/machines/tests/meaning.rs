@@ -92,6 +92,11 @@ fn the_machine_decides_what_a_change_needs() {
         ("v1.13.5", &small, &ephemeral("maxSize: 80GiB, grow: false"), WIPE),
         ("v1.13.5", &small, &ephemeral("maxSize: 40GB"), WIPE),
         ("v1.13.5", &small, &ephemeral("maxSize: 80%"), WIPE),
+        ("v1.13.5", &small, "", REBOOT),
+        ("v1.13.5", &ephemeral("maxSize: 80%, minSize: 2GiB, grow: false, diskSelector: {match: system_disk}"), "", REBOOT),
+        ("v1.13.5", &ephemeral("maxSize: 40GiB, diskSelector: {match: '!system_disk'}"), "", WIPE),
+        ("v1.13.5", &ephemeral("maxSize: 40GiB}, encryption: {provider: luks2, keys: [{slot: 0, nodeID: {}}]"), "", WIPE),
+        ("v1.13.5", "", &small, WIPE),
         ("v1.13.5", "", SAME_DISK, reason::APPLIED),
         ("v1.13.5", "", "machine: {install: {diskSelector: {type: ssd}}}", WIPE),
         ("v1.13.5", "", "machine: {install: {disk: /dev/sdz}}", WIPE),
@@ -110,6 +115,7 @@ fn what_an_earlier_release_has_held_stays_held_until_an_edit() {
     for (runs, wanted, held, released) in [
         ("", SAME_DISK, WIPE, reason::APPLIED),
         (small.as_str(), large.as_str(), WIPE, REBOOT),
+        (small.as_str(), "machine: {}", WIPE, REBOOT),
         (
             "",
             untried.as_str(),
