@@ -104,6 +104,15 @@ impl Encryption {
         keys
     }
 
+    /// Returns the provider and the name of each key, such as `secretbox/key2`, in their order.
+    pub fn key_names(&self) -> Vec<String> {
+        let keys = self.keys().into_iter();
+        keys.map(|(provider, key)| {
+            format!("{provider}/{}", key["name"].as_str().unwrap_or_default())
+        })
+        .collect()
+    }
+
     /// Returns a digest of the provider, the name and the value of each key, in their order. Snapshots store them, so they never change.
     pub fn key_digests(&self) -> Vec<String> {
         let keys = self.keys().into_iter();

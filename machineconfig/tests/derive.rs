@@ -122,6 +122,10 @@ fn a_patch_has_only_what_differs() {
             "machine: {nodeLabels: {$patch: delete}}",
             "machine:\n  nodeLabels:\n    node.kubernetes.io/exclude-from-external-load-balancers:\n      $patch: delete\n",
         ),
+        (
+            "{apiVersion: v1alpha1, kind: LinkConfig, name: a, addresses: [{address: 192.0.2.1/24}]}",
+            "apiVersion: v1alpha1\nkind: LinkConfig\nname: a\naddresses:\n- address: 192.0.2.1/24\n",
+        ),
         ("machine: {certSANs: [], install: {disk: /dev/sda}}", ""),
     ] {
         assert_eq!(patch_text(&settings(patch)), want);
@@ -151,6 +155,15 @@ fn secrets_are_recognized() {
         "{apiVersion: v1alpha1, kind: RegistryAuthConfig, name: r.example.com, auth: a}",
         "{apiVersion: v1alpha1, kind: SideroLinkConfig, apiUrl: 'https://example.com'}",
         "{apiVersion: v1alpha1, kind: EtcFileConfig, name: a, contents: b}",
+        "cluster: {scheduler: {config: {profiles: [{pluginConfig: [{name: A, args: {password: a}}]}]}}}",
+        "cluster: {scheduler: {config: {profiles: [{pluginConfig: [{name: A, args: {db: {pw: 1234}}}]}]}}}",
+        "cluster: {scheduler: {config: {profiles: [{pluginConfig: [{name: A, args: {key: a}}]}]}}}",
+        "cluster: {scheduler: {config: {profiles: [{pluginConfig: [{name: A, args: {url: 'https://example.com/a1b2'}}]}]}}}",
+        "cluster: {scheduler: {config: {profiles: [{pluginConfig: [{name: A, args: [-p, a]}]}]}}}",
+        "cluster: {scheduler: {config: {extenders: [{args: {a: b}}]}}}",
+        "machine: {kubelet: {credentialProviderConfig: {providers: [{args: [a]}]}}}",
+        "machine: {kubelet: {extraConfig: {profiles: [{pluginConfig: [{args: {a: b}}]}]}}}",
+        "{apiVersion: v1alpha1, kind: KubeSchedulerConfig, config: {profiles: [{pluginConfig: [{args: {password: a}}]}]}}",
     ];
     let public = [
         "machine: {registries: {mirrors: {docker.io: {endpoints: ['https://mirror.example.com']}}}}",
@@ -158,6 +171,8 @@ fn secrets_are_recognized() {
         "machine: {install: {extraKernelArgs: [console=ttyS0]}}",
         "machine: {features: {kubernetesTalosAPIAccess: {enabled: true, allowedRoles: ['os:admin']}}}",
         "cluster: {apiServer: {auditPolicy: {rules: [{level: None, resources: [{resources: [secrets]}]}]}}}",
+        "cluster: {scheduler: {config: {profiles: [{pluginConfig: [{name: A, args: {defaultConstraints: [{topologyKey: a/b}]}}]}]}}}",
+        "{apiVersion: v1alpha1, kind: KubeSchedulerConfig, config: {profiles: [{pluginConfig: [{args: {a: [{key: b, operator: In}]}}]}]}}",
     ];
     for (patches, want) in [(&secret[..], true), (&public[..], false)] {
         for patch in patches {

@@ -246,7 +246,7 @@ async fn an_upgraded_cluster_is_adopted_and_then_fully_managed() -> Result<()> {
     let plan = [
         "self: Ichor runs in this cluster",
         "grown-cp controlplane",
-        "grown-registries-secret: for all machines, in a Secret",
+        "grown-registries-secret: for all machines, in a Secret because the field auth may have a credential",
         "grown-time: for all machines machine.time.servers",
         "grown-controlplane-api-server: for control planes",
     ];

@@ -3,6 +3,8 @@
 
 pub(crate) mod secret;
 
+pub use secret::Secrecy;
+
 use crate::config::{Config, Document, Id};
 use crate::merge::merge;
 use crate::schema::{self, Leaf, Type};
@@ -62,11 +64,22 @@ pub fn patch_text<'a>(settings: impl IntoIterator<Item = &'a Setting>) -> String
         setting.put(&mut documents, value.unwrap_or_else(deletion));
     }
     let mut text = String::new();
-    for (_, document) in before.iter().chain(&documents) {
+    for (id, document) in before.iter().chain(&documents) {
         if !text.is_empty() {
             text.push_str("---\n");
         }
-        yaml::write(&mut text, document);
+        if id.is_main() {
+            yaml::write(&mut text, document);
+            continue;
+        }
+        // A reader looks for the kind at the top.
+        let fields = document.as_object().cloned().unwrap_or_default();
+        let (header, rest): (Map<_, _>, Map<_, _>) = fields
+            .into_iter()
+            .partition(|(name, _)| Id::FIELDS.contains(&name.as_str()));
+        for part in [header, rest].into_iter().filter(|part| !part.is_empty()) {
+            yaml::write(&mut text, &part.into());
+        }
     }
     text
 }
@@ -98,19 +111,35 @@ impl Setting {
             })
     }
 
+    /// The value that it sets, which may be secret.
+    pub fn value(&self) -> Option<&Value> {
+        self.value.as_ref()
+    }
+
     /// Whether its value may contain a secret. Free texts, such as files and manifests, always may.
     pub fn may_be_secret(&self) -> bool {
-        let is_below = self.path.iter().any(|name| secret::is_field(name));
-        let value = self.value.as_ref();
-        value.is_some_and(|value| secret::is_in(value, is_below))
+        self.secrecy().is_some()
     }
 
     /// Like [`Self::may_be_secret`], for a setting that a person keeps in a plain file. The text of a well-known file for settings is secret only
     /// if it looks like a credential.
     pub fn looks_secret(&self) -> bool {
+        self.secrecy_in_file().is_some()
+    }
+
+    /// Returns why [`Self::may_be_secret`] is true.
+    pub fn secrecy(&self) -> Option<Secrecy> {
+        let nest = |value, name: &String| json!({name: value});
+        let mut document = self.path.iter().rev().fold(self.value.clone()?, nest);
+        secret::remove_plain_arguments(self.kind(), &mut document);
+        secret::find(&document, None)
+    }
+
+    /// Returns why [`Self::looks_secret`] is true.
+    pub fn secrecy_in_file(&self) -> Option<Secrecy> {
         let mut rest = self.clone();
         rest.value.iter_mut().for_each(secret::remove_plain_files);
-        rest.may_be_secret()
+        rest.secrecy()
     }
 
     /// Puts a value at its path, in its document of a patch.

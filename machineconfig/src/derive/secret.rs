@@ -1,6 +1,27 @@
 //! Recognizes values that may be secret [never-show-secrets]. In doubt, a value is one.
 
+use crate::schema::MAIN;
 use serde_json::Value;
+use std::fmt;
+
+/// Why a setting may be secret.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Secrecy {
+    /// It has a value in the field with this name, which is for credentials or free text.
+    Field(String),
+    /// One of its texts looks like a credential.
+    Text,
+}
+
+impl fmt::Display for Secrecy {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Field(name) => write!(f, "the field {name} may have a credential"),
+            Self::Text => f.write_str("a value looks like a credential"),
+        }
+    }
+}
 
 /// Parts of the names of fields and arguments whose values are secret, in lower case and without punctuation.
 const WORDS: [&str; 14] = [
@@ -40,7 +61,7 @@ const FIELDS: [&str; 15] = [
 ];
 
 /// Whether every text below a field with this name may be secret.
-pub(super) fn is_field(name: &str) -> bool {
+fn is_field(name: &str) -> bool {
     FIELDS.contains(&name) || has_word(name)
 }
 
@@ -86,17 +107,53 @@ pub(crate) fn is_private(text: &str) -> bool {
         || paths.any(|path| !["", "v2", "v2/"].contains(&path))
 }
 
-/// Whether a value has a text that may be secret. `is_below` says that it is below a secret field.
-pub(super) fn is_in(value: &Value, is_below: bool) -> bool {
-    match value {
-        Value::String(text) => is_below || is_text(text),
-        Value::Number(_) => is_below,
-        Value::Array(items) => items.iter().any(|it| is_in(it, is_below)),
-        Value::Object(fields) => fields
+/// Finds a text that may be secret. `field` is the outermost secret field around the value.
+pub(super) fn find(value: &Value, field: Option<&str>) -> Option<Secrecy> {
+    match (value, field) {
+        (Value::String(_) | Value::Number(_), Some(name)) => Some(Secrecy::Field(name.to_owned())),
+        (Value::String(text), None) => is_text(text).then_some(Secrecy::Text),
+        (Value::Array(items), _) => items.iter().find_map(|item| find(item, field)),
+        (Value::Object(fields), _) => fields
             .iter()
-            .any(|(name, it)| is_in(it, is_below || is_field(name))),
-        Value::Null | Value::Bool(_) => false,
+            .find_map(|(name, inner)| find(inner, field.or(is_field(name).then_some(name)))),
+        (Value::Number(_), None) | (Value::Null | Value::Bool(_), _) => None,
     }
+}
+
+/// Removes the `args` of the scheduler's plugins from a document, unless they look like credentials. All other `args` are command lines.
+pub(super) fn remove_plain_arguments(kind: &str, document: &mut Value) {
+    let pointer = match kind {
+        MAIN => "/cluster/scheduler/config/profiles",
+        "KubeSchedulerConfig" => "/config/profiles",
+        _ => return,
+    };
+    let profiles = document.pointer_mut(pointer).and_then(Value::as_array_mut);
+    let plugins = profiles
+        .into_iter()
+        .flatten()
+        .filter_map(|profile| profile.get_mut("pluginConfig")?.as_array_mut());
+    for plugin in plugins.flatten().filter_map(Value::as_object_mut) {
+        plugin.retain(|name, value| !(name == "args" && value.is_object() && is_plain(value)));
+    }
+}
+
+/// Whether no name and no text in a value suggests a credential. The keys of labels are no credentials.
+fn is_plain(value: &Value) -> bool {
+    match value {
+        Value::String(text) => is_plain_text(text),
+        Value::Array(items) => items.iter().all(is_plain),
+        Value::Object(fields) => fields.iter().all(|(name, inner)| {
+            let is_label = ["matchLabelKeys", "topologyKey"].contains(&name.as_str())
+                || (name == "key" && fields.contains_key("operator"));
+            (is_label || !is_credential(name)) && is_plain(inner)
+        }),
+        Value::Null | Value::Bool(_) | Value::Number(_) => true,
+    }
+}
+
+fn is_plain_text(text: &str) -> bool {
+    let mut words = text.split(|sign: char| !sign.is_alphanumeric());
+    !text.lines().any(is_private) && !words.any(names_credential)
 }
 
 /// Removes the texts of the files that configure NFS or containerd, unless they look like credentials. Any other file may be a bare password.
@@ -108,16 +165,10 @@ pub(super) fn remove_plain_files(value: &mut Value) {
     let is_known = name.ends_with("nfsmount.conf")
         || name.starts_with("/etc/cri/conf.d/")
         || value["kind"] == "CRICustomizationConfig";
-    let is_plain = |text: &str| {
-        !text.lines().any(is_private)
-            && !text
-                .split(|sign: char| !sign.is_alphanumeric())
-                .any(names_credential)
-    };
     if is_known && let Some(fields) = value.as_object_mut() {
         fields.retain(|field, text| {
             !(["content", "contents"].contains(&field.as_str())
-                && text.as_str().is_some_and(is_plain))
+                && text.as_str().is_some_and(is_plain_text))
         });
     }
     value

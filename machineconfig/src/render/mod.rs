@@ -3,6 +3,7 @@
 
 mod cluster;
 mod draft;
+mod empty;
 mod error;
 mod install;
 mod keys;
@@ -113,6 +114,11 @@ fn patched(input: &Input<'_>) -> Result<(Config, Vec<Skipped>), RenderError> {
     }
     if !input.patches.is_empty() {
         input.running.keep_upgrades(&mut config);
+    }
+    if input.machine.adopted
+        && let Some(running) = input.running.config
+    {
+        empty::keep(&mut config, running);
     }
     // No sample has accepted CAs, so the trial of a patch would not notice their deletion.
     cluster::accept_cas(&mut config, input.secrets);

@@ -1,7 +1,7 @@
 //! Why an adoption fails. The texts contain no secrets.
 
 use crate::actions::error::ActionError;
-use ichor_core::setup::adopt::{Blocked, Plan};
+use ichor_core::setup::adopt::{Blocked, NoBundle, Plan};
 use ichor_core::support::text::listed;
 use ichor_crds::ABANDON;
 use ichor_talos::{Class, TalosError};
@@ -29,10 +29,8 @@ pub enum AdoptError {
     #[error("no machine can be read: {0}")]
     Machine(TalosError),
     /// No control plane has the secrets.
-    #[error(
-        "the secrets bundle is missing: {0}. Name a control plane with --nodes, or give the file of talosctl gen secrets with --bundle"
-    )]
-    NoBundle(String),
+    #[error("the secrets bundle is missing: {0}")]
+    NoBundle(NoBundle),
     /// The bundle has a defect.
     #[error("the secrets bundle cannot be used: {0}")]
     Bundle(String),

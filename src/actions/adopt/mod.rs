@@ -19,14 +19,13 @@ pub use write::write;
 
 use crate::runtime::clock;
 use ichor_certs::SecretsBundle;
-use ichor_core::setup::adopt::{self, Blocked, Input, Member, OwnFile, Plan, Stored};
+use ichor_core::setup::adopt::{self, Blocked, Input, Member, NoBundle, OwnFile, Plan, Stored};
 use ichor_core::support::text::hash;
-use ichor_crds::{Acceptance, AccessMode, MachineRole};
-use ichor_machineconfig::{Encryption, Keys, Secrets};
+use ichor_crds::{Acceptance, AccessMode};
+use ichor_machineconfig::{Keys, Secrets};
 use ichor_talos::{Credential, Dialer};
 use kube::Client;
 use members::Finder;
-use std::cmp::Reverse;
 use std::fmt;
 use std::net::IpAddr;
 
@@ -168,25 +167,15 @@ pub async fn plan(
     Ok(Adoption { plan, bundle })
 }
 
-/// Takes the bundle from the control plane with the most encryption keys. Ichor never makes a new one for a running cluster.
+/// A control plane that was not read explains more than the missing bundle.
 fn bundle_of<'a>(
     members: impl Iterator<Item = &'a Member>,
     unread: &[Blocked],
 ) -> Result<String, AdoptError> {
-    let mut control_planes: Vec<_> = members
-        .filter(|member| member.role() == MachineRole::ControlPlane)
-        .collect();
-    if control_planes.is_empty() && !unread.is_empty() {
-        return Err(AdoptError::NoControlPlane(unread.to_vec()));
-    }
-    control_planes
-        .sort_by_key(|member| Reverse(Encryption::of(&member.config).key_digests().len()));
-    let mut why = "no control plane was read".to_owned();
-    for member in control_planes {
-        match Keys::bundle_in(&member.config) {
-            Ok(text) => return Ok(text),
-            Err(field) => why = format!("the configuration of {} has no {field}", member.name),
+    adopt::bundle_of(members).map_err(|why| {
+        if why == NoBundle::NoControlPlane && !unread.is_empty() {
+            return AdoptError::NoControlPlane(unread.to_vec());
         }
-    }
-    Err(AdoptError::NoBundle(why))
+        AdoptError::NoBundle(why)
+    })
 }

@@ -68,9 +68,14 @@ impl Adoption {
 
 pub(super) fn patch_secret(patch: &Derived) -> Option<Secret> {
     let spec = &patch.object.spec;
-    let (reference, text) = spec.secret_ref.as_ref().zip(patch.secret.as_ref())?;
+    let (reference, content) = spec.secret_ref.as_ref().zip(patch.secret.as_ref())?;
     let place = (patch.object.namespace(), spec.cluster_ref.name.clone());
-    Some(secret(place, &reference.name, &reference.key, text))
+    Some(secret(
+        place,
+        &reference.name,
+        &reference.key,
+        &content.text,
+    ))
 }
 
 fn secret(place: (Option<String>, String), name: &str, key: &str, text: &str) -> Secret {

@@ -147,7 +147,9 @@ fn patch(patch: &Derived, names: &HashMap<String, &String>) -> Vec<String> {
             listed(&known.map(|it| (*it).clone()).collect::<Vec<_>>())
         }
     };
-    let stored = patch.secret.as_ref().map_or("", |_| ", in a Secret");
+    let stored = patch.secret.as_ref().map_or_else(String::new, |secret| {
+        visible(&format!(", in a Secret because {}", secret.reason))
+    });
     let head = format!("  {}: for {whom}{stored}", patch.object.name_any());
     let paths = rows::list("", patch.paths.iter().map(|it| visible(it))).values;
     let paths = paths.into_iter().map(|it| format!("      {it}"));

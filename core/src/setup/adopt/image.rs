@@ -2,6 +2,7 @@
 //! first installation [keep-what-runs].
 
 use super::Member;
+use super::topics::has_own_arguments;
 use crate::config::configuration::install_image;
 use crate::config::image::{
     EMPTY_SCHEMATIC, Installer, Origin, PUBLIC_FACTORY, Source, factory_url, running_schematic,
@@ -25,7 +26,12 @@ pub(super) fn describe_cluster(spec: &mut TalosClusterSpec, model: &Member, memb
         .or(spec.image_factory.take());
     // A machine whose image cannot be named would inherit that of the cluster.
     let all_have_names = members.iter().all(|it| name(it, spec).is_some());
-    if is_default(model) || !all_have_names {
+    let definition = &model.image.definition;
+    let equals = members
+        .iter()
+        .filter(|member| member.image.definition == *definition);
+    let is_own = definition.as_deref().is_some_and(has_own_arguments) && equals.count() == 1;
+    if is_default(model) || !all_have_names || is_own {
         return;
     }
     match name(model, spec) {

@@ -4,6 +4,7 @@
 //! from these objects as the controller does it, and is blocked if anything differs.
 
 mod blocked;
+mod bundle;
 mod cluster;
 mod image;
 mod notes;
@@ -11,6 +12,7 @@ mod own;
 mod patches;
 mod remedies;
 mod render;
+mod secrecy;
 mod sizes;
 mod specs;
 #[cfg(test)]
@@ -18,8 +20,10 @@ mod tests;
 mod topics;
 
 pub use blocked::{Blocked, Cause};
+pub use bundle::{NoBundle, bundle_of};
 pub use own::OwnFile;
 pub use patches::Derived;
+pub use secrecy::{Reason, SecretText};
 
 use crate::config::lifetime::Lifetime;
 use crate::support::version::Minor;
@@ -29,6 +33,7 @@ use ichor_crds::{
 };
 use ichor_machineconfig::{Config, Keys, Secrets, Setting, network};
 use kube::ResourceExt;
+use own::Kept;
 use render::Renderer;
 use std::collections::{BTreeSet, HashMap, HashSet};
 use std::net::IpAddr;
@@ -171,7 +176,11 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     let Some(cluster) = cluster.or_else(|| cluster::choose(input, &renderer, &members)) else {
         return Err(blocked);
     };
-    let (mut patches, mut notes) = own::keep(input, &renderer, &cluster, &members, fixed.is_none());
+    let Kept {
+        cluster,
+        mut patches,
+        mut notes,
+    } = own::keep(input, &renderer, cluster, &members);
     // The settings that are derived are those that the files leave over.
     let files: Vec<_> = patches.iter().map(Derived::with_text).collect();
     let kept: Vec<_> = kept.iter().copied().chain(&files).collect();

@@ -2,12 +2,13 @@
 
 use super::patches::{self, Derived};
 use super::render::Renderer;
+use super::secrecy::{self, SecretText};
 use super::topics::{self, Reach};
 use super::{Input, Member};
 use crate::config::configuration::Objects;
 use crate::config::patch_text::contract_of;
 use ichor_crds::{MachineRole, PatchSecretRef, TalosCluster};
-use ichor_machineconfig::{Config, Difference, Patch, Setting, derive, diff, sample};
+use ichor_machineconfig::{Config, Difference, Patch, Setting, derive, diff};
 use kube::ResourceExt;
 use std::collections::{BTreeSet, HashSet};
 
@@ -30,18 +31,47 @@ struct Candidate<'a> {
     rendered: Config,
 }
 
-/// Returns the patches for the files, and a note for each file that is left out. Without `is_whole`, the cluster has other machines.
+/// What becomes of the files.
+pub(super) struct Kept {
+    /// The cluster with which the patches apply.
+    pub cluster: TalosCluster,
+    pub patches: Vec<Derived>,
+    /// A note for each file that is left out.
+    pub notes: Vec<String>,
+}
+
+/// Keeps as many files as possible. A patch appends to a list, so the spec of a new cluster gives up the names that a file has.
 pub(super) fn keep(
     input: &Input<'_>,
     renderer: &Renderer<'_>,
-    cluster: &TalosCluster,
+    cluster: TalosCluster,
     members: &[&Member],
-    is_whole: bool,
-) -> (Vec<Derived>, Vec<String>) {
+) -> Kept {
+    let kept = keep_for(input, renderer, cluster, members);
+    if kept.notes.is_empty() || kept.cluster.spec.cert_sans.is_empty() || input.fixed().is_some() {
+        return kept;
+    }
+    let mut without_names = kept.cluster.clone();
+    without_names.spec.cert_sans.clear();
+    let other = keep_for(input, renderer, without_names, members);
+    if other.notes.len() < kept.notes.len() {
+        other
+    } else {
+        kept
+    }
+}
+
+fn keep_for(
+    input: &Input<'_>,
+    renderer: &Renderer<'_>,
+    cluster: TalosCluster,
+    members: &[&Member],
+) -> Kept {
+    let is_whole = input.fixed().is_none();
     let candidates = members.iter().filter(|_| !input.files.is_empty());
-    let candidates = candidates.filter(|it| is_whole || !renderer.is_known(cluster, it));
+    let candidates = candidates.filter(|it| is_whole || !renderer.is_known(&cluster, it));
     let candidates = candidates.filter_map(|&member| {
-        let objects = renderer.plain_objects(cluster, member)?;
+        let objects = renderer.plain_objects(&cluster, member)?;
         let config = objects.render(Some(&member.config), input.secrets).ok()?;
         Some(Candidate {
             member,
@@ -51,7 +81,7 @@ pub(super) fn keep(
     });
     let mut keeper = Keeper {
         input,
-        cluster,
+        cluster: &cluster,
         is_whole,
         candidates: candidates.collect(),
         names: renderer.kept().iter().map(|it| it.name_any()).collect(),
@@ -64,12 +94,17 @@ pub(super) fn keep(
             Err(why) => notes.push(format!("{} is not kept: {why}", file.path)),
         }
     }
-    (kept, notes)
+    Kept {
+        cluster,
+        patches: kept,
+        notes,
+    }
 }
 
 struct Keeper<'a> {
     input: &'a Input<'a>,
     cluster: &'a TalosCluster,
+    /// Whether the candidates are all machines of the cluster.
     is_whole: bool,
     candidates: Vec<Candidate<'a>>,
     /// The names that are taken.
@@ -91,7 +126,8 @@ impl Keeper<'_> {
             path: file.path.clone(),
         };
         let patch = Patch::parse(&file.text).map_err(|it| it.without_names())?;
-        let is_secret = self.may_be_secret(&patch) || has_secret_comment(&file.text);
+        let reason = secrecy::of_file(&file.text, &patch, contract_of(&self.cluster.spec));
+        let is_secret = reason.is_some();
         let (mut matched, mut settings) = (Vec::new(), HashSet::<Setting>::new());
         let mut why = "it matches no machine".to_owned();
         for (index, candidate) in self.candidates.iter_mut().enumerate() {
@@ -148,33 +184,16 @@ impl Keeper<'_> {
             );
             Derived {
                 object,
-                secret: is_secret.then(|| file.text.clone()),
+                secret: reason.clone().map(|reason| SecretText {
+                    text: file.text.clone(),
+                    reason,
+                }),
                 paths: paths.iter().cloned().collect(),
                 machines,
             }
         });
         Ok(kept.collect())
     }
-
-    /// In doubt, a file is secret.
-    fn may_be_secret(&self, patch: &Patch) -> bool {
-        let contract = contract_of(&self.cluster.spec);
-        let settings = sample(contract, true).and_then(|base| {
-            let patched = patch.apply_skipping(base.clone()).ok()?;
-            Some(derive(&base, &patched))
-        });
-        settings.is_none_or(|it| it.iter().any(Setting::looks_secret))
-    }
-}
-
-/// Whether a comment may hold a credential, such as a setting that is commented out. The file is stored with its comments.
-fn has_secret_comment(text: &str) -> bool {
-    const SIGNS: [&str; 7] = ["pass", "secret", "token", "key", "auth", "-----begin", "@"];
-    let mut comments = text.lines().filter_map(|it| Some(it.split_once('#')?.1));
-    comments.any(|comment| {
-        let comment = comment.to_lowercase();
-        comment.contains([':', '=', '-']) && SIGNS.iter().any(|it| comment.contains(it))
-    })
 }
 
 /// Whether a machine runs all that a file has changed between `before` and `after`. Later files may add more.
@@ -200,19 +219,4 @@ fn name(cluster: &str, path: &str) -> String {
         .into_iter()
         .chain(words.filter(|it| !it.is_empty()));
     words.collect::<Vec<_>>().join("-")
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn a_credential_in_a_comment_makes_a_file_secret() {
-        for (text, want) in [
-            ("a: b\n  # password: hunter2\n", true),
-            ("a: b # was https://me:pw@example.com\n", true),
-            ("# -----BEGIN RSA\n", true),
-            ("# For the big machines: more Pods.\nkey: b\n", false),
-        ] {
-            assert_eq!(super::has_secret_comment(text), want, "{text}");
-        }
-    }
 }

@@ -1,6 +1,7 @@
 //! Distributes the settings of machines over patches. A setting is written once: for the cluster, for a role, for a list of machines, or in
 //! the patch of one machine.
 
+use super::secrecy::{Reason, SecretText};
 use super::topics::{self, ABSENT, LINKS, Reach};
 use super::{Described, Input};
 use ichor_crds::{
@@ -27,7 +28,7 @@ pub struct Derived {
     /// The object to store.
     pub object: TalosConfigPatch,
     /// The text for the Secret that the object names.
-    pub secret: Option<String>,
+    pub secret: Option<SecretText>,
     /// Its settings, without their values.
     pub paths: Vec<String>,
     /// The object names of the planned machines that get it.
@@ -38,8 +39,8 @@ impl Derived {
     /// Returns the object as a render needs it.
     pub(super) fn with_text(&self) -> TalosConfigPatch {
         let mut object = self.object.clone();
-        if let Some(text) = &self.secret {
-            object.spec.patch.clone_from(text);
+        if let Some(secret) = &self.secret {
+            object.spec.patch.clone_from(&secret.text);
         }
         object
     }
@@ -245,9 +246,13 @@ impl Writer<'_> {
             key.is_secret.then_some("secret"),
         ]);
         let text = patch_text(&settings);
-        let secret = key.is_secret.then(|| text.clone());
+        let secrecy = settings.iter().find_map(Setting::secrecy);
+        let secret = secrecy.map(|secrecy| SecretText {
+            text: text.clone(),
+            reason: Reason::Setting(secrecy),
+        });
         let priority = (self.first + key.level).min(PRIORITY_MAX);
-        let text = (!key.is_secret).then_some(text);
+        let text = secret.is_none().then_some(text);
         let object = object(input, &name, key.scope.target(&machines), priority, text);
         Derived {
             object,

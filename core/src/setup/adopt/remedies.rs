@@ -1,17 +1,21 @@
 //! Names the protected settings that block a machine, and the edit that mends each. No edit changes the name or the value of a key.
 
-use super::Cause;
-use crate::config::encryption::COMPLETE_BUNDLE;
+use super::{Cause, Input, bundle};
 use ichor_machineconfig::{Config, Keys, Protected};
 
 const EDIT: &str = "with talosctl edit machineconfig";
 
 /// Returns the cause for a machine that `runs` other values in these fields than the `rendered` ones.
-pub(super) fn of_protected(fields: &[&Protected], runs: &Config, rendered: &Config) -> Cause {
+pub(super) fn of_protected(
+    input: &Input<'_>,
+    fields: &[&Protected],
+    runs: &Config,
+    rendered: &Config,
+) -> Cause {
     let replaced = Keys::of_config(runs).replaced_in(&Keys::of_config(rendered));
     let mut remedies = Vec::new();
     for field in fields {
-        let remedy = remedy(field, runs, &replaced);
+        let remedy = remedy(input, field, runs, &replaced);
         if !remedies.contains(&remedy) {
             remedies.push(remedy);
         }
@@ -23,7 +27,7 @@ pub(super) fn of_protected(fields: &[&Protected], runs: &Config, rendered: &Conf
 }
 
 /// `replaced` are the fields of the bundle that have other values on the machine.
-fn remedy(field: &Protected, runs: &Config, replaced: &[&str]) -> String {
+fn remedy(input: &Input<'_>, field: &Protected, runs: &Config, replaced: &[&str]) -> String {
     let path = field.to_string();
     let has_same = |part: &str| !replaced.iter().any(|other| other.starts_with(part));
     let is_encryption = path.contains("Encryption");
@@ -38,16 +42,13 @@ fn remedy(field: &Protected, runs: &Config, replaced: &[&str]) -> String {
     if is_for_control_planes && runs.is_worker() {
         format!("A worker does not use {path}, so remove it from this machine {EDIT}")
     } else if is_encryption || (is_accounts && has_same("certs.k8sserviceaccount.")) {
-        format!(
-            "The secrets bundle must have the encryption keys and the token issuers as the control planes run them. Leave out --bundle, \
-             or replace the stored bundle: {COMPLETE_BUNDLE}. If the control planes differ, first add to each what it lacks, and rename or remove no key"
-        )
+        bundle::remedy(input)
     } else if accepts_other_ca {
         format!(
             "It accepts a CA that is not in the secrets bundle. Finish the rotation, or if nothing uses that CA, remove it from acceptedCAs {EDIT}"
         )
     } else if field.is_from_bundle() {
-        "It has other keys than the secrets bundle. Check --bundle. If only this machine differs, reset it and add it as a new one".to_owned()
+        "It has other keys than the secrets bundle. If you gave --bundle, check that file. If only this machine differs, reset it and add it as a new one".to_owned()
     } else if path == "machine.type" {
         format!(
             "Set machine.type to {} {EDIT}",

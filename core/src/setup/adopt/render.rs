@@ -186,7 +186,12 @@ impl<'a> Renderer<'a> {
         if fields.is_empty() {
             return Err(other_cause);
         }
-        Err(remedies::of_protected(&fields, &member.config, &rendered))
+        Err(remedies::of_protected(
+            self.input,
+            &fields,
+            &member.config,
+            &rendered,
+        ))
     }
 
     fn objects(&self, cluster: &TalosCluster, machine: &TalosMachine) -> Objects {

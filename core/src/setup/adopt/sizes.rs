@@ -38,11 +38,8 @@ pub(super) fn check(member: &Member, patches: &[&Derived]) -> Result<(), Cause> 
 }
 
 fn size(patch: &Derived) -> usize {
-    patch
-        .secret
-        .as_ref()
-        .unwrap_or(&patch.object.spec.patch)
-        .len()
+    let secret = patch.secret.as_ref();
+    secret.map_or(patch.object.spec.patch.len(), |secret| secret.text.len())
 }
 
 /// Returns the quoted names of the inline manifests.

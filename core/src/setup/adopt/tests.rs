@@ -1,5 +1,6 @@
 //! Tests of plans, with configurations of Talos's own generator [adopt-what-runs].
 
+mod bundles;
 mod keys;
 mod layouts;
 mod settings;
@@ -210,7 +211,7 @@ fn shared_settings_are_written_once_and_secrets_apart() {
         plan.patches[0]
             .secret
             .as_ref()
-            .is_some_and(|it| it.contains("hunter2"))
+            .is_some_and(|secret| secret.text.contains("hunter2"))
     );
 }
 
@@ -550,7 +551,7 @@ fn own_files_are_kept_for_the_machines_that_they_explain() {
         (&all.object.spec.patch, &all.object.spec.target),
         (&time, &None)
     );
-    assert_eq!(secret.secret.as_deref(), Some(PASSWORD));
+    assert_eq!(secret.with_text().spec.patch, PASSWORD);
     assert_eq!(secret.object.spec.patch, "");
     assert_eq!(
         big.object.spec.only_machine(),

@@ -35,7 +35,7 @@ const TOPICS: [(&str, Reach, &[&str]); 22] = [
         "machine.disks", "ExistingVolumeConfig", "ExternalVolumeConfig", "LVMLogicalVolumeConfig", "LVMVolumeGroupConfig", "RAIDArrayConfig",
         "RawVolumeConfig", "SwapVolumeConfig", "UserVolumeConfig", "VolumeConfig",
     ]),
-    ("node-ip", Reach::Hardware, &["machine.kubelet.nodeIP", "machine.kubelet.extraArgs.node-ip", "KubeNodeConfig.nodeIP"]),
+    ("node-ip", Reach::Hardware, &["machine.kubelet.nodeIP", "machine.kubelet.extraArgs.node-ip", "machine.kubelet.extraArgs.provider-id", "KubeNodeConfig.nodeIP"]),
     ("labels", Reach::Role, &["machine.nodeLabels", "machine.nodeAnnotations", "machine.nodeTaints", "KubeNodeConfig"]),
     ("talos-api-access", Reach::Role, &["machine.features.kubernetesTalosAPIAccess", "KubeTalosAPIAccessConfig"]),
     ("firewall", Reach::Role, &["NetworkDefaultActionConfig", "NetworkRuleConfig"]),
@@ -81,10 +81,24 @@ pub(super) fn of(setting: &Setting) -> (String, Reach) {
             }
         }
     };
+    let is_command_line = touches(setting, "machine.install.extraKernelArgs");
+    let value = setting.value();
+    if is_command_line && value.is_some_and(|value| has_own_arguments(&value.to_string())) {
+        return (topic, Reach::Hardware);
+    }
     if setting.is_deletion() && topic != LINKS {
         return (ABSENT.to_owned(), reach);
     }
     (topic, reach)
+}
+
+/// Whether a text in YAML or JSON has kernel arguments that may give a machine its address or its name.
+pub(super) fn has_own_arguments(text: &str) -> bool {
+    let is_separator = |sign: char| sign.is_whitespace() || "\"'[],".contains(sign);
+    text.split(is_separator).any(|argument| {
+        argument.starts_with("talos.hostname=")
+            || (argument.starts_with("ip=") && argument != "ip=dhcp")
+    })
 }
 
 /// Whether the setting is at a place, below it or above it.

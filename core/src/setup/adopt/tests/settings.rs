@@ -148,3 +148,117 @@ fn stored_taints_stay_if_the_machine_runs_them_and_are_named_otherwise() {
         );
     }
 }
+
+fn with_file(members: &[Member], text: &str) -> Plan {
+    let files = [OwnFile {
+        path: "own.yaml".to_owned(),
+        text: text.to_owned(),
+    }];
+    let input = Input {
+        cluster: "demo",
+        namespace: "ichor-system",
+        bundle: "demo-bundle",
+        secrets: &secrets(members),
+        access: AccessMode::Bundle,
+        members,
+        stored: &Stored::default(),
+        files: &files,
+        only_adds: false,
+        untested_talos: None,
+    };
+    let plan = plan(&input).expect("a plan");
+    assert!(plan.blocked.is_empty(), "{:?}", plan.blocked);
+    plan
+}
+
+/// [never-show-secrets]
+#[test]
+#[rustfmt::skip]
+fn a_patch_goes_into_a_secret_only_for_a_reason() {
+    let plugin = |args: &str| format!("cluster: {{scheduler: {{config: {{profiles: [{{pluginConfig: [{{name: A, args: {args}}}]}}]}}}}}}");
+    let spread = plugin("{defaultConstraints: [{maxSkew: 1, topologyKey: kubernetes.io/hostname}]}");
+    for (text, of_file, derived) in [
+        (spread, "", ""),
+        (plugin("{password: hunter2}"), "the field args may have a credential", "the field args may have a credential"),
+        (format!("# for GPU pass-through\n{NTP}"), "", ""),
+        (format!("{NTP}\n# password: hunter2"), "the comment in line 2 looks like a credential", ""),
+    ] {
+        let members = [member(2, "v1.13", CP, &[&text])];
+        for (plan, want) in [(with_file(&members, &text), of_file), (adopted(&members), derived)] {
+            let reasons = plan.patches.iter().flat_map(|patch| &patch.secret);
+            assert_eq!(reasons.map(|secret| secret.reason.to_string()).collect::<String>(), want, "{text}");
+            assert!(plan.patches.iter().all(|patch| !patch.object.spec.patch.contains("hunter2")));
+        }
+    }
+}
+
+#[test]
+fn a_file_with_the_names_of_the_api_server_is_kept() {
+    let file = "cluster: {apiServer: {certSANs: [127.0.0.1, api.example.com]}}";
+    let names_of_talos = "machine: {certSANs: [127.0.0.1, api.example.com]}";
+    for contract in ["v1.11", "v1.13"] {
+        let members = [
+            member(2, contract, CP, &[file, names_of_talos]),
+            member(3, contract, WORKER, &[names_of_talos]),
+        ];
+        let plan = with_file(&members, file);
+        assert_eq!(
+            names(&plan),
+            ["demo-own", "demo-cert-sans"],
+            "{:?}",
+            plan.notes
+        );
+    }
+}
+
+#[test]
+fn kernel_arguments_with_an_address_or_a_name_stay_with_their_machine() {
+    for (argument, is_shared) in [
+        ("ip=10.5.0.77::10.5.0.1:255.255.255.0::eth0:off", false),
+        ("talos.hostname=old", false),
+        ("ip=dhcp", true),
+        ("net.ifnames=0", true),
+    ] {
+        let patch = json!({"machine": {"install": {"extraKernelArgs": [argument]}}}).to_string();
+        let mut members = [
+            member(2, "v1.11", CP, &[]),
+            member(3, "v1.11", WORKER, &[&patch]),
+        ];
+        let schematic = json!({"customization": {"extraKernelArgs": [argument]}}).to_string();
+        let schematic = crate::config::image::Schematic::parse(&schematic).expect("a schematic");
+        members[0].image.schematic = Some(schematic.id());
+        members[0].image.definition = Some(schematic.text());
+        members[1].image.schematic = Some(crate::config::image::EMPTY_SCHEMATIC.to_owned());
+        let plan = adopted(&members);
+        let first = newcomer(&plan, 9, "worker").render(None, &secrets(&members));
+        assert_eq!(
+            first.expect("rendered").to_yaml().contains(argument),
+            is_shared,
+            "{argument}"
+        );
+        assert_eq!(
+            plan.cluster.spec.schematic.is_some(),
+            is_shared,
+            "{argument}"
+        );
+    }
+}
+
+#[test]
+fn an_empty_section_needs_no_patch_and_stays_on_its_machine() {
+    let empty = "machine: {kernel: {}, udev: {rules: []}}\ncluster: {coreDNS: {}}\ndebug: {$patch: delete}\npersist: {$patch: delete}";
+    let members = [member(2, "v1.11", CP, &[empty])];
+    let plan = adopted(&members);
+    assert_eq!(names(&plan), [""; 0]);
+    let mut objects = layouts::patched(layouts::objects_of(&plan, 0), NTP);
+    let update = objects
+        .update(&members[0].config, &secrets(&members))
+        .expect("an update");
+    assert_eq!(update.differences.len(), 1, "{:?}", update.differences);
+    // Talos rejects the empty section beside its document.
+    objects.cluster.spec.version_contract = Some("v1.14".to_owned());
+    let update = objects
+        .update(&members[0].config, &secrets(&members))
+        .expect("an update");
+    assert!(!update.rendered.text().contains("coreDNS:"));
+}
