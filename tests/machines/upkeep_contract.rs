@@ -78,6 +78,7 @@ async fn change_contract(name: &'static str, way: Way) -> Result<()> {
     }
     let output = run(&kubectl, &command, "").await?;
     check_output(&output, 0, &["9 converted", "1 unchanged", "Wrote"])?;
+    ensure!(!format!("{output:?}").contains("is invalid"), "{output:?}");
     check_output(
         &run(&kubectl, &command, "").await?,
         0,

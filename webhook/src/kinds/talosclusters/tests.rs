@@ -749,6 +749,10 @@ async fn a_new_contract_warns_about_invalid_patches() {
     update(stub(broken.clone()), &old, &new).await.check_warning(
         "TalosConfigPatch \"kubelet\" (and up to 1 more) is invalid with the new contract: contract v1.14: Talos rejects a configuration with both machine.kubelet and the document KubeletConfig",
     );
+    // A migration announces the patches that follow the cluster.
+    let migrated = with(new.clone(), &[("/spec/contractPatches", json!(2))]);
+    let response = update(stub(broken.clone()), &old, &migrated).await;
+    assert_eq!(response.warnings.len(), 1, "{:?}", response.warnings);
     // Without a new contract, no patch is tested.
     let image = [(
         "/spec/installImage",

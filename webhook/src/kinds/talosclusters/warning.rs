@@ -117,6 +117,16 @@ pub(super) fn patches(snapshot: &Snapshot) -> Option<String> {
         }
     };
     let its = patches.filter(|patch| patch.spec.cluster_ref.name == snapshot.facts.name);
+    // During a migration, machines wait for the patches that are still to come [contract-with-patches].
+    let moved = its
+        .clone()
+        .filter(|patch| patch.spec.contract == new.version_contract);
+    let announced = new
+        .contract_patches
+        .and_then(|count| usize::try_from(count).ok());
+    if announced.is_some_and(|count| moved.count() < count) {
+        return None;
+    }
     let (mut broken, mut first, mut tried, mut left) = (0, None, 0, 0);
     for patch in its {
         tried += patch.spec.patch.len();

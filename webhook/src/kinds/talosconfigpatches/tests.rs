@@ -574,4 +574,13 @@ async fn a_patch_is_judged_under_the_contract_that_it_names() {
         let response = update(Stub::default(), &stored(old), &changed).await;
         response.check(want);
     }
+    // Flux tests the patch before it stores the new text of the Secret.
+    let value = k8s_openapi::ByteString(old.into());
+    let mut stub = Stub::default();
+    let secret = json!({"metadata": {"name": "s"}, "data": {"patch": value}});
+    stub.objects.insert("secrets", vec![secret]);
+    let spec = json!({"clusterRef": {"name": "prod"}, "secretRef": {"name": "s"}});
+    let in_secret = with(stored(old), &[("/spec", spec)]);
+    let response = update(stub, &in_secret, &named(in_secret.clone(), "v1.14")).await;
+    response.check_warning(waits);
 }

@@ -217,11 +217,12 @@ fn new_defects(
     let Some(old) = old.filter(|_| !defects.is_empty()) else {
         return (defects, trials);
     };
-    // What a patch had wrong for its former contract is no excuse under another one.
+    // What a patch had wrong for its former contract is no excuse under another one. But a Secret may get its new text after the patch.
     let (stored, named) = (old.circumstances.patch, &new.circumstances.patch.contract);
     let clusters = old.circumstances.cluster.map(contract_of);
     let former = stored.contract.as_deref().or(clusters);
-    let former = former.filter(|_| stored.contract != *named);
+    let is_moved = stored.contract != *named && stored.secret_ref.is_none();
+    let former = if is_moved { former } else { None };
     let (before, old_trials) = trial(former.unwrap_or(contract), old);
     let both = trials.iter().flat_map(|(role, new)| {
         let old = old_trials.iter().filter(move |(it, _)| it == role);
