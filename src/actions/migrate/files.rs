@@ -1,10 +1,15 @@
 //! Moves the patches in files.
 
-use crate::actions::validate::{ENCRYPTED, Selection, UNLISTED, find_files, unread_patches};
+use crate::actions::validate::{
+    ENCRYPTED, Selection, UNLISTED, find_files, unread_files, unread_patches,
+};
 use crate::runtime::file::{input_bytes, is_standard_input, name};
 use anyhow::{Context as _, Result, ensure};
 use ichor_certs::file::{self, FileError};
-use ichor_core::config::migrate::{File, Options, Report, Saved, plan_files};
+use ichor_core::config::migrate::{
+    CONTRACT, File, Options, Report, Saved, has_old_patch, plan_files,
+};
+use ichor_crds::{GROUP, VERSION};
 use std::fs;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -30,12 +35,14 @@ impl Files {
         let (mut files, mut saved) = (Vec::new(), Vec::new());
         let (found, others) = find_files(paths)?;
         let selection = Selection::of(paths)?;
+        let mut unread = unread_files(&found, &others);
         // Another cluster may share such a file, so it is rewritten only on request.
         for path in selection.beyond(&found) {
             report.unread.push(format!(
                 "{} is a resource of a kustomization; add it to the paths",
                 name(&path)
             ));
+            unread.push(path);
         }
         for (path, _) in &selection.notes {
             report.notes.push(format!(
@@ -48,9 +55,10 @@ impl Files {
             let bytes = input_bytes(&path).with_context(|| format!("reading {}", name(&path)))?;
             let path = path.strip_prefix(".").unwrap_or(&path).to_owned();
             match file::read(&bytes).map(|_| Saved::read(&bytes)) {
-                // No kustomization lists a plain patch.
+                // No kustomization lists a plain patch, or the decrypted copy of a Secret.
                 Ok(Some(one))
-                    if !selection.has(&path) && one.text().contains(ichor_crds::GROUP) =>
+                    if !selection.has(&path)
+                        && one.text().contains(&format!("{GROUP}/{VERSION}")) =>
                 {
                     report.notes.push(format!("{} {UNLISTED}", name(&path)));
                 }
@@ -61,6 +69,7 @@ impl Files {
                 }
                 Err(FileError::Encrypted) => {
                     report.unread.push(format!("{} {ENCRYPTED}", name(&path)));
+                    unread.extend(selection.has(&path).then_some(path));
                 }
                 Ok(None) => report
                     .refusals
@@ -68,6 +77,9 @@ impl Files {
                 Err(error) => report.refusals.push(format!("{}: {error}", name(&path))),
             }
         }
+        report
+            .obstacles
+            .extend(unread.iter().filter_map(|path| left_behind(path)));
         let mut outputs = Vec::<Output>::new();
         for (index, File { path, text }) in plan_files(&files, options, report) {
             let model = files[index].path.clone();
@@ -114,6 +126,18 @@ impl Files {
         }
         Ok(self.0.len())
     }
+}
+
+/// Returns an obstacle if a file that is not rewritten has a patch in the old format.
+fn left_behind(path: &Path) -> Option<String> {
+    let text = Saved::read(&input_bytes(path).ok()?)?.text();
+    has_old_patch(&text).then(|| {
+        format!(
+            "{} has a TalosConfigPatch that may have the old format. Either decrypt or render the file, migrate with it among the paths, and encrypt it \
+             again if needed; or convert that patch by hand, and set its spec.contract: {CONTRACT}",
+            name(path.strip_prefix(".").unwrap_or(path))
+        )
+    })
 }
 
 impl Output {

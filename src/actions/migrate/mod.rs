@@ -3,6 +3,8 @@
 mod command_lines;
 mod files;
 mod stored;
+#[cfg(test)]
+mod tests;
 
 pub use files::Files;
 pub use stored::Stored;

@@ -6,7 +6,7 @@ use crate::actions::config::{read_cluster, read_secrets, store_patch};
 use crate::actions::error::bounded;
 use crate::actions::object;
 use anyhow::{Context as _, Result};
-use ichor_core::config::migrate::{CONTRACT, Options, Report, Subject, plan};
+use ichor_core::config::migrate::{CONTRACT, Options, Origin, Report, Subject, plan};
 use ichor_crds::{TalosCluster, TalosConfigPatch};
 use ichor_talos::Dialer;
 use kube::api::Patch;
@@ -35,9 +35,7 @@ impl Stored {
         let objects = read_cluster(client, cluster).await?;
         let mut readable = objects.patches.clone();
         let unread = read_secrets(client, namespace, &mut readable).await?;
-        report
-            .obstacles
-            .extend(unread.iter().map(ToString::to_string));
+        report.notes.extend(unread.iter().map(ToString::to_string));
         let labelled = readable.into_iter();
         let labelled = labelled.map(|it| (format!("TalosConfigPatch {}", it.name_any()), it));
         let subject = Subject {
@@ -45,6 +43,7 @@ impl Stored {
             cluster: Some(&objects.cluster),
             machines: &objects.machines,
             patches: &labelled.collect::<Vec<_>>(),
+            origin: Origin::Stored,
         };
         let plan = plan(&subject, options, report);
         if report.changes_command_line {

@@ -2,14 +2,14 @@
 
 use super::table::{
     ADMISSION, API_ACCESS, API_SERVER, AUDIT, AUTHENTICATION, AUTHORIZER, CLUSTER, CONTROL_PLANE,
-    DISCOVERY, DNS, FLANNEL, Fate, HOSTNAME, INSTALL, MAIN, MANAGER, NETWORK, NODE, PRISM, PROXY,
-    RESOLVER, SCHEDULER, TABLE, default, is_for_control_planes, is_new, kind_and_name,
+    DISCOVERY, DNS, FLANNEL, Fate, HOSTNAME, INSTALL, KUBELET, MAIN, MANAGER, NETWORK, NODE, PRISM,
+    PROXY, RESOLVER, SCHEDULER, TABLE, default, is_for_control_planes, is_new, kind_and_name,
 };
 use crate::support::text::host_of;
 use ichor_crds::Install;
 use ichor_machineconfig::{Config, disk_expression};
 use serde_json::{Map, Value, json};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Values by their document and path, such as `KubeletConfig: extraArgs.v`. A list is one value.
 pub(super) type Settings = BTreeMap<String, Value>;
@@ -17,10 +17,35 @@ pub(super) type Settings = BTreeMap<String, Value>;
 /// The setting that says who issues the tokens of service accounts.
 pub(super) const ISSUER: &str = "KubeServiceAccountConfig: issuer.issuerURL";
 
+/// The setting that says how a machine without a static host name gets one.
+pub(super) const AUTOMATIC_NAME: &str = "HostnameConfig: auto";
+/// Its value for a name from the address, which no document can have.
+pub(super) const BY_ADDRESS: &str = "address";
+/// What Talos does if a configuration omits an old field. No document can ask for it.
+pub(super) const READS_MANIFESTS: &str = "the kubelet's folder for static Pods";
+pub(super) const USES_REGISTRY: &str = "the Kubernetes registry of discovery";
+
+/// Returns the names of the settings that differ between two configurations, in whichever formats they are.
+pub fn changed_settings(old: &Config, new: &Config) -> BTreeSet<String> {
+    differing(&settings(old), &settings(new))
+}
+
+pub(super) fn differing(old: &Settings, new: &Settings) -> BTreeSet<String> {
+    if old == new {
+        return BTreeSet::new();
+    }
+    let keys = old.keys().chain(new.keys());
+    let keys = keys.filter(|key| old.get(*key) != new.get(*key));
+    keys.cloned().collect()
+}
+
 /// Returns the settings of a configuration. Keys and certificates are left out, because no patch that is moved has any.
 pub(super) fn settings(config: &Config) -> Settings {
     let mut view = View::of(config);
     let is_control_plane = view.main["machine"]["type"] != "worker";
+    view.automatic_name();
+    view.static_pods();
+    view.registry();
     view.api_server();
     view.pod_network();
     view.installation();
@@ -111,6 +136,47 @@ impl View {
         let field = self.at(document, path);
         if field.is_null() {
             *field = value.into();
+        }
+    }
+
+    fn automatic_name(&mut self) {
+        let is_stable =
+            take(&mut self.main, "machine.features.stableHostname") == Some(true.into());
+        if !is_stable && !self.documents.contains_key(HOSTNAME) {
+            *self.at(HOSTNAME, "auto") = BY_ADDRESS.into();
+        }
+    }
+
+    /// A folder into which the configuration writes a file is as wanted as one that it switches on.
+    fn static_pods(&mut self) {
+        const FIELD: &str = "machine.kubelet.disableManifestsDirectory";
+        if self.documents.contains_key(KUBELET) || !self.at(MAIN, FIELD).is_null() {
+            return;
+        }
+        let files = self.main["machine"]["files"]
+            .as_array()
+            .into_iter()
+            .flatten();
+        let mut paths = files.filter_map(|file| file["path"].as_str());
+        if paths.any(|path| path.starts_with("/etc/kubernetes/manifests/")) {
+            *self.at(MAIN, FIELD) = false.into();
+        } else {
+            *self.at(MAIN, READS_MANIFESTS) = true.into();
+        }
+    }
+
+    /// The only registry is as wanted as one that the configuration switches on.
+    fn registry(&mut self) {
+        const FIELD: &str = "cluster.discovery.registries.kubernetes.disabled";
+        let is_disabled = take(&mut self.main, FIELD);
+        let discovery = &self.main["cluster"]["discovery"];
+        if discovery["enabled"] != true || is_disabled == Some(true.into()) {
+            return;
+        }
+        if is_disabled.is_some() || discovery["registries"]["service"]["disabled"] == true {
+            *self.at(MAIN, FIELD) = false.into();
+        } else {
+            *self.at(MAIN, USES_REGISTRY) = true.into();
         }
     }
 
@@ -286,7 +352,11 @@ impl View {
     fn unify_defaults(&mut self) {
         for document in [DNS, MANAGER, PROXY, SCHEDULER] {
             self.fill(document, "enabled", true);
+            if *self.at(document, "enabled") == false {
+                self.at(document, "image").take();
+            }
         }
+        self.fill(INSTALL, "provisioning.wipe", false);
         let has_name = !self.at(HOSTNAME, "hostname").is_null();
         let automatic = self.at(HOSTNAME, "auto");
         if has_name || *automatic == "stable" {

@@ -1,4 +1,4 @@
-//! The patches that a move adds. They come before all others.
+//! The patches that a move adds. Most come before all others.
 
 use super::rewrite::deletions;
 use super::table::{API_SERVER, AUTHENTICATION, CONTRACT, Part};
@@ -6,7 +6,13 @@ use ichor_crds::{
     LocalReference, MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec,
 };
 use ichor_machineconfig::Config;
+use kube::ResourceExt as _;
 use serde_json::{Map, Value, json};
+
+/// A part of the names of the patches that keep the old behaviour.
+pub(super) const KEEP: &str = "-keep-v";
+/// Maximum number of machines in a target.
+pub(super) const TARGET_MAX: usize = 256;
 
 /// What contract v1.14 switches on in every machine, with the document that does it.
 const SWITCHES: [(&str, &str); 3] = [
@@ -93,4 +99,22 @@ pub(super) fn object(
     let parts = ["00", cluster, name].into_iter();
     let parts: Vec<_> = parts.filter(|it| !it.is_empty()).collect();
     TalosConfigPatch::new(&parts.join("-"), spec)
+}
+
+/// Makes the objects for the texts that only some machines of a patch need. They follow that patch.
+pub(super) fn beside(
+    origin: &TalosConfigPatch,
+    texts: &[(Vec<String>, String)],
+) -> Vec<TalosConfigPatch> {
+    let lists = texts
+        .iter()
+        .flat_map(|(machines, text)| machines.chunks(TARGET_MAX).map(move |list| (list, text)));
+    let objects = (1..).zip(lists).map(|(number, (machines, text))| {
+        let cluster = &origin.spec.cluster_ref.name;
+        let mut patch = object(cluster, "", text.clone(), None, machines.to_vec());
+        patch.metadata.name = Some(format!("{}-{CONTRACT}-{number}", origin.name_any()));
+        patch.spec.priority = origin.spec.priority;
+        patch
+    });
+    objects.collect()
 }

@@ -7,18 +7,38 @@ use serde_json::{Value, json};
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 use std::collections::HashMap;
 use std::ops::Range;
+use std::path::PathBuf;
+
+/// A file with Unix line ends.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct File {
+    /// Its path.
+    pub path: PathBuf,
+    /// Its text.
+    pub text: String,
+}
+
+/// Where the spec of an object is written, or the values of a Secret.
+#[derive(Clone, PartialEq, Eq)]
+pub(super) struct Place {
+    pub file: usize,
+    pub document: usize,
+    /// The JSON pointer.
+    pub spec: String,
+}
 
 /// A new value for a field of a spec.
+#[derive(PartialEq, Eq)]
 pub(super) struct Edit {
     /// The JSON pointer of the spec, such as `/items/3/spec`.
     pub spec: String,
-    pub field: &'static str,
+    pub field: String,
     /// A text or a number.
     pub value: Value,
 }
 
 /// Where a field is written.
-struct Place {
+struct Position {
     key: Range<usize>,
     /// The value, if it is a text.
     value: Option<(Range<usize>, ScalarStyle)>,
@@ -44,7 +64,7 @@ pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
             None => insert(document, places.get(&edit.spec)?, edit)?,
         });
         let spec = wanted.pointer_mut(&edit.spec)?.as_object_mut()?;
-        spec.insert(edit.field.to_owned(), edit.value.clone());
+        spec.insert(edit.field.clone(), edit.value.clone());
     }
     replacements.sort_by_key(|it| it.0.start);
     let (mut text, mut end) = (String::new(), 0);
@@ -56,7 +76,7 @@ pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
     let mut written = value(&text)?;
     for edit in edits {
         // The header of a block decides about the line ends after its last line.
-        let field = written.pointer_mut(&edit.spec)?.get_mut(edit.field)?;
+        let field = written.pointer_mut(&edit.spec)?.get_mut(&edit.field)?;
         if let (Some(is), Some(should)) = (field.as_str(), edit.value.as_str())
             && is.trim_end_matches('\n') == should.trim_end_matches('\n')
         {
@@ -66,7 +86,7 @@ pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
     (written == wanted).then_some(text)
 }
 
-fn replace(document: &str, place: &Place, value: &Value) -> Option<(Range<usize>, String)> {
+fn replace(document: &str, place: &Position, value: &Value) -> Option<(Range<usize>, String)> {
     let (range, style) = place.value.clone()?;
     let Some(value) = value.as_str() else {
         return Some((range, value.to_string()));
@@ -88,7 +108,7 @@ fn replace(document: &str, place: &Place, value: &Value) -> Option<(Range<usize>
 }
 
 /// Adds a field at the start of a spec.
-fn insert(document: &str, spec: &Place, edit: &Edit) -> Option<(Range<usize>, String)> {
+fn insert(document: &str, spec: &Position, edit: &Edit) -> Option<(Range<usize>, String)> {
     let Edit { field, value, .. } = edit;
     let rest = document[spec.key.end..].trim_start_matches([':', ' ', '\n']);
     if rest.starts_with('{') {
@@ -117,7 +137,7 @@ enum Next {
 }
 
 /// Returns the places of the fields, by their JSON pointers.
-fn places(document: &str) -> Option<HashMap<String, Place>> {
+fn places(document: &str) -> Option<HashMap<String, Position>> {
     let (mut places, mut open) = (HashMap::new(), Vec::<(String, Next)>::new());
     for next in Parser::new_from_str(document) {
         let (event, span) = next.ok()?;
@@ -139,7 +159,7 @@ fn places(document: &str) -> Option<HashMap<String, Place>> {
             }
             (Some((outer, next @ Next::Key)), Event::Scalar(name, ..)) => {
                 let (key, field) = (span.byte_range()?, format!("{outer}/{name}"));
-                places.insert(field.clone(), Place { key, value: None });
+                places.insert(field.clone(), Position { key, value: None });
                 *next = Next::Value(field);
             }
             (Some((_, next)), _) => {

@@ -145,6 +145,13 @@ impl Entry {
         }
     }
 
+    pub fn is_deletion(&self) -> bool {
+        self.text.contains("$patch")
+            && self
+                .value()
+                .is_some_and(|value| value["$patch"] == "delete")
+    }
+
     /// Its lines without their indentation, with `start` in the place of its key and colon, or of its dash.
     pub fn with_start(&self, start: &str) -> String {
         let lines = outdent(&self.text, self.indent);

@@ -1,13 +1,15 @@
 //! Plans the move of the patches of one cluster.
 
+use super::generated::{self, KEEP, TARGET_MAX};
 use super::proof::{self, Pair, Prover};
 use super::report::Report;
-use super::rewrite::{Rewritten, SINGLE_DELETIONS, Usage, keeps, named_documents, rewrite};
-use super::table::{CONTRACT, PARTS, Part, is_new, kind_and_name};
-use super::variables;
-use super::{command_line, generated};
+use super::rewrite::{
+    Rewritten, SINGLE_DELETIONS, Usage, has_new_format, keeps, named_documents, rewrite,
+};
+use super::scenes::Stage;
+use super::table::{CONTRACT, PARTS, Part};
+use super::{notes, omitted, variables};
 use crate::config::patch_text::{allowed, concealed, contract_of, is_unread};
-use crate::support::text::listed;
 use crate::support::version::Minor;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{Error, Patch};
@@ -17,11 +19,6 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// The search for failures ends after so many, because each takes several renders.
 const FAILURES_MAX: usize = 20;
-/// Maximum number of machines in a target.
-const TARGET_MAX: usize = 256;
-
-/// A part of the names of the patches that keep the old behaviour.
-const KEEP: &str = "-keep-v";
 
 /// What a person has chosen.
 #[derive(Clone, Debug)]
@@ -44,8 +41,19 @@ pub struct Subject<'a> {
     pub cluster: Option<&'a TalosCluster>,
     /// Its approved machines.
     pub machines: &'a [TalosMachine],
-    /// Its patches, each with what messages call it.
+    /// Its patches, each with what messages call it, and with the text from its Secret if that can be read.
     pub patches: &'a [(String, TalosConfigPatch)],
+    /// Where they are.
+    pub origin: Origin,
+}
+
+/// Where patches are.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Origin {
+    /// In files, whose Secrets are rewritten, too.
+    Files,
+    /// In the API server, whose Secrets stay as they are.
+    Stored,
 }
 
 /// What a move changes. It may be carried out if the report has neither refusals nor obstacles.
@@ -96,26 +104,38 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
         let mut texts = subject.patches.iter().map(|it| &it.1.spec.patch);
         options.keep_old.contains(part) || texts.any(|it| keeps(it, part))
     };
+    let prover = Prover::new(&cluster, from, subject.machines);
     let mut planner = Planner {
         subject,
         options,
         keep: PARTS.iter().filter(is_kept).collect(),
-        prover: Prover::new(&cluster, from),
+        prover: &prover,
+        has_old_contract: is_known,
         report,
         refused: BTreeSet::new(),
+        pairs: Vec::new(),
+        owners: Vec::new(),
     };
-    let mut moves = Vec::new();
-    for index in 0..subject.patches.len() {
-        moves.extend(planner.read(index));
-    }
+    let examples = planner.examples();
+    let mut added = planner.add_patches(from);
+    let mut moves = planner.read_all(
+        &added,
+        &Stage::new(subject.patches, subject.machines, &prover, &examples),
+    );
     let is_done = is_raised && planner.refused.is_empty() && !moves.iter().any(Move::is_change);
     if is_done {
-        planner.report.unchanged += moves.len();
-        return Plan::default();
+        return Plan {
+            changes: planner.count(moves),
+            ..Plan::default()
+        };
     }
-    let mut added = planner.add_patches(from);
-    planner.prove(&moves, &added);
+    planner.prove(&examples);
     planner.delete_once(&mut moves);
+    added.extend(
+        moves
+            .iter_mut()
+            .flat_map(|one| std::mem::take(&mut one.beside)),
+    );
     let changes = planner.count(moves);
     let existing: HashSet<_> = subject.patches.iter().map(|it| it.1.name_any()).collect();
     added.retain(|it| !existing.contains(&it.name_any()));
@@ -127,7 +147,16 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
             subject.name
         ));
     }
-    planner.describe(&added);
+    if planner.usage() == Usage::Object {
+        for patch in &added {
+            let label = format!("TalosConfigPatch {}", patch.name_any());
+            planner.report.show(&label, " (new)", "", &patch.spec.patch);
+        }
+    }
+    notes::switches(&added, &planner.keep, planner.report);
+    if !is_raised || options.from.is_some() {
+        notes::restarts(subject.name, &cluster, &planner.keep, planner.report);
+    }
     let named = subject
         .patches
         .iter()
@@ -162,8 +191,8 @@ struct Move<'a> {
     index: usize,
     object: &'a TalosConfigPatch,
     rewritten: Rewritten,
-    /// Before and after.
-    parsed: [Patch; 2],
+    /// The new patches for some of its machines.
+    beside: Vec<TalosConfigPatch>,
 }
 
 impl Move<'_> {
@@ -177,9 +206,15 @@ struct Planner<'a, 'r> {
     subject: &'a Subject<'a>,
     options: &'a Options,
     keep: Vec<&'static Part>,
-    prover: Prover,
+    prover: &'a Prover,
+    /// Whether the cluster is known to have an older contract, under which all its patches are in effect.
+    has_old_contract: bool,
     report: &'r mut Report,
     refused: BTreeSet<usize>,
+    /// The patches to prove.
+    pairs: Vec<Pair>,
+    /// For each pair, the index of the patch from which it comes.
+    owners: Vec<Option<usize>>,
 }
 
 impl<'a> Planner<'a, '_> {
@@ -199,8 +234,46 @@ impl<'a> Planner<'a, '_> {
         }
     }
 
-    /// Rewrites a patch. `None` if it is refused, or takes no part in the proof.
-    fn read(&mut self, index: usize) -> Option<Move<'a>> {
+    /// Returns a sample machine of each role that gets the patches.
+    fn examples(&self) -> Vec<TalosMachine> {
+        let only = if self.usage() == Usage::Object {
+            None
+        } else {
+            self.options.role
+        };
+        let roles = [MachineRole::ControlPlane, MachineRole::Worker].into_iter();
+        let roles = roles.filter(|role| only.is_none_or(|only| only == *role));
+        roles.filter_map(proof::example).collect()
+    }
+
+    fn add_pair(&mut self, pair: Pair, owner: Option<usize>) {
+        self.pairs.push(pair);
+        self.owners.push(owner);
+    }
+
+    /// Rewrites the patches in the order in which they are applied, because each meets the result of the earlier ones.
+    fn read_all(&mut self, added: &[TalosConfigPatch], stage: &Stage<'_>) -> Vec<Move<'a>> {
+        for object in added {
+            if let Ok(patch) = Patch::parse(&object.spec.patch) {
+                self.add_pair(Pair::new(object, None, patch), None);
+            }
+        }
+        let patches = self.subject.patches;
+        let mut order: Vec<usize> = (0..patches.len()).collect();
+        order.sort_by_key(|index| {
+            let object = &patches[*index].1;
+            (object.spec.priority, &object.metadata.name)
+        });
+        let moves = order
+            .into_iter()
+            .filter_map(|index| self.read(index, stage));
+        let mut moves: Vec<_> = moves.collect();
+        moves.sort_by_key(|one| one.index);
+        moves
+    }
+
+    /// Rewrites a patch. `None` if it is refused or unread, or names the new contract.
+    fn read(&mut self, index: usize, stage: &Stage<'_>) -> Option<Move<'a>> {
         let (label, object) = &self.subject.patches[index];
         let spec = &object.spec;
         let documents = named_documents(&spec.patch);
@@ -218,12 +291,12 @@ impl<'a> Planner<'a, '_> {
             return None;
         }
         if is_unread(spec) {
-            self.report
-                .unread
-                .push(format!("{label} is in a Secret; check it with --cluster"));
+            self.report_unread(label);
             return None;
         }
-        let rewritten = rewrite(&spec.patch, &self.keep, self.usage());
+        let scenes = stage.scenes(object, &self.pairs);
+        let rewritten = rewrite(&spec.patch, &self.keep, self.usage(), &scenes);
+        drop(scenes);
         let is_same = rewritten.text == spec.patch;
         let mut whole = rewritten.text.clone();
         whole.extend(
@@ -237,7 +310,7 @@ impl<'a> Planner<'a, '_> {
             Err((0, error)) => vec![format!("it is not a valid patch: {}", error.without_names())],
             _ if !rewritten.refusals.is_empty() => rewritten.refusals.clone(),
             Err((_, error)) => vec![unreadable(error)],
-            Ok(_) if !is_same && spec.secret_ref.is_some() => vec![
+            Ok(_) if !is_same && spec.secret_ref.is_some() && self.subject.origin == Origin::Stored => vec![
                 "its text is in a Secret; save that as a file, move it with --role controlplane, put it back, and set spec.contract of the patch".to_owned(),
             ],
             Ok(_) => Vec::new(),
@@ -245,21 +318,44 @@ impl<'a> Planner<'a, '_> {
         for why in &refusals {
             self.refuse(index, why);
         }
-        let parsed = parsed.ok().filter(|_| refusals.is_empty())?;
-        // Older contracts have a ResolverConfig, too, but not this field of it.
-        let has_host_dns = |kind| kind == "ResolverConfig" && spec.patch.contains("hostDNS");
-        let mut kinds = documents.iter().map(|it| kind_and_name(&it.0).0);
-        let has_new = kinds.any(|it| is_new(it) || has_host_dns(it));
-        if is_same && has_new && spec.contract.is_none() {
-            self.report.unchanged += 1;
+        if !refusals.is_empty() {
             return None;
+        }
+        let [before, after] = parsed.ok()?;
+        let is_new = is_same && spec.contract.is_none() && has_new_format(&spec.patch);
+        if self.has_old_contract || !is_new {
+            self.add_pair(Pair::new(object, Some(before), after), Some(index));
+        }
+        let beside = generated::beside(object, &rewritten.beside);
+        for other in &beside {
+            let texts = ["machine: {}", &other.spec.patch];
+            match variables::parse(texts, &allowed(object.annotations())) {
+                Ok([nothing, patch]) => {
+                    self.add_pair(Pair::new(other, Some(nothing), patch), Some(index));
+                }
+                Err((_, error)) => self.refuse(index, &unreadable(&error)),
+            }
         }
         Some(Move {
             index,
             object,
             rewritten,
-            parsed,
+            beside,
         })
+    }
+
+    /// With the new contract, a patch in the old format would keep its machines from getting any configuration.
+    fn report_unread(&mut self, label: &str) {
+        let first_way = match self.subject.origin {
+            Origin::Files => {
+                "decrypt the file of its Secret, migrate with that file among the paths, and encrypt it again"
+            }
+            Origin::Stored => "make its Secret readable for you, and migrate again",
+        };
+        self.report.unread.push(format!("{label} is in a Secret"));
+        self.report.obstacles.push(format!(
+            "{label} cannot be read, and may have the old format. Either {first_way}; or convert that patch by hand, and set its spec.contract: {CONTRACT}"
+        ));
     }
 
     /// Returns the patches that keep the old behaviour, and the parts in the old format.
@@ -279,7 +375,7 @@ impl<'a> Planner<'a, '_> {
         for part in &self.keep {
             let role = control_planes.filter(|_| part.is_for_control_planes());
             let fields = |machine: &TalosMachine| {
-                let config = self.prover.unpatched(machine).ok()?;
+                let config = self.prover.before(machine, &[]).ok()?;
                 Some(generated::fields_of(part, &config))
             };
             let common = proof::example(MachineRole::ControlPlane).and_then(|it| fields(&it));
@@ -318,35 +414,21 @@ impl<'a> Planner<'a, '_> {
         added
     }
 
-    fn prove(&mut self, moves: &[Move<'_>], added: &[TalosConfigPatch]) {
-        let pair = |object, before, after: Patch| Pair {
-            object,
-            before,
-            after_for_workers: after.for_workers(),
-            after,
-        };
-        let own = moves
-            .iter()
-            .map(|it| pair(it.object, Some(it.parsed[0].clone()), it.parsed[1].clone()));
-        let new = added
-            .iter()
-            .filter_map(|it| Some(pair(it, None, Patch::parse(&it.spec.patch).ok()?)));
-        let pairs: Vec<_> = own.chain(new).collect();
+    fn prove(&mut self, examples: &[TalosMachine]) {
+        let pairs = std::mem::take(&mut self.pairs);
         let is_plain = self.usage() != Usage::Object;
-        let roles = [MachineRole::ControlPlane, MachineRole::Worker].into_iter();
-        let roles =
-            roles.filter(|role| !is_plain || self.options.role.is_none_or(|it| it == *role));
-        let examples: Vec<_> = roles.filter_map(proof::example).collect();
-        let machines = self.subject.machines;
+        let Subject {
+            machines, patches, ..
+        } = *self.subject;
         let (mut changed, mut failures) = (BTreeSet::new(), 0);
-        for (machine, indices) in cases(machines, &examples, &pairs, is_plain) {
+        for (machine, indices) in proof::cases(machines, examples, &pairs, is_plain) {
             match self.prover.prove(machine, &pairs, &indices) {
                 Ok(settings) => changed.extend(settings),
                 Err(failure) => {
-                    let text =
-                        concealed(moves.iter().map(|it| &it.object.spec)).message(&failure.text);
-                    match failure.patch {
-                        Some(pair) => self.refuse(moves[pair].index, &text),
+                    let specs = patches.iter().map(|(_, patch)| &patch.spec);
+                    let text = concealed(specs).message(&failure.text);
+                    match failure.patch.and_then(|pair| self.owners[pair]) {
+                        Some(index) => self.refuse(index, &text),
                         None => self
                             .report
                             .refusals
@@ -363,17 +445,7 @@ impl<'a> Planner<'a, '_> {
         let is_empty =
             |role: &&TalosMachine| machines.iter().all(|it| it.spec.role != role.spec.role);
         self.report.roles += examples.iter().filter(is_empty).count();
-        self.report.has_exceptions |= !changed.is_empty();
-        if changed.remove(command_line::SETTING) && !self.report.changes_command_line {
-            self.report.changes_command_line = true;
-            self.report.warnings.push(command_line::WARNING.to_owned());
-        }
-        if !changed.is_empty() {
-            let changed = Vec::from_iter(changed).join(", ");
-            self.report.note(format!(
-                "the contract itself changes these settings, which no patch sets: {changed}"
-            ));
-        }
+        omitted::report(changed, self.report);
     }
 
     /// Leaves each deletion of a default in the first plain file that has it. Unlike talosctl, Ichor skips a second one.
@@ -427,10 +499,12 @@ impl<'a> Planner<'a, '_> {
                 (true, true) => &mut self.report.converted,
                 (true, false) => &mut self.report.unchanged,
             } += 1;
-            if !is_change {
+            let (label, spec) = (&self.subject.patches[one.index].0, &one.object.spec);
+            // Once its file is encrypted again, only spec.contract says that a patch in a Secret was checked.
+            let is_checked = spec.secret_ref.is_some() && self.subject.origin == Origin::Files;
+            if !is_change && !is_checked {
                 continue;
             }
-            let (label, spec) = (&self.subject.patches[one.index].0, &one.object.spec);
             if spec.secret_ref.is_some() {
                 self.report.show(label, fields, "", "");
             } else {
@@ -452,39 +526,6 @@ impl<'a> Planner<'a, '_> {
             self.report.note(format!("these fields are deprecated, but work under contract {CONTRACT} and stay: {staying}"));
         }
         changes
-    }
-
-    /// Reports the new patches, and what the contract changes.
-    fn describe(&mut self, added: &[TalosConfigPatch]) {
-        if self.usage() == Usage::Object {
-            for patch in added {
-                let label = format!("TalosConfigPatch {}", patch.name_any());
-                self.report.show(&label, " (new)", "", &patch.spec.patch);
-            }
-        }
-        let names = added.iter().map(ResourceExt::name_any);
-        let names: Vec<_> = names.filter(|it| it.contains(KEEP)).collect();
-        if !names.is_empty() {
-            let switches = generated::switches(&self.keep).join("; ");
-            self.report
-                .note(format!("contract {CONTRACT} switches on: {switches}"));
-            self.report.note(format!(
-                "to get these, remove their documents from {} later",
-                listed(&names)
-            ));
-        }
-        for (part, what) in [
-            (
-                "api-server",
-                "the API server reads its authentication from a file, and sees the CA certificates of the machine",
-            ),
-            ("proxy", "kube-proxy reads its settings from a file"),
-        ] {
-            if !names.is_empty() && self.keep.iter().all(|it| it.name != part) {
-                self.report
-                    .note(format!("{what}, unless you add --keep-old {part}"));
-            }
-        }
     }
 
     fn raise(&mut self, cluster: &TalosCluster, from: &str, patches: usize) {
@@ -516,43 +557,6 @@ fn unreadable(error: &Error) -> String {
         "write out anchors and aliases (&name and *name), and set at most one of disk and diskSelector. Otherwise the result is not valid: in it, {}",
         error.without_names()
     )
-}
-
-/// Returns the machines to prove, each with the indices of its patches. An example stands in for a role without machines, and for the machines of a
-/// patch that has none. Nobody knows which plain files are used together, so each is also proved alone.
-fn cases<'m>(
-    machines: &'m [TalosMachine],
-    examples: &'m [TalosMachine],
-    pairs: &[Pair<'_>],
-    is_plain: bool,
-) -> Vec<(&'m TalosMachine, Vec<usize>)> {
-    let (mut cases, mut seen) = (Vec::new(), HashSet::new());
-    let mut is_used = vec![false; pairs.len()];
-    for machine in machines {
-        let indices = proof::targeting(pairs, machine);
-        for index in &indices {
-            is_used[*index] = true;
-        }
-        if seen.insert((proof::shape(machine), indices.clone())) {
-            cases.push((machine, indices));
-        }
-    }
-    for example in examples {
-        let all = proof::targeting(pairs, example);
-        let mut common = all.clone();
-        common.retain(|it| !is_plain || pairs[*it].before.is_none());
-        for (index, pair) in pairs.iter().enumerate() {
-            let role = pair.object.spec.target.as_ref().and_then(|it| it.role);
-            let is_open = !is_used[index] && pair.before.is_some() && !common.contains(&index);
-            if is_open && role.is_none_or(|it| Some(it) == example.spec.role) {
-                cases.push((example, [common.as_slice(), &[index]].concat()));
-            }
-        }
-        if machines.iter().all(|it| it.spec.role != example.spec.role) {
-            cases.push((example, all));
-        }
-    }
-    cases
 }
 
 /// Replaces a deletion with a comment. Its first line is the name of a map, which stays if the map has more entries.

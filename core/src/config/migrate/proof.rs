@@ -1,24 +1,39 @@
 //! Renders machines under both contracts, and compares their settings.
 
-use super::effective::{ISSUER, Settings, settings};
-use super::table::CONTRACT;
+use super::effective::{AUTOMATIC_NAME, BY_ADDRESS, ISSUER, Settings, differing, settings};
+use super::omitted;
+use super::table::{self, CONTRACT, Fate, TABLE};
 use crate::config::target::includes;
 use crate::support::text::listed;
-use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
+use ichor_crds::{MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{
     Config, Input, Patch, RankedPatch, RenderError, Running, Secrets, Weight, findings, render,
 };
 use kube::ResourceExt as _;
 use serde_json::json;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// A patch in both formats.
-pub(super) struct Pair<'a> {
-    pub object: &'a TalosConfigPatch,
-    /// `None` if the move adds the patch.
+pub(super) struct Pair {
+    /// Its priority and its name.
+    pub rank: (i32, String),
+    pub target: Option<MachineTarget>,
+    /// `None` if it is one of the patches that a move puts before all others.
     pub before: Option<Patch>,
-    pub after: Patch,
-    pub after_for_workers: Patch,
+    after: Patch,
+    after_for_workers: Patch,
+}
+
+impl Pair {
+    pub fn new(object: &TalosConfigPatch, before: Option<Patch>, after: Patch) -> Self {
+        Self {
+            rank: (object.spec.priority, object.name_any()),
+            target: object.spec.target.clone(),
+            before,
+            after_for_workers: after.for_workers(),
+            after,
+        }
+    }
 }
 
 /// Machines that get the same patches, and whose specs differ in nothing that a patch can meet.
@@ -41,6 +56,7 @@ pub(super) struct Prover {
     /// The cluster before and after.
     clusters: [TalosCluster; 2],
     secrets: Secrets,
+    has_machines: bool,
 }
 
 /// Groups machines by all that matters to the proof, except for their patches.
@@ -82,14 +98,51 @@ pub(super) fn example(role: MachineRole) -> Option<TalosMachine> {
 }
 
 /// Returns the indices of the patches that a machine gets.
-pub(super) fn targeting(pairs: &[Pair<'_>], machine: &TalosMachine) -> Vec<usize> {
+pub(super) fn targeting(pairs: &[Pair], machine: &TalosMachine) -> Vec<usize> {
     let indices = 0..pairs.len();
-    let indices = indices.filter(|it| includes(pairs[*it].object.spec.target.as_ref(), machine));
+    let indices = indices.filter(|it| includes(pairs[*it].target.as_ref(), machine));
     indices.collect()
 }
 
+/// Returns the machines to prove, each with the indices of its patches. An example stands in for a role without machines, and for the machines of a
+/// patch that has none. Nobody knows which plain files are used together, so each is also proved alone.
+pub(super) fn cases<'m>(
+    machines: &'m [TalosMachine],
+    examples: &'m [TalosMachine],
+    pairs: &[Pair],
+    is_plain: bool,
+) -> Vec<(&'m TalosMachine, Vec<usize>)> {
+    let (mut cases, mut seen) = (Vec::new(), HashSet::new());
+    let mut is_used = vec![false; pairs.len()];
+    for machine in machines {
+        let indices = targeting(pairs, machine);
+        for index in &indices {
+            is_used[*index] = true;
+        }
+        if seen.insert((shape(machine), indices.clone())) {
+            cases.push((machine, indices));
+        }
+    }
+    for example in examples {
+        let all = targeting(pairs, example);
+        let mut common = all.clone();
+        common.retain(|it| !is_plain || pairs[*it].before.is_none());
+        for (index, pair) in pairs.iter().enumerate() {
+            let role = pair.target.as_ref().and_then(|it| it.role);
+            let is_open = !is_used[index] && pair.before.is_some() && !common.contains(&index);
+            if is_open && role.is_none_or(|it| Some(it) == example.spec.role) {
+                cases.push((example, [common.as_slice(), &[index]].concat()));
+            }
+        }
+        if machines.iter().all(|it| it.spec.role != example.spec.role) {
+            cases.push((example, all));
+        }
+    }
+    cases
+}
+
 impl Prover {
-    pub fn new(cluster: &TalosCluster, from: &str) -> Self {
+    pub fn new(cluster: &TalosCluster, from: &str, machines: &[TalosMachine]) -> Self {
         let clusters = [from, CONTRACT].map(|contract| {
             let mut cluster = cluster.clone();
             cluster.spec.version_contract = Some(contract.to_owned());
@@ -98,49 +151,64 @@ impl Prover {
             cluster
         });
         let secrets = Secrets::placeholders("sample");
-        Self { clusters, secrets }
+        Self {
+            clusters,
+            secrets,
+            has_machines: !machines.is_empty(),
+        }
     }
 
-    /// Renders a machine under the old contract, without patches.
-    pub fn unpatched(&self, machine: &TalosMachine) -> Result<Config, RenderError> {
-        self.render(machine, &[], false)
+    /// Renders a machine under the old contract.
+    pub fn before(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<Config, RenderError> {
+        self.render(machine, pairs, false)
+    }
+
+    /// Renders it under the new one.
+    pub fn after(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<Config, RenderError> {
+        self.render(machine, pairs, true)
     }
 
     /// Proves that a machine keeps its settings with these patches. Returns the settings that the contract itself changes.
     pub fn prove(
         &self,
         machine: &TalosMachine,
-        pairs: &[Pair<'_>],
+        pairs: &[Pair],
         indices: &[usize],
     ) -> Result<BTreeSet<String>, Failure> {
         let (mut own, added): (Vec<usize>, Vec<usize>) =
             indices.iter().partition(|it| pairs[**it].before.is_some());
-        own.sort_by_key(|it| rank(&pairs[*it]));
+        own.sort_by_key(|it| &pairs[*it].rank);
         let compare = |count: usize| {
             let chosen = added.iter().chain(&own[..count]);
             self.compare(machine, &chosen.map(|it| &pairs[*it]).collect::<Vec<_>>())
         };
         compare(own.len()).map_err(|text| {
             let counts: Vec<_> = (0..own.len()).collect();
-            let needed = counts.partition_point(|count| compare(*count).is_ok());
+            // Some patches are right only together with later ones, so another failure on the way means nothing.
+            let needed =
+                counts.partition_point(|count| compare(*count).err().as_ref() != Some(&text));
             Failure {
                 patch: own[..needed].last().copied(),
-                text: compare(needed).err().unwrap_or(text),
+                text,
             }
         })
     }
 
-    fn compare(
-        &self,
-        machine: &TalosMachine,
-        pairs: &[&Pair<'_>],
-    ) -> Result<BTreeSet<String>, String> {
+    fn compare(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<BTreeSet<String>, String> {
         let [before, after] = self.both(machine, pairs)?;
         if let Some(problem) = new_problem(&before, &after) {
             return Err(format!("under contract {CONTRACT}, {problem}. {BY_HAND}"));
         }
         let [old, new] = [&before, &after].map(settings);
-        let changed = differing(&old, &new);
+        let mut changed = differing(&old, &new);
+        // Only machines that run have a name to keep, so only they get a patch for it.
+        let has_address_name = [&old, &new].iter().any(|side| {
+            side.get(AUTOMATIC_NAME)
+                .is_some_and(|auto| auto == BY_ADDRESS)
+        });
+        if has_address_name && machine.name_any().is_empty() && self.has_machines {
+            changed.remove(AUTOMATIC_NAME);
+        }
         if changed.is_empty() {
             return Ok(changed);
         }
@@ -148,26 +216,32 @@ impl Prover {
         added.retain(|it| it.before.is_none());
         let [old_base, new_base] = self.both(machine, &added)?.each_ref().map(settings);
         let is_patched = |key: &&String| {
-            old.get(*key) != old_base.get(*key) || new.get(*key) != new_base.get(*key)
+            let is_default =
+                old.get(*key) == old_base.get(*key) && new.get(*key) == new_base.get(*key);
+            !is_default && !omitted::is_forced(key, &old)
         };
         let patched: Vec<_> = changed.iter().filter(is_patched).cloned().collect();
         if changed.contains(ISSUER) {
-            return Err("the issuer of service account tokens would change; set the endpoint in spec.endpoint of the TalosCluster or with talosctl gen config, not in a patch".to_owned());
+            return Err("the issuer of service account tokens would change; remove cluster.controlPlane.endpoint from the patch, and set the endpoint in spec.endpoint of the TalosCluster or with talosctl gen config".to_owned());
         }
         if patched.is_empty() {
             return Ok(changed);
         }
+        if let Some(refusal) = patched.iter().find_map(|key| without_form(key, &old)) {
+            return Err(refusal);
+        }
         Err(format!(
-            "these settings would change: {}. Put what belongs together into one patch, and set or delete single fields instead of whole sections",
+            "these settings would change: {}. Put what belongs together into one patch, and delete single keys instead of whole maps. Or write the \
+             patch in the new format by hand, and if it is a TalosConfigPatch, set its spec.contract: {CONTRACT}",
             listed(&patched)
         ))
     }
 
-    fn both(&self, machine: &TalosMachine, pairs: &[&Pair<'_>]) -> Result<[Config; 2], String> {
-        let before = self.render(machine, pairs, false);
+    fn both(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<[Config; 2], String> {
+        let before = self.before(machine, pairs);
         let before =
             before.map_err(|it| format!("it fails under the old contract: {}", cause(&it)))?;
-        let after = self.render(machine, pairs, true);
+        let after = self.after(machine, pairs);
         let after =
             after.map_err(|it| format!("it fails under contract {CONTRACT}: {}", cause(&it)))?;
         Ok([before, after])
@@ -176,7 +250,7 @@ impl Prover {
     fn render(
         &self,
         machine: &TalosMachine,
-        pairs: &[&Pair<'_>],
+        pairs: &[&Pair],
         is_after: bool,
     ) -> Result<Config, RenderError> {
         let patches = pairs.iter().filter_map(|pair| {
@@ -185,10 +259,9 @@ impl Prover {
                 Some(MachineRole::ControlPlane) => &pair.after,
                 _ => &pair.after_for_workers,
             };
-            let (priority, name) = rank(pair);
             Some(RankedPatch {
-                priority,
-                name,
+                priority: pair.rank.0,
+                name: &pair.rank.1,
                 patch,
             })
         });
@@ -206,9 +279,18 @@ impl Prover {
     }
 }
 
-fn rank<'a>(pair: &Pair<'a>) -> (i32, &'a str) {
-    let name = pair.object.metadata.name.as_deref();
-    (pair.object.spec.priority, name.unwrap_or_default())
+/// Returns the refusal for a changed setting that the new format cannot express.
+fn without_form(key: &str, old: &Settings) -> Option<String> {
+    TABLE.iter().find_map(|(path, fate)| {
+        let why = match fate {
+            Fate::Implied(_, only, remedy) if *path == key => table::always(*only, remedy),
+            Fate::Moves(document, "image") if key == format!("{document}: image") && !old.contains_key(key) => {
+                "is deleted, which means the version of Kubernetes that Talos has by default; name the image that runs, or if that has the cluster's version, remove the deletion".to_owned()
+            }
+            _ => return None,
+        };
+        Some(table::refusal(path, &why))
+    })
 }
 
 fn cause(error: &RenderError) -> String {
@@ -230,13 +312,4 @@ fn new_problem(before: &Config, after: &Config) -> Option<String> {
     let was_invalid = known.iter().any(|it| it.weight == Weight::Invalid);
     found.retain(|it| !known.contains(it) && (it.weight != Weight::Invalid || !was_invalid));
     found.into_iter().next().map(|it| it.text)
-}
-
-fn differing(old: &Settings, new: &Settings) -> BTreeSet<String> {
-    if old == new {
-        return BTreeSet::new();
-    }
-    let keys = old.keys().chain(new.keys());
-    let keys = keys.filter(|key| old.get(*key) != new.get(*key));
-    keys.cloned().collect()
 }

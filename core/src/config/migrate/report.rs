@@ -46,6 +46,13 @@ impl Report {
         self.diff.extend(parts);
     }
 
+    /// Adds a warning once.
+    pub(super) fn warn(&mut self, text: String) {
+        if !self.warnings.contains(&text) {
+            self.warnings.push(text);
+        }
+    }
+
     /// Adds a remark once.
     pub(super) fn note(&mut self, text: String) {
         if !self.notes.contains(&text) {

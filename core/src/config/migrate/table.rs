@@ -3,7 +3,7 @@
 
 use Fate::{
     Addresses, Arguments, Cni, Disk, Hostname, Implied, Inverts, Lost, Moves, Named, Owned,
-    Scheduling, Stays, Switch,
+    Scheduling, StableName, Stays, Switch,
 };
 
 /// The contract to which patches are moved.
@@ -33,8 +33,11 @@ pub(super) const PROXY: &str = "KubeProxyConfig";
 pub(super) const RESOLVER: &str = "ResolverConfig";
 pub(super) const SCHEDULER: &str = "KubeSchedulerConfig";
 pub(super) const AUDIT: &str = "KubeAuditPolicyConfig";
-const KUBELET: &str = "KubeletConfig";
+pub(super) const KUBELET: &str = "KubeletConfig";
 pub(super) const NETWORK: &str = "KubeNetworkConfig";
+
+/// The documents that switch a feature on by their presence.
+pub(super) const SWITCHED: [&str; 4] = [API_ACCESS, DISCOVERY, FLANNEL, PRISM];
 
 /// What becomes of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -65,11 +68,13 @@ pub(super) enum Fate {
     Disk,
     /// The host name, which also turns the automatic one off.
     Hostname,
+    /// The stable host name, which becomes the presence of a document.
+    StableName,
     /// Workloads on control planes, which becomes the deletion of their taint.
     Scheduling,
 }
 
-const NO_EFFECT: &str = "remove it, because Talos 1.14 ignores it";
+const NO_EFFECT: &str = "Talos 1.14 ignores it anyway";
 const IN_IMAGE: &str = "put kernel arguments and extensions into the installer image: spec.schematic of the TalosCluster, or a schematic of the Image Factory";
 const NO_VOLUMES: &str = "do without the files that it mounts";
 
@@ -89,7 +94,7 @@ pub(super) const TABLE: &[(&str, Fate)] = &[
     ("machine.features.kubernetesTalosAPIAccess.allowedKubernetesNamespaces", Moves(API_ACCESS, "allowedKubernetesNamespaces")),
     ("machine.features.kubernetesTalosAPIAccess.allowedRoles", Moves(API_ACCESS, "allowedRoles")),
     ("machine.features.kubernetesTalosAPIAccess.enabled", Switch(API_ACCESS, true)),
-    ("machine.features.stableHostname", Implied(HOSTNAME, true, "give each machine a host name, and remove the field")),
+    ("machine.features.stableHostname", StableName),
     ("machine.files", Stays),
     ("machine.install.bootloader", Implied(INSTALL, true, NO_EFFECT)),
     ("machine.install.disk", Disk),
@@ -98,13 +103,13 @@ pub(super) const TABLE: &[(&str, Fate)] = &[
     ("machine.install.extraKernelArgs", Lost(IN_IMAGE)),
     ("machine.install.grubUseUKICmdline", Implied(INSTALL, true, IN_IMAGE)),
     ("machine.install.image", Moves(INSTALL, "installer.image")),
-    ("machine.install.legacyBIOSSupport", Implied(INSTALL, false, "it matters only for an installation, so remove it once the machines are installed")),
+    ("machine.install.legacyBIOSSupport", Implied(INSTALL, false, "it matters only for an installation, so install all machines that need it")),
     ("machine.install.wipe", Moves(INSTALL, "provisioning.wipe")),
     ("machine.kernel", Stays),
     ("machine.kubelet.clusterDNS", Moves(KUBELET, "clusterDNS")),
     ("machine.kubelet.credentialProviderConfig", Moves("KubeCredentialProviderConfig", "configuration")),
     ("machine.kubelet.defaultRuntimeSeccompProfileEnabled", Moves(KUBELET, "defaultRuntimeSeccompProfileEnabled")),
-    ("machine.kubelet.disableManifestsDirectory", Implied(KUBELET, true, "declare static Pods in machine.pods, and remove the field")),
+    ("machine.kubelet.disableManifestsDirectory", Implied(KUBELET, true, "declare static Pods in machine.pods instead of /etc/kubernetes/manifests")),
     ("machine.kubelet.extraArgs", Moves(KUBELET, "extraArgs")),
     ("machine.kubelet.extraConfig", Moves(KUBELET, "config")),
     ("machine.kubelet.extraMounts", Lost("move the data to a user volume, which the kubelet sees below /var/mnt")),
@@ -188,13 +193,12 @@ pub(super) const TABLE: &[(&str, Fate)] = &[
 
 /// What Talos takes for an absent old field, if the new format has another default or none, or if it is a switch that is not `false`.
 #[rustfmt::skip]
-const DEFAULTS: [(&str, &str); 9] = [
+const DEFAULTS: [(&str, &str); 8] = [
     ("machine.features.kubePrism.port", "7445"),
-    ("machine.install.bootloader", "true"),
     ("machine.install.wipe", "false"),
     ("cluster.apiServer.auditPolicy", "{apiVersion: audit.k8s.io/v1, kind: Policy, rules: [{level: Metadata}]}"),
-    ("cluster.apiServer.disablePodSecurityPolicy", "true"),
     ("cluster.discovery.registries.service.endpoint", "https://discovery.talos.dev/"),
+    ("cluster.network.cni.name", "flannel"),
     ("cluster.network.dnsDomain", "cluster.local"),
     ("cluster.network.podSubnets", "[10.244.0.0/16]"),
     ("cluster.network.serviceSubnets", "[10.96.0.0/12]"),
@@ -203,7 +207,7 @@ const DEFAULTS: [(&str, &str); 9] = [
 /// Returns the YAML that means the same as the deletion of an old field; `None` if the deletion can move like a value.
 pub(super) fn default(path: &str, fate: Fate) -> Option<&'static str> {
     let listed = DEFAULTS.iter().find(|row| row.0 == path).map(|row| row.1);
-    let is_switch = matches!(fate, Inverts(_) | Switch(..) | Implied(..) | Scheduling);
+    let is_switch = matches!(fate, Inverts(_) | Switch(..) | Scheduling | StableName);
     listed.or(is_switch.then_some("false"))
 }
 
@@ -265,6 +269,22 @@ impl Part {
 
 pub(super) fn fate(path: &str) -> Option<Fate> {
     TABLE.iter().find(|row| row.0 == path).map(|row| row.1)
+}
+
+/// Says why an [`Implied`] field cannot be moved.
+pub(super) fn always(only: bool, remedy: &str) -> String {
+    format!("is always {only} in contract v1.14; {remedy}, and remove the field or its deletion")
+}
+
+/// Completes the refusal of a field. `why` continues a sentence that starts with the path.
+pub(super) fn refusal(path: &str, why: &str) -> String {
+    match Part::of(path) {
+        Some(part) => format!(
+            "{path} {why}. Or keep the old format with --keep-old {}",
+            part.name
+        ),
+        None => format!("{path} {why}"),
+    }
 }
 
 /// Whether fields below this one are listed.

@@ -1,14 +1,14 @@
 //! Collects the lines that have left the main document, and writes them as new documents.
 
-use crate::config::migrate::outline::indented;
-use crate::config::migrate::table::{MAIN, is_for_control_planes, kind_and_name};
+use crate::config::migrate::outline::{comments_in, indented};
+use crate::config::migrate::table::{MAIN, SWITCHED, is_for_control_planes, kind_and_name};
 
 /// The lines for new documents, in the order in which the patch had them.
 #[derive(Default)]
 pub(super) struct Documents(Vec<Piece>);
 
 /// Lines of a new document.
-pub(super) struct Piece {
+pub(in crate::config::migrate) struct Piece {
     pub document: String,
     /// Whether only control planes may get them. They are never in the same document as other lines.
     pub is_for_control_planes: bool,
@@ -18,6 +18,29 @@ pub(super) struct Piece {
     pub parents: Vec<&'static str>,
     /// The lines, without indentation.
     pub text: String,
+    pub need: Need,
+}
+
+/// The machines that need a piece.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(in crate::config::migrate) enum Need {
+    Always,
+    /// The piece is only a comment.
+    Never,
+    /// Those with the document that it deletes.
+    Document,
+    /// Those with the key that it deletes in this map.
+    Key(&'static str, &'static str),
+    /// Those on which the feature of its document is on.
+    Feature,
+    /// Control planes without their taint.
+    NoTaint,
+    /// Those without a disk selector, which Talos prefers to a disk.
+    NoSelector,
+    /// Those whose `HostnameConfig` gets no name from their spec or from the old field.
+    NoHostname,
+    /// Those without any static host name, and without that document.
+    NoHostnameDocument,
 }
 
 impl Piece {
@@ -28,12 +51,36 @@ impl Piece {
             deletes: false,
             parents: Vec::new(),
             text,
+            need: if SWITCHED.contains(&document) {
+                Need::Feature
+            } else {
+                Need::Always
+            },
+        }
+    }
+
+    /// Returns comments that stay in the main document.
+    pub fn remark(comments: String) -> Self {
+        Self::new(MAIN, comments).needed(Need::Never)
+    }
+
+    pub fn needed(self, need: Need) -> Self {
+        Self { need, ..self }
+    }
+
+    /// Returns its comments, and as comments the lines that a person has written.
+    pub fn as_comments(&self) -> String {
+        if self.need == Need::Feature {
+            commented(&self.text)
+        } else {
+            comments_in(&self.text)
         }
     }
 
     pub fn deletion(document: &str, comments: &str) -> Self {
         Self {
             deletes: true,
+            need: Need::Document,
             ..Self::new(document, format!("{comments}$patch: delete\n"))
         }
     }

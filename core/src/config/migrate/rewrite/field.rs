@@ -1,11 +1,11 @@
 //! Translates one field, as the table says. If its value cannot keep its text, that stays as a comment.
 
-use super::document::{Documents, Piece, commented};
+use super::document::{Need, Piece, commented};
 use crate::config::migrate::effective::disk_match;
 use crate::config::migrate::outline::{Block, Entry, comments_in};
 use crate::config::migrate::table::{
-    ADMISSION, API_SERVER, AUTHORIZER, CLUSTER, DENIED_ARGUMENTS, DNS, FLANNEL, Fate, HOSTNAME,
-    INSTALL, NODE, POD_SECURITY, RESOLVER, default,
+    ADMISSION, API_SERVER, AUTHORIZER, CLUSTER, CONTROL_PLANE, DENIED_ARGUMENTS, DISCOVERY, DNS,
+    FLANNEL, Fate, HOSTNAME, INSTALL, NODE, POD_SECURITY, RESOLVER, always, default,
 };
 use serde_json::Value;
 
@@ -19,53 +19,57 @@ const WITHOUT_TAINT: &str =
     "taints:\n  node-role.kubernetes.io/control-plane:\n    $patch: delete\n";
 const WITHOUT_LABEL: &str =
     "labels:\n  node.kubernetes.io/exclude-from-external-load-balancers:\n    $patch: delete\n";
+const BALANCER_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 
-/// Adds the lines for a field to the documents. The error continues a sentence that starts with the path.
-pub(super) fn translate(
-    path: &str,
-    fate: Fate,
-    entry: &Entry,
-    moved: &mut Documents,
-) -> Result<(), String> {
-    let above = comments_in(&entry.above);
-    let former = above.clone() + &commented(&entry.with_start(&format!("was {path}:")));
-    let is_deletion = entry
-        .value()
-        .is_some_and(|value| value["$patch"] == "delete");
-    if let Some(default) = default(path, fate).filter(|_| is_deletion) {
-        let comments = comments_in(&entry.text);
+/// Returns the lines for a field. The error continues a sentence that starts with the path.
+pub(super) fn translate(path: &str, fate: Fate, entry: &Entry) -> Result<Vec<Piece>, String> {
+    let former = former(path, entry);
+    let is_deletion = entry.is_deletion();
+    if is_deletion && let Some(default) = default(path, fate) {
+        let comments = comments_in(&entry.above) + &comments_in(&entry.text);
         let text = format!(
-            "{above}{comments}# The default of Talos, because {path} was deleted.\nit: {default}\n"
+            "{comments}# The default of Talos, because {path} was deleted.\nit: {default}\n"
         );
         let block = Block::parse(&text).ok_or(UNREADABLE)?;
-        return translate(path, fate, block.get("it").ok_or(UNREADABLE)?, moved);
+        return translate(path, fate, block.get("it").ok_or(UNREADABLE)?);
     }
     let value = || entry.value().ok_or(UNREADABLE);
     let flag = || value()?.as_bool().ok_or(UNREADABLE);
     let piece = match fate {
-        Fate::Stays => return Ok(()),
+        Fate::Stays => return Ok(Vec::new()),
         // The old format gives control planes their own label and taint anyway.
-        Fate::Moves(NODE, "labels") if is_deletion => of_control_planes(former + WITHOUT_LABEL),
-        Fate::Moves(NODE, "taints") if is_deletion => of_control_planes(former),
-        Fate::Moves(CLUSTER, _) if is_deletion => {
+        Fate::Moves(NODE, "labels") if is_deletion => {
+            of_control_planes(former + WITHOUT_LABEL).needed(Need::Key("labels", BALANCER_LABEL))
+        }
+        Fate::Moves(CLUSTER, "endpoint") if is_deletion => {
             return Err("is deleted, but contract v1.14 requires it; remove the deletion".into());
         }
-        Fate::Moves(document, "image") if is_deletion && document != DNS => {
-            return Err("is deleted, which means the version of Kubernetes that Talos has by default; name the image instead".into());
+        // The new format cannot lack these. The proof says whether that changes a machine.
+        Fate::Moves(NODE, "taints")
+        | Fate::Moves(CLUSTER, _)
+        | Fate::Implied(..)
+        | Fate::Lost(_)
+        | Fate::Disk
+            if is_deletion =>
+        {
+            Piece::remark(former)
         }
+        Fate::Moves(document, "image") if is_deletion && document != DNS => Piece::remark(former),
         Fate::Moves(document, to) => renamed(entry, document, to),
         Fate::Inverts(document) => Piece::new(document, format!("{former}enabled: {}\n", !flag()?)),
         Fate::Switch(document, on) if flag()? == on => Piece::new(document, former),
         Fate::Switch(document, _) => Piece::deletion(document, &former),
-        Fate::Implied(document, only, _) if flag() == Ok(only) => Piece::new(document, former),
-        Fate::Implied(_, only, remedy) => {
-            return Err(format!("is always {only} in contract v1.14; {remedy}"));
+        // The registry matters only while discovery is on, which the proof sees.
+        Fate::Implied(DISCOVERY, ..) => Piece::remark(former),
+        Fate::Implied(_, only, _) if flag() == Ok(only) => Piece::remark(former),
+        Fate::Implied(_, only, remedy) => return Err(always(only, remedy)),
+        Fate::Lost(remedy) => {
+            return Err(format!("{NO_SUCCESSOR}; {remedy}, and remove the field"));
         }
-        Fate::Lost(remedy) => return Err(format!("{NO_SUCCESSOR}; {remedy}")),
         Fate::Owned => {
             return Err("belongs to the secrets of the cluster; remove it from the patch".into());
         }
-        Fate::Named(kind) => return named(kind, entry, &former, moved),
+        Fate::Named(kind) => return named(kind, entry, &former),
         Fate::Addresses => addresses(entry)?,
         Fate::Arguments => arguments(entry, &value()?)?,
         Fate::Cni => match value()?.as_str() {
@@ -81,10 +85,25 @@ pub(super) fn translate(
             piece.text.push_str("auto: \"off\"\n");
             piece
         }
-        Fate::Scheduling => of_control_planes(former + if flag()? { WITHOUT_TAINT } else { "" }),
+        Fate::StableName if flag()? => {
+            Piece::new(HOSTNAME, former + "auto: stable\n").needed(Need::NoHostnameDocument)
+        }
+        // Without the document, Talos names a machine after its address.
+        Fate::StableName => Piece::deletion(HOSTNAME, &former).needed(Need::NoHostname),
+        Fate::Scheduling if flag()? => {
+            of_control_planes(former + WITHOUT_TAINT).needed(Need::Key("taints", CONTROL_PLANE))
+        }
+        Fate::Scheduling => {
+            of_control_planes(format!("{former}taints:\n  {CONTROL_PLANE}: NoSchedule\n"))
+                .needed(Need::NoTaint)
+        }
     };
-    moved.push(piece);
-    Ok(())
+    Ok(vec![piece])
+}
+
+/// Returns a field as a comment, after the comments above it.
+pub(super) fn former(path: &str, entry: &Entry) -> String {
+    comments_in(&entry.above) + &commented(&entry.with_start(&format!("was {path}:")))
 }
 
 /// Lines about the Node of a control plane.
@@ -115,7 +134,7 @@ fn arguments(entry: &Entry, value: &Value) -> Result<Piece, String> {
     match denied.next() {
         None => Ok(renamed(entry, API_SERVER, "extraArgs")),
         Some(start) => Err(format!(
-            "may not have {start}* in contract v1.14; write these settings as a KubeAuthenticationConfig or a KubeAuthorizerConfig"
+            "may not have {start}* in contract v1.14; write these settings as a KubeAuthenticationConfig or a KubeAuthorizerConfig, and remove them here"
         )),
     }
 }
@@ -142,20 +161,24 @@ fn disk(value: &Value, former: &str) -> Result<Piece, String> {
     let text = format!("{former}match: '{}'\n", expression.replace('\'', "''"));
     Ok(Piece {
         parents: vec!["provisioning", "diskSelector"],
+        need: if value.is_string() {
+            Need::NoSelector
+        } else {
+            Need::Always
+        },
         ..Piece::new(INSTALL, text)
     })
 }
 
 /// Turns the admission plugins or the authorizers into documents.
-fn named(kind: &str, entry: &Entry, former: &str, moved: &mut Documents) -> Result<(), String> {
+fn named(kind: &str, entry: &Entry, former: &str) -> Result<Vec<Piece>, String> {
     let list = entry.children().ok_or(UNREADABLE)?;
     if list.get("$patch").is_some() && kind == ADMISSION {
-        moved.push(Piece::deletion(POD_SECURITY, former));
-        return Ok(());
+        return Ok(vec![Piece::deletion(POD_SECURITY, former)]);
     }
     let items = list.entries.iter().map(|it| Some((it, it.children()?)));
     let items: Vec<_> = items.collect::<Option<_>>().ok_or(UNREADABLE)?;
-    let start = moved.len();
+    let mut moved = Vec::new();
     // Talos added these two only if the list had none of their type.
     for (own, default) in [("Node", "node"), ("RBAC", "rbac")] {
         let has_type = |it: &(_, Block)| text_of(&it.1, "type").as_deref() == Some(own);
@@ -177,12 +200,12 @@ fn named(kind: &str, entry: &Entry, former: &str, moved: &mut Documents) -> Resu
         text.push_str(&comments_in(&fields.below));
         moved.push(Piece::new(&format!("{kind} {name}"), text));
     }
-    if items.is_empty() {
-        moved.push(Piece::new(API_SERVER, former.to_owned()));
-    } else {
-        moved.comment(start, &(comments_before(entry) + &comments_in(&list.below)));
-    }
-    Ok(())
+    let Some(first) = moved.first_mut() else {
+        return Ok(vec![Piece::remark(former.to_owned())]);
+    };
+    let comments = comments_before(entry) + &comments_in(&list.below);
+    first.text.insert_str(0, &comments);
+    Ok(moved)
 }
 
 fn text_of(fields: &Block, key: &str) -> Option<String> {

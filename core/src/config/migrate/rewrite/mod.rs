@@ -3,14 +3,16 @@
 mod document;
 mod field;
 
-pub(super) use document::deletions;
+pub(super) use document::{Need, Piece, deletions};
 pub(super) use field::SINGLE_DELETIONS;
 
 use super::outline::{Block, Entry, comments_in, documents, is_filler, split_marker};
 use super::saved::Saved;
-use super::table::{self, Fate, HOSTNAME, Part, REMAINING, kind_and_name};
+use super::table::{
+    self, Fate, HOSTNAME, INSTALL, Part, REMAINING, RESOLVER, TABLE, kind_and_name,
+};
 use document::Documents;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How the patch is used.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -23,6 +25,36 @@ pub(super) enum Usage {
     SharedFile,
 }
 
+/// The machines that get the patch.
+pub(super) trait Machines {
+    /// Whether one of them has an old field before the patch.
+    fn have(&self, path: &str) -> bool;
+
+    /// Returns where they need a piece.
+    fn place(&self, piece: &Piece) -> Placement;
+}
+
+/// Where a piece is written.
+pub(super) enum Placement {
+    InPatch,
+    Nowhere,
+    /// In a new patch for these machines.
+    Beside(Vec<String>),
+}
+
+/// Stands for the machines of a patch whose new text is not used.
+struct Unknown;
+
+impl Machines for Unknown {
+    fn have(&self, _: &str) -> bool {
+        false
+    }
+
+    fn place(&self, _: &Piece) -> Placement {
+        Placement::InPatch
+    }
+}
+
 /// A patch after its move.
 #[derive(Default)]
 pub(super) struct Rewritten {
@@ -31,6 +63,8 @@ pub(super) struct Rewritten {
     pub for_control_planes: Option<String>,
     /// Whether a [`Usage::SharedFile`] has nothing left for workers, and was not split.
     pub is_for_control_planes: bool,
+    /// The texts of new patches, by the machines that need them.
+    pub beside: Vec<(Vec<String>, String)>,
     /// The parts in the old format of which it sets fields.
     pub kept: BTreeSet<&'static str>,
     /// Its deprecated fields that still work.
@@ -40,41 +74,81 @@ pub(super) struct Rewritten {
 }
 
 /// Rewrites a patch, except for the parts in `keep`.
-pub(super) fn rewrite(text: &str, keep: &[&'static Part], usage: Usage) -> Rewritten {
+pub(super) fn rewrite(
+    text: &str,
+    keep: &[&'static Part],
+    usage: Usage,
+    machines: &dyn Machines,
+) -> Rewritten {
     // A stored text may still have the line ends of its file.
     let saved = text
         .contains(['\r', '\u{feff}'])
         .then(|| Saved::read(text.as_bytes()));
     let Some(saved) = saved.flatten() else {
-        return rewrite_lines(text, keep, usage);
+        return rewrite_lines(text, keep, usage, machines);
     };
-    let mut result = rewrite_lines(&saved.text(), keep, usage);
+    let mut result = rewrite_lines(&saved.text(), keep, usage, machines);
     result.text = String::from_utf8_lossy(&saved.write(&result.text)).into_owned();
     result
 }
 
-fn rewrite_lines(text: &str, keep: &[&'static Part], usage: Usage) -> Rewritten {
+fn rewrite_lines(
+    text: &str,
+    keep: &[&'static Part],
+    usage: Usage,
+    machines: &dyn Machines,
+) -> Rewritten {
     let is_open = !text.ends_with('\n');
     let whole = text.to_owned() + if is_open { "\n" } else { "" };
     let mut walk = Walk {
         keep,
+        machines,
         deleted: deleted_documents(&whole),
+        has_new_format: has_new_format(&whole),
         moved: Documents::default(),
+        beside: BTreeMap::new(),
         result: Rewritten::default(),
     };
     let (mut shared, mut separate) = (String::new(), Vec::new());
+    // The documents of a patch are applied after its main one, wherever they stand.
+    let (mut written, mut before_written) = (Vec::new(), None);
     for document in documents(&whole) {
         let (marker, body) = split_marker(&document);
         let block = Block::parse(body).filter(|it| it.get("kind").is_none());
         let Some(rest) = block.and_then(|it| walk.document(&it)) else {
+            for (name, _) in named_documents(&document) {
+                before_written.get_or_insert(shared.len());
+                written.push(name);
+            }
             shared.push_str(&document);
             continue;
         };
-        let (apart, beside) = std::mem::take(&mut walk.moved).texts(usage == Usage::SharedFile);
+        let (apart, mut beside) = std::mem::take(&mut walk.moved).texts(usage == Usage::SharedFile);
+        if let Some(position) = &mut before_written {
+            let is_written = |text: &mut String| {
+                named_documents(text)
+                    .iter()
+                    .any(|(name, _)| written.contains(name))
+            };
+            for text in beside.extract_if(.., is_written) {
+                let has_marker = !split_marker(&shared[*position..]).0.is_empty();
+                let text = if has_marker {
+                    format!("---\n{text}")
+                } else {
+                    format!("{text}---\n")
+                };
+                shared.insert_str(*position, &text);
+                *position += text.len();
+            }
+        }
         shared.push_str(&assemble(marker, &rest, &beside));
         separate.extend(apart);
     }
     let mut result = walk.result;
+    for (machines, documents) in walk.beside {
+        let (_, texts) = documents.texts(false);
+        result.beside.push((machines, texts.join("---\n")));
+    }
     let kept = keep.iter().filter(|it| result.kept.contains(it.name));
     for part in kept.filter(|_| usage == Usage::Object) {
         if !part.documents.iter().all(|it| walk.deleted.contains(*it)) {
@@ -124,6 +198,15 @@ pub(super) fn named_documents(text: &str) -> Vec<(String, bool)> {
     named.collect()
 }
 
+/// Whether a patch has a document of contract v1.14.
+pub(super) fn has_new_format(text: &str) -> bool {
+    named_documents(text).iter().any(|(document, _)| {
+        let kind = kind_and_name(document).0;
+        // Older contracts have a ResolverConfig, too, but not this field of it.
+        table::is_new(kind) || (kind == RESOLVER && text.contains("hostDNS"))
+    })
+}
+
 fn deleted_documents(text: &str) -> BTreeSet<String> {
     let named = text.contains("$patch").then(|| named_documents(text));
     let deleted = named.into_iter().flatten().filter(|it| it.1);
@@ -138,15 +221,21 @@ pub(super) fn keeps(text: &str, part: &'static Part) -> bool {
             .documents
             .iter()
             .all(|it| deleted_documents(text).contains(*it))
-        && !rewrite(text, &[part], Usage::Object).kept.is_empty()
+        && !rewrite(text, &[part], Usage::Object, &Unknown)
+            .kept
+            .is_empty()
 }
 
 struct Walk<'a> {
     keep: &'a [&'static Part],
+    machines: &'a dyn Machines,
+    has_new_format: bool,
     /// The documents that the patch deletes.
     deleted: BTreeSet<String>,
     /// What has left the current document.
     moved: Documents,
+    /// What has left the patch, by the machines that need it.
+    beside: BTreeMap<Vec<String>, Documents>,
     result: Rewritten,
 }
 
@@ -200,23 +289,75 @@ impl Walk<'_> {
             return None;
         }
         let (parent, _) = path.rsplit_once('.').unwrap_or(("machine", path));
-        let moved = match fate {
-            None if REMAINING.contains(&parent) => return None,
-            Some(Fate::Hostname) if self.deleted.contains(HOSTNAME) => return None,
+        match fate {
+            None if REMAINING.contains(&parent) => None,
+            Some(Fate::Hostname | Fate::StableName) if self.deleted.contains(HOSTNAME) => None,
             Some(Fate::Stays) => {
                 self.result.staying.insert(path.to_owned());
-                return None;
+                None
             }
-            Some(fate) => field::translate(path, fate, entry, &mut self.moved),
-            None => Err("cannot be moved; set or delete each field by itself".to_owned()),
-        };
-        let refusal = moved.map_err(|why| self.refuse(path, &why));
-        refusal.ok().map(|()| String::new())
+            Some(fate) => self.translate(path, fate, entry),
+            None => {
+                self.refuse(path, "cannot be moved; set or delete each field by itself");
+                None
+            }
+        }
+    }
+
+    /// Moves a field. Returns the comments that remain of it; `None` if it is refused.
+    fn translate(&mut self, path: &str, fate: Fate, entry: &Entry) -> Option<String> {
+        match field::translate(path, fate, entry) {
+            Ok(pieces) => Some(pieces.into_iter().map(|piece| self.place(piece)).collect()),
+            Err(why) => {
+                self.refuse(path, &why);
+                None
+            }
+        }
+    }
+
+    /// Puts a piece where it is needed. Returns the comments that remain if that is nowhere.
+    fn place(&mut self, piece: Piece) -> String {
+        match self.machines.place(&piece) {
+            Placement::InPatch => self.moved.push(piece),
+            Placement::Beside(machines) => self.beside.entry(machines).or_default().push(piece),
+            Placement::Nowhere => return piece.as_comments(),
+        }
+        String::new()
+    }
+
+    /// Replaces the deletion of a section with those of the fields that machines have in it. Returns the comments that remain of them.
+    fn delete_fields(&mut self, section: &str) -> String {
+        // This document is invalid without its fields.
+        if section == "machine.install" {
+            return self.place(Piece::deletion(INSTALL, ""));
+        }
+        let deletion = Block::parse("it:\n  $patch: delete\n");
+        let mut comments = String::new();
+        for (path, fate) in TABLE {
+            let is_kept = Part::of(path).is_some_and(|part| self.keep.contains(&part));
+            if table::is_below(path, section)
+                && !is_kept
+                && self.machines.have(path)
+                && let Some(entry) = deletion.as_ref().and_then(|block| block.get("it"))
+            {
+                comments.extend(self.translate(path, *fate, entry));
+            }
+        }
+        comments
     }
 
     /// Like [`Self::entry`], for a field with listed ones below it. If all of them leave, its comments go with the first.
     fn parent(&mut self, path: &str, entry: &Entry, is_kept: bool) -> Option<String> {
         let may_remain = is_kept || REMAINING.contains(&path);
+        if entry.is_deletion() && !may_remain {
+            return Some(field::former(path, entry) + &self.delete_fields(path));
+        }
+        // The deletion stays for the fields that do not move. After an earlier move, the others are deleted already.
+        if entry.is_deletion() && !is_kept && !self.has_new_format {
+            let start = self.moved.len();
+            self.delete_fields(path);
+            return (self.moved.len() > start).then(|| entry.above.clone() + &entry.text);
+        }
         let Some(children) = entry.children() else {
             if !may_remain {
                 self.refuse(path, "has an anchor, an alias or a variable in the place of its fields; write them out");
@@ -242,9 +383,6 @@ impl Walk<'_> {
     }
 
     fn refuse(&mut self, path: &str, why: &str) {
-        let other = Part::of(path)
-            .map(|it| format!(". Or keep the old format with --keep-old {}", it.name));
-        let other = other.unwrap_or_default();
-        self.result.refusals.push(format!("{path} {why}{other}"));
+        self.result.refusals.push(table::refusal(path, why));
     }
 }

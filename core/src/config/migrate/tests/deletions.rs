@@ -7,6 +7,14 @@ use crate::config::configuration::hash;
 use crate::config::migrate::table::{Fate, TABLE};
 use serde_json::{Value, json};
 
+/// The fields that the new format cannot omit, each with the accessor that changes.
+#[rustfmt::skip]
+const FORCED: [(&str, &str); 3] = [
+    ("cluster.clusterName", "K8sClusterConfig.ClusterName"),
+    ("cluster.proxy.image", "K8sProxyConfig.Image"),
+    ("machine.kubelet.disableManifestsDirectory", "K8sKubeletConfig.DisableManifestsDirectory"),
+];
+
 /// An answer lists only the differences that a move without patches does not have.
 #[test]
 fn a_deletion_is_refused_or_leaves_what_talos_read_before() {
@@ -52,7 +60,11 @@ fn a_deletion_is_refused_or_leaves_what_talos_read_before() {
         assert_eq!(answer["invalid"], json!([]), "{path}");
         for role in ["controlplane", "worker"] {
             let differences = answer[role].as_array().expect("a list").iter();
-            let differences: Vec<_> = differences.filter_map(Value::as_str).collect();
+            let mut differences: Vec<_> = differences.filter_map(Value::as_str).collect();
+            if let Some((_, accessor)) = FORCED.iter().find(|(field, _)| field == path) {
+                assert!(report.has_exceptions, "{path}");
+                differences.retain(|difference| !difference.starts_with(accessor));
+            }
             check(&format!("{path}-{role}"), &differences);
         }
     }

@@ -6,6 +6,7 @@ mod judge;
 mod objects;
 mod plain;
 mod repositories;
+mod secrets;
 
 use crate::config::migrate::{File, Options, PARTS, Report, plan_files};
 use ichor_crds::MachineRole;

@@ -1,6 +1,7 @@
 //! Ichor's objects in files.
 
 use super::{cluster_file, file, moved, options};
+use crate::config::migrate::Report;
 
 const LABELS: &str = "machine:\n  nodeLabels:\n    rack: r7 # upstairs\n";
 const MOUNTS: &str =
@@ -129,4 +130,89 @@ fn a_part_that_has_moved_cannot_be_kept_afterwards() {
     );
     let (_, report) = moved(&files, &options(&["kubelet"]));
     assert!(report.refusals[0].contains("--keep-old kubelet is too late"));
+}
+
+/// The targets of patches, with their texts.
+type Targeted<'a> = &'a [(&'a str, &'a str)];
+
+/// Returns the file after a move.
+fn targeted(patches: Targeted<'_>) -> (String, Report) {
+    let texts: Vec<_> = patches.iter().map(|(_, text)| *text).collect();
+    let mut all = cluster_file("v1.13", &texts);
+    for (number, (target, _)) in patches.iter().enumerate() {
+        let start = format!("name: p{number}\nspec:\n");
+        all = all.replace(&start, &format!("{start}  target: {{{target}}}\n"));
+    }
+    let (mut files, report) = moved(&[file("all.yaml", &all)], &options(&[]));
+    (files.remove(0).text, report)
+}
+
+#[test]
+#[rustfmt::skip]
+fn a_patch_gets_only_the_lines_that_its_machines_need() {
+    let (all, workers) = ("", "role: worker");
+    let scheduling = |is_allowed: bool| format!("cluster: {{allowSchedulingOnControlPlanes: {is_allowed}}}");
+    let access = |is_on: bool| format!("machine: {{features: {{kubernetesTalosAPIAccess: {{enabled: {is_on}}}}}}}");
+    let no_cni = "cluster: {network: {cni: {name: none}}}";
+    let default_cni = "cluster: {network: {cni: {$patch: delete}}}";
+    let disk = "machine: {install: {disk: /dev/sdb}}";
+    let cases: [(Targeted<'_>, &str, usize); 10] = [
+        (&[(workers, &scheduling(true))], "control-plane:", 0),
+        (&[(all, &scheduling(true))], "control-plane:", 1),
+        (&[(all, &scheduling(false))], "control-plane:", 0),
+        (&[(all, &scheduling(true)), (all, &scheduling(false))], "name: p1-v1.14-1", 1),
+        (&[(all, &access(false))], "KubeTalosAPIAccessConfig", 0),
+        (&[(all, &access(true)), (all, &access(false))], "KubeTalosAPIAccessConfig", 2),
+        (&[(all, no_cni), (workers, default_cni)], "KubeFlannelCNIConfig", 1),
+        (&[(all, no_cni), (all, default_cni)], "KubeFlannelCNIConfig", 2),
+        (&[(all, "machine: {install: {diskSelector: {model: a}}}"), (all, disk)], "disk.dev_path", 0),
+        (&[(workers, "machine: {install: {diskSelector: {model: a}}}"), (all, disk)], "machines:\n    - controlplane", 1),
+    ];
+    for (patches, part, count) in cases {
+        let (text, report) = targeted(patches);
+        assert_eq!((text.matches(part).count(), report.refusals), (count, vec![]), "{text}");
+    }
+}
+
+#[test]
+#[rustfmt::skip]
+fn an_omitted_field_is_named_and_a_wanted_one_is_refused() {
+    let no_registries = "cluster: {discovery: {registries: {$patch: delete}}}";
+    let no_switch = "machine: {kubelet: {disableManifestsDirectory: {$patch: delete}}}";
+    let no_image = "cluster: {proxy: {image: {$patch: delete}}}";
+    let pod = "machine: {files: [{op: create, path: /etc/kubernetes/manifests/a.yaml}]}";
+    let cases: [(&[&str], &str, &str); 10] = [
+        (&[no_registries], "kubernetes.disabled becomes true", ""),
+        (&[no_registries, "cluster: {discovery: {enabled: false}}"], "", ""),
+        (&[no_registries, "cluster: {discovery: {registries: {service: {disabled: true}}}}"], "", "kubernetes.disabled is always true"),
+        (&["cluster: {discovery: {enabled: false, registries: {kubernetes: {disabled: false}}}}"], "", ""),
+        (&[no_switch], "disableManifestsDirectory becomes true", ""),
+        (&[no_switch, pod], "", "--keep-old kubelet"),
+        (&[no_image], "cluster.proxy.image gets the cluster's version", ""),
+        (&[no_image, "cluster: {proxy: {disabled: true}}"], "", ""),
+        (&["cluster: {apiServer: {image: {$patch: delete}}}"], "", "cluster.apiServer.image is deleted"),
+        (&["machine: {install: {grubUseUKICmdline: {$patch: delete}}}"], "a machine that boots with GRUB", ""),
+    ];
+    for (patches, warning, refusal) in cases {
+        let (_, report) = moved(&[file("all.yaml", &cluster_file("v1.13", patches))], &options(&[]));
+        for (found, want) in [(report.warnings.concat(), warning), (report.refusals.concat(), refusal)] {
+            assert!(found.contains(want) && found.is_empty() == want.is_empty(), "{patches:?}: {found}");
+        }
+    }
+}
+
+#[test]
+fn the_report_says_what_restarts_and_what_to_run_afterwards() {
+    for (keep, has_command) in [(&[][..], true), (&["proxy"], false)] {
+        let (_, report) = moved(
+            &[file("all.yaml", &cluster_file("v1.13", &[]))],
+            &options(keep),
+        );
+        let notes = report.notes.concat();
+        assert!(notes.contains("restarts the API server"), "{notes}");
+        assert_eq!(
+            notes.contains("ichor upgrade manifests --cluster demo"),
+            has_command
+        );
+    }
 }

@@ -132,7 +132,7 @@ fn documents_for_control_planes_get_a_file_of_their_own() {
 fn what_cannot_be_moved_is_refused_with_a_remedy() {
     #[rustfmt::skip]
     let cases: [(&[&str], &str); 14] = [
-        (&["machine: {kubelet: {extraMounts: [{source: /var/a}]}}"], "user volume, which the kubelet sees below /var/mnt. Or keep the old format with --keep-old kubelet"),
+        (&["machine: {kubelet: {extraMounts: [{source: /var/a}]}}"], "user volume, which the kubelet sees below /var/mnt, and remove the field. Or keep the old format with --keep-old kubelet"),
         (&["cluster: {apiServer: {extraArgs: {oidc-client-id: a}}}"], "may not have oidc-* in contract v1.14"),
         (&["cluster: {proxy: {extraArgs: {v: 2}}}"], "--keep-old proxy"),
         (&["cluster: {discovery: {registries: {kubernetes: {disabled: false}}}}"], "use the discovery service"),
@@ -141,7 +141,7 @@ fn what_cannot_be_moved_is_refused_with_a_remedy() {
         (&["cluster:\n  proxy:\n    disabled: ${OFF}\n"], "write its value"),
         (&["cluster: {secretboxEncryptionSecret: a}"], "belongs to the secrets"),
         (&["cluster: {controlPlane: {endpoint: 'https://other:6443'}}"], "the issuer of service account tokens would change"),
-        (&["cluster: {scheduler: {$patch: delete}}"], "delete each field by itself"),
+        (&["cluster: {scheduler: {$patch: delete}}"], "name the image that runs"),
         (&["machine: {kubelett: {}}"], "not a valid patch: line 1"),
         (&["machine:\n  sysctls: &a {b: c}\n  nodeLabels: *a\n"], "write out anchors and aliases"),
         // Each of these is moved without a complaint, so only the proof finds them.
@@ -235,4 +235,15 @@ fn a_pod_network_that_needs_a_new_field_is_moved_by_hand() {
     );
     assert_eq!(report.refusals, [""; 0]);
     assert_eq!(files[1].text, by_hand);
+}
+
+#[test]
+fn a_moved_field_comes_before_the_same_document_of_its_patch() {
+    let own = "apiVersion: v1alpha1\nkind: ResolverConfig\nhostDNS: {enabled: true}\n";
+    let old = "---\nmachine: {features: {hostDNS: {$patch: delete}}}\n";
+    let new = "apiVersion: v1alpha1\nkind: ResolverConfig\nhostDNS: {$patch: delete}\n---\n";
+    for start in ["", "---\n"] {
+        let text = text_after(&format!("{start}{own}{old}"), &[]);
+        assert_eq!(text, format!("{start}{new}{own}---\n"));
+    }
 }

@@ -1,0 +1,54 @@
+//! What a person should know about every move, whatever its patches are.
+
+use super::generated::{self, KEEP};
+use super::report::Report;
+use super::table::{CONTRACT, Part};
+use crate::support::text::{listed, namespace_flag};
+use ichor_crds::{TalosCluster, TalosConfigPatch};
+use kube::ResourceExt;
+
+/// Says what the contract changes, and what the `added` patches keep.
+pub(super) fn switches(added: &[TalosConfigPatch], keep: &[&Part], report: &mut Report) {
+    let names = added.iter().map(ResourceExt::name_any);
+    let names: Vec<_> = names.filter(|it| it.contains(KEEP)).collect();
+    if !names.is_empty() {
+        let switches = generated::switches(keep).join("; ");
+        report.note(format!("contract {CONTRACT} switches on: {switches}"));
+        report.note(format!(
+            "to get these, remove their documents from {} later",
+            listed(&names)
+        ));
+    }
+    for (part, what) in [
+        (
+            "api-server",
+            "the API server reads its authentication from a file, and sees the CA certificates of the machine",
+        ),
+        ("proxy", "kube-proxy reads its settings from a file"),
+    ] {
+        if !names.is_empty() && keep.iter().all(|it| it.name != part) {
+            report.note(format!("{what}, unless you add --keep-old {part}"));
+        }
+    }
+}
+
+/// Says what the move does to a running cluster. `name` is empty for plain files.
+pub(super) fn restarts(name: &str, cluster: &TalosCluster, keep: &[&Part], report: &mut Report) {
+    report.note(
+            "the new format restarts the API server, the controller manager and the scheduler of each control plane, but neither etcd nor the kubelet. \
+             With one control plane, the Kubernetes API is down for about a minute".to_owned(),
+        );
+    if keep.iter().any(|part| part.name == "proxy") {
+        return;
+    }
+    let command = match name {
+        "" => "talosctl upgrade-k8s, with the running version as --to".to_owned(),
+        name => format!(
+            "ichor upgrade manifests --cluster {name}{}",
+            namespace_flag(cluster.metadata.namespace.as_deref())
+        ),
+    };
+    report.note(format!(
+            "if the cluster has kube-proxy, update it when all control planes run the new format: {command}"
+        ));
+}

@@ -1,0 +1,320 @@
+//! Finds Ichor's objects and their Secrets in files, and plans the edits that move them.
+
+use super::manifest::{self, Edit, File, Place};
+use super::outline::{documents, split_marker};
+use super::plan::{Options, Origin, Subject, plan};
+use super::report::Report;
+use super::secrets::{Secrets, Text};
+use super::table::CONTRACT;
+use ichor_crds::{GROUP, TalosCluster, TalosConfigPatch, TalosMachine};
+use kube::ResourceExt as _;
+use serde::de::DeserializeOwned;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// A part in the old format has its image in a patch, and a guessed version would upgrade Kubernetes.
+pub(super) fn require_version(added: &TalosConfigPatch, options: &Options, report: &mut Report) {
+    if added.spec.patch.contains("image:") && options.kubernetes_version.is_none() {
+        report.obstacles.push(format!(
+            "{} needs the version of Kubernetes; add the file of the TalosCluster, or --kubernetes-version",
+            added.name_any()
+        ));
+    }
+}
+
+/// The objects of one cluster.
+#[derive(Default)]
+struct Cluster {
+    object: Option<(Place, TalosCluster)>,
+    machines: Vec<TalosMachine>,
+    patches: Vec<(String, TalosConfigPatch)>,
+    /// The place of each patch.
+    places: Vec<Place>,
+}
+
+/// What changes in one document.
+#[derive(Default)]
+struct Changes {
+    edits: Vec<Edit>,
+    /// The objects to put before it, so that kubectl applies them first.
+    added: Vec<String>,
+}
+
+/// The edits of documents, by the indices of their files and their own.
+type Edits = BTreeMap<(usize, usize), Changes>;
+
+/// The objects in all files.
+#[derive(Default)]
+pub(super) struct Objects {
+    /// Ichor's objects, by the names of their clusters.
+    clusters: BTreeMap<String, Cluster>,
+    secrets: Secrets,
+}
+
+impl Objects {
+    /// Adds the objects of a file. Returns whether it has any.
+    pub fn read(&mut self, index: usize, file: &File, report: &mut Report) -> bool {
+        let (name, mut is_own) = (file.path.display(), false);
+        for (document, text) in documents(&file.text).iter().enumerate() {
+            if !text.contains(GROUP) && !text.contains("Secret") {
+                continue;
+            }
+            let Some(value) = manifest::value(text) else {
+                if !text.contains(GROUP) {
+                    continue;
+                }
+                report.refusals.push(format!(
+                    "{name}: document {} is not valid YAML; ichor config validate shows the line",
+                    document + 1
+                ));
+                return true;
+            };
+            let items = value["items"].as_array().into_iter().flatten().enumerate();
+            let items = items.map(|(number, item)| (format!("/items/{number}"), item));
+            for (pointer, object) in items.chain([(String::new(), &value)]) {
+                let place = |spec| Place {
+                    file: index,
+                    document,
+                    spec,
+                };
+                if object["kind"] == "Secret" {
+                    is_own = true;
+                    self.secrets.add(place(pointer), object);
+                    continue;
+                }
+                if !object["apiVersion"]
+                    .as_str()
+                    .is_some_and(|it| it.starts_with(GROUP))
+                {
+                    continue;
+                }
+                is_own = true;
+                let [kind, own] = [&object["kind"], &object["metadata"]["name"]].map(Value::as_str);
+                let label = format!(
+                    "{name} ({} {})",
+                    kind.unwrap_or_default(),
+                    own.unwrap_or_default()
+                );
+                if let Err(why) = self.add(&label, place(pointer + "/spec"), object) {
+                    report.refusals.push(format!("{label}: {why}"));
+                }
+            }
+        }
+        is_own
+    }
+
+    fn add(&mut self, label: &str, place: Place, object: &Value) -> Result<(), &'static str> {
+        const TWICE: &str =
+            "it occurs twice; move the files of each cluster or overlay by themselves";
+        if object.get("sops").is_some() {
+            return Err(
+                "it is encrypted with SOPS; decrypt the file, move it, and encrypt it again",
+            );
+        }
+        match object["kind"].as_str().unwrap_or_default() {
+            "TalosCluster" => {
+                let cluster: TalosCluster = typed(object)?;
+                let known = &mut self.clusters.entry(cluster.name_any()).or_default().object;
+                if known.replace((place, cluster)).is_some() {
+                    return Err(TWICE);
+                }
+            }
+            "TalosMachine" => {
+                let machine: TalosMachine = typed(object)?;
+                let cluster = machine.spec.cluster_ref.clone();
+                if let Some(cluster) = cluster.filter(|_| machine.is_approved()) {
+                    self.clusters
+                        .entry(cluster.name)
+                        .or_default()
+                        .machines
+                        .push(machine);
+                }
+            }
+            "TalosConfigPatch" => {
+                let patch: TalosConfigPatch = typed(object)?;
+                let cluster = self
+                    .clusters
+                    .entry(patch.spec.cluster_ref.name.clone())
+                    .or_default();
+                if cluster
+                    .patches
+                    .iter()
+                    .any(|it| it.1.metadata.name == patch.metadata.name)
+                {
+                    return Err(TWICE);
+                }
+                cluster.patches.push((label.to_owned(), patch));
+                cluster.places.push(place);
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Returns the files that change, each with its index.
+    pub fn plan(
+        self,
+        files: &[File],
+        options: &Options,
+        report: &mut Report,
+    ) -> Vec<(usize, File)> {
+        let mut changes = Edits::new();
+        let mut rewritten = Vec::new();
+        for (name, mut cluster) in self.clusters {
+            let texts = cluster.read_secrets(&self.secrets, report);
+            let new = cluster.plan(&name, options, report, &mut changes);
+            rewritten.extend(texts.into_iter().filter_map(|(index, text)| {
+                Some((
+                    cluster.patches[index].0.clone(),
+                    text,
+                    new.get(&index)?.clone(),
+                ))
+            }));
+        }
+        for (label, text, new) in &rewritten {
+            let is_same_key = |other: &Text| other.place == text.place && other.key == text.key;
+            if rewritten
+                .iter()
+                .any(|(_, other, others)| is_same_key(other) && others != new)
+            {
+                report.refusals.push(format!(
+                    "{label}: another patch needs another new text in the same Secret; give each patch a key of its own"
+                ));
+            } else if *new != text.saved.text() {
+                edit(&mut changes, &text.place, &text.key, text.encode(new));
+                report.warn(format!(
+                    "a Secret in {} changes, and is NOT ENCRYPTED. Encrypt the file before you commit, and replace any older encrypted copy",
+                    files[text.place.file].path.display()
+                ));
+            }
+        }
+        let indices: BTreeSet<_> = changes.keys().map(|it| it.0).collect();
+        let written = indices.into_iter().map(|index| {
+            let File { path, text } = &files[index];
+            let documents = documents(text).into_iter().enumerate();
+            let texts = documents.map(|(number, text)| match changes.get(&(index, number)) {
+                None => text,
+                Some(changes) => changes.apply(&text).unwrap_or_else(|| {
+                    report.refusals.push(format!(
+                        "{}: document {} cannot be edited safely; write its spec without anchors and aliases, and its patch as a block after \"patch: |\"",
+                        path.display(),
+                        number + 1
+                    ));
+                    text
+                }),
+            });
+            let (path, text) = (path.clone(), texts.collect());
+            (index, File { path, text })
+        });
+        written.collect()
+    }
+}
+
+fn edit(changes: &mut Edits, place: &Place, field: &str, value: Value) {
+    let edits = &mut changes
+        .entry((place.file, place.document))
+        .or_default()
+        .edits;
+    let edit = Edit {
+        spec: place.spec.clone(),
+        field: field.to_owned(),
+        value,
+    };
+    // Two patches may share a Secret.
+    if !edits.contains(&edit) {
+        edits.push(edit);
+    }
+}
+
+impl Cluster {
+    /// Puts the texts from their Secrets into the patches. Returns each copy of a text, with the index of its patch.
+    fn read_secrets(&mut self, secrets: &Secrets, report: &mut Report) -> Vec<(usize, Text)> {
+        let mut all = Vec::new();
+        for (index, (label, patch)) in self.patches.iter_mut().enumerate() {
+            let copies = secrets.texts(patch);
+            let mut texts: BTreeSet<String> = copies.iter().map(|copy| copy.saved.text()).collect();
+            if let Some(text) = texts.pop_first() {
+                patch.spec.patch = text;
+            }
+            if !texts.is_empty() && patch.spec.contract.as_deref() != Some(CONTRACT) {
+                report.refusals.push(format!(
+                    "{label}: its Secret occurs twice with different texts; remove the outdated one, or move the files of each overlay by themselves"
+                ));
+            }
+            all.extend(copies.into_iter().map(|copy| (index, copy)));
+        }
+        all
+    }
+
+    /// Adds the edits of the objects. Returns the new texts for Secrets, by the indices of their patches.
+    fn plan(
+        &self,
+        name: &str,
+        options: &Options,
+        report: &mut Report,
+        changes: &mut Edits,
+    ) -> BTreeMap<usize, String> {
+        let mut for_secrets = BTreeMap::new();
+        let cluster = self.object.as_ref().map(|it| &it.1);
+        let Some(first) = self.object.as_ref().map(|it| &it.0).or(self.places.first()) else {
+            return for_secrets;
+        };
+        let subject = Subject {
+            name,
+            cluster,
+            machines: &self.machines,
+            patches: &self.patches,
+            origin: Origin::Files,
+        };
+        let plan = plan(&subject, options, report);
+        for change in plan.changes {
+            let place = &self.places[change.index];
+            let spec = &self.patches[change.index].1.spec;
+            edit(changes, place, "contract", CONTRACT.into());
+            if spec.secret_ref.is_some() {
+                for_secrets.insert(change.index, change.text);
+            } else if change.text != spec.patch {
+                edit(changes, place, "patch", change.text.into());
+            }
+        }
+        if let Some(patches) = plan.raises_contract {
+            edit(changes, first, "versionContract", CONTRACT.into());
+            edit(changes, first, "contractPatches", patches.into());
+        }
+        let model = cluster.map(|it| &it.metadata);
+        let model = model.or(self.patches.first().map(|it| &it.1.metadata));
+        for patch in &plan.added {
+            let text = manifest::write(patch, model.and_then(|it| it.namespace.as_deref()));
+            changes
+                .entry((first.file, first.document))
+                .or_default()
+                .added
+                .push(text);
+            if cluster.is_none() {
+                require_version(patch, options, report);
+                report.note(format!("TalosCluster {name} is not in these files; set its spec.versionContract to {CONTRACT} in the same commit"));
+            }
+        }
+        for_secrets
+    }
+}
+
+impl Changes {
+    fn apply(&self, document: &str) -> Option<String> {
+        let edited = manifest::edit(document, &self.edits)?;
+        let has_marker = !split_marker(document).0.is_empty();
+        let [before, after] = if has_marker {
+            ["---\n", ""]
+        } else {
+            ["", "---\n"]
+        };
+        let added = self.added.iter().flat_map(|it| [before, it, after]);
+        Some(added.collect::<String>() + &edited)
+    }
+}
+
+fn typed<K: DeserializeOwned>(object: &Value) -> Result<K, &'static str> {
+    K::deserialize(object).or(Err(
+        "it is incomplete or has a wrong field; ichor config validate shows which",
+    ))
+}
