@@ -62,7 +62,7 @@ pub use patch::Patch;
 pub use protect::{Circumstances, Forbidden, Protected, Trial, protected_changes};
 pub use reject::{
     Finding, Rejection, Weight, findings, findings_allowing, is_label_key, is_label_value,
-    size_in_bytes, size_problem, subnet_problems,
+    repeated_customization, repeated_items, size_in_bytes, size_problem, subnet_problems,
 };
 pub use render::{
     Input, RankedPatch, RenderError, Running, Skipped, disk_expression, kubernetes_version, render,

@@ -94,6 +94,27 @@ pub fn findings_allowing(config: &Config, allowed: &Allowed) -> Vec<Finding> {
     found
 }
 
+/// Returns those findings that are about an item which two equal patches have appended, as during a rename.
+pub fn repeated_items(config: &Config) -> Vec<Finding> {
+    let mut found = Vec::new();
+    for document in config
+        .documents()
+        .iter()
+        .filter(|document| document.is_known())
+    {
+        containerd::check(document, &mut found);
+        exemptions::check(document, &mut found);
+        volumes::check(document, &Allowed::default(), &mut found);
+    }
+    found.retain(|finding| finding.weight == Weight::Dependent);
+    found
+}
+
+/// Returns the finding about a configuration that has [`CRI_FILE`](crate::CRI_FILE) twice.
+pub fn repeated_customization(config: &Config) -> Option<Finding> {
+    containerd::repeated_file(&containerd::customizations(Parts::of(config).main?))
+}
+
 /// Talos rejects this before the installation, and ignores the arguments after it (`v1alpha1_validation.go`).
 fn kernel_arguments(main: &Document) -> Option<Finding> {
     let install = at(main.value(), "machine.install")?;

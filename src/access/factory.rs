@@ -218,7 +218,7 @@ impl Factory {
 
 fn cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return "it did not respond in time".to_owned();
+        return ichor_core::support::text::NO_RESPONSE.to_owned();
     }
     let first: &dyn Error = error;
     let root = std::iter::successors(Some(first), |it| (*it).source()).last();
@@ -293,7 +293,7 @@ mod tests {
         let (result, ()) = tokio::join!(client.versions(), pass_time);
         let error = result.expect_err("no response").to_string();
         assert!(
-            error.ends_with("is not available: it did not respond in time"),
+            error.contains("is not available: it did not respond in time. The NetworkPolicy"),
             "{error}"
         );
     }

@@ -65,8 +65,11 @@ pub async fn stored_machine(
     }
     let within = cluster.map_or(String::new(), |name| format!("cluster {name} of "));
     let missing = format!("TalosMachine {name} not found in {within}namespace {namespace}");
-    if let Some(advice) = if_cluster(client, namespace, name, "machine").await {
-        return Err(ActionError::Unresolved(format!("{missing}. {advice}")));
+    if find::<TalosCluster>(client, namespace, name).await.is_ok() {
+        let list = ichor_command(&format!("machine list --cluster {name}"), namespace);
+        return Err(ActionError::Unresolved(format!(
+            "{missing}. {name} is a cluster. Commands for all its machines take --cluster {name}, for example: {list}"
+        )));
     }
     let cause = check_cluster(client, namespace, cluster).await.err();
     let list = || {
@@ -77,20 +80,6 @@ pub async fn stored_machine(
     };
     let cause = cause.map_or_else(list, |it| format!(": {it}"));
     Err(ActionError::Unresolved(missing + &cause))
-}
-
-/// Returns advice if the name of a cluster was given for another object. `group` is the command that lists such objects.
-pub async fn if_cluster(
-    client: &Client,
-    namespace: &str,
-    name: &str,
-    group: &str,
-) -> Option<String> {
-    find::<TalosCluster>(client, namespace, name).await.ok()?;
-    let list = ichor_command(&format!("{group} list --cluster {name}"), namespace);
-    Some(format!(
-        "{name} is a cluster. Commands for all its {group}s take --cluster {name}, for example: {list}"
-    ))
 }
 
 async fn machine_named(

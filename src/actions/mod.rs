@@ -36,6 +36,7 @@ pub mod object;
 pub mod offline;
 pub mod operation;
 pub mod overview;
+pub mod permission;
 pub mod plan;
 pub mod reclaim;
 pub mod refusal;

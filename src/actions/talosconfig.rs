@@ -1,16 +1,13 @@
 //! Stores a talosconfig in a Secret. Only the selected context is stored, and of it only what is needed to dial the machine. The
 //! talosconfig of a user may have the keys of many clusters, which are not stored.
 
-use super::error::{ActionError, bounded};
+use super::error::ActionError;
 use super::object::random_name;
+use super::permission::is_allowed;
 use ichor_crds::{TALOSCONFIG_KEY, TALOSCONFIG_SECRET_TYPE};
 use ichor_talos::{Talosconfig, TalosconfigError};
-use k8s_openapi::api::authorization::v1::{
-    ResourceAttributes, SelfSubjectAccessReview, SelfSubjectAccessReviewSpec,
-};
 use k8s_openapi::api::core::v1::Secret;
-use kube::api::PostParams;
-use kube::{Api, Client};
+use kube::Client;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -98,7 +95,7 @@ const VERBS: [&str; 4] = ["create", "get", "patch", "delete"];
 pub async fn check_rights(client: &Client, namespace: &str) -> Result<(), ActionError> {
     let mut missing = Vec::new();
     for verb in VERBS {
-        if !is_allowed(client, namespace, verb).await? {
+        if !is_allowed::<Secret>(client, namespace, verb, None).await? {
             missing.push(verb);
         }
     }
@@ -111,30 +108,6 @@ pub async fn check_rights(client: &Client, namespace: &str) -> Result<(), Action
          and to allow you to get this Secret; then use --credential-secret NAME instead of --talosconfig",
         missing.join(", ")
     )))
-}
-
-async fn is_allowed(client: &Client, namespace: &str, verb: &str) -> Result<bool, ActionError> {
-    let review = SelfSubjectAccessReview {
-        spec: SelfSubjectAccessReviewSpec {
-            resource_attributes: Some(ResourceAttributes {
-                namespace: Some(namespace.to_owned()),
-                verb: Some(verb.to_owned()),
-                version: Some("v1".to_owned()),
-                resource: Some("secrets".to_owned()),
-                ..ResourceAttributes::default()
-            }),
-            ..SelfSubjectAccessReviewSpec::default()
-        },
-        ..SelfSubjectAccessReview::default()
-    };
-    let reviews: Api<SelfSubjectAccessReview> = Api::all(client.clone());
-    let params = PostParams::default();
-    let answer = bounded(
-        "checking your permissions",
-        reviews.create(&params, &review),
-    )
-    .await?;
-    Ok(answer.status.is_some_and(|status| status.allowed))
 }
 
 #[cfg(test)]

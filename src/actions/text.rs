@@ -1,6 +1,6 @@
 //! Formats texts for people. Long lines are wrapped, but commands are not, and hidden characters are escaped.
 
-use ichor_core::support::text::namespace_flag;
+pub use ichor_core::support::text::ichor_command;
 use ichor_crds::text::{escape, escape_lines};
 use ichor_crds::{AUTOMATIC, TalosMachine};
 use kube::ResourceExt as _;
@@ -46,7 +46,6 @@ fn lay_out_paragraph(paragraph: &str, width: usize) -> Vec<String> {
     if columns(paragraph) <= width || is_command(paragraph) {
         return vec![paragraph.to_owned()];
     }
-    let paragraph = &without_brackets(paragraph);
     let Some((prose, command)) = split_command(paragraph) else {
         return wrap(paragraph, width);
     };
@@ -58,19 +57,6 @@ fn lay_out_paragraph(paragraph: &str, width: usize) -> Vec<String> {
         lines.extend(lay_out_paragraph(rest, width));
     }
     lines
-}
-
-/// Turns the first `cause (ichor … --flag); more` into `cause: ichor … --flag. more`. Without a flag, the brackets may have a remark.
-fn without_brackets(paragraph: &str) -> String {
-    if let Some((cause, rest)) = paragraph.split_once(" (ichor ")
-        && let Some((arguments, more)) = rest.split_once(')')
-        && arguments.contains(" --")
-        && split_command(cause).is_none()
-    {
-        let more = more.trim_start_matches([',', ';', '.', ' ']);
-        return format!("{cause}: ichor {arguments}. {more}");
-    }
-    paragraph.to_owned()
 }
 
 /// Splits `do this: ichor …` before the command. The colon stays with the text.
@@ -131,11 +117,6 @@ pub fn join(parts: &[&str], width: usize) -> String {
     } else {
         line.replace("; ", "\n")
     }
-}
-
-/// Returns the command `ichor …` for objects in this namespace. The default namespace is omitted.
-pub fn ichor_command(arguments: &str, namespace: &str) -> String {
-    format!("ichor {arguments}{}", namespace_flag(Some(namespace)))
 }
 
 /// Says that an object does not exist, and how to list its kind if a command does that.
@@ -211,13 +192,10 @@ mod tests {
 
     #[test]
     fn a_command_within_a_sentence_stays_on_one_line() {
-        let text = "a runs v1.12.11, not v1.13.9 (ichor upgrade talos v1.13.9 --cluster home); keep b with ichor adopt --cluster home, or wipe it";
+        let text =
+            "a runs v1.12.11, not v1.13.9; keep b with ichor adopt --cluster home, or wipe it";
         for width in 10..100 {
             let lines = lay_out(text, width);
-            assert!(
-                lines.contains(&"  ichor upgrade talos v1.13.9 --cluster home".to_owned()),
-                "{lines:?}"
-            );
             assert!(
                 lines
                     .iter()

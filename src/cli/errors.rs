@@ -1,6 +1,7 @@
 //! Formats errors like kubectl, because people and scripts know its format. `ichor` puts the fields of a spec into words.
 
 use crate::actions::error::{ActionError, explain_silent_webhook, failed_request};
+use crate::actions::permission::explain_forbidden;
 use crate::actions::refusal::in_plain_words;
 use crate::runtime::api_server::{describe_auth, describe_proxy};
 use ichor_crds::text::escape_lines;
@@ -91,6 +92,9 @@ fn render_status(status: &Status, fields: Fields) -> String {
             "error: You must be logged in to the server ({})",
             status.message
         ),
+        "Forbidden" if fields == Fields::InWords && let Some(remedy) = explain_forbidden(&status.message) => {
+            format!("Error from server (Forbidden): {}. {remedy}", status.message)
+        }
         "" => format!("Error from server: {}", status.message),
         reason => format!("Error from server ({reason}): {}", status.message),
     }

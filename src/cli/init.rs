@@ -211,7 +211,7 @@ pub async fn confirm(
     let (approval, installation) = (&candidate.approval, &candidate.installation);
     dialogue.screen.print(&[Line::Plain(String::new())])?;
     let hardware = hardware_rows(&candidate.machine);
-    dialogue.show(&[hardware, approval.rows(), installation.rows()].concat())?;
+    dialogue.show(&[hardware, approval.rows_with(installation)].concat())?;
     let given = value(fingerprints, candidate.address);
     let disk = value(disks, candidate.address).map(String::as_str);
     let disks = installation.describe(&approval.disk);

@@ -6,6 +6,8 @@ mod adopt;
 mod answers;
 mod backup;
 mod cluster;
+#[cfg(test)]
+mod commands_tests;
 mod completion;
 mod config;
 mod connect;
@@ -94,7 +96,7 @@ pub enum Command {
     /// Show, pause, resume, cancel and follow operations.
     #[command(subcommand)]
     Operation(Box<OperationCommand>),
-    /// Show the configurations of machines.
+    /// Change the settings of machines with patches, and preview, check or show their configurations.
     #[command(subcommand)]
     Config(Box<config::ConfigCommand>),
     /// Get a short-lived talosconfig, with the secrets bundle or the approval of another person.

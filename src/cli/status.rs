@@ -7,7 +7,7 @@ use super::screen::{Label, Screen};
 use crate::actions::find::check_cluster;
 use crate::actions::overview;
 use crate::actions::rows::visible;
-use crate::actions::text::{WIDTH, ichor_command, lay_out};
+use crate::actions::text::{WIDTH, lay_out};
 use crate::actions::view::agenda_lines;
 use crate::runtime::{clock, names};
 use ichor_core::overview::{Inventory, Item, Level, SCHEDULED, briefs};
@@ -68,7 +68,14 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
         .collect();
     if let Some(format) = args.output {
         let clusters: BTreeMap<_, _> = clusters.into_iter().collect();
-        let all = json!({"state": level, "controller": inventory.controller, "clusters": clusters, "items": items, "upcoming": upcoming});
+        let with_steps = |item: &Item| {
+            let mut entry = json!(item);
+            let steps = inventory.steps(item, now).into_iter();
+            entry["next"] = steps.map(|step| json!({"text": step.text, "command": step.command(args.kube.namespace())})).collect();
+            entry
+        };
+        let items: Vec<_> = items.iter().map(with_steps).collect();
+        let all = json!({"state": level, "controller": inventory.controller(), "clusters": clusters, "items": items, "upcoming": upcoming});
         let format = match format {
             Format::Json => OutputFormat::Json,
             Format::Yaml => OutputFormat::Yaml,
@@ -121,15 +128,15 @@ pub(super) fn lines(
     let mut lines = Vec::new();
     for name in clusters {
         let facts = inventory.cluster_standing(name, now);
-        let own = items
-            .iter()
-            .filter(|item| item.cluster == *name)
-            .map(|item| item.assessment.level);
-        let level = own.fold(inventory.cluster(name, now).level, Level::min);
-        let call = if matches!(level, Level::Broken | Level::Waiting) {
-            ". It needs you"
-        } else {
-            ""
+        let first = items.iter().find(|item| item.cluster == *name);
+        let levels = first.iter().map(|item| item.assessment.level);
+        let level = levels.fold(inventory.cluster(name, now).level, Level::min);
+        let call = match (level, first) {
+            (Level::Broken | Level::Waiting, Some(item)) if level < facts.level => {
+                format!(". It needs you: {}", item.need())
+            }
+            (Level::Broken | Level::Waiting, _) => ". It needs you".to_owned(),
+            (_, _) => String::new(),
         };
         lines
             .push(label(level).paint(&visible(&format!("Cluster {name}: {facts}{call}")), colours));
@@ -141,7 +148,8 @@ pub(super) fn lines(
     {
         lines.push(format!("No cluster was found in namespace {namespace}."));
     }
-    for section in briefs(items, inventory).chunk_by(|one, other| one.heading == other.heading) {
+    for section in briefs(items, inventory, now).chunk_by(|one, other| one.heading == other.heading)
+    {
         lines.extend((!lines.is_empty()).then(String::new));
         lines.push(label(section[0].level).paint(&section[0].heading.to_uppercase(), colours));
         for brief in section {
@@ -150,16 +158,14 @@ pub(super) fn lines(
                     .iter()
                     .map(|line| format!("  {line}")),
             );
-            let command = brief.command.as_ref().map(|(purpose, arguments)| {
-                visible(&format!(
-                    "{purpose}: {}",
-                    ichor_command(arguments, namespace)
-                ))
-            });
-            let texts = std::iter::once(&brief.cause).chain(&command);
+            let steps = brief
+                .steps
+                .iter()
+                .map(|step| visible(&step.sentence(namespace)));
+            let texts = std::iter::once(brief.cause.clone()).chain(steps);
             lines.extend(
                 texts
-                    .flat_map(|text| lay_out(text, WIDTH - 4))
+                    .flat_map(|text| lay_out(&text, WIDTH - 4))
                     .map(|line| format!("    {line}")),
             );
         }
@@ -226,7 +232,6 @@ mod tests {
             "\u{1b}[31mBROKEN\u{1b}[0m",
             r"  Cluster a, Cluster b\u{1b}",
             r"    no \u{1b}backup",
-            "    To create one: ichor backup create --help -n lab",
         ];
         assert_eq!(
             lines(&inventory, &[], &items, "lab", Timestamp::UNIX_EPOCH, true)[2..],

@@ -13,7 +13,9 @@ use ichor_core::cluster::access;
 use ichor_core::cluster::database::format_rounded;
 use ichor_core::cluster::skew::Running;
 use ichor_core::operations::{Request, step_label};
-use ichor_core::overview::{Assessment, Inventory, Item, Level, Standing, awaits_approval};
+use ichor_core::overview::{
+    Assessment, Dialog, Inventory, Item, Level, Standing, Step, awaits_approval,
+};
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
     AUTOMATIC, CaRotation, MachineOperationPhase, MachineOperationStatus, MachineReclaim,
@@ -71,8 +73,8 @@ pub fn named(value: impl serde::Serialize) -> String {
         .to_owned()
 }
 
-pub fn state(assessment: &Assessment) -> api::State {
-    let health = match assessment.level {
+fn health(level: Level) -> Health {
+    match level {
         Level::Broken => Health::Failed,
         Level::NotKnown => Health::NotKnown,
         Level::Waiting => Health::Waiting,
@@ -80,11 +82,14 @@ pub fn state(assessment: &Assessment) -> api::State {
         Level::InProgress => Health::Working,
         Level::Working => Health::Good,
         Level::Inactive => Health::Inactive,
-    };
+    }
+}
+
+pub fn state(assessment: &Assessment) -> api::State {
     // The page shows a message as a note, and offers a button in place of the command for an approval.
     let is_plain = ["Ready", "AwaitsApproval"].contains(&assessment.reason.as_str());
     api::State {
-        health: health.into(),
+        health: health(assessment.level).into(),
         reason: visible(&assessment.reason),
         word: assessment.word.to_owned(),
         cause: if is_plain {
@@ -119,11 +124,33 @@ fn with_standing(assessment: &Assessment, standing: &Standing) -> api::State {
     api::State {
         health_text: visible(&standing.health),
         progress_text: visible(&standing.progress),
+        progress: health(standing.level).into(),
         ..state(assessment)
     }
 }
 
-pub fn overview(inventory: &Inventory, now: Timestamp) -> Summary {
+fn step(step: &Step, namespace: &str) -> api::Step {
+    let (dialog, subject) = match &step.dialog {
+        None => (String::new(), ""),
+        Some(Dialog::Accept) => ("accept".to_owned(), ""),
+        Some(Dialog::AddMachine) => ("addMachine".to_owned(), ""),
+        Some(Dialog::Backup) => ("backup".to_owned(), ""),
+        Some(Dialog::Defragment) => ("defragment".to_owned(), ""),
+        Some(Dialog::Patch(name)) => ("patch".to_owned(), name.as_str()),
+        Some(Dialog::Reboot) => ("reboot".to_owned(), ""),
+        Some(Dialog::SaveVersions) => ("saveVersions".to_owned(), ""),
+        Some(Dialog::Upgrade(kind, version)) => (named(kind), version.as_str()),
+    };
+    api::Step {
+        text: visible(&step.text),
+        command: text(step.command(namespace).as_ref()),
+        dialog,
+        subject: visible(subject),
+        ..api::Step::default()
+    }
+}
+
+pub fn overview(inventory: &Inventory, namespace: &str, now: Timestamp) -> Summary {
     let item = |item: Item| api::Item {
         kind: item.kind.to_owned(),
         name: match item.names.as_slice() {
@@ -134,10 +161,15 @@ pub fn overview(inventory: &Inventory, now: Timestamp) -> Summary {
         subject: visible(&item.subject),
         count: item.names.len().try_into().unwrap_or(u32::MAX),
         state: state(&item.assessment).into(),
+        steps: inventory
+            .steps(&item, now)
+            .iter()
+            .map(|next| step(next, namespace))
+            .collect(),
         ..api::Item::default()
     };
     Summary::Overview(api::Overview {
-        controller: state(&inventory.controller).into(),
+        controller: state(&inventory.controller()).into(),
         items: inventory.items(now).into_iter().map(item).collect(),
         ..api::Overview::default()
     })

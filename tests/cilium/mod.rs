@@ -231,8 +231,7 @@ async fn record_0095_cilium_is_installed_and_upgraded_with_one_job_per_attempt()
 
     let before = lab.agents("kube-system").await?;
     lab.set("disabled", "v1.19.1", "note: [1]").await?;
-    lab.reports("To apply it: ichor upgrade cilium v1.19.1")
-        .await?;
+    lab.reports("an upgrade of Cilium applies it").await?;
     check_output(
         &lab.ichor("upgrade cilium 1.19.1 --yes --watch").await?,
         3,

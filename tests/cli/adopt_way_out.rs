@@ -205,11 +205,21 @@ async fn generate(folder: &Path, command: &str) -> Result<(String, Config)> {
         });
         paths.collect::<Vec<_>>().join(",")
     };
+    // talosctl makes both roles. It gives each the common patches, and then its own.
+    ensure!(
+        values("--config-patch").is_empty() && !words.contains(&"--force"),
+        "{command}"
+    );
+    let patches = match values("--output-types").concat().as_str() {
+        "controlplane" => "--config-patch-control-plane",
+        _ => "--config-patch-worker",
+    };
+    ensure!(!Path::new(&paths("--output")).exists(), "{command}");
     let flags = [
         ("cluster", words[0].to_owned()),
         ("endpoint", words[1].to_owned()),
         ("secrets", paths("--with-secrets")),
-        ("patches", paths("--config-patch")),
+        ("patches", paths(patches)),
         ("role", values("--output-types").concat()),
         ("contract", values("--talos-version").concat()),
         (
@@ -227,7 +237,10 @@ async fn generate(folder: &Path, command: &str) -> Result<(String, Config)> {
         .as_str()
         .filter(|_| is_made)
         .with_context(|| reply.to_string())?;
-    Ok((paths("--output"), Config::parse(text)?))
+    Ok((
+        paths("--output").replace("/generated/", "/machines/"),
+        Config::parse(text)?,
+    ))
 }
 
 #[tokio::test]
@@ -272,8 +285,14 @@ async fn talos_makes_the_same_configurations_from_an_export_and_leaving_changes_
             "{readme}"
         );
         ensure!(command.contains(INSTALLER), "{readme}");
-        let (file, made) =
-            generate(&folder, command.split("--force").next().unwrap_or_default()).await?;
+        let (file, made) = generate(
+            &folder,
+            command
+                .split("talosctl apply-config")
+                .next()
+                .unwrap_or_default(),
+        )
+        .await?;
         let node = cluster
             .fleet
             .nodes()

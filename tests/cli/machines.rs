@@ -152,7 +152,11 @@ async fn a_script_gives_the_whole_fingerprint_and_the_disk() -> Result<()> {
 
     // An operator may change machines, but not approve them.
     let output = approve(&alice, &whole, "").await?;
-    check_output(&output, 1, &["Forbidden", "requires verb \"approve\""])?;
+    check_output(
+        &output,
+        1,
+        &["may not approve talosmachines", "role ichor-approver"],
+    )?;
     ensure!(spec(uuid).await?["approval"] == "Pending");
 
     let output = approve(&arthur, &whole, "").await?;

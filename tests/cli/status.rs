@@ -63,7 +63,7 @@ async fn a_viewer_sees_one_state_of_machines_clusters_and_the_controller() -> Re
     check_output(
         &output,
         3,
-        &["WAITING FOR MANUAL ACTION Cluster prod etcd has no backup"],
+        &["needs you: no backup WAITING FOR MANUAL ACTION Cluster prod etcd has no backup"],
     )?;
     let external =
         json!({"metadata": {"annotations": {"ichor.maesh.dev/external-backup": "true"}}});
@@ -163,6 +163,13 @@ async fn a_waiting_reclaim_has_its_command(admin: &Kubectl, orphan: &str) -> Res
             "To review and confirm it: ichor machine reclaim --request old",
         ],
     )?;
+    check_output(
+        &ichor_as(admin, "config diff --cluster prod").await?,
+        1,
+        &["is only watched"],
+    )?;
+    let listed = format!("reclaims Reclaim of {orphan} (old): waiting for manual action");
+    check_output(&ichor_as(admin, "cluster show prod").await?, 0, &[&listed])?;
     admin
         .run(&["delete", "machinereclaim", "old", "-n", NAMESPACE])
         .await?;

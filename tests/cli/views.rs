@@ -153,7 +153,11 @@ async fn compare_once(user: &Kubectl, rows: &[Row]) -> Result<()> {
             "{name}: {state}"
         );
         ensure!(
-            one_line(&shown).contains(details["next"].as_str().context("a next step")?),
+            details["next"]
+                .as_str()
+                .context("a next step")?
+                .lines()
+                .all(|step| one_line(&shown).contains(step)),
             "{details}"
         );
     }
@@ -161,11 +165,42 @@ async fn compare_once(user: &Kubectl, rows: &[Row]) -> Result<()> {
 }
 
 async fn mistakes_get_advice(admin: &Kubectl, viewer: &Kubectl) -> Result<()> {
-    for line in ["backup list home", "config diff home"] {
-        let output = ichor_as(admin, line).await?;
+    for (line, code, advice) in [
+        (
+            "backup now home",
+            1,
+            "To list the backups: ichor backup list",
+        ),
+        ("config diff home", 2, "take --cluster home"),
+        ("config diff ntp.yaml", 2, "use --patch FILE"),
+    ] {
+        check_output(&ichor_as(admin, line).await?, code, &[advice])?;
+    }
+    let destination = json!({"volume": {"claimName": "snapshots"}});
+    let spec = json!({"clusterRef": {"name": "home"}, "schedule": "0 3 * * *", "suspend": true, "destination": destination});
+    admin.put(&json!({"apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosEtcdBackup", "metadata": {"name": "nightly"}, "spec": spec})).await?;
+    check_output(
+        &ichor_as(admin, "backup list home").await?,
+        1,
+        &["Name one of its backups: nightly"],
+    )?;
+    check_output(
+        &ichor_as(viewer, "backup now home").await?,
+        1,
+        &["\"nightly\"", "for the role ichor-operator"],
+    )?;
+    kubectl(admin, "delete talosetcdbackup nightly").await?;
+    for (line, role) in [
+        ("talosconfig --cluster home", "ichor-operator"),
+        ("config diff cp", "ichor-admin"),
+        ("machine reboot cp --dry-run", "ichor-operator"),
+        ("cluster leave home", "ichor-admin"),
+    ] {
+        let refused = one_line(&ichor_as(viewer, line).await?);
+        let is_asked = refused.contains("--reason") || refused.contains("Type ");
         ensure!(
-            !output.ok && output.err.contains("take --cluster home"),
-            "{output:?}"
+            refused.contains(&format!("for the role {role}")) && !is_asked,
+            "{line}: {refused}"
         );
     }
     kubectl(

@@ -2,6 +2,8 @@
 
 #[path = "upkeep_addresses.rs"]
 mod addresses;
+#[path = "upkeep_advice.rs"]
+mod advice;
 #[path = "upkeep_conflicts.rs"]
 mod conflicts;
 #[path = "upkeep_contract.rs"]

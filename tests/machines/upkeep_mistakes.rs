@@ -31,7 +31,7 @@ impl NewCluster {
         Ok(())
     }
 
-    async fn all_report(&self, reason: &str) -> Result<()> {
+    pub(super) async fn all_report(&self, reason: &str) -> Result<()> {
         for node in self.fleet.nodes() {
             self.has_reason(node, reason).await?;
         }
@@ -298,7 +298,7 @@ async fn a_restore_in_any_order_sends_no_configuration() -> Result<()> {
 }
 
 /// Returns a firewall that lets only `subnet` reach the Talos API.
-fn firewall(subnet: &str) -> String {
+pub(super) fn firewall(subnet: &str) -> String {
     format!(
         "apiVersion: v1alpha1\nkind: NetworkDefaultActionConfig\ningress: block\n---\napiVersion: v1alpha1\nkind: NetworkRuleConfig\n\
          name: api\nportSelector: {{ports: [50000, 50001], protocol: tcp}}\ningress: [{{subnet: {subnet}}}]\n"

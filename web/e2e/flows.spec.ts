@@ -100,7 +100,7 @@ test("the overview leads to what runs now and tonight", async ({ alice: page }) 
   });
 
   await follow(page, "Overview");
-  await expect(page.getByRole("heading", { level: 2 })).toHaveText(["prod", "second", "Waiting for you"]);
+  await expect(page.getByRole("heading", { level: 2 })).toHaveText(["Waiting for you", "prod", "second"]);
   await inspect(page, "overview");
   await follow(page.getByRole("main"), /^prod$/);
   await expect(section(page, "Next")).toContainText(/Reboot.*, in 1[12] h/);

@@ -210,7 +210,12 @@ async fn validate<K: AdmissionKind>(
     let dry_run = request.dry_run.unwrap_or(false);
     let (answer, decision, reason) = match outcome {
         Ok(mut warnings) => {
-            warnings.extend(git::warnings(&request, K::KIND).into_iter().flatten());
+            warnings.extend(
+                git::warnings(&request, K::KIND)
+                    .into_iter()
+                    .flatten()
+                    .map(Into::into),
+            );
             tracing::debug!(dry_run, "allowed");
             if !dry_run {
                 remember(state, &facts, object);

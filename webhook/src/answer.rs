@@ -5,6 +5,7 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderValue, header};
+use ichor_core::support::warning::Warning;
 use ichor_crds::text::escape;
 use json_patch::Patch;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;
@@ -28,6 +29,9 @@ pub(crate) struct Answer {
     audit_annotations: BTreeMap<&'static str, String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     warnings: Vec<String>,
+    /// The same with their kinds. They go into the extensions of the response, for a caller in this process.
+    #[serde(skip)]
+    sorted: Vec<Warning>,
 }
 
 impl Answer {
@@ -41,6 +45,7 @@ impl Answer {
             patch_type: None,
             audit_annotations: BTreeMap::new(),
             warnings: Vec::new(),
+            sorted: Vec::new(),
         }
     }
 
@@ -88,11 +93,15 @@ impl Answer {
     pub(crate) fn with_notes(
         mut self,
         audit: BTreeMap<&'static str, String>,
-        warnings: Vec<String>,
+        mut warnings: Vec<Warning>,
     ) -> Self {
         let audit = audit.into_iter();
         self.audit_annotations = audit.map(|(key, text)| (key, visible_text(text))).collect();
-        self.warnings = warnings.into_iter().map(visible_text).collect();
+        for warning in &mut warnings {
+            warning.text = visible_text(std::mem::take(&mut warning.text));
+        }
+        self.warnings = warnings.iter().map(Warning::to_string).collect();
+        self.sorted = warnings;
         self
     }
 }
@@ -129,7 +138,7 @@ pub(crate) fn status(code: i32, reason: &str, message: String) -> Status {
 }
 
 impl IntoResponse for Answer {
-    fn into_response(self) -> Response {
+    fn into_response(mut self) -> Response {
         #[derive(Serialize)]
         #[serde(rename_all = "camelCase")]
         struct Frame {
@@ -137,6 +146,7 @@ impl IntoResponse for Answer {
             kind: &'static str,
             response: Answer,
         }
+        let sorted = std::mem::take(&mut self.sorted);
         let frame = Frame {
             api_version: API_VERSION,
             kind: KIND,
@@ -145,7 +155,11 @@ impl IntoResponse for Answer {
         match serde_json::to_vec(&frame) {
             Ok(body) => {
                 const JSON: HeaderValue = HeaderValue::from_static("application/json");
-                ([(header::CONTENT_TYPE, JSON)], body).into_response()
+                let mut response = ([(header::CONTENT_TYPE, JSON)], body).into_response();
+                if !sorted.is_empty() {
+                    response.extensions_mut().insert(sorted);
+                }
+                response
             }
             Err(error) => {
                 tracing::error!(%error, "cannot encode the answer");
@@ -168,7 +182,7 @@ mod tests {
         let denial = Denial::Invalid(vec![FieldError::invalid(bad.to_owned(), bad, bad)]);
         let answer = Answer::denied("1".to_owned(), denial.status("MachineReclaim", bad));
         let audit = BTreeMap::from([("address", bad.to_owned())]);
-        let answer = answer.with_notes(audit, vec![bad.to_owned()]);
+        let answer = answer.with_notes(audit, vec![bad.to_owned().into()]);
         let details = answer.status.as_ref().and_then(|s| s.details.as_ref());
         assert_eq!(details.and_then(|d| d.name.as_deref()), Some(shown));
         assert_eq!(answer.audit_annotations["address"], shown);

@@ -5,6 +5,7 @@ use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Secret};
 use crate::object_names::validate_reference;
 use crate::request::{AdmissionKind, Change, Facts, Snapshot};
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::text::{is_hidden, quoted};
 use ichor_crds::{
     COPIED, DECIDED_BY, DECISION_ID, LocalReference, NodeAddress, REQUEST_ID, REQUESTED_AT,
@@ -103,14 +104,19 @@ pub(crate) fn cluster_exists<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Vec<Fi
 /// Warns about a declared object whose cluster does not exist yet. Flux and Argo CD validate all objects of a folder
 /// before they store any [declare-in-any-order]. Until the kind has a reconciler, which reports `ClusterNotFound`, this
 /// warning is the only report.
-pub(crate) fn cluster_missing<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<String> {
+pub(crate) fn cluster_missing<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<Warning> {
     let ClusterLookup::Missing { name, .. } = K::cluster(&snapshot.findings)? else {
         return None;
     };
     let (name, namespace) = (short(name), short(&snapshot.facts.namespace));
-    Some(format!(
-        "spec.clusterRef.name: TalosCluster {name} does not exist yet in namespace {namespace}; this {} waits for it",
+    let text = format!(
+        "TalosCluster {name} does not exist yet in namespace {namespace}; this {} waits for it",
         K::KIND
+    );
+    Some(Warning::at(
+        "spec.clusterRef.name",
+        WarningKind::Mistake,
+        text,
     ))
 }
 
@@ -246,11 +252,12 @@ pub(crate) fn caller_may_read_secret<K: AdmissionKind, T>(
 }
 
 /// Warns that the Secret of an object does not exist yet. Only for callers who may get that Secret.
-pub(crate) fn missing_secret_warning(path: &str, name: &str, keys: &str) -> String {
+pub(crate) fn missing_secret_warning(path: &'static str, name: &str, keys: &str) -> Warning {
     let name = short(name);
-    format!(
-        "{path}: Secret {name} does not exist yet; this object has no effect until it exists with {keys}"
-    )
+    let text = format!(
+        "Secret {name} does not exist yet; this object has no effect until it exists with {keys}"
+    );
+    Warning::at(path, WarningKind::Mistake, text)
 }
 
 /// Shortens a name for a warning.

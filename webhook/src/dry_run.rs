@@ -14,6 +14,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{Request, header};
 use ichor_core::support::schema::Mistake;
+use ichor_core::support::warning::Warning;
 use ichor_crds::GROUP;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
@@ -67,13 +68,23 @@ impl DryRun {
         old: &Value,
         object: &mut Value,
     ) -> Result<Vec<String>, Vec<Mistake>> {
+        let warnings = self.judge(old, object).await?;
+        Ok(warnings.iter().map(Warning::to_string).collect())
+    }
+
+    /// Like [`Self::admit`], with the kind and the field of each warning.
+    pub async fn judge(
+        &self,
+        old: &Value,
+        object: &mut Value,
+    ) -> Result<Vec<Warning>, Vec<Mistake>> {
         let unanswered = || vec![Mistake::new("", "admission cannot read this object")];
         let kind = KINDS
             .iter()
             .find(|it| object["kind"] == it.name || old["kind"] == it.name);
         let paths = kind.ok_or_else(unanswered)?.paths;
         if !object.is_null()
-            && let Some(mutated) = self.review(paths.mutate, paths.resource, old, object).await
+            && let Some((mutated, _)) = self.review(paths.mutate, paths.resource, old, object).await
             && let Some(patch) = patch(&mutated)
         {
             json_patch::patch(object, &patch).map_err(|_| unanswered())?;
@@ -81,15 +92,10 @@ impl DryRun {
         let answer = self
             .review(paths.validate, paths.resource, old, object)
             .await;
-        let answer = answer.ok_or_else(unanswered)?;
+        let (answer, warnings) = answer.ok_or_else(unanswered)?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         if answer["allowed"] == true {
-            return Ok(answer["warnings"]
-                .as_array()
-                .into_iter()
-                .flatten()
-                .map(text)
-                .collect());
+            return Ok(warnings);
         }
         let status = &answer["status"];
         let causes = status["details"]["causes"].as_array();
@@ -107,7 +113,7 @@ impl DryRun {
         resource: &str,
         old: &Value,
         object: &Value,
-    ) -> Option<Value> {
+    ) -> Option<(Value, Vec<Warning>)> {
         let (operation, metadata) = match (old, object) {
             (Value::Null, _) => ("CREATE", &object["metadata"]),
             (_, Value::Null) => ("DELETE", &old["metadata"]),
@@ -120,9 +126,13 @@ impl DryRun {
         }});
         let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
         let request = request.body(Body::from(review.to_string())).ok()?;
-        let response = self.0.clone().oneshot(request).await.ok()?;
+        let mut response = self.0.clone().oneshot(request).await.ok()?;
+        let warnings = response.extensions_mut().remove().unwrap_or_default();
         let body = to_bytes(response.into_body(), usize::MAX).await.ok()?;
-        Some(serde_json::from_slice::<Value>(&body).ok()?["response"].take())
+        Some((
+            serde_json::from_slice::<Value>(&body).ok()?["response"].take(),
+            warnings,
+        ))
     }
 }
 

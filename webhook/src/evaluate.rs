@@ -7,6 +7,7 @@ use crate::field::FieldError;
 use crate::lookups::Lookups;
 use crate::owners;
 use crate::request::{AdmissionKind, Change, Facts, FieldRule, Snapshot};
+use ichor_core::support::warning::Warning;
 use std::collections::BTreeMap;
 use tokio::join;
 
@@ -49,7 +50,7 @@ pub(crate) async fn gather<K: AdmissionKind>(
 /// The decision about a request, with its audit annotations.
 pub(crate) struct Verdict {
     /// Warnings if the request is allowed, or the reason to deny it.
-    pub(crate) outcome: Result<Vec<String>, Denial>,
+    pub(crate) outcome: Result<Vec<Warning>, Denial>,
     /// Audit annotations by key.
     pub(crate) audit: BTreeMap<&'static str, String>,
 }
@@ -105,7 +106,7 @@ fn apply_field_rules<K: AdmissionKind>(
 fn apply_rules<K: AdmissionKind>(
     snapshot: &Snapshot<K>,
     mut errors: Vec<FieldError>,
-) -> Result<Vec<String>, Denial> {
+) -> Result<Vec<Warning>, Denial> {
     if let Some(why) = K::DELETION_RULE.and_then(|deny| deny(snapshot)) {
         return Err(Denial::Forbidden(why));
     }

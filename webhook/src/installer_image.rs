@@ -3,6 +3,7 @@
 use crate::versions::Minor;
 use ichor_core::config::image::Upgrade;
 use ichor_core::operations::preflight::overlay_change;
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::{TalosClusterSpec, TalosMachine};
 
 /// Talos's generic installer up to v1.13. From v1.14 on, only the image factory publishes installers (siderolabs/talos,
@@ -12,7 +13,11 @@ const RETIRED_SINCE: Minor = Minor::new(1, 14);
 
 /// Warns if no registry has `image` for Talos `version`. Images with a digest are assumed to exist. The remedy names no other image, which
 /// would be a request to drop what the machines run [keep-what-runs].
-pub(crate) fn unpublished_image_warning(path: &str, image: &str, version: &str) -> Option<String> {
+pub(crate) fn unpublished_image_warning(
+    path: &'static str,
+    image: &str,
+    version: &str,
+) -> Option<Warning> {
     let tag = image.strip_prefix(RETIRED)?;
     let tagged = tag.strip_prefix(':').filter(|tag| !tag.contains('@'));
     if !tag.is_empty() && tagged.is_none() {
@@ -21,7 +26,8 @@ pub(crate) fn unpublished_image_warning(path: &str, image: &str, version: &str) 
     let wanted = [Some(version), tagged].into_iter().flatten();
     let newest = wanted.filter_map(Minor::of).max()?;
     (newest >= RETIRED_SINCE).then(|| {
-        format!("{path}: {RETIRED} is not published for Talos {RETIRED_SINCE} and later; remove it, so that each machine gets its own image from the Image Factory")
+        let text = format!("{RETIRED} is not published for Talos {RETIRED_SINCE} and later; remove it, so that each machine gets its own image from the Image Factory");
+        Warning::at(path, WarningKind::Mistake, text)
     })
 }
 
@@ -74,7 +80,7 @@ mod tests {
             assert_eq!(warning.is_some(), warned, "{image} {version}");
             // The API server truncates longer warnings.
             assert!(
-                warning.is_none_or(|text| text.len() <= 256),
+                warning.is_none_or(|text| text.to_string().len() <= 256),
                 "{image} {version}"
             );
         }

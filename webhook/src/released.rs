@@ -552,7 +552,7 @@ fn run<K: AdmissionKind>(facts: request::Facts<K>, findings: Findings) -> (Verdi
         (Err(failed.into()), BTreeMap::new())
     };
     let verdict = Verdict {
-        warnings: outcome.clone().unwrap_or_default(),
+        warnings: outcome.iter().flatten().map(ToString::to_string).collect(),
         denial: outcome.err().map(Denial::of),
         audit,
     };

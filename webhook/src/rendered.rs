@@ -7,6 +7,7 @@ use crate::lookups::{Found, Lookups};
 use crate::ports::Selector;
 use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::target::applies;
+use ichor_core::support::warning::Warning;
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
@@ -118,8 +119,9 @@ pub(crate) fn targeted<'m>(
 pub(crate) fn excused(verdict: Option<Verdict>, is_restored: bool) -> Verdict {
     let mut verdict = verdict.unwrap_or_default();
     if is_restored {
-        verdict.refusals.append(&mut verdict.warnings);
-        std::mem::swap(&mut verdict.refusals, &mut verdict.warnings);
+        verdict
+            .warnings
+            .splice(..0, verdict.refusals.drain(..).map(Warning::from));
     }
     verdict
 }
@@ -133,12 +135,14 @@ pub(crate) fn errors(path: &'static str, verdict: &Verdict) -> Vec<FieldError> {
 }
 
 /// Returns the first warning, with the number of the others.
-pub(crate) fn warning(verdict: &Verdict) -> Option<String> {
-    let notes = verdict.notes();
-    let (first, others) = notes.split_first()?;
+pub(crate) fn warning(verdict: &Verdict) -> Option<Warning> {
+    let all = verdict.all_warnings();
+    let (first, others) = all.split_first()?;
     let more = match others.len() {
         0 => String::new(),
         more => format!(" (and {more} more)"),
     };
-    Some(bounded_bytes(first, WARNING_MAX - more.len()) + &more)
+    let start = first.to_string().len() - first.text.len();
+    let text = bounded_bytes(&first.text, WARNING_MAX - start - more.len()) + &more;
+    Some(Warning::new(first.kind, text))
 }

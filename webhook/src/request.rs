@@ -4,6 +4,7 @@ use crate::denial::FailedLookup;
 use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::Paths;
+use ichor_core::support::warning::Warning;
 use ichor_crds::{ABANDON, MachineTarget, Selectable};
 use kube::core::object::{HasSpec, HasStatus};
 use serde::de::DeserializeOwned;
@@ -15,7 +16,12 @@ pub(crate) type FieldRule<K> = fn(&Facts<K>) -> Vec<FieldError>;
 /// A rule that requires the findings.
 pub(crate) type Rule<K> = fn(&Snapshot<K>) -> Vec<FieldError>;
 /// Returns a warning about a request that is valid but probably a mistake.
-pub(crate) type Warning<K> = fn(&Snapshot<K>) -> Option<String>;
+pub(crate) type WarningRule<K> = fn(&Snapshot<K>) -> Option<Warning>;
+/// Lists such rules. One that returns only a text warns about a probable mistake in the whole object.
+macro_rules! warnings {
+    ($($rule:expr),* $(,)?) => { &[$(|snapshot| $rule(snapshot).map(ichor_core::support::warning::Warning::from)),*] };
+}
+pub(crate) use warnings;
 /// Returns the reason why an object may not be deleted, with the remedy.
 pub(crate) type DeletionRule<K> = fn(&Snapshot<K>) -> Option<String>;
 /// A default: its JSON pointer below the spec, and its value.
@@ -51,7 +57,7 @@ pub(crate) trait AdmissionKind:
     /// The rule for deletions. Without one, deletions are not sent to the webhook.
     const DELETION_RULE: Option<DeletionRule<Self>> = None;
     /// The warnings of the kind.
-    const WARNINGS: &'static [Warning<Self>];
+    const WARNINGS: &'static [WarningRule<Self>];
 
     /// The permission that the request requires. A caller without it gets no other information.
     fn permission(_: &Facts<Self>) -> Option<Permission> {

@@ -22,6 +22,8 @@ pub struct Problem {
     pub reason: &'static str,
     /// The cause and the remedy.
     pub message: String,
+    /// Whether the attempt has read all of etcd, so that the next one must wait longer.
+    pub has_read_etcd: bool,
 }
 
 impl Problem {
@@ -30,6 +32,7 @@ impl Problem {
         Self {
             reason,
             message: message.into(),
+            has_read_etcd: false,
         }
     }
 }
@@ -123,11 +126,10 @@ pub fn report(
     };
     let times = stale_at.filter(|at| *at > now).into_iter().chain([next]);
     let soonest = times.map(|at| elapsed(now, at)).min().unwrap_or(LISTING);
-    Next::After(soonest.min(match problem.map(|it| it.reason) {
-        // Each attempt reads all of etcd.
-        Some(reason::SNAPSHOT_FAILED) => recheck * 10,
-        Some(reason::RETENTION_FAILED) | None => LISTING,
-        Some(_) => recheck,
+    Next::After(soonest.min(match problem {
+        Some(problem) if problem.has_read_etcd => recheck * 10,
+        Some(problem) if problem.reason != reason::RETENTION_FAILED => recheck,
+        Some(_) | None => LISTING,
     }))
 }
 

@@ -331,7 +331,7 @@ fn record_0060_a_backup_is_tried_again_unless_it_is_suspended_or_has_no_schedule
             json!({}),
             Some("SnapshotFailed"),
             "03-02T12:00",
-            Next::After(Duration::from_mins(5)),
+            Next::After(RECHECK),
         ),
         (
             json!({"suspend": true}),
@@ -625,5 +625,27 @@ fn a_snapshot_needs_each_of_its_keys_under_the_same_name() {
             serde_json::from_value::<Snapshot>(stored).expect("a snapshot"),
             record.snapshot
         );
+    }
+}
+
+#[test]
+fn only_an_attempt_that_has_read_etcd_is_repeated_late() {
+    for (has_read_etcd, want) in [(false, RECHECK), (true, RECHECK * 10)] {
+        let problem = Problem {
+            has_read_etcd,
+            ..Problem::new("SnapshotFailed", "")
+        };
+        let (mut status, daily) = (
+            TalosEtcdBackupStatus::default(),
+            backup(&json!({}), &json!({})),
+        );
+        let next = report(
+            &mut status,
+            &daily,
+            (Some(problem), false),
+            RECHECK,
+            at("03-02T12:00"),
+        );
+        assert_eq!(next, Next::After(want));
     }
 }

@@ -54,14 +54,10 @@ pub fn report(
         .find(|it| it.type_ == CILIUM)
         .map(|it| it.reason.as_str());
     let is_inherited = before.map_or(!facts.is_known, |it| it == reason::HANDOVER_UNCONFIRMED);
-    let flag = namespace_flag(cluster.metadata.namespace.as_deref());
     let pending = |operation: &TalosOperation| {
         (
             reason::CILIUM_PENDING,
-            format!(
-                "an operation is not finished (ichor operation show {}{flag})",
-                operation.name_any()
-            ),
+            format!("operation {} is not finished", operation.name_any()),
         )
     };
     let mut start = None;
@@ -149,8 +145,7 @@ fn next(
         (Owner::Ichor, _) if running != wanted => Err((
             reason::CILIUM_DIFFERS,
             format!(
-                "Cilium {running} runs, but the spec has {wanted}. Change spec.cni.cilium.version, or run {}",
-                command(&wanted)
+                "Cilium {running} runs, but the spec has {wanted}. Change spec.cni.cilium.version, or upgrade Cilium"
             ),
         )),
         (Owner::Ichor, _)
@@ -158,18 +153,12 @@ fn next(
         {
             Err((
                 reason::CILIUM_DIFFERS,
-                format!(
-                    "spec.cni.cilium.values has changed. To apply it: {}",
-                    command(&running)
-                ),
+                "spec.cni.cilium.values has changed, and an upgrade of Cilium applies it".to_owned(),
             ))
         }
         (Owner::Ichor, _) if found.revision().is_some_and(|it| found.is_by_hand(it)) => Err((
             reason::CILIUM_DIFFERS,
-            format!(
-                "somebody has changed the Helm release. Put that change into spec.cni.cilium.values, or it is lost with the next {}",
-                command(&running)
-            ),
+            "somebody has changed the Helm release. Put that change into spec.cni.cilium.values, or it is lost with the next upgrade of Cilium".to_owned(),
         )),
         (Owner::Ichor, _)
             if !control_plane.installs("kube-proxy")
@@ -181,10 +170,7 @@ fn next(
         {
             Err((
                 reason::CILIUM_DIFFERS,
-                format!(
-                    "kube-proxy is switched off, so set kubeProxyReplacement: true in spec.cni.cilium.values, and run {}",
-                    command(&running)
-                ),
+                "kube-proxy is switched off, so set kubeProxyReplacement: true in spec.cni.cilium.values, and upgrade Cilium".to_owned(),
             ))
         }
         (Owner::Ichor, _) => Err((

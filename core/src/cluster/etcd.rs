@@ -79,12 +79,10 @@ impl Etcd {
             if let Some(own) = &self.locked_out {
                 return format!("the health of etcd is not known, because Ichor cannot reach its own machine: ichor machine show {own}{}", namespace_flag(namespace));
             }
-            let name = Some(it.hostname.as_str()).filter(|name| !name.is_empty());
             format!(
-                "etcd member {} ({}) is not healthy, or its health is not known. If its machine is gone: ichor machine remove {} --unreachable{}",
+                "etcd member {} ({}) is not healthy, or its health is not known. To see why: ichor status{}",
                 it.id,
                 it.hostname,
-                name.unwrap_or("NAME"),
                 namespace_flag(namespace)
             )
         })

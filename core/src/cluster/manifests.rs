@@ -1,14 +1,13 @@
 //! Compares the objects of a cluster with the bootstrap manifests of Talos, which creates them but never updates or deletes them.
 
 use crate::node::membership::is_running;
-use crate::support::text::{LINE_MAX, listed, namespace_flag, shorten};
+use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::version::numbers;
 use ichor_crds::conditions::{MANIFESTS_DIFFER, cluster as reason};
 use ichor_crds::{
     ManifestObject, ManifestState, TalosCluster, TalosClusterStatus, TalosMachine, condition,
 };
 use k8s_openapi::jiff::Timestamp;
-use kube::ResourceExt as _;
 use serde_json::Value;
 use std::cmp::Reverse;
 use std::fmt;
@@ -260,12 +259,8 @@ pub fn report(
         (ManifestState::Obsolete, "Obsolete:"),
     ];
     if let Some(list) = summary(&objects, &words) {
-        let (name, flag) = (
-            cluster.name_any(),
-            namespace_flag(cluster.metadata.namespace.as_deref()),
-        );
         let text = format!(
-            "Talos does not update the objects of its manifests (ichor upgrade manifests --cluster {name}{flag}). {list}"
+            "Talos does not update the objects of its manifests, but a TalosOperation applyManifests does. {list}"
         );
         let (text, generation) = (shorten(&text, LINE_MAX), cluster.metadata.generation);
         condition(

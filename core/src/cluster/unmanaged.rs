@@ -26,12 +26,6 @@ pub fn strays(nodes: &[(String, String)], machines: &[&TalosMachine]) -> Vec<Str
         .collect()
 }
 
-/// Returns the names in the message of the condition.
-pub fn named_in(message: &str) -> Option<impl Iterator<Item = &str>> {
-    let (names, _) = message.split_once(": ")?.1.split_once(". ")?;
-    Some(names.split(", "))
-}
-
 /// Updates the condition `UnmanagedNodes`.
 pub fn report(
     status: &mut TalosClusterStatus,

@@ -64,7 +64,7 @@ pub enum UpsError {
     #[error("the name of its host cannot be resolved")]
     UnknownHost,
     #[error(
-        "its server does not respond. Check LISTEN in upsd.conf, and that the chart value networkPolicy.egressPorts has its port"
+        "its server does not respond. Check LISTEN in upsd.conf, and that the chart value networkPolicy.egressPorts has its port. Behind a Service of the same cluster, that is the port of the Pod"
     )]
     Unreachable,
     #[error("its server has no UPS with this name. upsc -l HOST lists the names")]

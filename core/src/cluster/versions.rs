@@ -1,13 +1,11 @@
 //! Compares the versions that the machines of a cluster run with those in its spec.
 
 use crate::config::image::Upgrade;
-use crate::support::text::namespace_flag;
 use crate::support::version::is_older;
 use ichor_crds::conditions::{VERSIONS_DIFFER, cluster as reason};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, UpgradePolicy, condition};
 use ichor_machineconfig::without_variant;
 use k8s_openapi::jiff::Timestamp;
-use kube::ResourceExt;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of versions in the CRD.
@@ -33,8 +31,8 @@ fn lacked_parts(cluster: &TalosCluster, machine: &TalosMachine) -> Option<Vec<St
     upgrade.gains(&upgrade.choose(runs).ok()?.image, runs)
 }
 
-/// `4 machines lack iscsi-tools`, with the `remedy`. If what they lack is not known, it has the report of the first.
-fn other_images(images: &[OtherImage<'_>], remedy: &str) -> Option<String> {
+/// `4 machines lack iscsi-tools`. If what they lack is not known, it has the report of the first.
+fn other_images(images: &[OtherImage<'_>]) -> Option<String> {
     let first = images.first()?;
     let alike = images.iter().filter(|it| it.lacks == first.lacks).count();
     let lacks = crate::support::text::listed(&first.lacks);
@@ -46,8 +44,8 @@ fn other_images(images: &[OtherImage<'_>], remedy: &str) -> Option<String> {
             );
             (text, 1)
         }
-        1 => (format!("{} lacks {lacks}{remedy}", first.name), 1),
-        _ => (format!("{alike} machines lack {lacks}{remedy}"), alike),
+        1 => (format!("{} lacks {lacks}", first.name), 1),
+        _ => (format!("{alike} machines lack {lacks}"), alike),
     };
     Some(match images.len() - named {
         0 => text,
@@ -107,10 +105,10 @@ pub fn add_versions<'a>(
         }));
     }
     images.sort_by_key(|it| it.name);
-    let text = difference(cluster, &talos, &kubernetes, &images, policy.is_some());
+    let text = difference(cluster, &talos, &kubernetes, &images);
     let why = policy.unwrap_or(match cluster.spec.upgrade_policy {
         Some(UpgradePolicy::Automatic) => "the upgrade policy starts nothing for this",
-        _ => "editing the TalosCluster does not upgrade its machines",
+        _ => "editing the TalosCluster does not upgrade its machines, but a TalosOperation does",
     });
     let text = text.map(|text| format!("{text}; {why}"));
     status.talos_versions = listed(talos);
@@ -137,40 +135,29 @@ fn listed(versions: Running<'_>) -> Vec<String> {
     versions.map(str::to_owned).collect()
 }
 
-/// Returns what differs, and the commands that upgrade it.
+/// Returns what differs.
 fn difference(
     cluster: &TalosCluster,
     talos: &Running<'_>,
     kubernetes: &Running<'_>,
     images: &[OtherImage<'_>],
-    has_policy: bool,
 ) -> Option<String> {
-    let spec = &cluster.spec;
-    let (talos_version, kubernetes_version) = (&spec.talos_version, &spec.kubernetes_version);
-    let (name, namespace) = (
-        cluster.name_any(),
-        namespace_flag(cluster.metadata.namespace.as_deref()),
-    );
     let describe = |what: &str, running: &Running<'_>, wanted: &str| {
-        let word = what.to_lowercase();
-        let remedy = match running.keys().find(|it| is_older(wanted, it)) {
-            Some(newer) => format!(" (set spec.{word}Version to {newer})"),
-            None if has_policy => String::new(),
-            None => format!(" (ichor upgrade {word} {wanted} --cluster {name}{namespace})"),
-        };
+        let newer = running.keys().find(|version| is_older(wanted, version));
+        let remedy =
+            newer.map(|newer| format!(" (set spec.{}Version to {newer})", what.to_lowercase()));
         Some(format!(
-            "{}, not {wanted}{remedy}",
-            others(what, running, wanted)?
+            "{}, not {wanted}{}",
+            others(what, running, wanted)?,
+            remedy.unwrap_or_default()
         ))
     };
-    let talos = describe("Talos", talos, talos_version);
-    // This upgrade also installs another image.
-    let talos = talos.or_else(|| {
-        let remedy = format!(" (ichor upgrade talos {talos_version} --cluster {name}{namespace})");
-        other_images(images, if has_policy { "" } else { &remedy })
-    });
-    let kubernetes = describe("Kubernetes", kubernetes, kubernetes_version);
-    let all: Vec<String> = talos.into_iter().chain(kubernetes).collect();
+    let all = [
+        describe("Talos", talos, &cluster.spec.talos_version),
+        other_images(images),
+        describe("Kubernetes", kubernetes, &cluster.spec.kubernetes_version),
+    ];
+    let all: Vec<String> = all.into_iter().flatten().collect();
     (!all.is_empty()).then(|| all.join(", and "))
 }
 
@@ -232,12 +219,12 @@ mod tests {
                 "a has another installer image: why; the image also differs on 1 more",
             ),
         ] {
-            assert_eq!(other_images(&images, "").as_deref(), Some(want));
+            assert_eq!(other_images(&images).as_deref(), Some(want));
         }
     }
 
     #[test]
-    fn an_edit_of_versions_is_reported_with_the_commands_that_upgrade() {
+    fn an_edit_of_versions_is_reported() {
         let spec = json!({
             "endpoint": "https://10.5.0.2:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.2",
             "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "bundle", "bootstrap": true,
@@ -258,7 +245,7 @@ mod tests {
                 vec![current.clone(), runs("v1.13.4", "v1.37.2")],
                 vec![
                     "worker-2 runs Talos v1.13.4, not v1.14.0",
-                    "(ichor upgrade talos v1.14.0 --cluster prod)",
+                    "but a TalosOperation does",
                 ],
             ),
             (
@@ -269,9 +256,7 @@ mod tests {
             (
                 "another Kubernetes",
                 vec![runs("v1.14.0", "v1.36.1")],
-                vec![
-                    "Kubernetes v1.36.1, not v1.37.2 (ichor upgrade kubernetes v1.37.2 --cluster prod)",
-                ],
+                vec!["Kubernetes v1.36.1, not v1.37.2"],
             ),
             (
                 "another installer image",
@@ -279,9 +264,9 @@ mod tests {
                 vec!["worker-2 has another installer image: the specs have another image"],
             ),
             (
-                "another Talos, whose upgrade installs the image",
+                "another Talos and another installer image",
                 vec![has_other_image(runs("v1.13.4", "v1.37.2"))],
-                vec!["worker-2 runs Talos v1.13.4, not v1.14.0 (ichor upgrade talos v1.14.0"],
+                vec!["worker-2 runs Talos v1.13.4, not v1.14.0, and worker-2 has another"],
             ),
             // It was only booted with this version.
             (
@@ -306,7 +291,7 @@ mod tests {
                 assert!(message.contains(words), "{what}: {message}");
             }
             let names_image = message.contains("another installer image");
-            assert_eq!(names_image, what == "another installer image");
+            assert_eq!(names_image, what.ends_with("another installer image"));
             cluster.status = Some(status);
         }
         // Its machines are only read.

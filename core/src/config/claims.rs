@@ -24,6 +24,13 @@ pub(crate) enum Usage {
     Virtual,
 }
 
+/// Returns the static addresses that patches give the link which Ichor dials.
+pub fn patched_addresses(machine: &TalosMachine, config: &Config) -> Vec<IpAddr> {
+    let mut all = claims(machine, config);
+    all.retain(|claim| claim.usage == Usage::Dialled && !is_in_spec(machine, claim.address));
+    all.into_iter().map(|claim| claim.address).collect()
+}
+
 /// Returns the addresses that a configuration gives a machine, except those that are normally the same on several machines.
 pub fn claims(machine: &TalosMachine, config: &Config) -> BTreeSet<Claim> {
     let claim = |usage| move |address| Claim { address, usage };

@@ -126,6 +126,8 @@ pub struct Update {
     pub corrections: Vec<Difference>,
     /// Says which patch needs a reboot, if the change needs one.
     pub reboot_cause: Option<String>,
+    /// The patches that cause the change, if Talos may have to try it.
+    pub tried_patches: Vec<String>,
     /// What has decided the effects of the differences.
     pub basis: Basis,
     /// A new installation disk. It holds the update until the machine has shown that Talos runs from it.
@@ -234,11 +236,8 @@ impl Objects {
         config: &Config,
         secrets: &Secrets,
     ) -> Result<(), ConfigurationError> {
-        let is_repeat = |finding: &Finding| {
-            finding.weight == Weight::Dependent
-                && (finding.text.contains(" repeats ") || finding.text.contains(" twice "))
-        };
-        self.refuse(is_repeat, None, config, secrets)
+        let repeats = ichor_machineconfig::repeated_items(config);
+        self.refuse(|finding| repeats.contains(finding), None, config, secrets)
     }
 
     /// Renders the first configuration of the machine. A person has confirmed the disk to install Talos on, so patches may not select another
@@ -335,8 +334,16 @@ impl Objects {
                     .ok()
                     .is_none_or(|first| install_image(&first) == Some(image))
         });
+        let is_inside = self.machine.spec.role == Some(MachineRole::ControlPlane)
+            && super::reach::runs_ichor(&self.cluster);
+        let mut changed = Vec::new();
+        if risks.network.is_some() || is_inside {
+            changed.extend(parts.iter().map(|part| super::sections::of(&part.path)));
+            changed.dedup();
+        }
         Update {
             has_patched_image,
+            tried_patches: super::reboot_cause::sources(&self.patches, without, &changed, &parts),
             reboot_cause: super::reboot_cause::describe(
                 &self.patches,
                 without,
@@ -453,7 +460,7 @@ impl Objects {
 
     fn refuse(
         &self,
-        counts: fn(&Finding) -> bool,
+        counts: impl Fn(&Finding) -> bool,
         current: Option<&Config>,
         config: &Config,
         secrets: &Secrets,
@@ -468,7 +475,7 @@ impl Objects {
         };
         let has_problem =
             |config: &Config| findings(config).iter().any(|found| found.text == new.text);
-        let problem = patch_text::with_file_sources(&new.text, &self.patches);
+        let problem = patch_text::with_file_sources(&new, config, &self.patches);
         Err(self.conceal(self.blame(&problem, has_problem, current, secrets)))
     }
 

@@ -5,7 +5,9 @@ pub use ichor_machineconfig::contract_of;
 
 use crate::support::text::listed;
 use ichor_crds::{ALLOW_UNKNOWN, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
-use ichor_machineconfig::{Allowed, CRI_FILE, Concealed, Config, Patch, Typos};
+use ichor_machineconfig::{
+    Allowed, CRI_FILE, Concealed, Config, Finding, Patch, Typos, repeated_customization,
+};
 use kube::ResourceExt as _;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -117,7 +119,8 @@ pub fn typo_warning(spec: &TalosConfigPatchSpec) -> Option<String> {
 
 /// Adds to a problem of containerd's customization the patches that have this file. No single one of them is at fault.
 pub(crate) fn with_file_sources<'a>(
-    problem: &str,
+    finding: &Finding,
+    config: &Config,
     patches: impl IntoIterator<Item = &'a TalosConfigPatch>,
 ) -> String {
     let sources = patches
@@ -125,8 +128,9 @@ pub(crate) fn with_file_sources<'a>(
         .filter(|patch| patch.spec.patch.contains(CRI_FILE));
     let mut names: Vec<String> = sources.map(TalosConfigPatch::name_any).collect();
     names.sort_unstable();
-    if names.len() < 2 || !problem.contains(CRI_FILE) {
-        return problem.to_owned();
+    let problem = &finding.text;
+    if names.len() < 2 || repeated_customization(config).as_ref() != Some(finding) {
+        return problem.clone();
     }
     format!("TalosConfigPatches {}: {problem}", listed(&names))
 }

@@ -1,4 +1,4 @@
-//! Says which patch needs a reboot, and what waits behind it. Talos takes a configuration only as a whole.
+//! Says which patches cause a change, which of them needs a reboot, and what waits behind it. Talos takes a configuration only as a whole.
 
 use super::sections;
 use crate::support::text::{LINE_MAX, listed, shorten};
@@ -27,27 +27,7 @@ pub(super) fn describe(
         )
     });
     immediate.retain(|section| !late.contains(section));
-    // Each patch that passes this costs a render.
-    let names_section = |patch: &&TalosConfigPatch| {
-        late.iter()
-            .filter_map(|section| section.rsplit('.').next())
-            .any(|field| patch.spec.patch.contains(field))
-    };
-    let is_source = |patch: &&TalosConfigPatch| {
-        without(patch).is_some_and(|without| {
-            let without = Inventory::of(&without);
-            parts.iter().any(|part| {
-                late.contains(&sections::of(&part.path)) && without.value(part) != part.after
-            })
-        })
-    };
-    let mut patches: Vec<_> = all
-        .iter()
-        .filter(names_section)
-        .filter(is_source)
-        .map(ResourceExt::name_any)
-        .collect();
-    patches.sort_unstable();
+    let patches = sources(all, without, &late, parts);
     let subject = match patches.as_slice() {
         [] => "a change needs".to_owned(),
         [one] => format!("patch {one} needs"),
@@ -61,4 +41,36 @@ pub(super) fn describe(
         );
     }
     Some(shorten(&text, LINE_MAX / 2))
+}
+
+/// Returns the sorted names of the patches that cause the parts of a change in these sections.
+pub(super) fn sources(
+    all: &[TalosConfigPatch],
+    without: impl Fn(&TalosConfigPatch) -> Option<Config>,
+    changed: &[String],
+    parts: &[Part],
+) -> Vec<String> {
+    // Each patch that passes this costs a render.
+    let names_section = |patch: &&TalosConfigPatch| {
+        changed
+            .iter()
+            .filter_map(|section| section.rsplit('.').next())
+            .any(|field| patch.spec.patch.contains(field))
+    };
+    let is_source = |patch: &&TalosConfigPatch| {
+        without(patch).is_some_and(|without| {
+            let without = Inventory::of(&without);
+            parts.iter().any(|part| {
+                changed.contains(&sections::of(&part.path)) && without.value(part) != part.after
+            })
+        })
+    };
+    let mut patches: Vec<_> = all
+        .iter()
+        .filter(names_section)
+        .filter(is_source)
+        .map(ResourceExt::name_any)
+        .collect();
+    patches.sort_unstable();
+    patches
 }

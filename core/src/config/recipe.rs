@@ -10,12 +10,16 @@ use ichor_machineconfig::{
 use serde_json::json;
 
 /// The disk that Talos's generator gets. A patch replaces it.
-pub const DISK: &str = "/dev/sda";
+const DISK: &str = "/dev/sda";
+/// The document with the disk under contract v1.14. talosctl drops its disk with every patch of it that names none, and Ichor keeps it.
+const INSTALL: &str = "UnattendedInstallConfig";
 
 /// The inputs of Talos's generator, besides the name, the endpoint, the contract and the secrets of the cluster. There is no `Debug`.
 pub struct Recipe<'a> {
     /// The version of Kubernetes.
     pub kubernetes_version: String,
+    /// The disk. It is empty if the first patch has the whole document with the disk.
+    pub disk: &'static str,
     /// The first patch, which may be empty. It has the settings of the specs and the storages.
     pub own: String,
     /// The patches that follow, in order. If they do not lead to the configuration, there are none, and the first patch has everything.
@@ -33,13 +37,24 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
         return None;
     }
     let version = without_variant(kubernetes_version(config)?);
-    let generated = generated(
+    let mut generated = generated(
         &objects.cluster,
         objects.machine.spec.role?,
         version,
         secrets,
     )
     .ok()?;
+    let mut disk = DISK;
+    if generated
+        .documents()
+        .iter()
+        .any(|document| document.kind() == INSTALL)
+    {
+        let deletion = Patch::parse(&format!(
+            "{{apiVersion: v1alpha1, kind: {INSTALL}, $patch: delete}}"
+        ));
+        (generated, disk) = (deletion.ok()?.apply(&generated).ok()?, "");
+    }
     // A patch that moves a key would contain it.
     let has_generated_keys = |other: &Config| {
         !protected_changes(&generated, other)
@@ -51,20 +66,42 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
     }
     let recipe = |first: &Config, patches| Recipe {
         kubernetes_version: version.to_owned(),
-        own: ichor_machineconfig::patch_text(&derive(&generated, first)),
+        disk,
+        own: ichor_machineconfig::patch_text(&derive(&replaced(&generated, first), first)),
         patches,
     };
     let mut ordered: Vec<_> = objects.patches.iter().collect();
     ordered.sort_by_key(|it| (it.spec.priority, &it.metadata.name));
     let unpatched = objects.render_unpatched(Some(config), secrets).ok();
+    let keeps_disk = !objects.patches.iter().any(drops_disk);
     let with_patches = unpatched
-        .filter(has_generated_keys)
+        .filter(|first| keeps_disk && has_generated_keys(first))
         .map(|first| recipe(&first, ordered));
     let mut recipes = with_patches.into_iter().chain([recipe(config, Vec::new())]);
     recipes.find(|it| {
         it.follow(&generated)
             .is_some_and(|made| diff(&made, config).is_empty())
     })
+}
+
+/// Returns `generated` without the fields that `wanted` changes and talosctl replaces, so that a patch from there has their whole values.
+fn replaced(generated: &Config, wanted: &Config) -> Config {
+    let (mut rest, kept) = (generated.clone(), wanted.merged_fields());
+    for field in generated
+        .merged_fields()
+        .iter()
+        .filter(|field| !kept.contains(field))
+    {
+        let text = format!(
+            "{{apiVersion: v1alpha1, kind: {}, {}: {{$patch: delete}}}}",
+            field.document, field.name
+        );
+        // If this fails, the recipe does not pass its check.
+        if let Ok(shorter) = Patch::parse(&text).and_then(|deletion| deletion.apply(&rest)) {
+            rest = shorter;
+        }
+    }
+    rest
 }
 
 /// Renders what the generator makes without any patch [render-like-talos].
@@ -95,18 +132,23 @@ pub(crate) fn generated(
 }
 
 impl Recipe<'_> {
-    /// Applies the patches as strictly as Talos does.
+    /// Applies the patches as talosctl does. That is stricter than Ichor, and replaces some fields that Ichor merges.
     fn follow(&self, generated: &Config) -> Option<Config> {
+        let own = (!self.own.is_empty()).then(|| Patch::parse(&self.own).ok());
+        let others = self
+            .patches
+            .iter()
+            .map(|patch| patch_text::parse(&patch.spec, &Allowed::default()).ok());
         let mut config = generated.clone();
-        if !self.own.is_empty() {
-            config = Patch::parse(&self.own).ok()?.apply(&config).ok()?;
-        }
-        for patch in &self.patches {
-            config = patch_text::parse(&patch.spec, &Allowed::default())
-                .ok()?
-                .apply(&config)
-                .ok()?;
+        for patch in own.into_iter().chain(others) {
+            let patch = patch?;
+            config = patch.replacing().unwrap_or(patch).apply(&config).ok()?;
         }
         Some(config)
     }
+}
+
+/// Whether talosctl may lose the disk with this patch. If it does not, the first patch is merely longer than it has to be.
+fn drops_disk(patch: &TalosConfigPatch) -> bool {
+    patch.spec.patch.contains(INSTALL)
 }

@@ -42,7 +42,11 @@ pub struct Change {
     /// The settings that differ.
     pub settings: Vec<Setting>,
     /// Whether they need a reboot.
+    #[serde(skip)]
     pub reboot: Reboot,
+    /// The same for programs, which must see `reinstall` also if another installation disk may be the same one under another name.
+    #[serde(rename = "reboot")]
+    pub worst_reboot: Reboot,
     /// Its upgrades.
     pub upgrades: Vec<Upgrade>,
     /// When the settings take effect, if `reboot` does not tell that.

@@ -94,7 +94,8 @@ impl Predictor {
     ) {
         let differences = update.differences.clone();
         let accepted = &edit.objects[1].cluster.spec.accept;
-        if update.unconfirmed_disk.take().is_some() {
+        let may_reinstall = update.unconfirmed_disk.take().is_some();
+        if may_reinstall {
             change.unknown.push(SAME_DISK.to_owned());
         }
         change.warnings.extend_from_slice(&update.risks.warnings);
@@ -158,6 +159,11 @@ impl Predictor {
             Effect::Reboot if is_automatic => Reboot::Automatic,
             Effect::Reboot => Reboot::Manual,
             Effect::Installation => Reboot::Reinstall,
+        };
+        change.worst_reboot = if may_reinstall {
+            Reboot::Reinstall
+        } else {
+            change.reboot
         };
         let order = timing::order(&change.upgrades, delivery, edit.configs, &differences);
         let behind = match effect {

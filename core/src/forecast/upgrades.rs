@@ -73,9 +73,7 @@ impl<'a> Upgrades<'a> {
                 .waits
                 .push("upgrades skip the machine because of spec.upgradeHold".to_owned());
         } else if self.decision.start.is_none() {
-            change
-                .waits
-                .extend(self.decision.note.clone().map(with_next_step));
+            change.waits.extend(self.decision.note.clone());
         }
     }
 
@@ -168,16 +166,6 @@ impl<'a> Upgrades<'a> {
         }
         Ok(())
     }
-}
-
-/// Adds the remedy to the policy's note about a downgrade.
-fn with_next_step(mut note: String) -> String {
-    if note.ends_with("never downgrades") {
-        note.push_str(
-            ". Restore the version, or for Talos, run ichor upgrade talos VERSION --downgrade",
-        );
-    }
-    note
 }
 
 /// Whether two schematics with the same extensions differ only in their order.

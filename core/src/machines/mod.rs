@@ -51,6 +51,7 @@ pub use health::servers::needs_servers;
 pub(crate) use hold::Hold;
 pub use joining::bootstrap::needs_evidence;
 pub use joining::installation::{INSTALLER_HAS_RUN, describe_failed_installation};
+pub(crate) use joining::order::is_joining;
 pub use joining::order::{affects_others, is_new, is_waiting, may_be_joining};
 pub use joining::record::{
     BootstrapPlan, ConfigurationOrder, ConfigurationPlan, bootstrapped, configured,

@@ -435,9 +435,8 @@ fn control_plane(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let is_new = !has_joined(&facts.machine);
     let is_unseen = is_new && health.is_api_server_unseen();
     let mut text = outage.or_else(|| is_unseen.then(|| API_SERVER_UNSEEN.to_owned()))?;
-    if is_unseen
-        || ((is_new || facts.trial == Trial::Failed) && health.api_server == ApiServer::NotReady)
-    {
+    let is_down = health.api_server == ApiServer::NotReady && !health.has_answered();
+    if is_unseen || ((is_new || facts.trial == Trial::Failed) && is_down) {
         text = format!("{text}. {API_SERVER_LOG}");
     }
     let reason = etcd_reason(&facts.machine);

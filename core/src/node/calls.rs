@@ -1,6 +1,6 @@
 //! What a machine reports, and its answers to requests.
 
-use ichor_crds::{TalosMachine, TryRecord};
+use ichor_crds::{InstallationRecord, TalosMachine, TryRecord};
 
 /// The hint for a user whose talosconfig has a `proxy-url`.
 pub const PROXY_NOT_USED: &str =
@@ -87,6 +87,20 @@ impl ReadFailure {
     }
 }
 
+/// Returns the installation on this boot of a machine, unless it has failed. The next boot starts its image.
+pub fn installation_on<'a>(
+    machine: &'a TalosMachine,
+    boot: Option<&String>,
+) -> Option<&'a InstallationRecord> {
+    let record = machine.status.as_ref()?.installation.as_deref()?;
+    (record.boot_id.as_ref() == boot && record.failed.is_none()).then_some(record)
+}
+
+/// Whether the installer may still be running on this boot.
+pub fn is_installing(machine: &TalosMachine, boot: Option<&String>) -> bool {
+    installation_on(machine, boot).is_some_and(|record| record.completed_at.is_none())
+}
+
 /// The cause of a [`ReadFailure`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Cause {
@@ -150,6 +164,8 @@ impl Answer {
 pub enum NotCarriedOut {
     /// The request was not sent to the machine. This does not count as a try.
     NotWritten,
+    /// It was not sent, because the last reading of the machine was too old. That needs only another reading.
+    Outdated,
     /// The machine rejected it, but may accept it later.
     Refused,
     /// The machine does not allow it with these credentials, so another try does not help.
@@ -186,7 +202,7 @@ pub enum Order<F> {
         /// The proof.
         fresh: F,
         /// The record for the status of the machine, with the image.
-        record: Box<ichor_crds::InstallationRecord>,
+        record: Box<InstallationRecord>,
         /// The call.
         call: InstallCall,
     },

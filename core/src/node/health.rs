@@ -90,6 +90,9 @@ impl Health {
             }
             (Etcd::Unhealthy, _) if self.is_corrupt() => "etcd has the alarm CORRUPT",
             (Etcd::Unhealthy, _) => NO_LEADER,
+            (_, ApiServer::NotReady) if self.has_answered() => {
+                "the kubelet has yet to report the Pods of the control plane as ready, although the API server responds"
+            }
             (_, ApiServer::NotReady) => "the API server on the machine is not ready",
             (_, ApiServer::Outdated) => {
                 "the API server on the machine has yet to restart with its new settings"
@@ -109,11 +112,16 @@ impl Health {
 
     /// Whether nothing shows that its API server works: neither the server itself, nor Talos, nor a Node that has reported on this boot.
     pub fn is_api_server_unseen(&self) -> bool {
-        let has_answered = self
-            .readyz
+        self.api_server == ApiServer::Unknown
+            && !self.has_answered()
+            && self.node == Node::Unreported
+    }
+
+    /// Whether its API server has said that it is ready.
+    pub fn has_answered(&self) -> bool {
+        self.readyz
             .as_ref()
-            .is_some_and(|it| it.answer == Answer::Ready);
-        self.api_server == ApiServer::Unknown && !has_answered && self.node == Node::Unreported
+            .is_some_and(|probe| probe.answer == Answer::Ready)
     }
 
     /// Returns the requests to API servers that were sent.
@@ -200,6 +208,30 @@ impl Health {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_api_server_that_responds_is_not_blamed_for_its_kubelet() {
+        use crate::node::readyz::{Question, Server};
+        for (answer, want) in [
+            (Answer::Ready, "the kubelet"),
+            (Answer::Missing(String::new()), "the API server"),
+        ] {
+            let question = Question {
+                server: Server::Endpoint(String::new()),
+                needs_answer: true,
+            };
+            let health = Health {
+                etcd: Etcd::Member,
+                api_server: ApiServer::NotReady,
+                readyz: Some(Probe { question, answer }),
+                ..Health::default()
+            };
+            assert!(
+                health.outage().is_some_and(|text| text.starts_with(want)),
+                "{health:?}"
+            );
+        }
+    }
 
     #[test]
     fn the_first_part_that_does_not_work_is_named() {

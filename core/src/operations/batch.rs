@@ -12,6 +12,7 @@ use crate::config::image::Registration;
 use crate::operations::steps::{Step, Task, Terms, UpgradeGoal};
 use crate::support::text::{hash, listed};
 use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
+use ichor_crds::conditions::operation as reason;
 use ichor_crds::{MachineOperationStatus, TalosCluster, TalosOperation};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt;
@@ -181,7 +182,9 @@ fn withdrawn(facts: &OperationFacts) -> Report {
     draft
         .machines()
         .retain(|it| !matches!(it.phase, Pending | InProgress));
-    draft.completed(WITHDRAWN).report(Next::OnEvent)
+    draft
+        .ended(reason::WITHDRAWN, WITHDRAWN)
+        .report(Next::OnEvent)
 }
 
 fn stored(

@@ -95,7 +95,10 @@ pub fn waits_for(new: &TalosOperationSpec, other: &TalosOperation) -> bool {
         return false;
     }
     if !Request::of(new).is_shutdown() {
-        return !lets_pass(other, new);
+        let are_rotations = [new, &other.spec]
+            .iter()
+            .all(|spec| Request::of(spec).rotation().is_some());
+        return are_rotations || holds_back(other, Kind::of(new).passing_class());
     }
     if Request::of(new).has_deadline() {
         return false;
@@ -108,20 +111,18 @@ pub fn waits_for(new: &TalosOperationSpec, other: &TalosOperation) -> bool {
     Request::of(&other.spec).is_shutdown() && has_recorded
 }
 
-/// Whether a new operation passes `other`, because that has failed or waits.
-fn lets_pass(other: &TalosOperation, new: &TalosOperationSpec) -> bool {
+/// Whether a new operation of this class has to wait for `other`. It may pass one that has failed or waits.
+pub fn holds_back(other: &TalosOperation, class: Class) -> bool {
     let is_paused = other
         .status
         .as_ref()
-        .is_some_and(|it| it.phase == OperationPhase::Paused);
-    let are_rotations = [new, &other.spec]
-        .iter()
-        .all(|it| Request::of(it).rotation().is_some());
-    let mut passed = Kind::of(&other.spec);
+        .is_some_and(|status| status.phase == OperationPhase::Paused);
+    let mut passed_by = Kind::of(&other.spec).passed_by;
     if is_held(other) || pull::is_awaited(other) {
-        passed.passed_by = &[Class::Direct, Class::Restore];
+        passed_by = &[Class::Direct, Class::Restore];
     }
-    is_paused && !are_rotations && (is_policy_reboot(other) || Kind::of(new).passes(passed))
+    let lets_pass = is_paused && (is_policy_reboot(other) || passed_by.contains(&class));
+    !is_over(other) && !lets_pass
 }
 
 fn is_completed(operation: &TalosOperation) -> bool {

@@ -43,8 +43,8 @@ pub use crate::operations::steps::{Halt, Presence, Wait};
 pub use batch::{Turn, needed, next, replans, worked_on};
 pub use conclude::{Plan, REMOVE_IF_GONE, RequestPlan, conclude, halted};
 pub use conflicts::{
-    awaits_endpoint, holds_configurations, is_over, is_restoring, machines_of, may_act_on,
-    unfinished_cilium_upgrade, waits_for,
+    awaits_endpoint, holds_back, holds_configurations, is_over, is_restoring, machines_of,
+    may_act_on, unfinished_cilium_upgrade, waits_for,
 };
 pub(crate) use entry::interrupted;
 pub use entry::{Entry, entry, has_ended, is_old};
@@ -56,7 +56,7 @@ pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{moved, removal, without_removal};
 pub use status::was_not_asked;
-pub use transition::{has_had_effect, needs_lock, only_reboot, outstanding_calls};
+pub use transition::{has_had_effect, has_installed, needs_lock, only_reboot, outstanding_calls};
 pub use withdrawal::was_withdrawn;
 
 use crate::Next;

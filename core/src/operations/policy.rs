@@ -10,7 +10,8 @@ use crate::cluster::skew::{self, Product, Running};
 use crate::config::image::{Installer, Source, Upgrade};
 use crate::operations::is_over;
 use crate::support::automatic::automatic;
-use crate::support::text::{hash, namespace_flag};
+use crate::support::earlier;
+use crate::support::text::hash;
 use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::{
@@ -24,12 +25,6 @@ use std::collections::BTreeMap;
 
 /// Maximum number of skipped machines in a record.
 const HELD_MAX: usize = 64;
-
-/// Notes that only Ichor 0.2.0 has written.
-const EARLIER_REFUSALS: [&str; 2] = [
-    "the upgrade policy cannot start its operation",
-    "the upgrade policy waits, because Talos and Kubernetes would not be compatible",
-];
 
 /// What the policy does now.
 #[derive(Debug, Default)]
@@ -96,7 +91,7 @@ impl<'a> Wish<'a> {
 
     fn describe_wait(&self) -> String {
         let why = if self.is_downgrade {
-            "never downgrades"
+            "never downgrades. Restore the version, or for Talos, run ichor upgrade talos VERSION --downgrade"
         } else if self.fits_running {
             "waits, because a worker that is powered off would be too old. Power it on, or set its spec.upgradeHold"
         } else {
@@ -226,13 +221,10 @@ pub fn decide(
         .find(|it| !is_over(it) && !is_policy_reboot(it));
     // Nothing follows an upgrade that a person has cancelled.
     let is_stopped = unfinished.is_none() && next.is_some_and(|wish| !is_new(wish, &handled));
-    let (mut start, flag) = (None, namespace_flag(cluster.metadata.namespace.as_deref()));
+    let mut start = None;
     let note = match (next, unfinished) {
         (None, _) => open.next().map(Wish::describe_wait),
-(Some(_), Some(other)) => Some(format!(
-            "an operation is not finished (ichor operation show {}{flag})",
-            other.name_any()
-        )),
+        (Some(_), Some(other)) => Some(format!("operation {} is not finished", other.name_any())),
         (Some(_), None) if is_stopped => Some(
             "the upgrade policy has handled these versions before, and does not start again; use ichor upgrade"
                 .to_owned(),
@@ -248,9 +240,7 @@ pub fn decide(
             let name = operation.name_any();
             wish.note_start(&mut handled, &name);
             start = Some(operation);
-            Some(format!(
-                "an operation is not finished (ichor operation show {name}{flag})"
-            ))
+            Some(format!("operation {name} is not finished"))
         }
     };
     let present = operations.iter().copied().filter(|it| !is_over(it));
@@ -356,9 +346,7 @@ fn was_refused_before(cluster: &TalosCluster) -> bool {
     conditions.any(|it| {
         it.type_ == VERSIONS_DIFFER
             && it.observed_generation == cluster.metadata.generation
-            && EARLIER_REFUSALS
-                .iter()
-                .any(|text| it.message.contains(text))
+            && earlier::is_refusal_of_policy(&it.message)
     })
 }
 

@@ -119,12 +119,12 @@ fn talos_goes_first_unless_it_would_not_support_kubernetes_and_nothing_is_downgr
         (
             OLD,
             ["v1.13.8", "v1.35.2"],
-            "the upgrade policy never downgrades",
+            "the upgrade policy never downgrades. Restore the version, or for Talos, run ichor upgrade talos VERSION --downgrade",
         ),
         (
             OLD,
             ["v1.13.9", "v1.35.1"],
-            "the upgrade policy never downgrades",
+            "the upgrade policy never downgrades. Restore the version, or for Talos, run ichor upgrade talos VERSION --downgrade",
         ),
     ] {
         assert_eq!(

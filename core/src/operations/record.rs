@@ -44,7 +44,7 @@ fn is_stored(planned: &TalosOperationStatus, written: &TalosOperation) -> bool {
 /// "A request that fails synchronously removes its record" (record 0067), but only if it was certainly not carried out
 /// [keep-uncertain-records]. If the machine refused it, a person has to resume the operation. A shutdown asks again by itself, but not without end:
 /// the record of the last request that it sends stays, and the machine is watched like one that accepted it. A request that could not be sent is
-/// tried again by any operation, three times in total.
+/// tried again by any operation, three times in total. One whose reading was too old does not count.
 pub fn answered(
     latest: &TalosOperation,
     recorded: &TalosOperation,
@@ -70,9 +70,12 @@ pub fn answered(
             Answer::Unknown => {}
             Answer::NotCarriedOut { cause, why } => {
                 entry.message = Some(shorten(why, LINE_MAX));
-                let tries = entry.refusals.unwrap_or_default() + 1;
-                entry.refusals = Some(tries);
-                let (is_sent, is_last) = (*cause != NotCarriedOut::NotWritten, tries >= TRIES);
+                let counts = *cause != NotCarriedOut::Outdated;
+                if counts {
+                    *entry.refusals.get_or_insert_default() += 1;
+                }
+                let is_sent = counts && *cause != NotCarriedOut::NotWritten;
+                let is_last = counts && entry.refusals >= Some(TRIES);
                 if is_shutdown && is_sent && is_last {
                     continue;
                 }
@@ -165,10 +168,17 @@ mod tests {
     fn an_operation_fails_if_its_request_cannot_be_sent() {
         for kind in [OperationKind::Reset, OperationKind::Shutdown] {
             let mut snapshot = recorded(kind);
-            for has_failed in [false, false, true] {
+            let (outdated, unsent) = (NotCarriedOut::Outdated, NotCarriedOut::NotWritten);
+            let slow = [(outdated, false); 4].into_iter();
+            for (cause, has_failed) in slow.chain([
+                (unsent, false),
+                (unsent, false),
+                (outdated, false),
+                (unsent, true),
+            ]) {
                 let operation = &snapshot.operation;
                 let name = snapshot.status().machines[0].name.clone();
-                let answers = [(name, refused(NotCarriedOut::NotWritten))];
+                let answers = [(name, refused(cause))];
                 let answered = answered(operation, operation, &answers, at(101));
                 let mut status = answered.expect("its record");
                 assert_eq!(status.failure_reason.is_some(), has_failed, "{kind:?}");

@@ -4,6 +4,7 @@ use super::kinds::{Kind, Request, all_steps};
 use super::{Halt, Report, Settings, Wait, has_limit};
 use crate::Next;
 use crate::operations::steps::{Purpose, Step, pull};
+use crate::support::earlier;
 use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::machine::DRAIN_BLOCKED;
 use ichor_crds::conditions::operation as reason;
@@ -185,12 +186,20 @@ impl Draft {
     pub(super) fn retried(mut self) -> Self {
         let now = Some(Time(self.now));
         self.status.last_retry.clone_from(&now);
+        let gives_up = self
+            .status
+            .failure_reason
+            .as_deref()
+            .is_some_and(earlier::gives_up_on_resume);
         for machine in &mut self.status.machines {
             match machine.phase {
                 MachineOperationPhase::InProgress => {}
                 // It may have rebooted before the person resumed the operation.
                 MachineOperationPhase::Pending => {
                     machine.boot_id = None;
+                    if gives_up && machine.message.is_some() {
+                        machine.warned = Some(true);
+                    }
                     pull::forget(machine);
                     continue;
                 }

@@ -4,8 +4,9 @@ use super::in_progress;
 use super::kinds::{Request, all_steps};
 use crate::cluster::disruption::Transition;
 use crate::cluster::etcd::Etcd;
+use crate::node::calls::{Method, is_installing};
 use crate::operations::steps::{Presence, Step, is_back};
-use ichor_crds::{MachineOperationStatus, OperationPhase, TalosOperation, is_copied};
+use ichor_crds::{MachineOperationStatus, OperationPhase, TalosMachine, TalosOperation, is_copied};
 use serde_json::{Value, json};
 
 impl Transition for TalosOperation {
@@ -67,6 +68,12 @@ pub fn has_had_effect(
         // A newer release has recorded the call, which may stop the machine.
         None => is_back(entry, presence),
     }
+}
+
+/// Whether the outstanding call is an installation that has ended. It stops no machine, and a deleted operation requests no reboot after it.
+pub fn has_installed(entry: &MachineOperationStatus, machine: &TalosMachine) -> bool {
+    entry.recorded_request.as_deref() == Some(Method::Install.name())
+        && !is_installing(machine, entry.boot_id.as_ref())
 }
 
 /// Returns the name of the machine if the only recorded request of the operation is its reboot.
@@ -176,6 +183,37 @@ mod tests {
             let own = members.contains('m').then(|| "m".to_owned());
             let etcd = Etcd { own, members: members.split_whitespace().map(member).collect(), ..Etcd::default() };
             assert_eq!(has_had_effect(&with_step(step), &entry, &presence, &etcd), want, "{step:?} {presence:?} {members}");
+        }
+    }
+
+    #[test]
+    fn a_deleted_upgrade_waits_only_for_its_installer() {
+        for (request, record, want) in [
+            (Method::Install, json!({"bootID": "a"}), false),
+            (
+                Method::Install,
+                json!({"bootID": "a", "completedAt": at(100)}),
+                true,
+            ),
+            (
+                Method::Install,
+                json!({"bootID": "a", "failed": true}),
+                true,
+            ),
+            (Method::Install, json!({"bootID": "earlier"}), true),
+            (
+                Method::Reboot,
+                json!({"bootID": "a", "completedAt": at(100)}),
+                false,
+            ),
+        ] {
+            let mut entry = begun("installing");
+            entry.recorded_request = Some(request.name().to_owned());
+            entry.boot_id = Some("a".to_owned());
+            let mut stored = json!({"metadata": {}, "spec": {"approval": "Approved", "identity": {"uuid": "a"}}, "status": {"installation": record}});
+            stored["status"]["installation"]["image"] = "installer:v1.14.3".into();
+            let stored = serde_json::from_value(stored).expect("a machine");
+            assert_eq!(has_installed(&entry, &stored), want, "{record}");
         }
     }
 

@@ -4,6 +4,7 @@ use super::OperationFacts;
 use super::kinds::{Kind, Request, all_steps};
 use crate::config::image::Upgrade;
 use crate::operations::steps::Purpose;
+use crate::support::earlier;
 use crate::support::version::Minor;
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{
@@ -15,13 +16,13 @@ use kube::ResourceExt as _;
 /// Ends the prefix in the name of an operation to a version on the way to that of the spec.
 pub(super) const CATCH_UP: &str = "catch-up-";
 
-/// The result of a withdrawn upgrade. Stored statuses have it, so it can never change.
+/// The result of a withdrawn upgrade.
 pub(super) const WITHDRAWN: &str = "the upgrade has stopped, because the TalosCluster no longer asks for it. Machines that are upgraded keep their version";
 
 /// Whether an operation has ended because it was withdrawn. Its phase is `Completed`.
 pub fn was_withdrawn(operation: &TalosOperation) -> bool {
     let mut conditions = operation.status.iter().flat_map(|it| &it.conditions);
-    conditions.any(|it| it.message == WITHDRAWN || it.reason == reason::WITHDRAWN)
+    conditions.any(|it| it.reason == reason::WITHDRAWN || earlier::is_withdrawal(&it.message))
 }
 
 /// Whether Ichor has started the operation by itself.

@@ -1,8 +1,9 @@
 //! Reads from an operation why its machines may be off, silent or not healthy.
 
 use super::minute;
-use crate::operations::{NodeAction, Request, is_over, step_label};
-use ichor_crds::MachineOperationPhase::{Completed, InProgress, Stopped};
+use crate::operations::reboot_policy::is_policy_reboot;
+use crate::operations::{Class, NodeAction, Request, holds_back, is_over, step_label};
+use ichor_crds::MachineOperationPhase::{Completed, InProgress, Pending, Stopped};
 use ichor_crds::conditions::{POWERED_OFF, reclaim::UNREACHABLE};
 use ichor_crds::{MachineOperationStatus, REQUESTED_BY, TalosOperation};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
@@ -12,9 +13,16 @@ use std::collections::BTreeMap;
 /// Time that a member gets to start its services. An API server may need minutes.
 pub(super) const RESTART: SignedDuration = SignedDuration::from_mins(5);
 
-/// What an operation does or has done to machines, by their names.
+/// What an operation does or has done to machines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Activities(BTreeMap<String, Activity>);
+pub struct Activities {
+    /// By the name of the machine.
+    machines: BTreeMap<String, Activity>,
+    /// What it will do to every machine of this cluster, before it has listed them.
+    planned: Option<(String, Activity)>,
+    /// The classes of the requests that are refused meanwhile.
+    pub(super) holds_back: Vec<Class>,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Activity {
@@ -32,8 +40,13 @@ pub(super) enum Activity {
     Cordoned { message: String },
     /// The operation wipes the machine, and has sent it nothing yet.
     WillWipe,
-    /// The machine has just returned, and may start its services until this time.
-    Returned { until: Timestamp },
+    /// The operation reboots the machine, and has sent it nothing yet.
+    WillReboot { message: String },
+    /// The machine has just returned from this boot, and may start its services until this time.
+    Returned {
+        from: Option<String>,
+        until: Timestamp,
+    },
 }
 
 impl Activities {
@@ -54,15 +67,52 @@ impl Activities {
         {
             all.entry(machine.clone()).or_insert(Activity::WillWipe);
         }
-        Self(all)
+        let entries = operation.status.iter().flat_map(|status| &status.machines);
+        let mut planned = None;
+        let request = Request::of(&operation.spec);
+        let reboots = matches!(
+            request,
+            Request::RollingReboot(_)
+                | Request::TalosUpgrade(_)
+                | Request::Node(NodeAction::Reboot, _)
+        );
+        if reboots && !is_over(operation) && !is_policy_reboot(operation) {
+            let message = format!("Operation {} will reboot it", operation.name_any());
+            let reboot = Activity::WillReboot { message };
+            let open = entries
+                .clone()
+                .filter(|entry| [Pending, InProgress].contains(&entry.phase));
+            for name in open
+                .map(|entry| entry.name.as_str())
+                .chain(request.kind().machine())
+            {
+                all.entry(name.to_owned()).or_insert_with(|| reboot.clone());
+            }
+            if entries.count() == 0
+                && matches!(request, Request::RollingReboot(block) if block.target.is_none())
+            {
+                planned = Some((operation.spec.cluster_ref.name.clone(), reboot));
+            }
+        }
+        let classes = [Class::Direct, Class::Rollout].into_iter();
+        Self {
+            machines: all,
+            planned,
+            holds_back: classes
+                .filter(|class| holds_back(operation, *class))
+                .collect(),
+        }
     }
 
     pub(super) fn will_wipe(&self, machine: &str) -> bool {
-        self.get(machine) == Some(&Activity::WillWipe)
+        self.machines.get(machine) == Some(&Activity::WillWipe)
     }
 
-    pub(super) fn get(&self, machine: &str) -> Option<&Activity> {
-        self.0.get(machine)
+    pub(super) fn get(&self, machine: &str, cluster: &str) -> Option<&Activity> {
+        let planned = self.planned.as_ref().filter(|(own, _)| own == cluster);
+        self.machines
+            .get(machine)
+            .or(planned.map(|(_, activity)| activity))
     }
 }
 
@@ -130,5 +180,6 @@ fn read(
         .as_ref()
         .filter(|_| entry.phase == Completed)?;
     let until = returned.0.checked_add(RESTART).ok()?;
-    (now < until).then_some(Activity::Returned { until })
+    let from = entry.boot_id.clone();
+    (now < until).then_some(Activity::Returned { from, until })
 }

@@ -4,24 +4,33 @@ use super::machine::{Etcd, MachineDigest};
 use super::{Assessment, Level, SCHEDULED};
 use crate::backup::wiped::deleted_restore;
 use crate::cluster::database::{is_nearly_full, percent_of_quota};
-use crate::cluster::declares_versions;
 use crate::cluster::defragment::CORRUPT;
-use crate::support::text::{listed, namespace_flag};
+use crate::cluster::{declares_versions, runs_ichor};
+use crate::git::tools::Tool;
+use crate::support::text::listed;
+use crate::{cilium, setup::discovery};
 use ichor_crds::conditions::{
     BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, READY, UNMANAGED_NODES,
     UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
 };
-use ichor_crds::{EXTERNAL_BACKUP, EtcdAlarm, TalosCluster, YES};
+use ichor_crds::{EXTERNAL_BACKUP, EtcdAlarm, OperationKind, TalosCluster, YES};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
 
-/// The reason of a cluster whose etcd has no leader.
-pub const QUORUM_LOST: &str = "QuorumLost";
-/// The reason of a cluster whose etcd has the alarm NOSPACE.
-pub const ETCD_FULL: &str = "EtcdFull";
-/// The reason of a cluster in which only some machines are powered off.
+// The reasons that no condition has.
+pub(super) const CA_EXPIRES: &str = "CertificateAuthorityExpires";
+pub(super) const ETCD_FULL: &str = "EtcdFull";
+pub(super) const ETCD_NEARLY_FULL: &str = "EtcdNearlyFull";
+pub(super) const IMAGES_DIFFER: &str = "ImagesDiffer";
+pub(super) const MACHINES_PAUSED: &str = "MachinesPaused";
+pub(super) const NO_BACKUP: &str = "NoBackup";
+pub(super) const NO_CONTROL_PLANE: &str = "NoControlPlane";
+pub(super) const NO_MACHINES: &str = "NoMachines";
+pub(super) const ORPHANS: &str = "Orphans";
 pub(super) const PARTLY_POWERED_OFF: &str = "PartlyPoweredOff";
+pub(super) const QUORUM_LOST: &str = "QuorumLost";
+pub(super) const ROTATION_UNFINISHED: &str = "RotationUnfinished";
 
 /// Maximum number of different warnings of machines that are listed.
 const WARNINGS_MAX: usize = 8;
@@ -36,12 +45,13 @@ const CILIUM_DECISIONS: [&str; 3] = [
 
 /// The little of a cluster that its state depends on.
 #[derive(Clone, Debug, PartialEq, Eq)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct ClusterDigest {
     /// The state, if it does not depend on the machines.
     own: Option<Assessment>,
-    is_managed: bool,
+    pub(super) is_managed: bool,
     /// The versions of Talos and Kubernetes in its spec, if Ichor configures or upgrades it.
-    wanted_versions: Option<[String; 2]>,
+    pub(super) wanted_versions: Option<[String; 2]>,
     has_external_backup: bool,
     /// The CA that ends first.
     first_end: Option<(Timestamp, String)>,
@@ -49,8 +59,17 @@ pub struct ClusterDigest {
     pub(super) differences: Vec<Assessment>,
     /// The state of its UPS, unless that is on mains and has no warning.
     pub(super) power: Option<Assessment>,
-    /// The flag of commands for its namespace.
-    pub(super) flag: String,
+    /// Whether its policy will start an upgrade.
+    pub(super) has_upcoming_upgrade: bool,
+    pub(super) has_discovery: bool,
+    pub(super) runs_ichor: bool,
+    /// The name of the Secret with its bundle.
+    pub(super) bundle: String,
+    pub(super) cilium_version: String,
+    /// The flags of `rotate-ca` for the CAs whose rotation is not finished.
+    pub(super) rotating: Vec<String>,
+    /// The tool that applies it from Git.
+    pub(super) tool: Option<&'static Tool>,
 }
 
 /// How a ready machine compares with the specs. What says most comes first.
@@ -74,7 +93,6 @@ pub enum SpecMatch {
 
 /// What other objects say about a cluster.
 pub(super) struct Surroundings<'a> {
-    pub(super) name: &'a str,
     /// Its approved machines.
     pub(super) machines: Vec<&'a MachineDigest>,
     /// Those of them with a fault that no operation explains.
@@ -92,10 +110,7 @@ impl ClusterDigest {
         let lost = find(BOOTSTRAP_LOST).filter(|it| it.status == "True");
         let lost = cluster.status.as_ref().and_then(deleted_restore).or(lost);
         let own = match find(READY) {
-            None => {
-                let text = "Ichor has not reported anything yet";
-                Some(Assessment::new(Level::InProgress, "Unknown", text))
-            }
+            None => Some(Assessment::unreported()),
             Some(ready) => {
                 let fault = lost.or(Some(ready).filter(|it| it.status != "True"));
                 fault.map(|it| Assessment::new(Level::Broken, &it.reason, &it.message))
@@ -108,6 +123,14 @@ impl ClusterDigest {
         });
         let ends = cluster.status.iter().flat_map(|it| &it.ca_expiry);
         let external = cluster.annotations().get(EXTERNAL_BACKUP);
+        let unfinished = cluster
+            .rotated_cas()
+            .all()
+            .filter(|(_, rotated)| rotated.pass.is_some());
+        let rotating: Vec<_> = unfinished
+            .map(|(ca, _)| format!("--{}", ca.field()))
+            .collect();
+        let mut upcoming = cluster.status.iter().flat_map(|status| &status.upcoming);
         Self {
             own: own.or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
@@ -122,7 +145,10 @@ impl ClusterDigest {
             differences: differences
                 .map(|it| Assessment::new(Level::Waiting, &it.reason, &it.message))
                 .chain(etcd_nearly_full(cluster))
-                .chain(unfinished_rotation(cluster))
+                .chain((!rotating.is_empty()).then(|| {
+                    let text = "a rotation is not finished, so the old CA may still be accepted";
+                    Assessment::new(Level::Waiting, ROTATION_UNFINISHED, text)
+                }))
                 .collect(),
             power: find(MAINS_POWER)
                 .filter(|power| power.status != "True")
@@ -136,7 +162,21 @@ impl ClusterDigest {
                     };
                     Assessment::new(level, &power.reason, &power.message)
                 }),
-            flag: namespace_flag(cluster.metadata.namespace.as_deref()),
+            has_upcoming_upgrade: upcoming.any(|next| {
+                [
+                    OperationKind::TalosUpgrade,
+                    OperationKind::KubernetesUpgrade,
+                ]
+                .contains(&next.kind)
+            }),
+            has_discovery: discovery::settings(cluster).is_some(),
+            runs_ichor: runs_ichor(cluster),
+            bundle: cluster.spec.secrets_bundle_ref.name.clone(),
+            cilium_version: cilium::settings(cluster)
+                .and_then(|settings| settings.version.clone())
+                .unwrap_or_default(),
+            rotating,
+            tool: Tool::of(&cluster.metadata),
         }
     }
 
@@ -191,14 +231,14 @@ impl ClusterDigest {
             };
             return Some(Assessment::new(
                 level,
-                "NoMachines",
+                NO_MACHINES,
                 "it has no approved machine yet",
             ));
         }
         if self.is_managed && machines.iter().all(|it| !it.0.is_control_plane) {
             return Some(Assessment::new(
                 Level::Waiting,
-                "NoControlPlane",
+                NO_CONTROL_PLANE,
                 "it has no approved control plane yet",
             ));
         }
@@ -215,7 +255,6 @@ impl ClusterDigest {
 
     /// Returns what a person should do, even if every machine is ready.
     pub(super) fn advise(&self, around: &Surroundings<'_>, now: Timestamp) -> Vec<Assessment> {
-        let (name, flag) = (around.name, &self.flag);
         let waiting = |reason, text| Assessment::new(Level::Waiting, reason, text);
         let mut all = Vec::from_iter(self.power.clone());
         if let Some((end, authority)) = &self.first_end
@@ -223,18 +262,17 @@ impl ClusterDigest {
             && now.duration_until(*end) < CA_WARNING
         {
             let text = format!(
-                "its {authority} CA expires on {}, and the cluster then stops working. ichor cluster rotate-ca renews the CAs talos and kubernetes, but no other",
+                "its {authority} CA expires on {}, and the cluster then stops working",
                 end.strftime("%F")
             );
-            all.push(waiting("CertificateAuthorityExpires", text));
+            all.push(waiting(CA_EXPIRES, text));
         }
         let needs_backup = !around.machines.is_empty() && !self.has_external_backup;
         if needs_backup && around.has_backup == Some(false) {
             let text = format!(
-                "no TalosEtcdBackup takes snapshots of its etcd. If another tool does, set the annotation {EXTERNAL_BACKUP}=true on the \
-                 cluster. To create one: ichor backup create --help"
+                "etcd has no backup. If another tool takes one, annotate the cluster with {EXTERNAL_BACKUP}=true"
             );
-            all.push(waiting("NoBackup", text).because(format!("etcd has no backup. If another tool takes one, annotate the cluster with {EXTERNAL_BACKUP}=true")));
+            all.push(waiting(NO_BACKUP, text));
         }
         let labels = |applies: fn(&MachineDigest) -> bool| -> Vec<String> {
             let machines = around.machines.iter().filter(|it| applies(it));
@@ -243,9 +281,9 @@ impl ClusterDigest {
         let paused = labels(|it| it.is_paused);
         if !paused.is_empty() {
             all.push(waiting(
-                "MachinesPaused",
+                MACHINES_PAUSED,
                 format!(
-                    "{} {} paused, so Ichor changes nothing there. To continue, remove spec.paused",
+                    "{} {} paused, so Ichor changes nothing there",
                     listed(&paused),
                     if paused.len() == 1 { "is" } else { "are" }
                 ),
@@ -299,12 +337,8 @@ impl ClusterDigest {
         }
         let outdated = labels(|machine| machine.has_other_image && !machine.is_left_off);
         if !outdated.is_empty() && all.iter().all(|it| it.reason != reason::VERSIONS_DIFFER) {
-            let text = format!(
-                "the specs have another image for {}. To see the difference: ichor machine show {} --cluster {name}{flag}",
-                listed(&outdated),
-                outdated[0]
-            );
-            all.push(waiting("ImagesDiffer", text));
+            let text = format!("the specs have another image for {}", listed(&outdated));
+            all.push(waiting(IMAGES_DIFFER, text));
         }
         all
     }
@@ -315,48 +349,21 @@ fn etcd_alarm(cluster: &TalosCluster) -> Option<Assessment> {
     Some(match database.alarms.iter().min()? {
         EtcdAlarm::Corrupt => Assessment::new(Level::Broken, "EtcdCorrupt", CORRUPT),
         EtcdAlarm::NoSpace => {
-            let text = format!(
-                "etcd has the alarm NOSPACE, so Kubernetes stores no changes. To repair it: {}",
-                defragment_command(cluster)
-            );
+            let text = "etcd has the alarm NOSPACE, so Kubernetes stores no changes";
             Assessment::new(Level::Broken, ETCD_FULL, text)
         }
     })
-}
-
-/// A rotation that was cancelled leaves the old CA valid.
-fn unfinished_rotation(cluster: &TalosCluster) -> Option<Assessment> {
-    let unfinished = cluster.rotated_cas().all().filter(|it| it.1.pass.is_some());
-    let flags: Vec<_> = unfinished
-        .map(|(ca, _)| format!("--{}", ca.field()))
-        .collect();
-    let text = format!(
-        "a rotation is not finished, so the old CA may still be accepted. To continue it: ichor cluster rotate-ca {} {}{}",
-        cluster.metadata.name.as_deref()?,
-        flags.join(" "),
-        namespace_flag(cluster.metadata.namespace.as_deref())
-    );
-    (!flags.is_empty()).then(|| Assessment::new(Level::Waiting, "RotationUnfinished", text))
 }
 
 fn etcd_nearly_full(cluster: &TalosCluster) -> Option<Assessment> {
     let database = cluster.status.as_ref()?.etcd.as_ref()?;
     (is_nearly_full(database) && database.alarms.is_empty()).then(|| {
         let text = format!(
-            "etcd has reached {}% of its quota, at which it refuses writes. To release unused space: {}",
-            percent_of_quota(database),
-            defragment_command(cluster)
+            "etcd has reached {}% of its quota, at which it refuses writes",
+            percent_of_quota(database)
         );
-        Assessment::new(Level::Waiting, "EtcdNearlyFull", text)
+        Assessment::new(Level::Waiting, ETCD_NEARLY_FULL, text)
     })
-}
-
-fn defragment_command(cluster: &TalosCluster) -> String {
-    let flag = namespace_flag(cluster.metadata.namespace.as_deref());
-    format!(
-        "ichor etcd defragment --cluster {}{flag}",
-        cluster.name_any()
-    )
 }
 
 /// Gives a cluster the most urgent state of its machines.

@@ -11,6 +11,8 @@ pub const LEADER_LEASE: &str = "ichor-controller";
 
 /// Time that another replica or a new Pod gets to take an expired Lease.
 const TAKEOVER: Duration = Duration::from_secs(45);
+/// Time that Ichor may need after a restart of the only control plane. Kubernetes delays a Pod that has failed by up to five minutes.
+const RETURN: Duration = Duration::from_mins(10);
 
 /// Assesses the controller by its Lease. `now` should be the time of the API server, because the clock of a laptop may be wrong.
 pub fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp) -> Assessment {
@@ -29,7 +31,10 @@ pub fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp) -> Ass
         "Ichor's controller has not run since {}; this state is old. {pods}",
         minute(renewed.0)
     );
-    Assessment::new(Level::Broken, "NotRunning", text)
+    Assessment {
+        is_recent: elapsed(renewed.0, now) < RETURN,
+        ..Assessment::new(Level::Broken, "NotRunning", text)
+    }
 }
 
 /// Assesses a controller whose Lease cannot be read.

@@ -1,20 +1,20 @@
 //! Keeps a digest of each object in a namespace, and answers how they are.
 
-use super::cluster::{ClusterDigest, Surroundings, assess_by_machines};
+use super::cluster::{ClusterDigest, ORPHANS, Surroundings, assess_by_machines};
 use super::machine::{MachineDigest, UNREACHABLE};
-use super::{Activities, Agenda, Assessment, Item, Level};
-use crate::cluster::unmanaged::named_in;
+use super::{Activities, Agenda, Assessment, Item, Level, Step};
+use crate::operations::Class;
 use crate::support::text::listed;
-use ichor_crds::conditions::UNMANAGED_NODES;
+use ichor_crds::conditions::{UNMANAGED_NODES, machine::OPERATION_IN_PROGRESS};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
-const CLUSTER: &str = "TalosCluster";
-const MACHINE: &str = "TalosMachine";
+pub(super) const CLUSTER: &str = "TalosCluster";
+pub(super) const MACHINE: &str = "TalosMachine";
 pub(super) const OPERATION: &str = "TalosOperation";
 const BACKUP: &str = "TalosEtcdBackup";
-const RECLAIM: &str = "MachineReclaim";
-const PATCH: &str = "TalosConfigPatch";
+pub(super) const RECLAIM: &str = "MachineReclaim";
+pub(super) const PATCH: &str = "TalosConfigPatch";
 
 /// What is kept of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,10 +23,12 @@ pub enum Digest {
     Cluster(ClusterDigest),
     /// A TalosMachine.
     Machine(MachineDigest),
-    /// A TalosOperation.
-    Operation(Item, Activities),
-    /// A MachineReclaim that has not ended, with its address and the name of its Node.
-    Reclaim(Item, Vec<String>),
+    /// A TalosOperation, with its next steps.
+    Operation(Item, Activities, Vec<Step>),
+    /// A TalosConfigPatch, with the step that reverts it.
+    Patch(Item, Step),
+    /// A MachineReclaim that has not ended, with its address.
+    Reclaim(Item, String),
     /// An object whose state depends on no other.
     Other(Item),
 }
@@ -34,8 +36,8 @@ pub enum Digest {
 /// The objects of a namespace, and the state of the controller.
 #[derive(Clone, Debug)]
 pub struct Inventory {
-    /// How the controller is.
-    pub controller: Assessment,
+    /// How the controller is, by its Lease alone.
+    pub leader: Assessment,
     /// The coming work.
     pub agenda: Agenda,
     pub(super) clusters: BTreeMap<String, ClusterDigest>,
@@ -48,17 +50,19 @@ pub struct Inventory {
     pub(super) others: BTreeMap<(&'static str, String), Item>,
     /// The addresses of Nodes without a TalosMachine, by cluster (record 0136).
     orphans: BTreeMap<String, Vec<String>>,
-    /// The addresses and Nodes of the reclaims that have not ended, by their names.
-    reclaimed: BTreeMap<String, Vec<String>>,
+    /// The steps that follow from one object, by kind and name.
+    own_steps: BTreeMap<(&'static str, String), Vec<Step>>,
+    /// The addresses of the reclaims that have not ended, by their names.
+    reclaimed: BTreeMap<String, String>,
     /// The kinds that the user may not read.
     pub(super) forbidden: BTreeSet<&'static str>,
 }
 
 impl Inventory {
     /// Creates an inventory without objects.
-    pub fn new(controller: Assessment) -> Self {
+    pub fn new(leader: Assessment) -> Self {
         Self {
-            controller,
+            leader,
             agenda: Agenda::default(),
             clusters: BTreeMap::new(),
             machines: BTreeMap::new(),
@@ -66,6 +70,7 @@ impl Inventory {
             activities: BTreeMap::new(),
             others: BTreeMap::new(),
             orphans: BTreeMap::new(),
+            own_steps: BTreeMap::new(),
             reclaimed: BTreeMap::new(),
             forbidden: BTreeSet::new(),
         }
@@ -86,15 +91,20 @@ impl Inventory {
                 }
                 self.machines.insert(name, machine);
             }
-            Digest::Operation(item, activities) => {
+            Digest::Patch(item, revert) => {
+                self.own_steps.insert((PATCH, name.clone()), vec![revert]);
+                self.others.insert((item.kind, name), item);
+            }
+            Digest::Operation(item, activities, steps) => {
+                self.own_steps.insert((OPERATION, name.clone()), steps);
                 self.activities.remove(&name);
                 if activities != Activities::default() {
                     self.activities.insert(name.clone(), activities);
                 }
                 self.others.insert((item.kind, name), item);
             }
-            Digest::Reclaim(item, targets) => {
-                self.reclaimed.insert(name.clone(), targets);
+            Digest::Reclaim(item, address) => {
+                self.reclaimed.insert(name.clone(), address);
                 self.others.insert((item.kind, name), item);
             }
             Digest::Other(item) => {
@@ -121,6 +131,7 @@ impl Inventory {
             RECLAIM => drop(self.reclaimed.remove(name)),
             _ => {}
         }
+        self.own_steps.remove(&(kind, name.to_owned()));
         self.others.remove(&(kind, name.to_owned()));
     }
 
@@ -163,6 +174,32 @@ impl Inventory {
         [0, 1].map(|product| self.machines.get(name)?.versions[product].as_deref())
     }
 
+    /// Says how the controller is. While an operation restarts the only control plane of Ichor's own cluster, it is away for a while.
+    pub fn controller(&self) -> Assessment {
+        let stops_ichor = |item: &&Item| {
+            let control_planes = self
+                .members(&item.cluster)
+                .filter(|(_, member)| member.is_control_plane);
+            item.kind == OPERATION
+                && item.assessment.word == Level::InProgress.word()
+                && self
+                    .clusters
+                    .get(&item.cluster)
+                    .is_some_and(|cluster| cluster.runs_ichor)
+                && control_planes.count() == 1
+        };
+        if self.leader.is_recent
+            && let Some(operation) = self.others.values().find(stops_ichor)
+        {
+            let text = format!(
+                "Ichor's controller is not running, which is normal for some minutes while operation {} works on the only control plane",
+                operation.names.concat()
+            );
+            return Assessment::new(Level::InProgress, OPERATION_IN_PROGRESS, text);
+        }
+        self.leader.clone()
+    }
+
     /// Says how a machine is.
     pub fn machine(&self, name: &str, now: Timestamp) -> Assessment {
         let Some(machine) = self.machines.get(name) else {
@@ -183,8 +220,30 @@ impl Inventory {
         state.reason == UNREACHABLE || matches!(state.level, Level::PoweredOff | Level::NotKnown)
     }
 
-    /// Returns the operation that waits to wipe a machine that is down. A user must know that before they power the machine on.
-    pub fn waiting_wipe(&self, name: &str, now: Timestamp) -> Option<&str> {
+    pub(super) fn own_steps(&self, kind: &'static str, name: &str) -> Vec<Step> {
+        let steps = self.own_steps.get(&(kind, name.to_owned()));
+        steps.cloned().unwrap_or_default()
+    }
+
+    /// Returns the operation that must end before the cluster can get one of this class.
+    pub(super) fn blocker(&self, cluster: &str, class: Class) -> Option<&String> {
+        let blocks = |(name, activities): &(&String, &Activities)| {
+            let item = self.others.get(&(OPERATION, (*name).clone()));
+            activities.holds_back.contains(&class)
+                && item.is_some_and(|item| item.cluster == cluster)
+        };
+        self.activities.iter().find(blocks).map(|(name, _)| name)
+    }
+
+    /// Returns the addresses of the orphans of a cluster. Nobody should adopt one that is about to be wiped.
+    pub(super) fn orphans(&self, cluster: &str) -> Vec<String> {
+        let mut orphans = self.orphans.get(cluster).cloned().unwrap_or_default();
+        orphans.retain(|orphan| !self.reclaimed.values().any(|address| address == orphan));
+        orphans
+    }
+
+    /// Returns the operation that waits to wipe a machine that is down.
+    pub(super) fn waiting_wipe(&self, name: &str, now: Timestamp) -> Option<&str> {
         let (operation, _) = self
             .activities
             .iter()
@@ -261,7 +320,6 @@ impl Inventory {
         };
         let has_backup = has(BACKUP, |level| level != Level::Inactive);
         let around = Surroundings {
-            name,
             machines: self.members(name).map(|it| it.1).collect(),
             broken: self
                 .levels(name, now)
@@ -272,27 +330,14 @@ impl Inventory {
             has_unfinished_operation: has(OPERATION, |level| level < Level::Working),
         };
         let mut all = cluster.advise(&around, now);
-        // Nobody should adopt a machine that is about to be wiped.
-        let is_reclaimed = |orphan: &str| {
-            self.reclaimed
-                .values()
-                .flatten()
-                .any(|target| target == orphan)
-        };
-        all.retain(|advice| {
-            advice.reason != UNMANAGED_NODES
-                || !named_in(&advice.message).is_some_and(|mut nodes| nodes.all(is_reclaimed))
-        });
-        let mut orphans = self.orphans.get(name).cloned().unwrap_or_default();
-        orphans.retain(|orphan| !is_reclaimed(orphan));
+        // A reclaim is listed by itself, and deletes such a Node.
+        if has(RECLAIM, |level| level < Level::Working) {
+            all.retain(|advice| advice.reason != UNMANAGED_NODES);
+        }
+        let orphans = self.orphans(name);
         if !orphans.is_empty() {
-            let text = format!(
-                "Nodes run without a TalosMachine: {}. Adopt or reclaim them. To wipe one: ichor machine reclaim {} --cluster {name}{}",
-                listed(&orphans),
-                orphans[0],
-                cluster.flag
-            );
-            all.push(Assessment::new(Level::Waiting, "Orphans", text));
+            let text = format!("Nodes run without a TalosMachine: {}", listed(&orphans));
+            all.push(Assessment::new(Level::Waiting, ORPHANS, text));
         }
         all
     }
@@ -306,7 +351,7 @@ impl Inventory {
             subject: subject.to_owned(),
             assessment,
         };
-        let mut all = vec![about("Controller", "Ichor", self.controller.clone())];
+        let mut all = vec![about("Controller", "Ichor", self.controller())];
         // Viewers may not read patches, and the machines show their faults.
         let unread = self
             .forbidden
@@ -340,7 +385,7 @@ impl Inventory {
         all
     }
 
-    /// Returns one item for the machines of a cluster that have the same state and reason.
+    /// Returns one item for the machines of a cluster that have the same state and reason. Those on which a change has failed are apart, and first.
     fn machine_items(&self, now: Timestamp) -> Vec<Item> {
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (name, machine) in &self.machines {
@@ -349,6 +394,7 @@ impl Inventory {
                 let key = (
                     &machine.cluster,
                     assessment.level,
+                    !machine.has_failed_change,
                     assessment.reason.clone(),
                 );
                 let label = &machine.label;
@@ -389,7 +435,7 @@ impl Inventory {
 
     /// Without the controller, a status says only how something was.
     fn unless_old(&self, last: Assessment) -> Assessment {
-        if self.controller.level != Level::Broken {
+        if self.leader.level != Level::Broken || self.controller().level != Level::Broken {
             return last;
         }
         let text = format!(

@@ -4,7 +4,10 @@ use super::activities::{Activities, Activity, RESTART};
 use super::{Assessment, Level, SCHEDULED, minute};
 use crate::cluster::access::is_control_plane;
 use crate::cluster::skew::Running;
-use crate::machines::{LONG_WAITS, is_left_off, staged_warning};
+use crate::git::tools::Tool;
+use crate::machines::change::{ChangeState, failed_patches};
+use crate::machines::{LONG_WAITS, has_failed_try, is_left_off, staged_warning};
+use crate::node::calls::installation_on;
 use crate::node::membership::{
     condition_of, has_joined, health, is_in_maintenance, is_ready, is_running, ready,
 };
@@ -15,7 +18,7 @@ use ichor_crds::conditions::{
     LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF, READY, SERVERS_UNREACHABLE, STALLED, VERSIONS_DIFFER,
     WAITING, health::UNHEALTHY, machine as reason,
 };
-use ichor_crds::{Approval, TalosMachine};
+use ichor_crds::{Acceptance, Approval, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
@@ -24,6 +27,8 @@ use kube::ResourceExt as _;
 pub(super) const AWAITS_APPROVAL: &str = "AwaitsApproval";
 /// The reason of a machine that does not answer.
 pub(super) const UNREACHABLE: &str = "Unreachable";
+/// The reason of an object that has no condition `Ready` yet.
+pub(super) const UNREPORTED: &str = "Unknown";
 
 /// The conditions that warn about a machine that is ready.
 const WARNINGS: [&str; 3] = [CONTROLLER_WARNING, LINK_MISSING, SERVERS_UNREACHABLE];
@@ -108,8 +113,29 @@ pub struct MachineDigest {
     /// Until this time, it counts as in progress.
     deadline: Option<Timestamp>,
     /// Whether its last change has failed. Then it is not just starting.
-    has_failed_change: bool,
+    pub(super) has_failed_change: bool,
+    /// The patches that still have parts of that change.
+    pub(super) failed_patches: Vec<String>,
+    pub(super) awaits: Awaits,
+    /// Whether `spec.accept` can release a failed change for it.
+    pub(super) offers_try_again: bool,
+    pub(super) has_role: bool,
+    pub(super) has_upgrade_hold: bool,
+    /// Whether an upgrade may have installed another Talos on the boot on which it was last seen.
+    pub(super) boots_new_talos: bool,
+    /// The tool that applies it from Git.
+    pub(super) tool: Option<&'static Tool>,
     boot_id: Option<String>,
+}
+
+/// What holds the next change of a machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Awaits {
+    Nothing,
+    /// A change has failed on it, or on another machine.
+    FailedChange,
+    /// It is risky.
+    Acceptance,
 }
 
 /// What a machine says about the quorum of etcd.
@@ -155,7 +181,15 @@ impl MachineDigest {
                 .filter_map(|kind| Some((kind, condition_of(machine, kind)?.message.clone())))
                 .collect(),
             staged: staged_warning(machine),
-            has_failed_change: is_true(machine, CHANGE_FAILED),
+            has_failed_change: has_failed_change(machine),
+            failed_patches: failed_patches(machine).map(str::to_owned).collect(),
+            awaits: awaits(machine),
+            offers_try_again: offers_try_again(machine),
+            has_role: spec.role.is_some(),
+            has_upgrade_hold: machine.has_upgrade_hold(),
+            boots_new_talos: status
+                .is_some_and(|status| installation_on(machine, status.boot_id.as_ref()).is_some()),
+            tool: Tool::of(&machine.metadata),
             own,
             boot_id: status.and_then(|it| it.boot_id.clone()),
         }
@@ -164,6 +198,16 @@ impl MachineDigest {
     /// Whether it is healthy in this state. The status of a machine that was just powered off is still from before.
     pub(super) fn is_healthy_at(&self, level: Level) -> bool {
         self.is_healthy == Some(true) && level != Level::PoweredOff
+    }
+
+    /// Whether it does not respond.
+    pub(super) fn is_silent(&self) -> bool {
+        self.own.reason == UNREACHABLE || self.own.reason == LOCKED_OUT
+    }
+
+    /// Whether it waits for its first approval.
+    pub(super) fn is_pending(&self) -> bool {
+        self.own.reason == AWAITS_APPROVAL && !self.is_approved
     }
 
     /// Whether a change of it waits for a maintenance window.
@@ -179,11 +223,12 @@ impl MachineDigest {
         now: Timestamp,
     ) -> Assessment {
         let mut own = self.own.clone();
-        let is_silent = own.reason == UNREACHABLE || own.reason == LOCKED_OUT;
+        let is_silent = self.is_silent();
         let is_down = is_silent || own.reason == reason::TALOS_CONNECT_FAILED;
         let is_slow = SLOW.contains(&own.reason.as_str());
+        let needs_reboot = own.reason == reason::REBOOT_REQUIRED;
         let (mut explanation, mut deadline) = (None, self.deadline);
-        for activity in operations.filter_map(|it| it.get(name)) {
+        for activity in operations.filter_map(|all| all.get(name, &self.cluster)) {
             match activity {
                 Activity::PoweredOff {
                     boot_id,
@@ -207,17 +252,25 @@ impl MachineDigest {
                 Activity::Cordoned { message } if own.level == Level::Working => {
                     own = Assessment::new(Level::Working, STEP_FAILED, message);
                 }
-                Activity::Cordoned { .. } | Activity::WillWipe => {}
-                Activity::Returned { until } => deadline = deadline.max(Some(*until)),
+                Activity::WillReboot { message } if needs_reboot => explanation = Some(message),
+                Activity::Cordoned { .. } | Activity::WillWipe | Activity::WillReboot { .. } => {}
+                Activity::Returned { from, .. } if needs_reboot && *from == self.boot_id => {
+                    return Assessment::new(
+                        Level::InProgress,
+                        reason::REBOOTING,
+                        "it has rebooted, and Ichor reads it next",
+                    );
+                }
+                Activity::Returned { until, .. } => deadline = deadline.max(Some(*until)),
             }
         }
-        if !is_down && !is_slow && !STARTING.contains(&own.reason.as_str()) {
+        if !is_down && !is_slow && !needs_reboot && !STARTING.contains(&own.reason.as_str()) {
             return own;
         }
         if let Some(message) = explanation {
             return Assessment::new(Level::InProgress, reason::OPERATION_IN_PROGRESS, message);
         }
-        if self.has_failed_change || deadline.is_none_or(|end| end <= now) {
+        if self.has_failed_change || needs_reboot || deadline.is_none_or(|end| end <= now) {
             return own;
         }
         let reason = if is_slow { &own.reason } else { "Starting" };
@@ -247,8 +300,7 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
     }
     // Just after an approval, the condition is still from before.
     let Some(ready) = ready.filter(|it| it.reason != reason::AWAITING_APPROVAL) else {
-        let text = "Ichor has not reported anything yet";
-        return Assessment::new(Level::InProgress, "Unknown", text);
+        return Assessment::unreported();
     };
     if let Some(off) = condition_of(machine, WAITING).filter(|_| is_left_off(machine)) {
         if is_true(machine, POWERED_OFF) {
@@ -286,14 +338,9 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         }
         reason::CURRENT_CONFIG_UNAVAILABLE => return unreachable(ready),
         why if DECISIONS.contains(&why) => Level::Waiting,
-        reason::CLUSTER_TRANSITIONING
-            if machine
-                .status
-                .iter()
-                .any(|status| !status.awaiting_acceptance.is_empty()) =>
-        {
-            Level::Waiting
-        }
+        reason::CLUSTER_TRANSITIONING if awaits(machine) != Awaits::Nothing => Level::Waiting,
+        // The try has failed on another machine.
+        reason::NETWORK_TRY_FAILED if !has_failed_change(machine) => Level::Waiting,
         why if IN_PROGRESS.contains(&why) && !is_true(machine, STALLED) => Level::InProgress,
         _ => Level::Broken,
     };
@@ -305,6 +352,35 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         return assessment.called(SCHEDULED);
     }
     assessment
+}
+
+fn has_failed_change(machine: &TalosMachine) -> bool {
+    let state = ChangeState::of(machine);
+    // Releases up to 0.4.0 have recorded only the try.
+    state.failure().is_some() || (state == ChangeState::Settled && has_failed_try(machine))
+}
+
+fn offers_try_again(machine: &TalosMachine) -> bool {
+    let mut changes = machine
+        .status
+        .iter()
+        .flat_map(|status| &status.awaiting_acceptance);
+    changes.any(|change| change.setting == Acceptance::TRY_AGAIN)
+}
+
+fn awaits(machine: &TalosMachine) -> Awaits {
+    let why = ready(machine).map(|ready| ready.reason.as_str());
+    if why == Some(reason::NETWORK_TRY_FAILED) || offers_try_again(machine) {
+        Awaits::FailedChange
+    } else if machine
+        .status
+        .iter()
+        .any(|status| !status.awaiting_acceptance.is_empty())
+    {
+        Awaits::Acceptance
+    } else {
+        Awaits::Nothing
+    }
 }
 
 /// Returns the cause of a wait whose message also has a command or a date.

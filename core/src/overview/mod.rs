@@ -11,18 +11,25 @@ mod cluster;
 mod controller;
 mod inventory;
 mod machine;
+pub mod operation;
+mod remedies;
+#[cfg(test)]
+mod remedies_tests;
 mod standing;
+mod step;
 #[cfg(test)]
 mod tests;
 
 pub use activities::Activities;
 pub use agenda::{Agenda, Appointment};
 pub use brief::{Brief, briefs};
-pub use cluster::{ClusterDigest, ETCD_FULL, QUORUM_LOST, SpecMatch};
+pub use cluster::{ClusterDigest, SpecMatch};
 pub use controller::{LEADER_LEASE, controller, controller_not_known};
 pub use inventory::{Digest, Inventory};
 pub use machine::{MachineDigest, awaits_approval};
+pub use remedies::{operation_steps, revert, unreported};
 pub use standing::Standing;
+pub use step::{Dialog, Step, is_plain, sentences};
 
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
@@ -71,7 +78,7 @@ pub struct Assessment {
     pub level: Level,
     /// One word for programs, such as the reason of the condition `Ready`.
     pub reason: String,
-    /// The cause and the remedy. It may be empty.
+    /// The cause, and the remedy if a condition has one. It may be empty.
     pub message: String,
     /// The state in piped lists and the API of the page. It is the name of the level, or a more exact one.
     #[serde(skip)]
@@ -79,9 +86,9 @@ pub struct Assessment {
     /// The cause alone, if the message says more.
     #[serde(skip)]
     cause: Option<String>,
-    /// What the command for its reason does in this case, if that is not the usual.
+    /// Whether the fault has just begun, so that an operation may explain it.
     #[serde(skip)]
-    pub purpose: Option<&'static str>,
+    is_recent: bool,
 }
 
 impl Assessment {
@@ -93,8 +100,14 @@ impl Assessment {
             message: message.into(),
             word: level.word(),
             cause: None,
-            purpose: None,
+            is_recent: false,
         }
+    }
+
+    /// Creates the assessment of an object that has no condition `Ready` yet.
+    pub fn unreported() -> Self {
+        let text = "Ichor has not reported anything yet";
+        Self::new(Level::InProgress, machine::UNREPORTED, text)
     }
 
     /// Gives the state a more exact word.
@@ -164,6 +177,17 @@ pub struct Item {
     /// How it is.
     #[serde(flatten)]
     pub assessment: Assessment,
+}
+
+impl Item {
+    /// Returns the subject for people. JSON keeps the released one of a reclaim, but a reset is another command.
+    pub fn subject_in_words(&self) -> String {
+        if self.kind == inventory::RECLAIM {
+            self.subject.replacen("Reset", "Reclaim", 1)
+        } else {
+            self.subject.clone()
+        }
+    }
 }
 
 /// Formats a time to the minute: `2026-12-01 12:04 UTC`

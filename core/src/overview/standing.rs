@@ -1,7 +1,7 @@
 //! The two facts that lists, `ichor status` and the page show of a machine or a cluster.
 
-use super::inventory::OPERATION;
-use super::machine::{AWAITS_APPROVAL, UNREACHABLE};
+use super::inventory::{CLUSTER, MACHINE, OPERATION};
+use super::machine::{AWAITS_APPROVAL, UNREACHABLE, UNREPORTED};
 use super::{Assessment, Inventory, Item, Level, SCHEDULED, SpecMatch, spaced};
 use ichor_crds::conditions::cluster::{ON_BATTERY, POWER_CUT};
 use ichor_crds::conditions::{
@@ -22,6 +22,8 @@ pub struct Standing {
     pub health: String,
     /// Whether it is up to date, or what it waits for.
     pub progress: String,
+    /// How urgent that is.
+    pub level: Level,
 }
 
 /// `healthy, up to date`
@@ -59,20 +61,23 @@ impl Inventory {
             Some(false) => "not healthy",
             None => NOT_KNOWN,
         };
-        let progress = if state.level == Level::Working && state.reason != STEP_FAILED {
-            in_words(self.spec_match(name)).to_owned()
+        let (progress, level) = if state.reason == STEP_FAILED {
+            (progress(&state), Level::Waiting)
+        } else if state.level == Level::Working {
+            at_rest(self.spec_match(name))
         } else if state.reason == UNREACHABLE
             && state.level == Level::Broken
             && self.forbidden.contains(OPERATION)
         {
             // An operation may have switched it off.
-            OPERATIONS_NOT_KNOWN.to_owned()
+            (OPERATIONS_NOT_KNOWN.to_owned(), state.level)
         } else {
-            progress(&state)
+            (progress(&state), state.level)
         };
         Standing {
             health: health.to_owned(),
             progress,
+            level,
         }
     }
 
@@ -86,6 +91,7 @@ impl Inventory {
             return Standing {
                 health: NOT_KNOWN.to_owned(),
                 progress: NOT_KNOWN.to_owned(),
+                level: Level::NotKnown,
             };
         };
         let machines = self.levels(name, now);
@@ -131,40 +137,61 @@ impl Inventory {
             .chain(operations)
             .chain(members);
         let open = causes.filter(|(state, _)| state.level < Level::Working);
-        let progress = match open.min_by_key(|(state, _)| (state.level, state.word == SCHEDULED)) {
-            Some((_, Some(operation))) => of_operation(operation),
-            Some((state, None)) => progress(&state),
-            None => self.progress_at_rest(name, &cluster.differences),
-        };
-        Standing { health, progress }
+        let (progress, level) =
+            match open.min_by_key(|(state, _)| (state.level, state.word == SCHEDULED)) {
+                Some((state, Some(operation))) => (of_operation(operation), state.level),
+                Some((state, None)) => (progress(&state), state.level),
+                None => self.progress_at_rest(name, &cluster.differences),
+            };
+        Standing {
+            health,
+            progress,
+            level,
+        }
     }
 
     /// Says whether a cluster is up to date, when no machine and no known operation has work left.
-    fn progress_at_rest(&self, name: &str, differences: &[Assessment]) -> String {
+    fn progress_at_rest(&self, name: &str, differences: &[Assessment]) -> (String, Level) {
         let worst = self
             .members(name)
             .map(|(member, _)| self.spec_match(member))
             .min();
-        let words = match (worst, differences.first()) {
-            (Some(SpecMatch::OtherVersions | SpecMatch::OtherImage), _) => OTHER_VERSIONS,
-            (_, Some(difference)) => return progress(difference),
-            _ if self.forbidden.contains(OPERATION) => OPERATIONS_NOT_KNOWN,
-            (Some(worst), None) => in_words(worst),
-            (None, None) => NOT_KNOWN,
+        let (words, level) = match (worst, differences.first()) {
+            (Some(SpecMatch::OtherVersions | SpecMatch::OtherImage), _) => {
+                (OTHER_VERSIONS, Level::Waiting)
+            }
+            (_, Some(difference)) => return (progress(difference), difference.level),
+            _ if self.forbidden.contains(OPERATION) => (OPERATIONS_NOT_KNOWN, Level::NotKnown),
+            (Some(worst), None) => return at_rest(worst),
+            (None, None) => (NOT_KNOWN, Level::NotKnown),
         };
-        words.to_owned()
+        (words.to_owned(), level)
     }
 }
 
-fn in_words(spec_match: SpecMatch) -> &'static str {
-    match spec_match {
-        SpecMatch::OtherVersions | SpecMatch::OtherImage => "differs from the spec",
-        SpecMatch::ClusterNotRead => "spec not known",
-        SpecMatch::OnlyWatched => "only watched",
-        SpecMatch::BeingChecked => "being checked",
-        SpecMatch::VersionsNotRead => "versions not known",
-        SpecMatch::Same => "up to date",
+impl Item {
+    /// Says in a few words why a person is needed: `no backup`, `Backup nightly`
+    pub fn need(&self) -> String {
+        if [CLUSTER, MACHINE].contains(&self.kind) {
+            progress(&self.assessment)
+        } else {
+            self.subject_in_words()
+        }
     }
+}
+
+fn at_rest(spec_match: SpecMatch) -> (String, Level) {
+    let (words, level) = match spec_match {
+        SpecMatch::OtherVersions | SpecMatch::OtherImage => {
+            ("differs from the spec", Level::Waiting)
+        }
+        SpecMatch::ClusterNotRead => ("spec not known", Level::NotKnown),
+        SpecMatch::OnlyWatched => ("only watched", Level::Working),
+        SpecMatch::BeingChecked => ("being checked", Level::InProgress),
+        SpecMatch::VersionsNotRead => ("versions not known", Level::NotKnown),
+        SpecMatch::Same => ("up to date", Level::Working),
+    };
+    (words.to_owned(), level)
 }
 
 fn of_operation(item: &Item) -> String {
@@ -187,12 +214,16 @@ fn progress(state: &Assessment) -> String {
         AWAITS_APPROVAL => "needs approval",
         UNREACHABLE | LOCKED_OUT | reason::UNHEALTHY | reason::NOT_RUNNING => "needs repair",
         reason::REBOOT_REQUIRED => "needs a reboot",
-        reason::CLUSTER_TRANSITIONING if state.level == Level::Waiting => "held by a failed change",
+        reason::CLUSTER_TRANSITIONING | reason::NETWORK_TRY_FAILED
+            if state.level == Level::Waiting =>
+        {
+            "held by a failed change"
+        }
         reason::AWAITING_ACCEPTANCE => "needs acceptance",
         reason::CHANGE_PENDING | reason::CLUSTER_LOCK_HELD | reason::CLUSTER_TRANSITIONING => {
             "waits for its turn"
         }
-        "Unknown" => "not checked yet",
+        UNREPORTED => "not checked yet",
         reason::NODE_DRIFTED => "drifted",
         VERSIONS_DIFFER => OTHER_VERSIONS,
         other => return spaced(other),

@@ -5,16 +5,16 @@ use serde_json::{Value, json};
 
 const EARLIER: &str = "2026-12-01T10:00:00Z";
 
-fn now() -> Timestamp {
+pub(super) fn now() -> Timestamp {
     "2026-12-01T12:00:00Z".parse().expect("a time")
 }
 
-fn condition(kind: &str, status: &str, reason: &str, message: &str) -> Value {
+pub(super) fn condition(kind: &str, status: &str, reason: &str, message: &str) -> Value {
     json!({"type": kind, "status": status, "reason": reason, "message": message, "lastTransitionTime": EARLIER})
 }
 
 /// An approved control plane that has joined. `Converged` means ready.
-fn machine(name: &str, reason: &str) -> Value {
+pub(super) fn machine(name: &str, reason: &str) -> Value {
     let status = if reason == "Converged" {
         "True"
     } else {
@@ -27,7 +27,7 @@ fn machine(name: &str, reason: &str) -> Value {
     })
 }
 
-fn cluster() -> Value {
+pub(super) fn cluster() -> Value {
     json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosCluster", "metadata": {"name": "prod"},
         "spec": {
@@ -38,7 +38,7 @@ fn cluster() -> Value {
     })
 }
 
-fn other(kind: &'static str, level: Level) -> Item {
+pub(super) fn other(kind: &'static str, level: Level) -> Item {
     Item {
         kind,
         names: vec!["x".to_owned()],
@@ -58,11 +58,11 @@ fn operation(kind: &str, status: &Value) -> Digest {
         &serde_json::from_value(operation).expect("an operation"),
         now(),
     );
-    Digest::Operation(other("TalosOperation", Working), activities)
+    Digest::Operation(other("TalosOperation", Working), activities, Vec::new())
 }
 
 /// An inventory with a running controller and a working backup.
-fn inventory(cluster: Value, machines: &[Value]) -> Inventory {
+pub(super) fn inventory(cluster: Value, machines: &[Value]) -> Inventory {
     let mut all = Inventory::new(Assessment::new(Working, "Running", ""));
     let cluster = serde_json::from_value(cluster).expect("a cluster");
     all.insert("prod", Digest::Cluster(ClusterDigest::of(&cluster)));
@@ -416,11 +416,11 @@ fn the_lease_says_whether_the_controller_runs() {
 fn nothing_is_working_without_the_controller() {
     let mut all = inventory(cluster(), &[machine("a", "Converged")]);
     assert_eq!(reasons(&all), [""; 0]);
-    all.controller = controller(None, "lab", now());
+    all.leader = controller(None, "lab", now());
     assert_eq!(all.machine("a", now()).level, NotKnown);
     assert_eq!(all.cluster("prod", now()).level, NotKnown);
     assert_eq!(reasons(&all), ["NotRunning"]);
-    all.controller = controller_not_known("forbidden");
+    all.leader = controller_not_known("forbidden");
     assert_eq!(all.machine("a", now()).level, Working);
     assert_eq!(reasons(&all), ["NotKnown"]);
 }
@@ -468,7 +468,11 @@ fn a_difference_is_listed_unless_an_operation_is() {
     assert_eq!(reasons(&all), ["VersionsDiffer"]);
     all.insert(
         "x",
-        Digest::Operation(other("TalosOperation", InProgress), Activities::default()),
+        Digest::Operation(
+            other("TalosOperation", InProgress),
+            Activities::default(),
+            Vec::new(),
+        ),
     );
     assert_eq!(reasons(&all), ["TalosOperation"]);
 }
@@ -498,7 +502,7 @@ fn machines_with_one_reason_share_an_item_and_faults_come_first() {
     set_condition(&mut machines[1], "EtcdHasLeader", "False", "Unhealthy");
     assert_eq!(
         reasons(&inventory(cluster(), &machines[1..3])),
-        [QUORUM_LOST, "NotRunning"]
+        [cluster::QUORUM_LOST, "NotRunning"]
     );
 }
 
@@ -556,18 +560,11 @@ fn an_orphan_with_an_open_reclaim_is_not_offered_for_adoption() {
     adopted.status = Some(status);
     let mut all = inventory(json!(adopted), &[machine("a", "Converged")]);
     all.set_orphans("prod", vec!["10.5.0.7".to_owned()]);
-    let open = |targets: [&str; 2]| {
-        Digest::Reclaim(
-            other("MachineReclaim", Waiting),
-            targets.map(str::to_owned).into(),
-        )
-    };
+    let open =
+        |address: &str| Digest::Reclaim(other("MachineReclaim", Waiting), address.to_owned());
     for (reclaim, want) in [
-        (
-            open(["10.5.0.8", "old"]),
-            &["UnmanagedNodes", "Orphans", "MachineReclaim"][..],
-        ),
-        (open(["10.5.0.7", "old.lan"]), &["MachineReclaim"]),
+        (open("10.5.0.8"), &["Orphans", "MachineReclaim"][..]),
+        (open("10.5.0.7"), &["MachineReclaim"]),
         (
             Digest::Other(other("MachineReclaim", Inactive)),
             &["UnmanagedNodes", "Orphans"],

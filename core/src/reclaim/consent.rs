@@ -7,6 +7,7 @@ use super::rules::Assessment;
 use super::step::Ending;
 use super::tries;
 use crate::cluster::quorum::{self, Effect};
+use crate::support::earlier;
 use crate::support::text::{lines, listed};
 use crate::support::time::elapsed;
 use ichor_crds::conditions::WAITING;
@@ -343,14 +344,12 @@ fn words(effect: Effect) -> &'static str {
 
 /// Every warning about the effects of the wipe was shown.
 fn warnings(looks: &Looks) -> Option<String> {
-    // Up to 0.5.0, the same warnings were stored with other words.
-    let in_todays_words = |warning: &String| {
-        warning
-            .replace("it answers at", "it responds at")
-            .replace("does not answer on", "does not respond on")
-            .replace("these claims:", "these PVCs:")
-    };
-    let shown: Vec<String> = looks.shown.warnings.iter().map(in_todays_words).collect();
+    let shown: Vec<String> = looks
+        .shown
+        .warnings
+        .iter()
+        .map(|warning| earlier::inspection_warning(warning))
+        .collect();
     let grave = lines(&looks.assessment.grave);
     let new: Vec<String> = grave
         .into_iter()

@@ -43,12 +43,12 @@ pub fn taken_back(
     recheck: Duration,
 ) -> WithdrawnRecord {
     let count = match cause {
-        NotCarriedOut::NotWritten => count(tries).saturating_sub(1),
+        NotCarriedOut::NotWritten | NotCarriedOut::Outdated => count(tries).saturating_sub(1),
         _ => count(tries),
     };
     let again = format!("in {} s", recheck.as_secs());
     let (wait, ending) = match cause {
-        NotCarriedOut::NotWritten => {
+        NotCarriedOut::NotWritten | NotCarriedOut::Outdated => {
             let text = format!("the reset was not sent: {why}. Ichor tries again {again}");
             (Wait::new(reason::RESET_NOT_SENT, text), None)
         }

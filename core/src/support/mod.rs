@@ -2,6 +2,7 @@
 
 pub(crate) mod applied;
 pub(crate) mod automatic;
+pub(crate) mod earlier;
 pub(crate) mod expression;
 pub(crate) mod next;
 pub(crate) mod notice;
@@ -14,3 +15,4 @@ pub mod status;
 pub mod text;
 pub mod time;
 pub mod version;
+pub mod warning;

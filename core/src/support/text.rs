@@ -12,12 +12,21 @@ use sha2::{Digest as _, Sha256};
 /// Maximum length of a warning or refusal in the CRD.
 pub const LINE_MAX: usize = 1024;
 
+/// The cause and the remedy for an outgoing connection that times out. A NetworkPolicy sees the port after a Service has translated it.
+pub const NO_RESPONSE: &str = "it did not respond in time. The NetworkPolicy of Ichor's Pods must allow its port (chart value networkPolicy.egressPorts). \
+                               Behind a Service or a gateway of the same cluster, that is the port of the Pod, such as 10443, and not that of the address";
+
 /// Returns ` -n NAMESPACE` for an `ichor` command in a message; nothing for the default namespace of the CLI.
 pub fn namespace_flag(namespace: Option<&str>) -> String {
     match namespace {
         None | Some("ichor-system") => String::new(),
         Some(other) => format!(" -n {other}"),
     }
+}
+
+/// Returns the command `ichor …` for objects in this namespace. The default namespace is omitted.
+pub fn ichor_command(arguments: &str, namespace: &str) -> String {
+    format!("ichor {arguments}{}", namespace_flag(Some(namespace)))
 }
 
 /// Shortens warnings or refusals for a status.

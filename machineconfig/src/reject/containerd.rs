@@ -12,8 +12,7 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     let value = document.value();
     match document.kind() {
         MAIN => {
-            let files = items(&value["machine"]["files"]).iter();
-            let files: Vec<_> = files.filter(|file| file["path"] == CRI_FILE).collect();
+            let files = customizations(document);
             found.extend(repeated_file(&files));
             found.extend(files.into_iter().filter_map(invalid_toml));
             let mirrors = value["machine"]["registries"]["mirrors"].as_object();
@@ -30,8 +29,13 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     }
 }
 
+pub(super) fn customizations(main: &Document) -> Vec<&Value> {
+    let files = items(&main.value()["machine"]["files"]).iter();
+    files.filter(|file| file["path"] == CRI_FILE).collect()
+}
+
 /// Talos 1.9 to 1.13 fail each boot with a second file (`injectCRIConfigPatch`), and 1.14 ignores it.
-fn repeated_file(files: &[&Value]) -> Option<Finding> {
+pub(super) fn repeated_file(files: &[&Value]) -> Option<Finding> {
     let [first, others @ ..] = files else {
         return None;
     };

@@ -105,7 +105,7 @@ impl Nodes {
                 Err(AccessRefused::TooLarge(self.cluster.clone()))
             }
             Ok(Err(error)) => Err(self.failed(&error)),
-            Err(_) => Err(self.unavailable(endpoint::TIMED_OUT)),
+            Err(_) => Err(self.unavailable(ichor_core::support::text::NO_RESPONSE)),
         }
     }
 

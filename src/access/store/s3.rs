@@ -181,6 +181,8 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
         it.downcast_ref::<reqwest::Error>()
             .is_some_and(reqwest::Error::is_connect)
     });
+    let has_timed_out =
+        causes().any(|cause| cause.downcast_ref().is_some_and(reqwest::Error::is_timeout));
     // A server that does not speak HTTP has not broken a connection.
     let is_http = !causes().any(|it| it.downcast_ref().is_some_and(hyper::Error::is_parse));
     let has_broken = causes().any(|it| {
@@ -216,6 +218,10 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
         None if text.contains("redirect") => (
             format!("{place} responded with a redirect; check the endpoint and the region"),
             false,
+        ),
+        None if is_unreachable && has_timed_out => (
+            format!("{place}: {}", ichor_core::support::text::NO_RESPONSE),
+            true,
         ),
         None if has_broken && !is_unreachable => (
             format!("the connection to {place} broke: {root}. Check the store and the network"),

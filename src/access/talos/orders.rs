@@ -125,9 +125,10 @@ impl Fresh {
         }
         // Meanwhile, the request may have been deleted, or another member of etcd may have failed.
         if clock::monotonic().saturating_duration_since(self.read_at) > MAX_AGE {
-            return Err(Answer::not_sent(
-                "the API server was slow, and the last reading of the machine is too old",
-            ));
+            return Err(Answer::NotCarriedOut {
+                cause: NotCarriedOut::Outdated,
+                why: "the API server was slow, so Ichor reads the machine again".to_owned(),
+            });
         }
         Ok(())
     }

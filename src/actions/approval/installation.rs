@@ -6,6 +6,7 @@ use super::plan::describe;
 use crate::actions::config::{ConfigError, read_additions, render};
 use crate::actions::error::bounded;
 use crate::actions::rows::{Row, list};
+use ichor_core::config::claims::patched_addresses;
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::patch_text::is_unread;
 use ichor_core::node::disks::{Disk, may_match};
@@ -29,6 +30,8 @@ pub struct Additions {
     pub patches: Vec<String>,
     /// The names of the storages.
     pub storages: Vec<String>,
+    /// The static addresses that those patches set.
+    pub addresses: Vec<String>,
     /// Disks on which Talos may create volumes because of them.
     pub disks: Vec<VolumeDisk>,
 }
@@ -87,7 +90,11 @@ impl Installation {
         unread: Vec<String>,
     ) -> Result<Self, ConfigError> {
         let config = render(objects, None, None)?;
+        let addresses = patched_addresses(&objects.machine, &config).into_iter();
         Ok(Self::ByIchor(Additions {
+            addresses: addresses
+                .map(|address| objects.concealed().message(&address.to_string()))
+                .collect(),
             patches: [names(&objects.patches), unread].concat(),
             storages: names(&objects.storages),
             disks: volume_disks(&config, &objects.machine, disk),
@@ -254,6 +261,7 @@ mod tests {
         }];
         let none = Installation::ByIchor(Additions::default());
         let some = Installation::ByIchor(Additions {
+            addresses: Vec::new(),
             patches: vec!["registry".to_owned(), "sysctls".to_owned()],
             storages: vec!["fast".to_owned()],
             disks: volumes,

@@ -1,5 +1,6 @@
 //! Shows the details of an approval. The fingerprint is not included [compare-at-the-console].
 
+use super::installation::Installation;
 use super::plan::{Approval, describe};
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, Row, row, visible};
@@ -67,6 +68,31 @@ fn boot_image(image: &BootImage, version: Option<&str>) -> Row {
 }
 
 impl Approval {
+    /// The settings being approved, with what patches and storages add to them.
+    pub fn rows_with(&self, installation: &Installation) -> Vec<Row> {
+        let mut rows = self.rows();
+        if let Installation::ByIchor(additions) = installation
+            && !additions.addresses.is_empty()
+            && let Some(shown) = rows.iter_mut().find(|shown| shown.label == "network")
+        {
+            let own = self
+                .spec
+                .network
+                .as_ref()
+                .filter(|own| !own.addresses.is_empty());
+            let own = own.map(|own| format!("{}, and ", network(Some(own))));
+            *shown = row(
+                "network",
+                format!(
+                    "{}{} from a patch",
+                    own.unwrap_or_default(),
+                    additions.addresses.join(", ")
+                ),
+            );
+        }
+        [rows, installation.rows()].concat()
+    }
+
     /// The settings being approved. Other users may have set some of them.
     pub fn rows(&self) -> Vec<Row> {
         let spec = &self.spec;

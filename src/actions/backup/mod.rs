@@ -22,11 +22,11 @@ use super::error::{ActionError, bounded};
 use super::follow::{Follower, Update};
 use super::object;
 use super::text::not_found;
-use crate::actions::find::if_cluster;
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Result, bail, ensure};
 use ichor_core::backup::{is_requested, prefix};
 use ichor_crds::conditions::{READY, SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER};
 use ichor_crds::{BACKUP_NOW, Snapshot, TalosEtcdBackup, YES};
+use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
@@ -34,12 +34,47 @@ use serde_json::json;
 pub async fn find_backup(client: &Client, namespace: &str, name: &str) -> Result<TalosEtcdBackup> {
     let backups: Api<TalosEtcdBackup> = Api::namespaced(client.clone(), namespace);
     let found = bounded("reading the backup", backups.get_opt(name)).await?;
-    if found.is_none()
-        && let Some(advice) = if_cluster(client, namespace, name, "backup").await
-    {
-        bail!("TalosEtcdBackup {name} not found in namespace {namespace}. {advice}");
+    if let Some(backup) = found {
+        return Ok(backup);
     }
-    found.with_context(|| not_found("TalosEtcdBackup", name, namespace))
+    let missing = not_found("TalosEtcdBackup", name, namespace);
+    let all = backups_of(client, namespace, name).await?;
+    let names: Vec<_> = all.iter().map(TalosEtcdBackup::name_any).collect();
+    ensure!(
+        names.is_empty(),
+        "{name} is a cluster. Name one of its backups: {}",
+        names.join(", ")
+    );
+    bail!(missing)
+}
+
+/// Like [`find_backup`], but the name of a cluster stands for its only backup.
+pub async fn find_backup_or_only(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<TalosEtcdBackup> {
+    let found = find_backup(client, namespace, name).await;
+    if found.is_err()
+        && let Ok([only]) = backups_of(client, namespace, name).await.as_deref()
+    {
+        return Ok(only.clone());
+    }
+    found
+}
+
+async fn backups_of(
+    client: &Client,
+    namespace: &str,
+    cluster: &str,
+) -> Result<Vec<TalosEtcdBackup>> {
+    let all = object::list::<TalosEtcdBackup>(client, namespace, &ListParams::default()).await?;
+    let all = all
+        .into_iter()
+        .filter_map(|one| one.try_parse::<TalosEtcdBackup>().ok());
+    Ok(all
+        .filter(|backup| backup.spec.cluster_ref.name == cluster)
+        .collect())
 }
 
 /// Requests a snapshot.

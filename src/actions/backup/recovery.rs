@@ -387,6 +387,15 @@ impl Recovery {
             let seen = seen.map_err(|it| anyhow!("machine {address}: {}. {again}", it.message))?;
             super::newcomer::register_schematic(&objects.cluster.spec, &seen.hardware).await?;
             self.state.successions[at].is_sent = true;
+            // With this time, the steps know that the machine is silent because it installs Talos.
+            for machine in self
+                .state
+                .machines
+                .iter_mut()
+                .filter(|machine| machine.name_any() == new)
+            {
+                machine.status.get_or_insert_default().applied_at = Some(clock::now().into());
+            }
             self.save()?;
             if let Answer::NotCarriedOut { why, .. } = seen.apply(&rendered).await.answer {
                 self.state.successions[at].is_sent = false;

@@ -26,7 +26,7 @@ pub enum ConfigError {
     NoMachine(String, String),
     /// The user may not read the secrets of the cluster.
     #[error(
-        "you may not get Secret {secret} in namespace {namespace}, which contains the secrets of cluster {cluster}. Ask an administrator for this permission, or use --talosconfig with a talosconfig of this cluster that has the role os:admin"
+        "you may not get Secret {secret} in namespace {namespace}, which contains the secrets of cluster {cluster}. Ask an administrator for the role ichor-admin, or use --talosconfig with a talosconfig of this cluster that has the role os:admin"
     )]
     NoAccess {
         /// The Secret.

@@ -324,7 +324,7 @@ fn a_preview_and_a_comparison_apply_the_rules_of_the_controller() {
         let said = if sort == "error" {
             verdict.refusals
         } else {
-            verdict.warnings
+            verdict.notes()
         };
         assert!(said[0].starts_with(want), "{said:?}");
     }

@@ -3,7 +3,7 @@
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::image::Upgrade;
 use ichor_core::config::patch_text::contract_of;
-use ichor_core::config::recipe::{DISK, Recipe};
+use ichor_core::config::recipe::Recipe;
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster};
 use kube::ResourceExt as _;
 
@@ -34,7 +34,7 @@ talosctl kubeconfig
 ```
 
 Each section has the command that makes the configuration again from the patches, and the one that compares it with what the machine runs.
-The first replaces the file in `machines/`, and the second may print keys. Remove `--dry-run` to apply it. After an upgrade of Kubernetes, raise `--kubernetes-version`, or the next apply would undo the upgrade. Keep `--talos-version` as it is.
+The first writes a new file in `generated/`, and never replaces one. The second may print keys. Remove `--dry-run` to apply it, and after an edit of a patch, give it the new file. After an upgrade of Kubernetes, raise `--kubernetes-version`, or the next apply would undo the upgrade. Keep `--talos-version` as it is.
 {}",
         cluster.name_any(),
         sections.concat()
@@ -86,9 +86,10 @@ fn installer(objects: &Objects) -> String {
 
 fn generate(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {
     let cluster = &objects.cluster;
-    let role = match objects.machine.spec.role {
-        Some(MachineRole::ControlPlane) => "controlplane",
-        Some(MachineRole::Worker) | None => "worker",
+    // talosctl always makes both roles, and applies `--config-patch` to each.
+    let (role, patch) = match objects.machine.spec.role {
+        Some(MachineRole::ControlPlane) => ("controlplane", "--config-patch-control-plane"),
+        Some(MachineRole::Worker) | None => ("worker", "--config-patch-worker"),
     };
     let mut lines = vec![
         format!(
@@ -97,26 +98,27 @@ fn generate(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {
             quoted(&cluster.spec.endpoint)
         ),
         format!(
-            "--talos-version {} --kubernetes-version {} --install-disk {DISK} --install-image ''",
+            "--talos-version {} --kubernetes-version {} --install-disk {} --install-image ''",
             quoted(contract_of(&cluster.spec)),
-            quoted(&recipe.kubernetes_version)
+            quoted(&recipe.kubernetes_version),
+            quoted(recipe.disk)
         ),
     ];
-    lines.extend((!recipe.own.is_empty()).then(|| format!("--config-patch @settings/{name}.yaml")));
+    lines.extend((!recipe.own.is_empty()).then(|| format!("{patch} @settings/{name}.yaml")));
     lines.extend(
         recipe
             .patches
             .iter()
-            .map(|it| format!("--config-patch @patches/{}.yaml", it.name_any())),
+            .map(|it| format!("{patch} @patches/{}.yaml", it.name_any())),
     );
-    lines.push(format!("--output-types {role} --output machines/{name}.yaml --with-docs=false --with-examples=false --force"));
+    lines.push(format!("--output-types {role} --output generated/{name}.yaml --with-docs=false --with-examples=false"));
     lines.join(" \\\n  ") + "\n"
 }
 
 /// Keeps a text from an object or a machine one word in a shell.
 fn quoted(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".:/-_".contains(letter);
-    if text.chars().all(is_plain) {
+    if !text.is_empty() && text.chars().all(is_plain) {
         return text.to_owned();
     }
     format!(

@@ -41,7 +41,7 @@ pub(super) async fn apply(
             ));
         }
         let mut object = merged(file, stored);
-        let answer = before.admit(stored, &mut object).await;
+        let answer = before.judge(stored, &mut object).await;
         let alone = answer.as_ref().ok().cloned();
         let mistakes = answer
             .err()
@@ -77,7 +77,7 @@ pub(super) async fn apply(
     // Two new objects may conflict with each other.
     for edit in &edited {
         let Edited { stored, file, .. } = *edit;
-        match admission.admit(stored, &mut merged(file, stored)).await {
+        match admission.judge(stored, &mut merged(file, stored)).await {
             // Admission has no Secrets here, so it misses each.
             Ok(_) if file["spec"]["secretRef"].is_object() => {}
             Ok(texts) => warnings.add(edit, &texts, &before, &pruned).await,
@@ -125,12 +125,11 @@ fn prune<'a>(
     {
         let is_beside = |file: &Value| cluster_of(file) == cluster_of(object);
         let is_pending = object["kind"] == MACHINE && object["spec"]["approval"] != "Approved";
-        if old.is_stored && (is_pending || !new.objects.values().any(is_beside)) {
+        // Single files, and files without their cluster, are only a part of its folder.
+        if old.is_stored && (is_pending || !new.is_whole || !new.of_kind(CLUSTER).any(is_beside)) {
             continue;
         }
-        // Files without their cluster are only a part of its folder.
-        let is_owned = !old.is_stored
-            || (new.is_whole && has_tool(object) && new.of_kind(CLUSTER).any(is_beside));
+        let is_owned = !old.is_stored || has_tool(object);
         if is_owned && !is_protected(object) {
             applied.remove(key);
             pruned.push(object);

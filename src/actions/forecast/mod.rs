@@ -32,6 +32,9 @@ pub struct Report {
     pub unknown: BTreeSet<String>,
     /// The warnings of admission that the commit adds.
     pub warnings: BTreeSet<String>,
+    /// Those of them that only repeat why a machine has no configuration.
+    #[serde(skip)]
+    repeated: BTreeSet<String>,
     /// What the files lack, and what was not read as Flux reads it.
     pub notes: BTreeSet<String>,
     /// What the prediction assumes.

@@ -344,24 +344,11 @@ fn remarks(report: &Report) -> Vec<String> {
     lines.extend(
         report
             .warnings
-            .iter()
-            .filter(|text| !repeats_error(text, report))
+            .difference(&report.repeated)
             .map(|text| format!("warning: {text}")),
     );
     lines.extend(report.notes.iter().map(|text| format!("note: {text}")));
     lines
-}
-
-/// Whether a warning about an object only repeats why a machine has no configuration.
-fn repeats_error(warning: &str, report: &Report) -> bool {
-    let Some((_, problem)) = warning.split_once(": ") else {
-        return false;
-    };
-    let problem = problem.trim_start_matches("as before: ");
-    let groups = report.clusters.iter().flat_map(|cluster| &cluster.groups);
-    groups
-        .filter_map(|group| group.change.error.as_deref())
-        .any(|error| error.ends_with(problem))
 }
 
 fn assumptions(report: &Report) -> Vec<String> {

@@ -2,12 +2,9 @@
 
 use super::Report;
 use super::state::{MACHINE, called};
-use crate::actions::validate::API_ACCESS;
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_webhook::DryRun;
 use serde_json::Value;
-
-/// How the warnings about problems of stored objects begin.
-const AS_BEFORE: [&str; 2] = ["as before: ", "the stored patch was already invalid"];
 
 /// An object whose spec the commit creates or changes.
 pub(super) struct Edited<'a> {
@@ -15,16 +12,17 @@ pub(super) struct Edited<'a> {
     pub(super) stored: &'a Value,
     pub(super) file: &'a Value,
     /// The warnings about the edit among the old objects; `None` if admission refuses it there.
-    pub(super) alone: Option<Vec<String>>,
+    pub(super) alone: Option<Vec<Warning>>,
 }
 
 /// The warnings of admission about the edited objects.
 #[derive(Default)]
 pub(super) struct Warnings {
-    added: Vec<String>,
-    known: Vec<String>,
+    /// Each with the name of its object.
+    added: Vec<(String, Warning)>,
+    known: Vec<(String, Warning)>,
     /// Those of the pruned objects, once they are needed. A new object may be a renamed one.
-    of_pruned: Option<Vec<String>>,
+    of_pruned: Option<Vec<Warning>>,
 }
 
 impl Warnings {
@@ -32,7 +30,7 @@ impl Warnings {
     pub(super) async fn add(
         &mut self,
         edit: &Edited<'_>,
-        texts: &[String],
+        texts: &[Warning],
         before: &DryRun,
         pruned: &[&Value],
     ) {
@@ -51,12 +49,13 @@ impl Warnings {
         // For a machine that joins, the problems of its patches are new.
         if edit.file["kind"] != MACHINE || edit.stored["spec"]["approval"] == "Approved" {
             let alone = edit.alone.iter().flatten();
-            let confirmed =
-                alone.filter(|text| AS_BEFORE.iter().any(|start| text.starts_with(*start)));
+            let confirmed = alone.filter(|old| {
+                matches!(old.kind, WarningKind::AsBefore | WarningKind::StillInvalid)
+            });
             known.extend(confirmed.cloned());
         }
         for text in texts {
-            let line = format!("{}: {text}", called(edit.file));
+            let line = (called(edit.file), text.clone());
             if known.contains(text) {
                 self.known.push(line);
             } else {
@@ -71,23 +70,27 @@ impl Warnings {
         let changes_access = groups
             .flat_map(|group| &group.change.settings)
             .any(|setting| setting.new.is_some() && setting.path.contains("TalosAPIAccess"));
-        report.warnings.extend(self.added);
-        if changes_access {
-            let known = self.known.into_iter();
-            report
-                .warnings
-                .extend(known.filter(|line| line.contains(API_ACCESS)));
+        let mut known = self.known;
+        known.retain(|(_, warning)| changes_access && warning.kind == WarningKind::ApiAccess);
+        for (object, warning) in self.added.into_iter().chain(known) {
+            let line = format!("{object}: {warning}");
+            let groups = report.clusters.iter().flat_map(|cluster| &cluster.groups);
+            let mut errors = groups.filter_map(|group| group.change.error.as_deref());
+            if errors.any(|error| error.ends_with(&warning.text)) {
+                report.repeated.insert(line.clone());
+            }
+            report.warnings.insert(line);
         }
     }
 }
 
 /// Returns the warnings that stored objects would get as new ones. A refused object has none, so it hides no warning.
-async fn on_creation(admission: &DryRun, objects: &[&Value]) -> Vec<String> {
+async fn on_creation(admission: &DryRun, objects: &[&Value]) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for &object in objects {
         warnings.extend(
             admission
-                .create(&mut object.clone())
+                .judge(&Value::Null, &mut object.clone())
                 .await
                 .unwrap_or_default(),
         );

@@ -153,7 +153,9 @@ impl Init {
         self.folder.save(&self.state)?;
         let text = format!("{address} did not accept its {what}: {why}");
         match cause {
-            NotCarriedOut::NotWritten | NotCarriedOut::Refused => Ok(Some(text)),
+            NotCarriedOut::NotWritten | NotCarriedOut::Outdated | NotCarriedOut::Refused => {
+                Ok(Some(text))
+            }
             NotCarriedOut::NotAllowed | NotCarriedOut::Unsupported | NotCarriedOut::Failed => {
                 bail!(text)
             }

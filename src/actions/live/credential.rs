@@ -4,6 +4,7 @@ use super::keyring::{Keyring, Slot};
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::follow::{Follower, Update};
 use crate::actions::object::{self, random_name};
+use crate::actions::permission::is_allowed;
 use crate::actions::text::ichor_command;
 use crate::actions::{access, credentials};
 use crate::runtime::clock;
@@ -19,9 +20,8 @@ use ichor_crds::{
 use ichor_talos::Credential;
 use jiff::Timestamp;
 use k8s_openapi::api::authentication::v1::SelfSubjectReview;
-use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview};
 use kube::api::PostParams;
-use kube::{Api, Client, Resource as _, ResourceExt as _};
+use kube::{Api, Client, ResourceExt as _};
 use std::time::Duration;
 
 /// Time that the controller gets to sign.
@@ -69,24 +69,13 @@ pub async fn read_access(
 }
 
 async fn require_verb(client: &Client, cluster: &TalosCluster) -> Result<(), ActionError> {
-    let mut review = SelfSubjectAccessReview::default();
-    review.spec.resource_attributes = Some(ResourceAttributes {
-        group: Some(TalosCluster::group(&()).into_owned()),
-        resource: Some(TalosCluster::plural(&()).into_owned()),
-        verb: Some("inspect".to_owned()),
-        namespace: cluster.namespace(),
-        name: Some(cluster.name_any()),
-        ..ResourceAttributes::default()
-    });
-    let (reviews, params) = (Api::all(client.clone()), PostParams::default());
-    let review = bounded("reading your permissions", reviews.create(&params, &review)).await?;
-    if review.status.is_some_and(|it| it.allowed) {
+    let namespace = cluster.namespace().unwrap_or_default();
+    if is_allowed::<TalosCluster>(client, &namespace, "inspect", Some(&cluster.name_any())).await? {
         return Ok(());
     }
     Err(ActionError::NotAllowed(format!(
-        "You may not read the logs, services and load of machines in cluster {}. Ask an administrator for the role ichor-inspector in namespace {}",
-        cluster.name_any(),
-        cluster.namespace().unwrap_or_default()
+        "You may not read the logs, services and load of machines in cluster {}. Ask an administrator for the role ichor-inspector in namespace {namespace}",
+        cluster.name_any()
     )))
 }
 

@@ -1,10 +1,14 @@
 //! Pauses, resumes, confirms and deletes operations with the rights of the user.
 
-use super::state::failure;
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::{patch_params, siblings};
+use crate::actions::rows::visible;
 use ichor_core::backup::wiped::EtcdState;
+use ichor_core::node::calls::Method;
 use ichor_core::operations::preflight::{unaccepted, unconfirmed_claims};
+use ichor_core::overview::operation::failure;
+use ichor_core::support::text::listed;
+use ichor_crds::MachineOperationPhase;
 use ichor_crds::{PreflightFinding, RETRY, TalosOperation, YES};
 use kube::api::{DeleteParams, Patch, Preconditions};
 use kube::{Client, ResourceExt as _};
@@ -13,16 +17,29 @@ use serde_json::{Value, json};
 /// What the deletion of an operation that is not completed does.
 pub const CANCELLING: &str = "Deleting an operation cancels what it has not begun. A call that was sent cannot be recalled, and nothing is rolled back.";
 
-/// Warns if the deletion of an operation leaves its cluster without etcd.
-pub fn deletion_warning(operation: &TalosOperation) -> Option<&'static str> {
+/// Says what the deletion of an operation leaves unfinished.
+pub fn deletion_warning(operation: &TalosOperation) -> Option<String> {
     if operation.spec.ca_rotation.is_some() {
-        return Some(
-            "The cluster may keep accepting the old CA until you run ichor cluster rotate-ca again.",
-        );
+        return Some("The cluster may keep accepting the old CA until you run ichor cluster rotate-ca again.".to_owned());
     }
-    (EtcdState::after(operation) == EtcdState::Wiped).then_some(
-        "This restore has wiped etcd. If you delete it, the cluster has no etcd until you restore again.",
-    )
+    if EtcdState::after(operation) == EtcdState::Wiped {
+        return Some("This restore has wiped etcd. If you delete it, the cluster has no etcd until you restore again.".to_owned());
+    }
+    let entries = operation.status.iter().flat_map(|status| &status.machines);
+    let installed = entries.filter(|entry| {
+        entry.phase == MachineOperationPhase::InProgress
+            && entry.recorded_request.as_deref() == Some(Method::Install.name())
+    });
+    let names: Vec<_> = installed
+        .map(|entry| visible(entry.hostname.as_ref().unwrap_or(&entry.name)))
+        .collect();
+    let version = &operation.spec.talos_upgrade.as_ref()?.version;
+    (!names.is_empty()).then(|| {
+        format!(
+            "The installation of Talos {version} on {} cannot be recalled. Ichor does not reboot for it, but the next boot starts that version.",
+            listed(&names)
+        )
+    })
 }
 
 /// Deletes the operation, but not another one with the same name. With `dry_run`, only admission checks that.

@@ -9,10 +9,10 @@ mod preview;
 mod progress;
 mod readings;
 mod request;
-mod state;
 
 pub use access::{as_administrator, ask_endpoint};
 pub use change::{CANCELLING, confirm, delete, deletion_warning, pause, resume, resume_now};
+pub use ichor_core::overview::operation::{State, failure, message, unconfirmed_findings, word};
 pub use planned::planned_machines;
 pub use preview::{MachineUpgrade, Preview, preview};
 pub use progress::{
@@ -20,4 +20,3 @@ pub use progress::{
 };
 pub use readings::{VOLUMES, in_time};
 pub use request::{ClusterRequest, NodeRequest, blocker, new_operation, new_restore, refusal};
-pub use state::{State, failure, message, unconfirmed_findings, word};

@@ -1,10 +1,10 @@
 //! Names the machines of an operation whose status has none yet.
 
-use super::state::State;
 use crate::actions::cluster::find_cluster;
 use crate::actions::find::machines_of;
 use crate::actions::rows::visible;
 use ichor_core::operations::Procedure;
+use ichor_core::overview::operation::State;
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use kube::{Client, ResourceExt as _};
 use std::collections::HashSet;

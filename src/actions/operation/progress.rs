@@ -1,12 +1,12 @@
 //! The progress of an operation as text.
 
 use super::request::kind_name;
-use super::state::{phase, word};
 use crate::actions::rows::visible;
 use crate::actions::text::{clock, columns, words};
 use crate::runtime::clock::elapsed;
 use ichor_core::operations::{Kind, Request, stage_titles};
 use ichor_core::operations::{step_label, was_not_asked};
+use ichor_core::overview::operation::{failure, phase, word};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, OperationKind, OperationPhase, TalosOperation,
 };
@@ -176,7 +176,7 @@ pub fn steps(operation: &TalosOperation, now: Timestamp) -> Vec<Step> {
     let width = width.max().unwrap_or_default();
     let stage = stage_title(operation).filter(|_| Kind::of(&operation.spec).is_rollout());
     let prefix = stage.map_or_else(String::new, |title| format!("{}: ", visible(&title)));
-    let failure = super::state::failure(operation);
+    let failure = failure(operation);
     let step = |machine: &MachineOperationStatus| {
         let (name, doing) = (name(machine), visible(machine_state(operation, machine)));
         // The failure of the operation is shown by itself.

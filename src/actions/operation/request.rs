@@ -1,10 +1,10 @@
 //! Builds operations, and finds out whether they would have to wait.
 
-use super::state::phase;
 use crate::actions::error::ActionError;
 use crate::actions::object::{self, of_cluster, random_name};
 use crate::actions::text::ichor_command;
 use ichor_core::operations::{Kind, Request, waits_for};
+use ichor_core::overview::operation::phase;
 use ichor_crds::{
     ApplyManifests, CiliumUpgrade, KubernetesUpgrade, MachineTarget, NodeOperation, OperationKind,
     ReplaceControlPlane, RollingReboot, TalosOperation, TalosOperationSpec, TalosUpgrade,

@@ -2,9 +2,9 @@
 
 use crate::actions::conditions::{find, if_true};
 use crate::actions::{operation, reclaim};
-use ichor_core::operations::preflight::unconfirmed_claims;
 use ichor_core::overview::{
     Activities, Agenda, Assessment, ClusterDigest, Digest, Item, Level, MachineDigest, SCHEDULED,
+    operation_steps, revert,
 };
 use ichor_core::{InPart, cluster::access};
 use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF};
@@ -59,26 +59,25 @@ impl Assessed for TalosOperation {
     fn digest(&self, now: Timestamp) -> Digest {
         let mut assessment = assess_operation(self);
         let state = operation::State::of(self);
-        // The list says how to go on, and how far the operation is.
-        let more = match state {
-            operation::State::Working => operation::progress(self),
-            other => other.next(self),
-        };
-        let parts = [assessment.message.trim_end_matches('.'), &more];
-        let parts: Vec<_> = parts.into_iter().filter(|it| !it.is_empty()).collect();
-        let whole = parts.join(". ");
-        if state != operation::State::Working {
-            let cause = assessment.cause().to_owned();
-            assessment = assessment.because(cause);
+        if state == operation::State::Working {
+            let parts = [
+                assessment.message.trim_end_matches('.'),
+                &operation::progress(self),
+            ];
+            let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+            assessment.message = parts.join(". ");
         }
-        assessment.message = whole;
         let item = item(
             self,
             &self.spec.cluster_ref.name,
             operation::title(self),
             assessment,
         );
-        Digest::Operation(item, Activities::of(self, now))
+        Digest::Operation(
+            item,
+            Activities::of(self, now),
+            operation_steps(state, self),
+        )
     }
 
     fn add_work(&self, agenda: &mut Agenda) {
@@ -113,19 +112,7 @@ impl Assessed for MachineReclaim {
         let mut item = item(self, cluster, subject, assess_reclaim(self));
         match reclaim::next(self) {
             reclaim::Next::Wait | reclaim::Next::Ask => {
-                let inspection = self
-                    .status
-                    .as_ref()
-                    .and_then(|status| status.inspection.as_ref());
-                let node = inspection
-                    .and_then(|seen| seen.node.as_ref())
-                    .map(|node| node.name.clone());
-                Digest::Reclaim(
-                    item,
-                    std::iter::once(self.spec.address.clone())
-                        .chain(node)
-                        .collect(),
-                )
+                Digest::Reclaim(item, self.spec.address.clone())
             }
             // An ended request cannot be continued, and is kept only as a record.
             reclaim::Next::End(_) => {
@@ -141,12 +128,13 @@ impl Assessed for TalosConfigPatch {
 
     fn digest(&self, _: Timestamp) -> Digest {
         let subject = format!("Patch {}", self.name_any());
-        Digest::Other(item(
+        let item = item(
             self,
             &self.spec.cluster_ref.name,
             subject,
             assess_patch(self),
-        ))
+        );
+        Digest::Patch(item, revert(self))
     }
 }
 
@@ -213,11 +201,7 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
                 "It has waited too long, so it also needs a resume when the cause is gone"
                     .to_owned()
             }));
-            let mut held =
-                Assessment::new(Level::Waiting, "Unconfirmed", text).because(causes.join("\n"));
-            held.purpose =
-                (!unconfirmed_claims(object).is_empty()).then_some("To destroy the data");
-            held
+            Assessment::new(Level::Waiting, "Unconfirmed", text).because(causes.join("\n"))
         }
         State::Copied => {
             Assessment::new(Level::Inactive, "NotCarriedOut", State::Copied.next(object))
@@ -233,7 +217,7 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
 pub fn assess_backup(backup: &TalosEtcdBackup) -> Assessment {
     let conditions = backup.status.as_ref().map_or(&[][..], |it| &it.conditions);
     let Some(ready) = find(conditions, READY) else {
-        return unreported();
+        return Assessment::unreported();
     };
     if ready.status != "True" {
         let waits = ready.reason == reason::OPERATION_IN_PROGRESS;
@@ -286,7 +270,7 @@ pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
 pub fn assess_patch(patch: &TalosConfigPatch) -> Assessment {
     let conditions = patch.status.as_ref().map_or(&[][..], |it| &it.conditions);
     let Some(ready) = find(conditions, READY) else {
-        return unreported();
+        return Assessment::unreported();
     };
     let mut statuses = patch.status.iter();
     let is_applied =
@@ -325,12 +309,4 @@ pub fn assess_access(request: &TalosAccessRequest, now: Timestamp) -> Assessment
         }
         access::State::Ended(reason, why) => Assessment::new(Level::Inactive, reason, why),
     }
-}
-
-fn unreported() -> Assessment {
-    Assessment::new(
-        Level::InProgress,
-        "Unknown",
-        "Ichor has not reported anything yet",
-    )
 }

@@ -5,12 +5,11 @@ use crate::actions::discovery;
 use crate::actions::error::{ActionError, bounded};
 use crate::actions::find::named;
 use crate::actions::object::{Namespaced, of_cluster};
-use crate::actions::text::ichor_command;
 use crate::runtime::clock;
 use http_body_util::BodyExt as _;
 use ichor_core::Parsed;
 use ichor_core::overview::{
-    Assessment, Inventory, LEADER_LEASE, briefs, controller, controller_not_known,
+    Assessment, Inventory, LEADER_LEASE, Level, briefs, controller, controller_not_known, sentences,
 };
 use ichor_core::setup::discovery::Reason;
 use ichor_core::support::text::listed;
@@ -76,6 +75,20 @@ pub async fn of_machine(client: &Client, machine: &TalosMachine) -> Result<Inven
             .await?;
     }
     reader.insert(machine);
+    // The next steps for a fault depend on the other machines, and on the patches.
+    let level = reader
+        .inventory
+        .machine(&machine.name_any(), clock::now())
+        .level;
+    if let (Some(cluster), Level::Broken | Level::Waiting) = (&machine.spec.cluster_ref, level) {
+        reader
+            .add::<TalosMachine>(&of_cluster(&cluster.name), |_| {})
+            .await?;
+        reader
+            .add::<TalosConfigPatch>(&ListParams::default(), |_| {})
+            .await?;
+        reader.insert(machine);
+    }
     Ok(reader.inventory)
 }
 
@@ -90,14 +103,19 @@ pub async fn of_one_cluster(
     reader
         .add::<TalosOperation>(&of_cluster(&cluster.name_any()), |_| {})
         .await?;
-    // Backups cannot be selected by their cluster.
-    reader
-        .add::<TalosEtcdBackup>(&ListParams::default(), |_| {})
-        .await?;
+    // These cannot be selected by their cluster.
+    let all = &ListParams::default();
+    reader.add::<TalosEtcdBackup>(all, |_| {}).await?;
+    reader.add::<MachineReclaim>(all, |_| {}).await?;
+    reader.add::<TalosConfigPatch>(all, |_| {}).await?;
     reader.insert(cluster);
     for machine in machines {
         reader.insert(&**machine);
     }
+    let taken = machines.iter().filter_map(|machine| address(machine));
+    reader
+        .add_orphans(&[cluster.name_any()], &taken.collect())
+        .await?;
     Ok(reader.inventory)
 }
 
@@ -136,40 +154,22 @@ pub async fn of_namespace(client: &Client, namespace: &str) -> Result<Inventory,
         .add(all, |it: &TalosCluster| clusters.push(it.name_any()))
         .await?;
     let mut taken = HashSet::new();
-    let note_address = |machine: &TalosMachine| {
-        let address = machine
-            .dial_endpoint()
-            .and_then(|it| it.parse::<NodeAddress>().ok());
-        let cluster = machine.spec.cluster_ref.as_ref().map(|it| it.name.clone());
-        taken.extend(
-            cluster
-                .zip(address)
-                .filter(|_| machine.spec.approval != Approval::Rejected),
-        );
-    };
-    reader.add(all, note_address).await?;
+    reader
+        .add(all, |machine| taken.extend(address(machine)))
+        .await?;
     reader.add::<TalosEtcdBackup>(all, |_| {}).await?;
     reader.add::<MachineReclaim>(all, |_| {}).await?;
     reader.add::<TalosConfigPatch>(all, |_| {}).await?;
     reader.add::<TalosAccessRequest>(all, |_| {}).await?;
-
-    let events: Api<Event> = Api::namespaced(client.clone(), namespace);
-    let findings = ListParams::default().fields("involvedObject.kind=TalosCluster");
-    let events = match bounded("reading the Events", events.list(&findings)).await {
-        Err(error) if error.is_forbidden() => Vec::new(),
-        listed => listed?.items,
-    };
-    for cluster in clusters {
-        let own = events
-            .iter()
-            .filter(|it| it.involved_object.name.as_ref() == Some(&cluster));
-        let mut orphans = discovery::addresses(own, Reason::Orphan);
-        orphans.retain(|address| !taken.contains(&(cluster.clone(), *address)));
-        reader
-            .inventory
-            .set_orphans(&cluster, orphans.iter().map(ToString::to_string).collect());
-    }
+    reader.add_orphans(&clusters, &taken).await?;
     Ok(reader.inventory)
+}
+
+/// Returns the cluster and the address of a machine that is not rejected.
+fn address(machine: &TalosMachine) -> Option<(String, NodeAddress)> {
+    let cluster = machine.spec.cluster_ref.as_ref()?.name.clone();
+    let address = machine.dial_endpoint()?.parse().ok()?;
+    (machine.spec.approval != Approval::Rejected).then_some((cluster, address))
 }
 
 /// Says which of `resume`, `confirm` and `accept` a cluster waits for. It is only advice, so a failed read gives none.
@@ -183,14 +183,14 @@ pub async fn awaited_command(client: &Client, namespace: &str, cluster: &str) ->
             && ["Failed", "Paused", "Unconfirmed", "AwaitingAcceptance"]
                 .contains(&item.assessment.reason.as_str())
     });
-    briefs(&items, &inventory).into_iter().find_map(|brief| {
-        let (purpose, arguments) = brief.command?;
-        Some(format!(
-            "Waiting for you: {}. {purpose}: {}",
-            listed(&brief.subjects),
-            ichor_command(&arguments, namespace)
-        ))
-    })
+    let first = briefs(&items, &inventory, clock::now())
+        .into_iter()
+        .next()?;
+    let steps = sentences(&first.steps, namespace);
+    Some(format!(
+        "Waiting for you: {}. {steps}",
+        listed(&first.subjects)
+    ))
 }
 
 struct Reader<'a> {
@@ -213,6 +213,30 @@ impl<'a> Reader<'a> {
         self.inventory
             .insert(&object.name_any(), object.digest(clock::now()));
         object.add_work(&mut self.inventory.agenda);
+    }
+
+    /// Adds the orphans that discovery has reported for these clusters, without the addresses that a TalosMachine has `taken` since.
+    async fn add_orphans(
+        &mut self,
+        clusters: &[String],
+        taken: &HashSet<(String, NodeAddress)>,
+    ) -> Result<(), ActionError> {
+        let events: Api<Event> = Api::namespaced(self.client.clone(), self.namespace);
+        let findings = ListParams::default().fields("involvedObject.kind=TalosCluster");
+        let events = match bounded("reading the Events", events.list(&findings)).await {
+            Err(error) if error.is_forbidden() => Vec::new(),
+            listed => listed?.items,
+        };
+        for cluster in clusters {
+            let own = events
+                .iter()
+                .filter(|event| event.involved_object.name.as_ref() == Some(cluster));
+            let mut orphans = discovery::addresses(own, Reason::Orphan);
+            orphans.retain(|address| !taken.contains(&(cluster.clone(), *address)));
+            self.inventory
+                .set_orphans(cluster, orphans.iter().map(ToString::to_string).collect());
+        }
+        Ok(())
     }
 
     /// Adds the objects of a kind, or notes that the user may not read them. `each` sees every object.

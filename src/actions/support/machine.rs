@@ -4,11 +4,10 @@ use super::archive::file_name;
 use crate::actions::config::ConfigError;
 use crate::actions::live::{self, KERNEL, Monitor, ReadAccess};
 use crate::actions::rows::Row;
-use crate::actions::view::vitals_view;
+use crate::actions::view::vitals_rows;
 use crate::runtime::clock;
 use ichor_crds::TalosMachine;
 use ichor_talos::Connection;
-use kube::ResourceExt as _;
 
 /// Maximum size of a log, in bytes. Talos keeps about 1 MiB.
 const LOG_MAX: usize = 4 << 20;
@@ -40,10 +39,7 @@ pub(super) type File = (String, Result<String, ConfigError>);
 
 pub(super) async fn read(access: &ReadAccess, machine: &TalosMachine) -> anyhow::Result<Vec<File>> {
     let connection = access.connect(machine, &live::dialer(true)).await?;
-    let mut files = vec![(
-        "summary.txt".to_owned(),
-        summary(&connection, machine).await,
-    )];
+    let mut files = vec![("summary.txt".to_owned(), summary(&connection).await)];
     for (namespace, kind) in RESOURCES {
         let text = resources(&connection, namespace, kind).await;
         files.push((format!("resources/{kind}.yaml"), text));
@@ -62,11 +58,12 @@ pub(super) async fn read(access: &ReadAccess, machine: &TalosMachine) -> anyhow:
     Ok(files)
 }
 
-async fn summary(connection: &Connection, machine: &TalosMachine) -> Result<String, ConfigError> {
+async fn summary(connection: &Connection) -> Result<String, ConfigError> {
     let vitals = Monitor::start(connection.clone()).await?.read().await?;
-    let namespace = machine.namespace().unwrap_or_default();
-    let view = vitals_view(&vitals, &machine.label(), &namespace, clock::now());
-    let lines: Vec<_> = view.rows.iter().flat_map(Row::lines).collect();
+    let lines: Vec<_> = vitals_rows(&vitals, clock::now())
+        .iter()
+        .flat_map(Row::lines)
+        .collect();
     Ok(lines.join("\n") + "\n")
 }
 

@@ -31,6 +31,7 @@ pub use single::check_object;
 use anyhow::{Result, ensure};
 use ichor_core::setup::discovery::DISCOVER_NOW;
 use ichor_core::support::schema::{Mistake, Schemas};
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::{ABANDON, ADOPTED, BACKUP_NOW, GROUP, RETRY, VERSION};
 use ichor_webhook::{DryRun, Settings};
 use report::Object;
@@ -41,15 +42,6 @@ use std::collections::{BTreeMap, HashMap};
 const OBJECTS_MAX: usize = 5_000;
 /// The kinds that ask for something once. Their admission depends on the state of machines.
 const REQUESTS: [&str; 3] = ["MachineReclaim", "TalosAccessRequest", "TalosOperation"];
-/// How admission's warning about access to the Talos API begins.
-pub const API_ACCESS: &str = "the patch decides which Pods may use the Talos API";
-/// Parts of the warnings of admission that a healthy cluster may keep for ever. They are notes, so that it passes `--strict`.
-const LASTING: [&str; 4] = [
-    API_ACCESS,
-    "where Talos replaces it",
-    "is a vendor default that many boards share",
-    "this cluster can never get contract",
-];
 
 /// Checks the objects in the files.
 pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> {
@@ -272,8 +264,10 @@ async fn admit(
     object: &mut Object<'_>,
     wrong: &[String],
     report: &mut Report,
-) -> Option<Vec<String>> {
-    let answer = admission.create(&mut object.document.value).await;
+) -> Option<Vec<Warning>> {
+    let answer = admission
+        .judge(&Value::Null, &mut object.document.value)
+        .await;
     for Mistake { path, text } in answer.as_ref().err().into_iter().flatten() {
         if !wrong
             .iter()
@@ -289,62 +283,59 @@ async fn admit(
 async fn warn(
     admission: &DryRun,
     object: &mut Object<'_>,
-    warnings: Option<Vec<String>>,
+    warnings: Option<Vec<Warning>>,
     report: &mut Report,
 ) {
     let Some(mut warnings) = warnings else {
         return;
     };
     let refusals = if_edited(admission, object.value().clone()).await;
-    // These say that a Secret does not exist, or repeat another finding.
-    let needless = ["spec.secretRef: ", "as before: ", "TalosConfigPatch \""];
+    // An excused refusal is also a warning, which may be shortened.
     warnings.retain(|warning| {
-        let start: String = warning.chars().take(40).collect();
-        let is_repeated = refusals.iter().any(|it| it.contains(&start))
-            || warning.contains(" gets no configuration: ");
-        !is_repeated && !needless.iter().any(|it| warning.starts_with(it))
+        let start: String = warning.text.chars().take(40).collect();
+        !refusals.iter().any(|refusal| refusal.text.contains(&start))
     });
-    for note in warnings.into_iter().chain(refusals) {
-        let field = note
-            .split_once(": ")
-            .filter(|(path, _)| path.starts_with("spec.") && !path.contains(' '));
-        let whole = if object.value()["spec"]["patch"].is_string() {
-            "spec.patch"
-        } else {
-            ""
+    let whole = if object.value()["spec"]["patch"].is_string() {
+        "spec.patch"
+    } else {
+        ""
+    };
+    for warning in warnings {
+        let severity = match warning.kind {
+            WarningKind::Mistake | WarningKind::StillInvalid => Severity::Warning,
+            // A healthy cluster must pass `--strict`.
+            WarningKind::Lasting | WarningKind::ApiAccess => Severity::Note,
+            // Files have no Secrets, and the others repeat another finding.
+            WarningKind::NoPatchSecret | WarningKind::AsBefore | WarningKind::BreaksOther => {
+                continue;
+            }
         };
-        let (path, text) = field.unwrap_or((whole, &note));
-        let severity = if LASTING.iter().any(|part| text.contains(*part)) {
-            Severity::Note
-        } else {
-            Severity::Warning
-        };
-        report.about(severity, object, path, text);
+        report.about(
+            severity,
+            object,
+            warning.path.unwrap_or(whole),
+            &warning.text,
+        );
+    }
+    for Mistake { path, text } in refusals {
+        let text = format!("{text}. Admission refuses this if it is new since the adoption");
+        report.about(Severity::Warning, object, &path, &text);
     }
 }
 
 /// Admission excuses what machines ran when they were adopted, but not an edit that adds it. A file does not tell which it is.
-async fn if_edited(admission: &DryRun, mut object: Value) -> Vec<String> {
+async fn if_edited(admission: &DryRun, mut object: Value) -> Vec<Mistake> {
     let labels = object
         .pointer_mut("/metadata/labels")
         .and_then(Value::as_object_mut);
     if labels.and_then(|it| it.remove(ADOPTED)).is_none() || object["kind"] != "TalosConfigPatch" {
         return Vec::new();
     }
-    let mistakes = admission
+    admission
         .create(&mut object)
         .await
         .err()
-        .into_iter()
-        .flatten();
-    mistakes
-        .map(|it| {
-            format!(
-                "{}: {}. Admission refuses this if it is new since the adoption",
-                it.path, it.text
-            )
-        })
-        .collect()
+        .unwrap_or_default()
 }
 
 /// Files without any cluster may be for one that is stored elsewhere.

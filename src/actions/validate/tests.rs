@@ -130,7 +130,7 @@ async fn what_a_healthy_cluster_may_keep_is_a_note() {
     let control_plane = MACHINE.replace("worker", "controlplane");
     #[rustfmt::skip]
     let cases = [
-        (time, access, None, API_ACCESS),
+        (time, access, None, "which Pods may use the Talos API"),
         (time, time, Some("talos"), "moves objects to namespace talos"),
         ("4c4c4544-0042-3510-8052-b4c04f463131", "03000200-0400-0500-0006-000700080009", None, "vendor default"),
     ];

@@ -5,7 +5,6 @@ use crate::actions::conditions::find;
 use crate::actions::error::bounded;
 use crate::actions::rows::{Row, paragraph, row};
 use crate::runtime::clock;
-use ichor_core::machines::ONLY_WATCHED;
 use ichor_core::machines::change::ChangeState;
 use ichor_core::overview::{Inventory, minute};
 use ichor_crds::conditions::READY;
@@ -51,21 +50,14 @@ pub async fn machine_view_with_change(
 /// Returns the last change, with the text of its Event unless `Ready` still has that. A change with a reboot has no such Event, and a repeated
 /// Event keeps its first text and time. So an Event from before the time of the last change describes another one.
 fn last_change(events: &[Event], ready: &str, applied: Option<Timestamp>) -> Option<Row> {
-    let changes = events.iter().filter(|event| {
-        let is_change = matches!(event.reason.as_deref(), Some(APPLIED | DRIFT_CORRECTED));
-        // Before an adoption, a ready machine has the reason Applied, too.
-        is_change
-            && !event
-                .message
-                .as_deref()
-                .is_some_and(|it| it.starts_with(ONLY_WATCHED))
-    });
+    // Before an adoption, a ready machine has the reason Applied, too.
+    let applied = applied?;
+    let changes = events
+        .iter()
+        .filter(|event| matches!(event.reason.as_deref(), Some(APPLIED | DRIFT_CORRECTED)));
     let timed = changes.filter_map(|event| Some((event.event_time.as_ref()?.0, event)));
-    let Some((time, last)) = timed
-        .filter(|it| Some(it.0) >= applied)
-        .max_by_key(|it| it.0)
-    else {
-        return applied.map(|time| row("changed", minute(time)));
+    let Some((time, last)) = timed.filter(|it| it.0 >= applied).max_by_key(|it| it.0) else {
+        return Some(row("changed", minute(applied)));
     };
     let change = last.message.as_deref().filter(|text| *text != ready)?;
     let (time, change) = (time.strftime("%H:%M"), text::bounded(change, TEXT_MAX));
@@ -82,7 +74,7 @@ mod tests {
         let converged = "the machine runs the rendered configuration";
         let corrected = "settings were corrected: machine.sysctls.vm.x";
         let events = [
-            ("Applied", "12:11", ONLY_WATCHED),
+            ("Applied", "12:01", "the machine runs its own configuration"),
             ("Converged", "12:10", converged),
             ("DriftCorrected", "12:09", corrected),
             ("Applied", "12:04", "changed settings were applied: debug"),
@@ -96,9 +88,10 @@ mod tests {
         });
         let want = "  changed     12:09 UTC: settings were corrected: machine.sysctls.vm.x";
         let later = "2026-12-01T12:30:00Z".parse().ok();
+        let applied = "2026-12-01T12:09:00Z".parse().ok();
         for (events, ready, applied, want) in [
-            (&events[..], converged, None, Some(want)),
-            (&events, corrected, None, None),
+            (&events[..], converged, applied, Some(want)),
+            (&events, corrected, applied, None),
             (&events[..2], "", None, None),
             (
                 &events,

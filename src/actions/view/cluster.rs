@@ -1,24 +1,18 @@
 //! The view of a TalosCluster.
 
-use super::machine::before_power_on;
-use super::{
-    State, TRYING, View, WAITING, name_and_creator, other_conditions, state_rows, stopped,
-    unreported,
-};
+use super::{View, name_and_creator, other_conditions, state_rows, who_goes_on};
 use crate::actions::conditions::if_true;
 use crate::actions::rows::{Row, paragraph, row, visible};
-use crate::actions::text::ichor_command;
+use ichor_core::Parsed;
 use ichor_core::cluster::database;
 use ichor_core::machines::change::ChangeState;
-use ichor_core::overview::{Appointment, Assessment, ETCD_FULL, Inventory, Level, QUORUM_LOST};
+use ichor_core::overview::{Appointment, Assessment, Inventory, Level, Step, sentences};
 use ichor_core::support::text::listed;
-use ichor_core::{Parsed, setup::discovery};
-use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as reasons};
+use ichor_crds::conditions::READY;
 use ichor_crds::{
-    Approval, BUNDLE_KEY, DefragmentPolicy, EtcdDatabase, MachineRole, RETRY, TalosCluster,
-    TalosMachine, UpgradePolicy, YES,
+    Approval, DefragmentPolicy, EtcdDatabase, MachineRole, TalosCluster, TalosMachine,
+    UpgradePolicy,
 };
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
@@ -106,18 +100,40 @@ pub fn cluster_view(
             .filter(|it| !is_shown(it))
             .map(|it| paragraph("warning", &it.message)),
     );
-    let agenda = inventory.agenda.of(&cluster.name_any(), now);
+    let name = cluster.name_any();
+    let mut reclaims = inventory.items(now);
+    reclaims.retain(|item| item.kind == "MachineReclaim" && item.cluster == name);
+    rows.push(Row {
+        label: "reclaims",
+        values: reclaims
+            .iter()
+            .map(|item| {
+                visible(&format!(
+                    "{} ({}): {}",
+                    item.subject_in_words(),
+                    item.names.concat(),
+                    item.assessment.in_words()
+                ))
+            })
+            .collect(),
+    });
+    let agenda = inventory.agenda.of(&name, now);
     rows.push(Row {
         label: "upcoming",
         values: agenda_lines(&agenda).into_iter().collect(),
     });
-    let wipe = machines.iter().find_map(|machine| {
-        Some(before_power_on(
-            machine,
-            inventory.waiting_wipe(&machine.name_any(), now)?,
-        ))
-    });
-    let next = wipe.unwrap_or_else(|| next(cluster, &status.conditions, &counts, &assessment));
+    let mut steps = inventory.cluster_steps(&name, now);
+    let is_usable =
+        if_true(&status.conditions, READY).is_some() && assessment.level != Level::Broken;
+    if assessment.level == Level::Working || (steps.is_empty() && is_usable) {
+        steps.push(Step::ichor(
+            "To list its machines",
+            format!("machine list --cluster {name}"),
+        ));
+    } else if steps.is_empty() {
+        steps.push(who_goes_on(assessment.level, &status.conditions));
+    }
+    let next = sentences(&steps, &cluster.namespace().unwrap_or_default());
     View { rows, next }
 }
 
@@ -187,10 +203,6 @@ impl Counts {
         }
     }
 
-    fn approved(&self) -> usize {
-        self.control_planes + self.workers
-    }
-
     /// `3 control planes, 1 worker, 2 waiting for approval`
     fn text(&self) -> String {
         let plural = |count: usize, one: &str| {
@@ -209,79 +221,6 @@ impl Counts {
             text = format!("{text}, {} waiting for an acceptance", self.unaccepted);
         }
         text
-    }
-}
-
-/// Returns the next step for a cluster. Ichor configures machines only in a cluster that it created.
-fn next(
-    cluster: &TalosCluster,
-    conditions: &[Condition],
-    counts: &Counts,
-    assessment: &Assessment,
-) -> String {
-    let name = cluster.name_any();
-    let namespace = cluster.namespace().unwrap_or_default();
-    let command = |arguments: &str| {
-        ichor_command(&format!("machine {arguments} --cluster {name}"), &namespace)
-    };
-    match State::of(conditions) {
-        _ if assessment.level == Level::NotKnown => stopped(&namespace),
-        State::Unknown => unreported(&namespace),
-        State::Trying(reasons::SECRETS_BUNDLE_UNAVAILABLE | reasons::BUNDLE_DIFFERS)
-        | State::Waiting(reasons::SECRETS_BUNDLE_UNAVAILABLE | reasons::BUNDLE_DIFFERS) => format!(
-            "Store the secrets of the cluster again, from a copy. Ichor then uses them within a minute: \
-             kubectl create secret generic {} -n {namespace} --from-file={BUNDLE_KEY}=FILE --dry-run=client -o yaml | kubectl apply -f -",
-            cluster.spec.secrets_bundle_ref.name
-        ),
-        State::Trying(reasons::CONFLICT) | State::Waiting(reasons::CONFLICT) => format!(
-            "Delete this TalosCluster, if the other one is right: kubectl delete taloscluster {name} -n {namespace}"
-        ),
-        State::Trying(_) => TRYING.to_owned(),
-        State::Waiting(_) => WAITING.to_owned(),
-        State::Ready if assessment.reason == reasons::RESTORE_DELETED => format!(
-            "Restore etcd again. To see the backups: {}",
-            ichor_command("backup list", &namespace)
-        ),
-        State::Ready if if_true(conditions, BOOTSTRAP_LOST).is_some() => format!(
-            "Start all approved control planes, then request another bootstrap: \
-             kubectl annotate taloscluster {name} -n {namespace} {RETRY}={YES}"
-        ),
-        State::Ready if assessment.reason == QUORUM_LOST => format!(
-            "Start the control planes that are down. If they are gone, restore etcd from a snapshot: {}",
-            ichor_command("backup restore --help", &namespace)
-        ),
-        State::Ready if assessment.reason == ETCD_FULL => format!(
-            "Defragment etcd, which also disarms the alarm: {}",
-            ichor_command(&format!("etcd defragment --cluster {name}"), &namespace)
-        ),
-        State::Ready if counts.unaccepted > 0 => format!(
-            "Revert the changes that the machines wait with, or show and accept them: {}",
-            ichor_command(&format!("cluster accept {name}"), &namespace)
-        ),
-        State::Ready if assessment.level == Level::Broken => format!(
-            "To see what is broken, and why: {}",
-            ichor_command("status", &namespace)
-        ),
-        State::Ready if assessment.level == Level::PoweredOff => {
-            "To use the machines that are off, power them on.".to_owned()
-        }
-        State::Ready if counts.pending > 0 => format!(
-            "Approve or reject the machines that wait. To list them: {}",
-            command("list")
-        ),
-        State::Ready if !cluster.is_managed() && counts.approved() == 0 => format!(
-            "A machine without an approved TalosMachine counts as an orphan, which operators can wipe. To adopt the machines: {}",
-            ichor_command(&format!("adopt --cluster {name}"), &namespace)
-        ),
-        State::Ready if cluster.spec.bootstrap && counts.control_planes == 0 => {
-            let what = "The cluster needs a control plane. Boot a machine with Talos, and";
-            if discovery::settings(cluster).is_some() {
-                format!("{what} look for it: {}", command("discover"))
-            } else {
-                format!("{what} add its address: {}", command("add ADDRESS"))
-            }
-        }
-        State::Ready => format!("To list its machines: {}", command("list")),
     }
 }
 
@@ -375,8 +314,10 @@ mod tests {
             "  ready       no: 0 of 3 machines healthy. Health not known: a, b, c",
             r"  warning     etcd did not \u{1b}start",
             "",
-            "  next        Approve or reject the machines that wait. To list them:",
-            "                ichor machine list --cluster prod",
+            "  next        To see its hardware: ichor machine show 3",
+            "              Open the console of the machine to compare its fingerprint, and approve the",
+            "              machine:",
+            "                ichor machine approve 3",
         ];
         assert_eq!(view.lines(), want);
     }
@@ -393,7 +334,7 @@ mod tests {
             (
                 2048,
                 json!(["NOSPACE"]),
-                "Defragment etcd, which also disarms",
+                "ichor etcd defragment --cluster prod",
             ),
             (
                 64,
@@ -460,20 +401,6 @@ mod tests {
     }
 
     #[test]
-    fn machines_that_are_off_come_before_those_that_wait_for_approval() {
-        let cluster = cluster(&json!([condition("Ready", "True", "Ready", "")]));
-        let conditions = &cluster.status.as_ref().expect("a status").conditions;
-        let counts = Counts {
-            control_planes: 1,
-            workers: 0,
-            pending: 1,
-            unaccepted: 0,
-        };
-        let off = Assessment::new(Level::PoweredOff, "PoweredOff", "");
-        assert!(next(&cluster, conditions, &counts, &off).contains("power them on"));
-    }
-
-    #[test]
     fn every_state_has_a_next_step() {
         let stalled = condition("Stalled", "True", "x", "x");
         let not_ready = |reason: &str| condition("Ready", "False", reason, "why");
@@ -488,7 +415,7 @@ mod tests {
                 json!([not_ready("SecretsBundleUnavailable")]),
                 &new,
                 "",
-                "kubectl create secret generic prod-bundle-x7k2p9qd -n ichor-system --from-file=bundle=FILE",
+                "kubectl create secret generic prod-bundle-x7k2p9qd --from-file=bundle=FILE --dry-run=client -o yaml | kubectl apply -f - -n ichor-system",
             ),
             (
                 json!([not_ready("Conflict")]),
@@ -530,7 +457,7 @@ mod tests {
                 json!([ready(), lost]),
                 &new,
                 "controlplane",
-                "kubectl annotate taloscluster prod -n ichor-system ichor.maesh.dev/retry=true",
+                "kubectl annotate taloscluster prod ichor.maesh.dev/retry=true -n ichor-system",
             ),
             // Ichor does not configure its machines.
             (

@@ -1,6 +1,6 @@
 //! The view of a machine for which no object was read.
 
-use super::{View, vitals_view};
+use super::{View, failing_service, vitals_rows};
 use crate::actions::config::ConfigError;
 use crate::actions::live::Monitor;
 use crate::actions::rows::{paragraph, row};
@@ -42,15 +42,10 @@ pub async fn direct_view(connection: Connection, namespace: &str) -> Result<View
         };
         rows.push(row("api server", state.to_owned()));
     }
-    let live = vitals_view(
-        &vitals,
-        &format!("{address} --talosconfig FILE"),
-        namespace,
-        clock::now(),
-    );
-    rows.extend(live.rows);
-    Ok(View {
-        rows,
-        next: live.next,
-    })
+    rows.extend(vitals_rows(&vitals, clock::now()));
+    let failing = failing_service(&vitals, &format!("{address} --talosconfig FILE"));
+    let next = failing
+        .map(|step| step.sentence(namespace))
+        .unwrap_or_default();
+    Ok(View { rows, next })
 }

@@ -1,25 +1,15 @@
 //! The view of a TalosMachine.
 
-use super::{
-    State, TRYING, View, WAITING, health_row, other_conditions, state_rows, stopped, unreported,
-};
+use super::{View, health_row, other_conditions, state_rows, who_goes_on};
 use crate::actions::conditions::if_true;
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, list, row, visible};
-use crate::actions::text::{ichor_command, machine_words};
 use ichor_core::config::image::Schematic;
-use ichor_core::machines::change::{ChangeState, Failure};
-use ichor_core::machines::is_locked_out;
-use ichor_core::operations::steps::IF_IT_HANGS;
-use ichor_core::overview::{Inventory, Level, SpecMatch};
-use ichor_crds::conditions::operation::STEP_FAILED;
-use ichor_crds::conditions::{HEALTHY, VERSIONS_DIFFER, machine as reasons};
+use ichor_core::overview::{Inventory, Level, Step, sentences};
+use ichor_crds::conditions::{VERSIONS_DIFFER, machine::UNHEALTHY};
 use ichor_crds::{Approval, BootImage, MachineRole, TalosMachine};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
-
-/// The next step for a machine that fails its health check.
-const NEEDS_REPAIR: &str = "It needs repair, and Ichor keeps checking it.";
 
 /// Creates the view of a machine that is in the inventory.
 pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestamp) -> View {
@@ -34,63 +24,56 @@ pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestam
     ));
     rows.extend(health_row(conditions, assessment));
     rows.extend(other_conditions(conditions));
-    let next = match assessment.level {
-        _ if let Some(operation) = inventory.waiting_wipe(&name, now) => {
-            before_power_on(machine, operation)
-        }
-        Level::Broken
-            if State::of(conditions) == State::Trying(reasons::UNHEALTHY)
-                && ChangeState::of(machine).failure().is_none() =>
-        {
-            NEEDS_REPAIR.to_owned()
-        }
-        Level::NotKnown => stopped(&machine.namespace().unwrap_or_default()),
-        Level::PoweredOff => "To use it again, power it on.".to_owned(),
-        Level::Working if assessment.reason == STEP_FAILED => format!(
-            "To see why the operation has failed, and how to go on: {}",
-            ichor_command("operation list", &machine.namespace().unwrap_or_default())
-        ),
-        _ => next(machine, State::of(conditions), inventory.spec_match(&name)),
-    };
+    let next = next(machine, inventory, now, None);
     View { rows, next }
 }
 
-/// The next step for a machine that is down, while an operation waits to wipe it.
-pub(super) fn before_power_on(machine: &TalosMachine, operation: &str) -> String {
-    let cancel = ichor_command(
-        &format!("operation cancel {operation}"),
-        &machine.namespace().unwrap_or_default(),
+/// Returns what to do about a machine whose vitals were read. Its logs can then be read, too. `failing` is the step for a service that fails.
+pub fn next_with_logs(
+    machine: &TalosMachine,
+    inventory: &Inventory,
+    now: Timestamp,
+    failing: Option<Step>,
+) -> String {
+    let name = machine.name_any();
+    let is_sick = inventory.machine(&name, now).level == Level::Broken
+        && inventory.is_healthy(&name, now) != Some(true);
+    let text = if machine.spec.role == Some(MachineRole::ControlPlane) {
+        "The log of its API server needs talosctl (docs/guides/own-cluster-down.md). To see what the machine logs"
+    } else {
+        "To see what the machine logs"
+    };
+    let logs = Step::ichor(
+        text,
+        format!("machine logs {} --tail 50", inventory.words(&name)),
     );
-    format!(
-        "An operation waits to wipe {}. To keep the machine, cancel that before you power it on: {cancel}",
-        visible(&machine.label())
-    )
+    next(machine, inventory, now, failing.or(is_sick.then_some(logs)))
 }
 
-/// Replaces the rows of a view with those that were read from the machine. Its logs can then be read, too, so the next step may name them.
-pub fn with_vitals(view: View, vitals: View, machine: &TalosMachine) -> View {
-    let is_healthy = machine
-        .status
-        .iter()
-        .any(|status| if_true(&status.conditions, HEALTHY).is_some());
-    let next = if !vitals.next.is_empty() {
-        vitals.next
-    } else if [TRYING, NEEDS_REPAIR].contains(&view.next.as_str()) && !is_healthy {
-        let logs = format!("machine logs {} --tail 50", visible(&machine.label()));
-        let command = ichor_command(&logs, &machine.namespace().unwrap_or_default());
-        let api_server = if machine.spec.role == Some(MachineRole::ControlPlane) {
-            " The log of its API server needs talosctl (docs/guides/own-cluster-down.md)."
+fn next(
+    machine: &TalosMachine,
+    inventory: &Inventory,
+    now: Timestamp,
+    last: Option<Step>,
+) -> String {
+    let name = machine.name_any();
+    let mut steps = inventory.machine_steps(&name, now);
+    steps.extend(last);
+    if steps.is_empty() {
+        let state = inventory.machine(&name, now);
+        let conditions = machine
+            .status
+            .as_ref()
+            .map_or(&[][..], |status| &status.conditions);
+        steps.push(if state.level == Level::Working {
+            Step::say("Nothing to do. The machine is protected from reclaims")
+        } else if state.reason == UNHEALTHY {
+            Step::say("It needs repair, and Ichor keeps checking it")
         } else {
-            ""
-        };
-        format!(
-            "{}{api_server} To see what the machine logs: {command}",
-            view.next
-        )
-    } else {
-        view.next
-    };
-    View { next, ..vitals }
+            who_goes_on(state.level, conditions)
+        });
+    }
+    sentences(&steps, &machine.namespace().unwrap_or_default())
 }
 
 /// Says which machine this is, and what it runs.
@@ -152,14 +135,6 @@ fn has_other_image(machine: &TalosMachine) -> bool {
     statuses.any(|it| if_true(&it.conditions, VERSIONS_DIFFER).is_some())
 }
 
-/// Whether an upgrade may have installed another Talos on the boot on which the machine was last seen.
-fn boots_new_talos(machine: &TalosMachine) -> bool {
-    machine.status.as_ref().is_some_and(|status| {
-        let installation = status.installation.as_deref();
-        installation.is_some_and(|it| it.boot_id == status.boot_id && it.failed.is_none())
-    })
-}
-
 /// Describes what an image adds to Talos. Only its schematic names an overlay and kernel arguments.
 fn image(runs: &BootImage, is_outdated: bool) -> Vec<rows::Row> {
     let schematic = runs
@@ -193,111 +168,6 @@ fn image(runs: &BootImage, is_outdated: bool) -> Vec<rows::Row> {
     present
         .map(|(label, names)| list(label, names.into_iter().map(visible)))
         .collect()
-}
-
-fn next(machine: &TalosMachine, state: State<'_>, spec_match: SpecMatch) -> String {
-    let namespace = machine.namespace().unwrap_or_default();
-    let label = visible(&machine_words(machine));
-    let command = |arguments: &str| ichor_command(arguments, &namespace);
-    let approve = |flags: &str| command(&format!("machine approve {label} {flags}"));
-    let cluster = machine.spec.cluster_ref.as_ref();
-    let cluster = cluster.map_or("NAME", |cluster| cluster.name.as_str());
-    let status = machine.status.as_ref();
-    let awaits_acceptance = status.is_some_and(|it| !it.awaiting_acceptance.is_empty());
-    match state {
-        _ if machine.spec.approval == Approval::Pending => format!(
-            "Open the console of the machine to compare its fingerprint, and approve the machine as worker or controlplane: {}",
-            approve("--role worker")
-        ),
-        _ if machine.spec.approval == Approval::Rejected => format!(
-            "Ichor does nothing with this machine. To approve it after all: {}",
-            approve("--role worker")
-        ),
-        _ if is_locked_out(machine) => "Follow the message. If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md).".to_owned(),
-        State::Unknown => unreported(&namespace),
-        State::Ready => next_when_ready(machine, cluster, spec_match),
-        State::Trying(reasons::CLUSTER_TRANSITIONING) if awaits_acceptance => "Revert or correct the change that has failed.".to_owned(),
-        _ if matches!(ChangeState::of(machine), ChangeState::Failed(Failure::Unhealthy | Failure::Lost)) => {
-            "Its last change has failed. Revert or correct it. If the machine is unreachable, look at its console.".to_owned()
-        }
-        State::Trying(reasons::INSTALL_DISK_REFUSED) => format!(
-            "{TRYING} To install Talos on another disk: {}",
-            approve("--disk DISK")
-        ),
-        State::Waiting(reasons::BOOTSTRAP_LOST) => {
-            format!(
-                "To see how to request another bootstrap: {}",
-                command(&format!("cluster show {cluster}"))
-            )
-        }
-        State::Waiting(reasons::PAUSED) => {
-            "To continue, remove spec.paused from the machine or its cluster.".to_owned()
-        }
-        State::Waiting(_) if awaits_acceptance => format!(
-            "Revert the change, or show and accept it: {}",
-            command(&format!("cluster accept {cluster}"))
-        ),
-        State::Waiting(reasons::REBOOT_REQUIRED) => {
-            format!(
-                "To reboot it: {}",
-                command(&format!("machine reboot {label}"))
-            )
-        }
-        State::Trying(reasons::RENDER_FAILED | reasons::DRY_RUN_FAILED) => {
-            format!(
-                "Correct the setting in the message. To see what Ichor would change: {}",
-                command(&format!("config diff {label}"))
-            )
-        }
-        State::Trying(reasons::INSTALLING) => {
-            "Wait for the installation. If the message names an error, follow its advice."
-                .to_owned()
-        }
-        State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE) if boots_new_talos(machine) => {
-            format!("It has been unreachable since it installed another Talos. {IF_IT_HANGS}.")
-        }
-        State::Trying(reasons::CURRENT_CONFIG_UNAVAILABLE) => {
-            format!("If the machine is off, for example after a shutdown, power it on. {TRYING}")
-        }
-        State::Trying(_) => TRYING.to_owned(),
-        State::Waiting(_) => WAITING.to_owned(),
-    }
-}
-
-fn next_when_ready(machine: &TalosMachine, cluster: &str, spec_match: SpecMatch) -> String {
-    let command =
-        |arguments: String| ichor_command(&arguments, &machine.namespace().unwrap_or_default());
-    match spec_match {
-        SpecMatch::OtherVersions => format!(
-            "It runs another version than its TalosCluster has. Upgrade it, or correct the spec. To see the difference: {}",
-            command(format!("cluster show {cluster}"))
-        ),
-        SpecMatch::OtherImage => {
-            let version = machine
-                .status
-                .as_ref()
-                .and_then(|status| status.talos_version.as_deref());
-            let version = visible(version.unwrap_or("VERSION"));
-            format!(
-                "To see what an upgrade would install: {}",
-                command(format!(
-                    "upgrade talos {version} --cluster {cluster} --dry-run"
-                ))
-            )
-        }
-        SpecMatch::ClusterNotRead => format!(
-            "TalosCluster {cluster} cannot be read, so it is not known whether the machine needs an upgrade. To see why: {}",
-            command(format!("cluster show {cluster}"))
-        ),
-        SpecMatch::VersionsNotRead => {
-            let text = "Its version of Talos or Kubernetes is not known, so it may need an upgrade. Ichor reads the version of Kubernetes from the tag of the kubelet image in its configuration.";
-            text.to_owned()
-        }
-        SpecMatch::BeingChecked => "Wait until Ichor has checked its configuration.".to_owned(),
-        SpecMatch::OnlyWatched | SpecMatch::Same => {
-            "Nothing to do. The machine is protected from reclaims.".to_owned()
-        }
-    }
 }
 
 #[cfg(test)]
@@ -339,8 +209,8 @@ mod tests {
             "  ready       no",
             "",
             "  next        Open the console of the machine to compare its fingerprint, and approve the",
-            "              machine as worker or controlplane:",
-            "                ichor machine approve 4c4c4544-0042-3510-8052-b4c04f463133 --role worker",
+            "              machine:",
+            "                ichor machine approve 4c4c4544-0042-3510-8052-b4c04f463133 --role controlplane",
         ];
         assert_eq!(view(&machine("Pending", &status)).lines(), want);
     }
@@ -353,17 +223,14 @@ mod tests {
             "Approved",
             &json!({"conditions": [ready], "nodeName": "worker-7"}),
         );
-        assert_eq!(view(&sick).next, NEEDS_REPAIR);
-        for (cause, want) in [
-            ("", "logs: ichor machine logs worker-7 --tail 50"),
-            ("To see why kubelet fails", "To see why kubelet fails"),
+        assert!(view(&sick).next.starts_with("It needs repair"));
+        let failing = Step::say("To see why kubelet fails");
+        for (failing, want) in [
+            (None, "logs: ichor machine logs"),
+            (Some(failing), "kubelet fails"),
         ] {
-            let vitals = View {
-                rows: Vec::new(),
-                next: cause.to_owned(),
-            };
-            let next = with_vitals(view(&sick), vitals, &sick).next;
-            assert!(next.ends_with(want), "{next}");
+            let next = next_with_logs(&sick, &alone(&sick), Timestamp::MAX, failing);
+            assert!(next.contains(want), "{next}");
         }
     }
 
@@ -410,7 +277,7 @@ mod tests {
             (
                 "Approved",
                 json!([condition("Ready", "True", "x")]),
-                "TalosCluster prod cannot be read",
+                "Its TalosCluster cannot be read",
             ),
             (
                 "Approved",
@@ -449,8 +316,12 @@ mod tests {
             ),
             (
                 "Approved",
-                json!([not_ready("RebootRequired"), stalled]),
-                "ichor machine reboot 4c4c4544-0042-3510-8052-b4c04f463133",
+                json!([
+                    not_ready("RebootRequired"),
+                    stalled,
+                    condition("NeedsReboot", "True", "x")
+                ]),
+                "ichor cluster reboot prod --required",
             ),
         ] {
             let mut machine = machine(approval, &json!({"conditions": conditions}));

@@ -13,26 +13,22 @@ pub use change::machine_view_with_change;
 pub use cluster::{agenda_lines, cluster_view, versions_cell};
 pub use direct::direct_view;
 pub use history::last_operations;
-pub use machine::{machine_rows, machine_view, with_vitals};
+pub use machine::{machine_rows, machine_view, next_with_logs};
 pub use operation::operation_view;
-pub use vitals::vitals_view;
+pub use vitals::{failing_service, vitals_rows};
 
 use super::conditions::{find, if_true};
 use super::rows::{Row, paragraph, row, visible};
-use super::text::{ichor_command, requester};
-use ichor_core::overview::{Assessment, Level, Standing};
+use super::text::requester;
+use ichor_core::overview::{Assessment, Level, Standing, Step};
 use ichor_crds::REQUESTED_BY;
 use ichor_crds::conditions::{
-    CHANGE_ASSESSED, CHANGE_FAILED, CILIUM, FAILED_PATCHES, HEALTHY, LOCKED_OUT, MAINS_POWER,
-    NEEDS_REBOOT, PAUSED, POWERED_OFF, READY, RECONCILING, REMOVAL, STALLED,
+    CHANGE_ASSESSED, CHANGE_FAILED, CILIUM, FAILED_CHECKS, FAILED_PATCHES, HAD_NO_NAME_SERVER,
+    HEALTHY, LOCKED_OUT, MAINS_POWER, NEEDS_REBOOT, PAUSED, POWERED_OFF, READY, RECONCILING,
+    REMOVAL, STALLED,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
-
-/// The next step while Ichor tries again.
-const TRYING: &str = "Ichor tries again by itself.";
-/// The next step while only a person can help.
-const WAITING: &str = "You have to act. Ichor waits until the problem is solved.";
 
 /// Returns the name of an object, and who created it: `prod, created by alice`
 fn name_and_creator(object: &impl ResourceExt) -> String {
@@ -43,19 +39,18 @@ fn name_and_creator(object: &impl ResourceExt) -> String {
     }
 }
 
-/// The next step while Ichor has not reported anything about an object.
-fn unreported(namespace: &str) -> String {
-    format!(
-        "Ichor checks a new object within seconds. If nothing changes, see whether the controller runs: kubectl get pods -n {namespace}"
-    )
-}
-
-/// The next step while the state of an object is not known.
-fn stopped(namespace: &str) -> String {
-    format!(
-        "To see why its state is not known: {}",
-        ichor_command("status", namespace)
-    )
+/// Says who goes on with an object that is not working, if its state has no next step.
+fn who_goes_on(level: Level, conditions: &[Condition]) -> Step {
+    if level == Level::InProgress {
+        Step::ichor(
+            "Ichor goes on by itself. To see what it waits for",
+            "status",
+        )
+    } else if if_true(conditions, STALLED).is_some() {
+        Step::say("You have to act. Ichor waits until the problem is solved")
+    } else {
+        Step::say("Ichor tries again by itself")
+    }
 }
 
 /// The view of an object.
@@ -65,31 +60,6 @@ pub struct View {
     pub rows: Vec<Row>,
     /// What a person can do next.
     pub next: String,
-}
-
-/// What `Ready` says about an object.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum State<'a> {
-    /// Ichor has not reported anything yet.
-    Unknown,
-    /// The object is ready.
-    Ready,
-    /// The object is not ready, for this reason. Ichor tries again by itself.
-    Trying(&'a str),
-    /// The object is not ready, for this reason. Only a person can change that.
-    Waiting(&'a str),
-}
-
-impl<'a> State<'a> {
-    /// Reads the state from the conditions of an object.
-    pub fn of(conditions: &'a [Condition]) -> Self {
-        match find(conditions, READY) {
-            None => Self::Unknown,
-            Some(ready) if ready.status == "True" => Self::Ready,
-            Some(ready) if if_true(conditions, STALLED).is_some() => Self::Waiting(&ready.reason),
-            Some(ready) => Self::Trying(&ready.reason),
-        }
-    }
 }
 
 /// Returns the rows that say how an object is.
@@ -121,7 +91,9 @@ fn other_conditions(conditions: &[Condition]) -> impl Iterator<Item = Row> {
         let label = match condition.type_.as_str() {
             CILIUM => "cilium",
             MAINS_POWER => "power",
-            CHANGE_ASSESSED | FAILED_PATCHES | HEALTHY | LOCKED_OUT | POWERED_OFF => return None,
+            // These are for programs, or are part of another row.
+            CHANGE_ASSESSED | FAILED_CHECKS | FAILED_PATCHES | HAD_NO_NAME_SERVER | HEALTHY
+            | LOCKED_OUT | POWERED_OFF => return None,
             _ if condition.status != "True" => return None,
             // These say the same as `Ready`, for tools that do not know Ichor.
             READY | RECONCILING | STALLED | ichor_crds::conditions::WAITING => return None,

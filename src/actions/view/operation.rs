@@ -1,11 +1,11 @@
 //! The view of a TalosOperation.
 
-use super::{View, name_and_creator, unreported};
+use super::{View, name_and_creator};
 use crate::actions::operation::{
     State, failure, headline, message, stages, steps, unconfirmed_findings,
 };
 use crate::actions::rows::{Row, list, paragraph, row};
-use ichor_core::overview::minute;
+use ichor_core::overview::{minute, unreported};
 use ichor_crds::{MachineOperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
@@ -53,7 +53,7 @@ pub fn operation_view(operation: &TalosOperation, planned: &[String], now: Times
             .map(|message| paragraph("message", message)),
     );
     let next = match (State::of(operation), &operation.status) {
-        (State::Working, None) => unreported(&operation.namespace().unwrap_or_default()),
+        (State::Working, None) => unreported().sentence(&operation.namespace().unwrap_or_default()),
         (state, _) => state.next(operation),
     };
     View { rows, next }

@@ -1,15 +1,13 @@
 //! The view of what a machine reports about itself.
 
-use super::View;
 use crate::actions::live::{Vitals, is_failing};
 use crate::actions::rows::{Row, Values, list, paragraph, row, size};
-use crate::actions::text::ichor_command;
-use ichor_core::overview::minute;
+use ichor_core::overview::{Step, is_plain, minute};
 use ichor_talos::ServiceState;
 use jiff::Timestamp;
 
-/// Creates the view of the machine with this name. It has a next step only if a service fails.
-pub fn vitals_view(vitals: &Vitals, name: &str, namespace: &str, now: Timestamp) -> View {
+/// Describes the load and the services of a machine.
+pub fn vitals_rows(vitals: &Vitals, now: Timestamp) -> Vec<Row> {
     let load = &vitals.load;
     let mut rows = Vec::new();
     rows.extend(load.booted_at.map(|boot| row("uptime", uptime(boot, now))));
@@ -38,23 +36,19 @@ pub fn vitals_view(vitals: &Vitals, name: &str, namespace: &str, now: Timestamp)
         rows.push(paragraph("diagnostic", text.trim_end()));
     }
     rows.extend(vitals.missing.iter().map(|it| paragraph("warning", it)));
-    // The name of a service comes from the machine, and must not add anything to a command that people copy.
-    let is_plain = |id: &str| {
-        id.chars()
-            .all(|it| it.is_ascii_alphanumeric() || "-_".contains(it))
-    };
-    let next = failing.iter().find(|it| is_plain(&it.id)).map(|service| {
-        let logs = format!("machine logs {name} {} --tail 50", service.id);
-        format!(
-            "To see why {} fails: {}",
-            service.id,
-            ichor_command(&logs, namespace)
-        )
-    });
-    View {
-        rows,
-        next: next.unwrap_or_default(),
-    }
+    rows
+}
+
+/// Returns the step for the first service that fails. `machine` are the words by which a command finds the machine.
+pub fn failing_service(vitals: &Vitals, machine: &str) -> Option<Step> {
+    let mut services = vitals.services.iter();
+    let id = &services
+        .find(|service| is_failing(service) && is_plain(&service.id))?
+        .id;
+    Some(Step::ichor(
+        format!("To see why {id} fails"),
+        format!("machine logs {machine} {id} --tail 50"),
+    ))
 }
 
 fn service(service: &ServiceState) -> String {

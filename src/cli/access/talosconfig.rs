@@ -5,6 +5,7 @@ use crate::actions::access;
 use crate::actions::cluster::find_cluster;
 use crate::actions::credentials::{self, ClientConfig};
 use crate::actions::offline::Offline;
+use crate::actions::permission;
 use crate::actions::rows::visible;
 use crate::actions::text::ichor_command;
 use crate::cli::connect::{KubeArgs, dialer};
@@ -84,6 +85,7 @@ pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
         }
         return issue.deliver(&config, None, &mut screen);
     }
+    permission::require::<TalosAccessRequest>(&client, namespace, &["create"], None).await?;
     let reason = args.reason.as_deref().with_context(|| {
         format!(
             "you may not read the secrets bundle of cluster {name}, so another person must approve your access. \

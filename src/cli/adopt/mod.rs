@@ -11,6 +11,7 @@ use crate::actions::credentials::default_talosconfig;
 use crate::actions::error::bounded;
 use crate::actions::git_folder::documents;
 use crate::actions::gitops::manifest;
+use crate::actions::permission;
 use crate::actions::text::ichor_command;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
@@ -80,6 +81,13 @@ async fn write(
     screen: &mut Screen,
 ) -> anyhow::Result<Outcome> {
     let name = &args.cluster;
+    permission::require::<ichor_crds::TalosMachine>(
+        client,
+        &args.connect.namespace,
+        &["create", "approve"],
+        None,
+    )
+    .await?;
     // The address of a single machine was typed, and nothing was derived for it.
     if !args.yes && args.add_machine.is_none() {
         let question = format!("Type {name} to let Ichor manage these machines: ");

@@ -1,6 +1,8 @@
 //! `ichor backup create` and `ichor backup now`.
 
-use crate::actions::backup::{NewBackup, Url, find_backup, request_snapshot, requested_snapshot};
+use crate::actions::backup::{
+    NewBackup, Url, find_backup_or_only, request_snapshot, requested_snapshot,
+};
 use crate::actions::cluster::find_cluster;
 use crate::actions::object;
 use crate::actions::text::ichor_command;
@@ -85,7 +87,7 @@ pub struct CreateArgs {
 /// Arguments of `ichor backup now`.
 #[derive(Debug, clap::Args)]
 pub struct NowArgs {
-    /// Name of the backup.
+    /// Name of the backup, or of a cluster that has only one.
     #[arg(value_name = "NAME", value_parser = names::object)]
     name: String,
     #[command(flatten)]
@@ -173,7 +175,7 @@ pub async fn create(args: &CreateArgs) -> Result<Outcome> {
 /// Requests a snapshot.
 pub async fn now(args: &NowArgs) -> Result<Outcome> {
     let client = args.wait.kube.client().await?;
-    let backup = find_backup(&client, args.wait.kube.namespace(), &args.name).await?;
+    let backup = find_backup_or_only(&client, args.wait.kube.namespace(), &args.name).await?;
     snapshot(&client, &backup, &args.wait, Screen::new(false)).await
 }
 

@@ -3,6 +3,7 @@
 use crate::actions::acceptance::{self, Pending, describe, untested_talos};
 use crate::actions::cluster::find_cluster;
 use crate::actions::overview::awaited_command;
+use crate::actions::permission;
 use crate::actions::rows::{self, visible};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
@@ -10,7 +11,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::scope::{self, ClusterName};
 use crate::cli::screen::{Label, Line, Screen};
 use ichor_core::support::text::listed;
-use ichor_crds::Acceptance;
+use ichor_crds::{Acceptance, TalosCluster};
 use kube::ResourceExt as _;
 
 /// Arguments of `ichor cluster accept`.
@@ -71,6 +72,8 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
         Screen::new(false).print(&manifest(&pending))?;
         return Ok(Outcome::Done);
     }
+    permission::require::<TalosCluster>(&client, namespace, &["approve", "patch"], Some(name))
+        .await?;
     let question = format!("Type {name} to accept these changes: ");
     let wrong = "this is not the name of the cluster";
     if !args.yes {

@@ -4,6 +4,7 @@ use super::export::{ExportTarget, written};
 use crate::actions::cluster::find_cluster;
 use crate::actions::export::{Declared, Export};
 use crate::actions::leave;
+use crate::actions::permission;
 use crate::actions::text::not_found;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
@@ -11,6 +12,7 @@ use crate::cli::outcome::Outcome;
 use crate::cli::scope;
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::{Context as _, bail, ensure};
+use ichor_crds::TalosCluster;
 use kube::Client;
 use std::path::Path;
 
@@ -35,6 +37,8 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
     let (kube, given) = (&args.export.kube, args.export.cluster.given());
     let (client, namespace) = (kube.client().await?, kube.namespace());
     let name = scope::or_only(&client, namespace, given).await?;
+    permission::require::<TalosCluster>(&client, namespace, &["delete", "approve"], Some(&name))
+        .await?;
     let folder = args.export.folder(&name);
     let objects = Declared::list(&client, namespace, &name).await?;
     let exists = objects.iter().any(|it| it.resource.kind == "TalosCluster");

@@ -9,7 +9,7 @@ use clap::{Args, Subcommand, ValueEnum};
 use ichor_core::config::migrate::{CONTRACT, PARTS};
 use ichor_core::support::version::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
 use ichor_crds::MachineRole;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 /// The subcommands for configurations.
 #[derive(Debug, Subcommand)]
@@ -238,7 +238,7 @@ pub struct RenderArgs {
 #[derive(Debug, Args)]
 pub struct DiffArgs {
     /// Name or hostname of a TalosMachine.
-    #[arg(value_name = "MACHINE", value_parser = names::machine)]
+    #[arg(value_name = "MACHINE", value_parser = machine_and_no_file)]
     pub name: Option<String>,
     /// Cluster of the machine. Without MACHINE, compare all its machines, or show what --patch would change on them.
     #[arg(long, value_name = "NAME", value_parser = names::object)]
@@ -270,6 +270,18 @@ pub struct DiffArgs {
     /// Flags of all commands.
     #[command(flatten)]
     pub common: CommonArgs,
+}
+
+/// Parses the name of a machine. No host name ends like a file of YAML.
+fn machine_and_no_file(name: &str) -> Result<String, String> {
+    let extension = Path::new(name).extension().and_then(|end| end.to_str());
+    if name.contains('/') || matches!(extension, Some("yaml" | "yml" | "json")) {
+        return Err(
+            "this is a path. For a Talos patch, use --patch FILE, and for objects, --objects PATH"
+                .to_owned(),
+        );
+    }
+    names::machine(name)
 }
 
 /// The formats of the preview of a commit.

@@ -16,6 +16,8 @@ use super::errors;
 use super::objects::{find_machine, remark};
 use crate::actions::config::{self, Access, ClusterObjects, ConfigError, PatchError, Preview};
 use crate::actions::object::random_name;
+use crate::actions::permission;
+use crate::actions::text::ichor_command;
 use crate::runtime::{clock, file};
 use anyhow::Context as _;
 use args::{CommonArgs, DiffArgs};
@@ -23,6 +25,7 @@ use ichor_core::config::configuration::Objects;
 use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};
+use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use std::io::Write as _;
 use std::path::{Path, PathBuf};
@@ -72,6 +75,7 @@ async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
         .connect
         .client(common.kube_context.as_deref())
         .await?;
+    require_patches(&client, common).await?;
     let cluster =
         super::scope::or_only(&client, &common.connect.namespace, args.cluster.as_deref()).await?;
     match &common.patch {
@@ -110,6 +114,18 @@ async fn compare(machine: &str, cluster: Option<&str>, args: &CommonArgs) -> any
     let (objects, access, client) = read(machine, cluster, args).await?;
     let current = read_current(&objects, &access).await?;
     let found = config::compare(&objects, &current, access.secrets.as_ref())?;
+    // Before an adoption, such objects describe nothing of the machine, so nearly every setting differs.
+    if !found.is_empty() && !objects.cluster.is_managed() && objects.patches.is_empty() {
+        let name = objects.cluster.name_any();
+        let adopt = ichor_command(
+            &format!("adopt --cluster {name} --dry-run"),
+            &args.connect.namespace,
+        );
+        print(&format!(
+            "cluster {name} is only watched. To see what an adoption would store: {adopt}\n"
+        ))?;
+        return Ok(true);
+    }
     if access.secrets.is_none() {
         remark("secrets are not compared, because --talosconfig is used");
     }
@@ -207,6 +223,7 @@ async fn read(
         "only one of --patch and --talosconfig can read standard input"
     );
     let client = args.connect.client(args.kube_context.as_deref()).await?;
+    require_patches(&client, args).await?;
     let machine = find_machine(&client, &args.connect.namespace, cluster, machine).await?;
     let mut objects = config::read(&client, machine).await?;
     if let Some(path) = &args.patch {
@@ -222,6 +239,19 @@ async fn read(
         None => Access::with_bundle(&client, &objects.cluster, clock::now()).await?,
     };
     Ok((objects, access, client))
+}
+
+/// A viewer cannot read the patches. The role that can would not be enough without a talosconfig, so they learn the one that is.
+async fn require_patches(client: &kube::Client, args: &CommonArgs) -> anyhow::Result<()> {
+    let namespace = &args.connect.namespace;
+    if args.talosconfig.is_none()
+        && !permission::is_allowed::<TalosConfigPatch>(client, namespace, "list", None)
+            .await
+            .unwrap_or(true)
+    {
+        permission::require::<Secret>(client, namespace, &["get"], None).await?;
+    }
+    Ok(())
 }
 
 fn add_patches(objects: &mut Objects, path: &Path) -> anyhow::Result<()> {

@@ -4,6 +4,7 @@ use super::wait::until_ready;
 use crate::actions::approval::{self, Approval, ApprovalRequest, Installation, TYPED};
 use crate::actions::approval::{confirms_fingerprint, fingerprint, hardware_rows};
 use crate::actions::find::{find_machine, find_new_machine};
+use crate::actions::permission;
 use crate::actions::rows::{Row, row, visible};
 use crate::actions::text::{WIDTH, ichor_command, lay_out, machine_words};
 use crate::cli::answers::Answers;
@@ -155,6 +156,13 @@ pub async fn approve(args: &ApproveArgs) -> anyhow::Result<Outcome> {
     for name in &args.names {
         let machine = find_new_machine(&client, namespace, args.cluster.as_deref(), name).await?;
         let is_new = machines.iter().all(|it| it.uid() != machine.uid());
+        permission::require::<TalosMachine>(
+            &client,
+            namespace,
+            &["approve"],
+            machine.metadata.name.as_deref(),
+        )
+        .await?;
         anyhow::ensure!(is_new, "{} is named twice", resource_name(&machine));
         machines.push(machine);
     }
@@ -293,10 +301,9 @@ impl Dialogue {
     ) -> anyhow::Result<(Approval, String)> {
         self.show(&hardware_rows(machine))?;
         let approval = request.plan(machine)?;
-        self.show(&approval.rows())?;
         let installation = Box::pin(Installation::read(client, machine, &approval)).await;
         let installation = installation.context("the disks that Talos will use are not known")?;
-        self.show(&installation.rows())?;
+        self.show(&approval.rows_with(&installation))?;
         let disks = installation.describe(&approval.disk);
         Ok((approval, disks))
     }

@@ -19,8 +19,8 @@ use crate::actions::overview::{self, Assessed};
 use crate::actions::rows::{Row, paragraph};
 use crate::actions::text::ichor_command;
 use crate::actions::view::{
-    View, cluster_view, direct_view, last_operations, machine_view_with_change, operation_view,
-    vitals_view, with_vitals,
+    View, cluster_view, direct_view, failing_service, last_operations, machine_view_with_change,
+    next_with_logs, operation_view, vitals_rows,
 };
 use crate::runtime::{clock, names};
 use ichor_core::Parsed;
@@ -200,7 +200,7 @@ pub async fn show_cluster(args: &ShowClusterArgs) -> anyhow::Result<Outcome> {
     let mut view = cluster_view(&cluster, &machines, &inventory, clock::now());
     view.rows
         .extend(Box::pin(outside_git(&client, &cluster)).await);
-    describe(&view, &inventory.controller)
+    describe(&view, &inventory.controller())
 }
 
 /// Shows a machine.
@@ -232,7 +232,7 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     let mut view = machine_view_with_change(&client, &machine, &inventory).await;
     view.rows.extend(last_operations(&client, &machine).await);
     if !machine.is_approved() || assessment.level == Level::PoweredOff {
-        return describe(&view, &inventory.controller);
+        return describe(&view, &inventory.controller());
     }
     // The machine may take seconds not to answer.
     let lines: Vec<_> = view.rows.iter().flat_map(Row::lines).collect();
@@ -242,12 +242,17 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
             let named = cluster.map_or(args.name.clone(), |it| {
                 format!("{} --cluster {it}", args.name)
             });
-            let live = vitals_view(&vitals, &named, namespace, clock::now());
-            view = with_vitals(view, live, &machine);
+            view.rows = vitals_rows(&vitals, clock::now());
+            view.next = next_with_logs(
+                &machine,
+                &inventory,
+                clock::now(),
+                failing_service(&vitals, &named),
+            );
         }
         Err(error) => view.rows = vec![paragraph("not shown", &format!("{error:#}"))],
     }
-    describe(&view, &inventory.controller)
+    describe(&view, &inventory.controller())
 }
 
 async fn read_vitals(client: &Client, machine: &TalosMachine) -> anyhow::Result<Vitals> {
@@ -328,7 +333,7 @@ async fn print_table<K: Assessed + Namespaced>(
     }
     let lines = table.lines(format == Format::Wide);
     output::write(&(lines.join("\n") + "\n"))?;
-    warn_if_old(&inventory.controller);
+    warn_if_old(&inventory.controller());
     Ok(true)
 }
 

@@ -4,6 +4,7 @@ use super::args::{CancelArgs, ConfirmArgs, PauseArgs, ResumeArgs};
 use super::follow::go_on;
 use crate::actions::operation::{self, State, failure, message};
 use crate::actions::overview;
+use crate::actions::permission;
 use crate::actions::rows::visible;
 use crate::cli::answers::Answers;
 use crate::cli::objects::find_operation;
@@ -12,7 +13,9 @@ use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::ensure;
 use ichor_core::operations::Kind;
+use ichor_core::operations::Verb;
 use ichor_core::operations::preflight::unconfirmed_claims;
+use ichor_crds::TalosMachine;
 use ichor_crds::TalosOperation;
 use kube::ResourceExt as _;
 
@@ -94,7 +97,7 @@ pub async fn cancel(args: &CancelArgs) -> anyhow::Result<Outcome> {
         format!("this cancels {}", operation::headline(&found)),
     )])?;
     let warnings = [
-        Some(operation::CANCELLING),
+        Some(operation::CANCELLING.to_owned()),
         operation::deletion_warning(&found),
     ];
     for warning in warnings.into_iter().flatten() {
@@ -140,6 +143,17 @@ pub async fn confirm_findings(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
         .await
         .unwrap_or_else(|| State::of(&found).next(&found))
     );
+    let namespace = watch.end.kube.namespace();
+    permission::require::<TalosOperation>(&client, namespace, &["patch"], Some(name)).await?;
+    if let Verb::Wipe(_) = Kind::of(&found.spec).verb {
+        permission::require::<TalosMachine>(
+            &client,
+            namespace,
+            &["wipe"],
+            Kind::of(&found.spec).machine(),
+        )
+        .await?;
+    }
     let mut screen = Screen::new(watch.end.output.is_some());
     for finding in &findings {
         screen.print(&[Line::step(Label::Warning, visible(finding))])?;

@@ -6,6 +6,7 @@ use super::progress::Progress;
 use super::start::announce;
 use crate::actions::creation::{Caller as _, discard};
 use crate::actions::error::ActionError;
+use crate::actions::permission;
 use crate::actions::reclaim::{self, Consent, Next, Started, confirm_reclaim};
 use crate::actions::stored_secret::StoredSecret;
 use crate::cli::answers::{Answers, TRIES};
@@ -182,6 +183,20 @@ impl Session {
         let Some(inspection) = status.and_then(|status| status.inspection.clone()) else {
             return Ok(None);
         };
+        let metadata = &self.request.metadata;
+        let namespace = metadata.namespace.as_deref().unwrap_or_default();
+        let verbs = ["patch", "reclaim"];
+        let allowed = permission::require::<MachineReclaim>(
+            &self.client,
+            namespace,
+            &verbs,
+            metadata.name.as_deref(),
+        );
+        if let Err(error @ ActionError::NotAllowed(_)) =
+            self.interrupts.unless_stopped(allowed).await
+        {
+            return Err(error.into());
+        }
         if let Some(text) = reclaim::objection(&self.request) {
             self.screen.print(&[Line::step(Label::Waiting, text)])?;
         }

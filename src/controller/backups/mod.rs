@@ -278,7 +278,11 @@ impl Backups {
             Err(error) => {
                 // If the store is down, the next attempt deletes what is left.
                 status.active = store.delete(&active.name).await.is_err().then_some(active);
-                return Err(failed(error).into());
+                return Err(Problem {
+                    has_read_etcd: true,
+                    ..failed(error)
+                }
+                .into());
             }
         };
         (status.last_schedule_time, status.last_successful_time) =

@@ -196,14 +196,15 @@ impl Reconciler for Machines {
         }
         let request_id = machine.request_id();
         let span = tracing::info_span!("machine", request_id, machine = name);
-        let mut epoch = context.epoch.load(Ordering::SeqCst);
+        let began = context.epoch.load(Ordering::SeqCst);
+        // A worker whose facts were not read, or that still waits for edits, has not decided. Otherwise, a control plane would pass it.
+        let mut epoch = 0;
         let mut wants_turn = false;
         let next = async {
             let (mut facts, connection) = Box::pin(gather::facts(context, &machine)).await?;
             let plan = decide(&facts, connection, &context.settings);
-            // A worker that still waits for edits has not decided, or a control plane would pass it when they end.
-            if facts.edits_end_in.is_some() {
-                epoch = 0;
+            if facts.edits_end_in.is_none() {
+                epoch = began;
             }
             wants_turn = plan.wants_turn(&facts);
             Box::pin(execute::carry_out(context, &mut facts, plan)).await

@@ -3,7 +3,7 @@
 use super::context::{Context, purpose};
 use futures::future::join_all;
 use ichor_core::Parsed;
-use ichor_core::operations::{has_had_effect, only_reboot, outstanding_calls};
+use ichor_core::operations::{has_had_effect, has_installed, only_reboot, outstanding_calls};
 use ichor_crds::{MachineOperationStatus, TalosOperation};
 use std::sync::Arc;
 use tokio::time::{sleep, timeout};
@@ -45,6 +45,9 @@ async fn has_ended(
     let Some(machine) = stored.ok().flatten().and_then(Parsed::into_complete) else {
         return false;
     };
+    if has_installed(entry, &machine) {
+        return true;
+    }
     let Ok(managed) = machines.managed(cluster).await else {
         return false;
     };

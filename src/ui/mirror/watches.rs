@@ -85,7 +85,7 @@ pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>)
             finding,
         ),
     ];
-    let mut progress = Progress::new(all.len());
+    let mut progress = Progress::new(namespace, all.len());
     let mut batches = select_all(all).ready_chunks(500);
     let mut assessments = tokio::time::interval(ASSESS_INTERVAL);
     assessments.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -185,6 +185,7 @@ where
 
 /// What is known besides the table.
 struct Progress {
+    namespace: String,
     inventory: Inventory,
     /// Whether something has changed since the last assessment.
     is_outdated: bool,
@@ -199,8 +200,9 @@ struct Progress {
 }
 
 impl Progress {
-    fn new(kinds: usize) -> Self {
+    fn new(namespace: &str, kinds: usize) -> Self {
         Self {
+            namespace: namespace.to_owned(),
             inventory: Inventory::new(controller_not_known("it has not been read yet")),
             is_outdated: false,
             kinds,
@@ -225,7 +227,7 @@ impl Progress {
                 Change::Set(name, content) => self.set(table, (kind, name), content),
                 Change::Controller(controller) => {
                     self.listed.insert(kind);
-                    self.inventory.controller = controller;
+                    self.inventory.leader = controller;
                     false
                 }
                 Change::ListEnded => self.end_list(table, kind, None),
@@ -342,7 +344,7 @@ impl Progress {
         for (key, machine) in outdated.collect::<Vec<_>>() {
             changed |= table.set(key, Some(Summary::Machine(machine)));
         }
-        let overview = summary::overview(&self.inventory, now);
+        let overview = summary::overview(&self.inventory, &self.namespace, now);
         table.set((OVERVIEW, "".into()), Some(overview)) || changed
     }
 

@@ -76,7 +76,7 @@ impl api::ObjectService for Ui {
                 let found: TalosOperation = details::get(client, &self.namespace, &name).await?;
                 let mut dialog = Dialog::new(&found.uid());
                 dialog.show(&operation_view(&found, &[], clock::now()).rows);
-                let warning = deletion_warning(&found).map(str::to_owned);
+                let warning = deletion_warning(&found);
                 dialog.review.warnings.extend(warning);
                 if State::of(&found) != State::Completed {
                     dialog.say(CANCELLING);

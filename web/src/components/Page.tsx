@@ -17,8 +17,10 @@ const TONES: Partial<Record<Health, Tone>> = {
   [Health.NOT_KNOWN]: "waiting",
 };
 
+/** What is healthy may still differ from its spec, or wait for an operation. */
 export function toneOf(state?: State): Tone {
-  return (state && TONES[state.health]) ?? "inactive";
+  if (!state) return "inactive";
+  return (state.health === Health.GOOD ? TONES[state.progress] : undefined) ?? TONES[state.health] ?? "inactive";
 }
 
 export function ToneIcon({ tone, size = 18 }: { tone: Tone; size?: number }): JSX.Element {
@@ -89,7 +91,7 @@ export function Page({ title, about, state, badge, actions, kind, children }: Pa
         </div>
         <Group gap="xs">{actions}</Group>
       </Group>
-      {state?.message && <Note tone={toneOf(state)}>{sentence(state.reason === "Unconfirmed" ? state.cause : state.message)}</Note>}
+      {state?.message && <Note tone={toneOf(state)}>{sentence(state.cause)}</Note>}
       {kind && forbidden.includes(kind) ? (
         <Empty title={`You may not read ${kind} objects`}>
           It needs the verbs list and watch in namespace {session?.namespace}. The role ichor-operator has them. If Ichor is in another

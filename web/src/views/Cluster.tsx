@@ -4,14 +4,14 @@ import { useDetails, useMembers } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Action, More } from "../components/Action";
 import { Events } from "../components/Details";
-import { Failure, Loading, Note, Page } from "../components/Page";
+import { Failure, Loading, Note, Page, Status } from "../components/Page";
 import { isOpen } from "../components/progress";
 import { backupOf } from "../dialogs/backup";
 import { defragmentOf, rebootOf, shutdownOf, upgradeOf } from "../dialogs/operations";
 import { saveVersionsOf } from "../dialogs/versions";
 import { isNewer, kubernetesOf, sentence } from "../text";
 import { Access, Backups, Etcd, Extensions, extensionsOf, Schedule, Ups } from "./cluster/cards";
-import { ClusterStatus, MachinesCard } from "./cluster/MachinesCard";
+import { MachinesCard } from "./cluster/MachinesCard";
 import { History, Newer, Next } from "./cluster/work";
 import { Calm, Tasks } from "./Tasks";
 
@@ -68,7 +68,7 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
     <Page
       title={name}
       about={about.filter(Boolean).join(" · ")}
-      badge={<ClusterStatus cluster={cluster} />}
+      badge={<Status state={cluster.state} />}
       actions={
         <>
           <Action {...upgradeOf(cluster)} look="primary" />
@@ -76,11 +76,11 @@ export function ClusterPage({ name }: { name: string }): JSX.Element {
         </>
       }
     >
+      <Tasks cluster={name} />
       <MachinesCard cluster={cluster} title="Machines">
         <Newer cluster={cluster} kubernetes={own?.nextKubernetes} />
       </MachinesCard>
       {clusters.length === 1 && <Calm />}
-      <Tasks cluster={name} />
       {!outage && <Failure error={error} />}
       {warnings.map((it) => (
         <Note key={it.type} tone="waiting">

@@ -90,23 +90,10 @@ export function MachinePage({ name, tab: wanted }: { name: string; tab?: string 
   );
 }
 
-/** What to do next. Where the page can do it, it replaces the command. */
 function Next({ machine, text, vitals: { latest } }: { machine: Machine; text: string; vitals: Vitals }): ReactNode {
-  const tab = (name: string, label: string): JSX.Element => <To href={`/machines/${machine.name}/${name}`}>{label}</To>;
-  // The note of the service says more.
-  if (latest?.services.some((it) => it.failing)) return null;
-  if (machine.awaitsAcceptance || machine.state?.reason === "OperationInProgress") return null;
-  switch (machine.state?.reason) {
-    case "RebootRequired":
-      return <Note tone="inactive">A change waits for a reboot. Press Reboot when the machine can go down.</Note>;
-    case "RenderFailed":
-    case "DryRunFailed":
-      return <Note tone="inactive">Correct the setting in the message. {tab("configuration", "See its patches")}</Note>;
-    default:
-      return (
-        <Note tone="inactive">
-          {text} {latest && tab("logs", "See what the machine logs")}
-        </Note>
-      );
-  }
+  return (
+    <Note tone="inactive">
+      {text} {latest && <To href={`/machines/${machine.name}/logs`}>See what the machine logs</To>}
+    </Note>
+  );
 }

@@ -1,10 +1,10 @@
 import { Code } from "@mantine/core";
 import type { JSX } from "react";
 import { useLive } from "../api/live";
-import { Empty, Page, To } from "../components/Page";
+import { Empty, Page, Status, To } from "../components/Page";
 import { count } from "../text";
 import { ClusterPage } from "./Cluster";
-import { ClusterStatus, MachinesCard } from "./cluster/MachinesCard";
+import { MachinesCard } from "./cluster/MachinesCard";
 import { Calm, Tasks } from "./Tasks";
 
 /** The first page: the only cluster, or else the overview. */
@@ -18,13 +18,14 @@ export function Overview(): JSX.Element {
   const members = machines.filter((it) => it.approval === "Approved");
   return (
     <Page title="Overview" kind="TalosCluster" about={`${count(clusters.length, "cluster")}, ${count(members.length, "approved machine")}`}>
+      <Tasks />
       <div className="cards">
         {clusters.map((it) => (
           <MachinesCard
             key={it.name}
             cluster={it}
             title={<To href={`/clusters/${it.name}`}>{it.name}</To>}
-            side={<ClusterStatus cluster={it} />}
+            side={<Status state={it.state} />}
           />
         ))}
       </div>
@@ -34,7 +35,6 @@ export function Overview(): JSX.Element {
         </Empty>
       )}
       {clusters.length > 0 && <Calm />}
-      <Tasks />
     </Page>
   );
 }

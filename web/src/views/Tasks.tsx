@@ -1,16 +1,15 @@
 import { Button } from "@mantine/core";
-import type { JSX, ReactNode } from "react";
+import { Fragment, type JSX, type ReactNode } from "react";
 import { Link } from "wouter";
-import { Health, type Cluster, type Item, type Machine } from "../api/client";
+import { Health, type Cluster, type Item, type Step } from "../api/client";
 import { useLive, type Live } from "../api/live";
 import { Action } from "../components/Action";
 import { Note, Row, Section, toneOf } from "../components/Page";
-import { isRunning } from "../components/progress";
 import { backupOf } from "../dialogs/backup";
 import { acceptanceOf } from "../dialogs/machines";
 import { defragmentOf, rebootOf, upgradeOf } from "../dialogs/operations";
 import { saveVersionsOf } from "../dialogs/versions";
-import { count, isNewer, kubernetesOf, listed, nameOf, requesterOf, sentence, titleOf, words } from "../text";
+import { count, listed, requesterOf, sentence, titleOf, words } from "../text";
 
 /** Items that one button serves. There is at least one. */
 type Task = [Item, ...Item[]];
@@ -32,6 +31,23 @@ const SHARED = ["NoBackup", "Orphans", "AwaitsApproval"];
 
 /** The cause of these states of a cluster is in its machines. */
 const OF_MACHINES = ["QuorumLost", "MachinesPaused", "NoPodNetwork", "BootstrapLost"];
+
+/** Titles that say more than their reasons. */
+const TITLES: Record<string, string> = {
+  AwaitingAcceptance: "A change needs your acceptance",
+  EtcdFull: "etcd is full",
+  EtcdNearlyFull: "etcd is nearly full",
+  ManifestsDiffer: "Bootstrap manifests differ",
+  RebootRequired: "A change waits for a reboot",
+};
+
+/** The labels of the buttons for upgrades, by their kinds. */
+const UPGRADES: Record<string, string> = {
+  applyManifests: "Update manifests",
+  ciliumUpgrade: "Upgrade Cilium",
+  kubernetesUpgrade: "Upgrade Kubernetes",
+  talosUpgrade: "Upgrade Talos",
+};
 
 function reasonOf(item: Item): string {
   return item.state?.reason ?? "";
@@ -105,7 +121,7 @@ function advise(task: Task, live: Live): Advice {
   const [item] = task;
   const { kind, name, subject } = item;
   const state = words(reasonOf(item)).replace(/^.(?![A-Z])/, (it) => it.toLowerCase());
-  const linked = (href: string, title: string, about = sentence(item.state?.message ?? ""), label = "Open"): Advice => ({
+  const linked = (href: string, title: string, about = explain(item), label = "Open"): Advice => ({
     title,
     about,
     button: open(href, label, title),
@@ -129,9 +145,19 @@ function advise(task: Task, live: Live): Advice {
     )} to approve`;
     return linked("/add", title, "Compare the fingerprint on the console, and choose a role.", "Approve");
   }
-  const cluster = live.clusters.find((it) => it.name === item.cluster);
-  const known = cluster && adviseOnCluster(task, cluster, live);
-  if (known) return known;
+  if (reasonOf(item) === "Orphans") {
+    const addresses = live.clusters.filter((own) => task.some((one) => one.cluster === own.name)).flatMap((own) => own.orphanAddresses);
+    return linked("/add", "Orphans", `Nodes run without a TalosMachine: ${listed(addresses, 5)}.`);
+  }
+  const isOfCluster = kind === "TalosCluster" && Boolean(name);
+  const what = TITLES[reasonOf(item)] ?? words(state);
+  const title = isOfCluster ? what : `${subject}: ${TITLES[reasonOf(item)]?.toLowerCase() ?? state}`;
+  const cluster = live.clusters.find((own) => own.name === item.cluster);
+  const dialogs = item.steps.filter((step) => step.dialog);
+  if (cluster && dialogs.length > 0) {
+    const buttons = dialogs.map((step) => <Fragment key={step.text}>{buttonOf(step, task, cluster)}</Fragment>);
+    return { title, about: explain(item), button: <>{buttons}</> };
+  }
   const pages: Record<string, string> = {
     TalosCluster: `/machines?cluster=${encodeURIComponent(item.cluster)}`,
     TalosMachine: name ? `/machines/${name}` : `/machines?state=problem&cluster=${encodeURIComponent(item.cluster)}`,
@@ -140,107 +166,36 @@ function advise(task: Task, live: Live): Advice {
     TalosEtcdBackup: "/backups",
     TalosAccessRequest: "/access",
   };
-  if (kind === "TalosCluster" && name && !OF_MACHINES.includes(reasonOf(item)))
-    return { title: words(state), about: sentence(item.state?.message ?? "") };
-  if (kind === "TalosCluster" && name) return linked(pages[kind] ?? "/", words(state), undefined, "Show machines");
-  return linked(pages[kind] ?? "/", `${subject}: ${state}`);
+  if (isOfCluster && !OF_MACHINES.includes(reasonOf(item))) return { title, about: explain(item) };
+  return linked(pages[kind] ?? "/", title, undefined, isOfCluster ? "Show machines" : "Open");
 }
 
-/** The server's messages for these reasons name a command. The page has a button instead. */
-function adviseOnCluster(task: Task, cluster: Cluster, live: Live): Advice | undefined {
-  const [item] = task;
-  const { name } = cluster;
-  const members = live.machines.filter((it) => it.cluster === name && it.approval === "Approved");
-  const waiting = members.filter((it) => it.state?.reason === reasonOf(item)).map(nameOf);
-  const affected = listed(waiting, 5) || item.subject;
-  // The button replaces a command in brackets.
-  const message = sentence((item.state?.message ?? "").replace(/ \(ichor [^)]*\)/g, ""));
-  const unless = live.operations.some((it) => it.cluster === name && isRunning(it)) && "Another operation is running.";
-  switch (reasonOf(item)) {
-    case "NoBackup":
-      return {
-        title: "No backup",
-        about: "A lost etcd could not be restored.",
-        button: <Action {...backupOf(task.map((it) => it.cluster))} />,
-      };
-    case "NoMachines":
-    case "NoControlPlane":
-      return {
-        title: words(reasonOf(item)),
-        about: "Boot a machine with Talos, and approve it.",
-        button: open("/add", "Add machine", name),
-      };
-    case "Orphans": {
-      const own = live.clusters.filter((it) => task.some((one) => one.cluster === it.name));
-      const about = `Nodes run without a TalosMachine: ${listed(
-        own.flatMap((it) => it.orphanAddresses),
-        5,
-      )}.`;
-      return { title: "Orphans", about, button: open("/add", "Open", "Orphans") };
-    }
-    case "EtcdFull":
-      return { title: "etcd is full", about: "Kubernetes stores no changes.", button: <Action {...defragmentOf(name)} unless={unless} /> };
-    case "EtcdNearlyFull":
-      return {
-        title: "etcd is nearly full",
-        about: "At its quota, it refuses writes.",
-        button: <Action {...defragmentOf(name)} unless={unless} />,
-      };
-    case "AwaitingAcceptance":
-      return {
-        title: "A change needs your acceptance",
-        about: `It could cut off ${affected}.`,
-        button: <Action {...acceptanceOf(name)} />,
-      };
-    case "ChangeUndone":
-    case "ClusterTransitioning":
-      if (!members.some((machine) => machine.awaitsAcceptance && machine.state?.reason === reasonOf(item))) return undefined;
-      return {
-        title: "A failed change is held",
-        about: message.replace(/: ichor cluster accept .*$/, ": review it."),
-        button: <Action {...acceptanceOf(name)} />,
-      };
-    case "RebootRequired":
-      return {
-        title: "A change waits for a reboot",
-        about: `${sentence(item.state?.cause ?? "")} On ${affected}.`,
-        button: <Action {...rebootOf(name, true)} unless={unless} />,
-      };
-    case "ManifestsDiffer": {
-      const button = <Action {...upgradeOf(cluster, { kind: "applyManifests" })} label="Update manifests" />;
-      return { title: "Bootstrap manifests differ", about: message, button };
-    }
-    case "CiliumDiffers": {
-      const button = <Action {...upgradeOf(cluster, { kind: "ciliumUpgrade" })} label="Upgrade Cilium" />;
-      return { title: "Cilium differs from the spec", about: message, button };
-    }
-    case "VersionsDiffer":
-    case "ImagesDiffer":
-      return adviseOnVersions(
-        cluster,
-        members.filter((it) => it.followsUpgrades),
-        reasonOf(item) === "VersionsDiffer" ? message : "The machines run another image than the spec has.",
-      );
+/** The cause, and the steps that have no button. The page of an object has what its commands show. */
+function explain({ kind, state, steps }: Item): string {
+  const said = steps.filter(({ dialog, command }) => !dialog && (!command || kind === "TalosCluster"));
+  const texts = said.map(({ text, command }) => (command ? `${text}: ${command}` : sentence(text)));
+  return [sentence(state?.cause ?? ""), ...texts].join(" ");
+}
+
+function buttonOf({ text, dialog, subject }: Step, task: Task, cluster: Cluster): JSX.Element {
+  switch (dialog) {
+    case "accept":
+      return <Action {...acceptanceOf(cluster.name)} />;
+    case "addMachine":
+      return open("/add", "Add machine", cluster.name);
+    case "backup":
+      return <Action {...backupOf(task.map((item) => item.cluster))} />;
+    case "defragment":
+      return <Action {...defragmentOf(cluster.name)} />;
+    case "patch":
+      return open(`/patches/${subject}`, text, cluster.name);
+    case "reboot":
+      return <Action {...rebootOf(cluster.name, true)} />;
+    case "saveVersions":
+      return <Action {...saveVersionsOf(cluster.name)} />;
     default:
-      return undefined;
+      return (
+        <Action {...upgradeOf(cluster, { kind: dialog, ...(subject && { version: subject }) })} label={UPGRADES[dialog] ?? "Upgrade"} />
+      );
   }
-}
-
-/** Offers the upgrade that the spec asks for, or else the edit of the spec that follows one. */
-function adviseOnVersions(cluster: Cluster, members: Machine[], about: string): Advice {
-  const products = [
-    { product: "Talos", kind: "talosUpgrade", version: cluster.talosVersion, runs: (it: Machine): string => it.talosVersion },
-    { product: "Kubernetes", kind: "kubernetesUpgrade", version: cluster.kubernetesVersion, runs: kubernetesOf },
-  ];
-  for (const { product, kind, version, runs } of products) {
-    const running = [...new Set(members.map(runs))].filter(Boolean);
-    const newest = running.reduce((one, other) => (isNewer(other, one) ? other : one), version);
-    if (running.some((it) => it !== newest)) {
-      const button = <Action {...upgradeOf(cluster, { kind, version: newest })} label={`Upgrade ${product}`} />;
-      return { title: `Machines lack ${product} ${newest}`, about, button };
-    }
-    if (newest !== version) return { title: "The spec is behind", about, button: <Action {...saveVersionsOf(cluster.name)} /> };
-  }
-  const button = <Action {...upgradeOf(cluster, { version: cluster.talosVersion })} label="Install" />;
-  return { title: "The spec and the machines differ", about, button };
 }

@@ -78,6 +78,56 @@ fn judged(machines: &[TalosMachine], patches: &[TalosConfigPatch]) -> Verdict {
 
 /// Admission and the controller agree [unique-rendered-addresses].
 #[test]
+fn an_address_from_a_patch_is_told_from_that_of_the_spec() {
+    let patches = [patch(
+        "p",
+        &Value::Null,
+        &link("LinkConfig", "eth0", "10.5.0.11/24"),
+    )];
+    for (machine, patches, want) in [(0, &patches[..], "[10.5.0.11]"), (3, &[], "[]")] {
+        let objects = objects(&machines()[machine], patches);
+        let config = objects
+            .render(None, &Secrets::placeholders("a"))
+            .expect("a configuration");
+        assert_eq!(
+            format!(
+                "{:?}",
+                crate::config::claims::patched_addresses(&objects.machine, &config)
+            ),
+            want
+        );
+    }
+}
+
+#[test]
+fn the_recipe_of_an_export_uses_no_patch_that_talosctl_applies_in_another_way() {
+    let sysctl = "machine: {sysctls: {vm.swappiness: '1'}}";
+    let installer = "{apiVersion: v1alpha1, kind: UnattendedInstallConfig, installer: {image: example.com/installer:v1.14.0}}";
+    let oidc = "{apiVersion: v1alpha1, kind: KubeAuthenticationConfig, configuration: {jwt: [{issuer: {url: 'https://id.example.com', audiences: [a]}}]}}";
+    for (contract, text, disk, uses_patch) in [
+        ("v1.13", sysctl, "/dev/sda", true),
+        ("v1.14", sysctl, "", true),
+        ("v1.14", installer, "", false),
+        ("v1.14", oidc, "", false),
+    ] {
+        let mut objects = objects(&machines()[0], &[patch("p", &Value::Null, text)]);
+        objects.cluster.spec.version_contract = Some(contract.to_owned());
+        let secrets = Secrets::parse(include_str!(
+            "../../../../machineconfig/tests/golden/v1.10/secrets.yaml"
+        ))
+        .expect("secrets");
+        let config = objects.render(None, &secrets).expect("a configuration");
+        let recipe = crate::config::recipe::of(&objects, &config, &secrets).expect(text);
+        assert_eq!(
+            (recipe.disk, !recipe.patches.is_empty()),
+            (disk, uses_patch),
+            "{text}"
+        );
+        assert_eq!(recipe.own.contains("/dev/sda"), disk.is_empty(), "{text}");
+    }
+}
+
+#[test]
 fn two_machines_do_not_get_the_same_address() {
     let (all, planes) = (Value::Null, json!({"role": "controlplane"}));
     let (first, worker) = (json!({"machines": ["cp-1"]}), json!({"machines": ["w-1"]}));
@@ -114,7 +164,7 @@ fn two_machines_do_not_get_the_same_address() {
             .collect();
         let verdict = judged(&machines, &patches);
         let said = if want == isolated {
-            &verdict.warnings
+            &verdict.notes()
         } else {
             &verdict.refusals
         };
@@ -310,7 +360,7 @@ fn two_customizations_of_containerd_are_refused_with_both_patches_unless_one_is_
         let texts = if is_refused {
             &verdict.refusals
         } else {
-            &verdict.warnings
+            &verdict.notes()
         };
         assert!(
             texts[0].starts_with("TalosConfigPatches nvidia, spegel: "),
@@ -414,7 +464,7 @@ fn a_merge_that_talos_would_not_make_warns_with_an_edit_that_ends_the_warning() 
             ];
             let verdict = judged(&machines, &patches);
             assert_eq!(verdict.refusals, [""; 0], "{text}");
-            verdict.warnings
+            Vec::from_iter(verdict.warnings.into_iter().map(|warning| warning.text))
         };
         let found = warnings(&document(value));
         assert!(

@@ -5,6 +5,7 @@ use crate::config::patch_text::{
     allowed_by, concealed, contract_of, is_unread, typo_warning, with_file_sources,
 };
 use crate::support::version::Minor;
+use crate::support::warning::{Warning, WarningKind};
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
 use ichor_machineconfig::{
@@ -21,7 +22,7 @@ pub struct Verdict {
     /// Why the change is refused.
     pub refusals: Vec<String>,
     /// Problems that it adds, but that another object or an acceptance may solve.
-    pub warnings: Vec<String>,
+    pub warnings: Vec<Warning>,
     /// Deletions in patches that have no effect on any machine.
     pub skipped: Vec<String>,
     /// Problems that were there before.
@@ -31,44 +32,52 @@ pub struct Verdict {
 }
 
 impl Verdict {
-    /// Returns the warnings, followed by the problems that were there before.
+    /// Returns the warnings, followed by those that may last, and by the problems that were there before.
+    pub fn all_warnings(&self) -> Vec<Warning> {
+        let mut all = self.warnings.clone();
+        all.extend(self.skipped.iter().cloned().map(Warning::from));
+        all.sort_by_key(|warning| warning.kind == WarningKind::Lasting);
+        all.extend(
+            self.known
+                .iter()
+                .map(|text| Warning::new(WarningKind::AsBefore, text)),
+        );
+        all
+    }
+
+    /// Returns their texts.
     pub fn notes(&self) -> Vec<String> {
-        let known = self.known.iter().map(|it| format!("as before: {it}"));
-        self.warnings
-            .iter()
-            .chain(&self.skipped)
-            .cloned()
-            .chain(known)
-            .collect()
+        self.all_warnings().iter().map(Warning::to_string).collect()
     }
 
     /// Adds the problems of other machines, except their skipped deletions.
     pub fn merge(&mut self, other: Self) {
         for (all, texts) in [
             (&mut self.refusals, other.refusals),
-            (&mut self.warnings, other.warnings),
             (&mut self.known, other.known),
         ] {
             for text in texts {
                 add(all, text);
             }
         }
+        for warning in other.warnings {
+            add(&mut self.warnings, warning);
+        }
         self.is_partial |= other.is_partial;
     }
 
     fn note(&mut self, text: String, is_known: bool, is_refused: bool) {
-        let all = match (is_known, is_refused) {
-            (true, _) => &mut self.known,
-            (false, true) => &mut self.refusals,
-            (false, false) => &mut self.warnings,
-        };
-        add(all, text);
+        match (is_known, is_refused) {
+            (true, _) => add(&mut self.known, text),
+            (false, true) => add(&mut self.refusals, text),
+            (false, false) => add(&mut self.warnings, text.into()),
+        }
     }
 }
 
-fn add(all: &mut Vec<String>, text: String) {
-    if all.len() < MESSAGES_MAX && !all.contains(&text) {
-        all.push(text);
+fn add<T: PartialEq>(all: &mut Vec<T>, problem: T) {
+    if all.len() < MESSAGES_MAX && !all.contains(&problem) {
+        all.push(problem);
     }
 }
 
@@ -96,11 +105,14 @@ impl Fleet<'_> {
         for finding in findings_allowing(after, &allowed) {
             let is_known = known.contains(&finding.text);
             let patches = self.patches_of(machine).map(|patch| patch.object);
-            let text = concealed.message(&with_file_sources(&finding.text, patches));
+            let text = concealed.message(&with_file_sources(&finding, after, patches));
             verdict.note(text, is_known, finding.weight >= refused);
         }
         for text in self.merged_fields(machine, before, after) {
-            verdict.note(concealed.message(&text), false, false);
+            add(
+                &mut verdict.warnings,
+                Warning::new(WarningKind::Lasting, concealed.message(&text)),
+            );
         }
         for patch in self.patches_of(machine) {
             if let Some(typo) = typo_warning(&patch.object.spec) {
@@ -275,7 +287,10 @@ impl Fleet<'_> {
                         let error = self.concealed(machine).message(&error.to_string());
                         let text =
                             format!("machine {} gets no configuration: {error}", machine.label());
-                        add(&mut verdict.warnings, text);
+                        add(
+                            &mut verdict.warnings,
+                            Warning::new(WarningKind::BreaksOther, text),
+                        );
                     }
                 }
             }
@@ -293,7 +308,7 @@ impl Fleet<'_> {
         if self.work.get().is_none() {
             verdict.is_partial = true;
             let text = "the cluster is too large to check this for all machines now; the controller checks each one before it changes it";
-            add(&mut verdict.warnings, text.to_owned());
+            add(&mut verdict.warnings, text.to_owned().into());
         }
         verdict
     }

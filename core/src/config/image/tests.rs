@@ -262,10 +262,7 @@ fn a_request_ends_when_it_is_reverted_or_carried_out() {
     let mut case = Case::new("board", STOCK, STOCK);
     assert!(case.difference().starts_with("upgrades keep the image"));
     case.edit(ISCSI);
-    assert!(
-        case.difference()
-            .contains("ichor upgrade talos installs it")
-    );
+    assert!(case.difference().contains("an upgrade of Talos installs"));
     assert!(!case.upgrade(None).is_reached("v1.13.10", case.runs()));
     case.edit(STOCK);
     case.check(None, "F/metal-installer/BOARD");

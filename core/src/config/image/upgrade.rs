@@ -221,7 +221,15 @@ impl Upgrade {
                     "the machine does not run {named} (its next upgrade to another version installs it)"
                 )
             }
-            Ok(_) => format!("the machine does not run {named} (ichor upgrade talos installs it)"),
+            Ok(choice) => match self.gains(&choice.image, runs).as_deref() {
+                None | Some([]) => {
+                    format!("the machine does not run {named}, which an upgrade of Talos installs")
+                }
+                Some(parts) => format!(
+                    "the machine lacks {}, which an upgrade of Talos installs",
+                    listed(parts)
+                ),
+            },
             Err(why) => format!("the machine does not run {named}, and cannot get it: {why}"),
         })
     }

@@ -21,6 +21,9 @@ use kube::ResourceExt;
 
 /// Maximum number of changes in a status.
 const LISTED_MAX: usize = 32;
+/// The remedy for a failed change. It has no command, because the only one that fits every change would send it again.
+pub(super) const REVERT: &str =
+    "Revert or correct all of the change, or accept tryAgain if it is not the cause";
 
 /// Whether Ichor knows that the objects describe the machine: it has sent it a configuration, or has found it running the rendered one. After a
 /// restore, patches may still be missing.
@@ -121,7 +124,7 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
         let staged = recorded(facts)
             .map(|_| " Do not reboot it: an earlier change is staged, and may contain the same.");
         let text = format!(
-            "{}, and the machine runs its earlier configuration.{} Correct the change, or try it again: {command}",
+            "{}, and the machine runs its earlier configuration.{} {REVERT}",
             tries::NOT_CONFIRMED,
             staged.unwrap_or_default()
         );
@@ -134,7 +137,7 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
             .collect();
         let text = format!(
             "the machine was never seen healthy with its last change, and Talos or a user has undone it. It differs from its objects in {}. \
-             Correct the objects, or send the change again: {command}",
+             {REVERT}",
             shorten(&listed(&paths), LINE_MAX)
         );
         (reason::CHANGE_UNDONE, text)

@@ -1,6 +1,6 @@
 //! Keeps a change that has failed on one machine from all others [one-gate]. `blocker` is the only place that compares changes for this.
 
-use super::acceptance::accept_command;
+use super::acceptance::REVERT;
 use super::reboot::next_hash;
 use super::record::{content, describe};
 use super::state::{ChangeState, Failure, Release, failed_patches, try_again};
@@ -246,12 +246,10 @@ fn others(facts: &Facts) -> impl Iterator<Item = &TalosMachine> {
 fn hold(facts: &Facts, blocker: Blocker, settings: &Settings) -> Hold {
     let warning = of_boot(&facts.machine, others(facts))
         .map(|_| " Do not reboot this machine, which has staged it.");
-    let remedy = match (&blocker.consent, &facts.cluster) {
-        (Some(_), Ok(cluster)) => format!(
-            "Revert or correct all of the change. If it is not the cause: {} --only tryAgain",
-            accept_command(cluster)
-        ),
-        (None, _) | (_, Err(_)) => "The condition of that machine says what to do".to_owned(),
+    let remedy = if blocker.consent.is_some() {
+        REVERT
+    } else {
+        "The condition of that machine says what to do"
     };
     let text = format!(
         "{}, so this machine waits.{} {remedy}",

@@ -260,12 +260,6 @@ fn show_arrival(status: &mut TalosMachineStatus, facts: &Facts, failure: Option<
 
 /// Names the parts of a change, and their patches.
 pub(super) fn describe(change: &Content, patches: &[String]) -> String {
-    let short = |names: &[String]| shorten(&listed(names), LINE_MAX / 4);
-    let source = match patches {
-        [] => String::new(),
-        [_] => format!(" in patch {}", short(patches)),
-        [..] => format!(" in patches {}", short(patches)),
-    };
     let only_removes =
         matches!(change, Content::Parts(parts) if parts.iter().all(|part| part.after.is_none()));
     let what = if only_removes {
@@ -273,7 +267,24 @@ pub(super) fn describe(change: &Content, patches: &[String]) -> String {
     } else {
         "a change of"
     };
-    format!("{what} {}{source}", short(&Vec::from_iter(change.paths())))
+    format!(
+        "{what} {}{}",
+        short(&Vec::from_iter(change.paths())),
+        in_patches(patches)
+    )
+}
+
+/// ` in patch firewall`
+pub(crate) fn in_patches(patches: &[String]) -> String {
+    match patches {
+        [] => String::new(),
+        [_] => format!(" in patch {}", short(patches)),
+        [..] => format!(" in patches {}", short(patches)),
+    }
+}
+
+fn short(names: &[String]) -> String {
+    shorten(&listed(names), LINE_MAX / 4)
 }
 
 /// Ends the record.

@@ -3,6 +3,7 @@
 use super::tries::{has_failed_try, is_trying};
 use crate::config::risks::change;
 use crate::node::membership::condition_of;
+use crate::support::earlier;
 use ichor_crds::conditions::{CHANGE_FAILED, FAILED_PATCHES, change as reason};
 use ichor_crds::{Acceptance, RiskyChange, TalosMachine, UnprovenChange};
 use kube::ResourceExt as _;
@@ -93,11 +94,10 @@ pub(super) fn unproven(machine: &TalosMachine) -> Option<&UnprovenChange> {
     machine.status.as_ref()?.unproven_change.as_deref()
 }
 
-/// Whether a release up to 0.5.0 has released the change. An edit of any one part was enough there, and only its message shows this.
+/// Whether a release up to 0.5.0 has released the change.
 pub(super) fn was_corrected_in_part(machine: &TalosMachine) -> bool {
-    condition_of(machine, CHANGE_FAILED).is_some_and(|verdict| {
-        verdict.message == "the objects no longer have the change that has failed"
-    })
+    condition_of(machine, CHANGE_FAILED)
+        .is_some_and(|verdict| earlier::is_partial_correction(&verdict.message))
 }
 
 /// Returns the names of the patches that still have parts of the failed change.

@@ -9,15 +9,13 @@ use crate::machines::hold::{Hold, approve, set_condition};
 use crate::machines::joining::order::is_new;
 use crate::node::health::Etcd;
 use crate::node::membership::{condition_of, ready};
+use crate::support::earlier;
 use crate::support::time::in_words;
 use ichor_crds::conditions::{INSTALLER_FAILED, machine::INSTALLING};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 
 /// Talos puts this into the error of an installer that has run, and so may have written to the disk.
 pub const INSTALLER_HAS_RUN: &str = "exit code";
-
-/// Release 0.4.0 has stored a failed installer only as these words in the message of `Ready`.
-const STORED_BY_0_4: &str = "The disk may not boot";
 
 const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos";
 
@@ -54,7 +52,7 @@ pub(crate) fn show_failure(status: &mut TalosMachineStatus, facts: &Facts) {
 fn earlier_failure<'a>(machine: &'a TalosMachine, boot_id: Option<&str>) -> Option<&'a str> {
     let may_be_same_boot =
         boot_id.is_none() || machine.status.as_ref()?.boot_id.as_deref() == boot_id;
-    let inherited = || ready(machine).filter(|ready| ready.message.contains(STORED_BY_0_4));
+    let inherited = || ready(machine).filter(|ready| earlier::is_failed_installer(&ready.message));
     let failure = condition_of(machine, INSTALLER_FAILED).or_else(inherited)?;
     may_be_same_boot.then_some(&failure.message)
 }

@@ -225,7 +225,7 @@ pub fn bootstrapped(
     match answer {
         Answer::Accepted => status.bootstrap.as_mut()?.accepted_at = Some(Time(now)),
         Answer::NotCarriedOut {
-            cause: NotCarriedOut::NotWritten | NotCarriedOut::Refused,
+            cause: NotCarriedOut::NotWritten | NotCarriedOut::Outdated | NotCarriedOut::Refused,
             ..
         } => {
             let before = before.cloned().unwrap_or_default();

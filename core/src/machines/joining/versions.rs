@@ -6,7 +6,7 @@ use crate::config::image::{
 };
 use crate::machines::facts::{Facts, configures_machines};
 use crate::machines::joining::order::is_new;
-use crate::node::membership::{is_in_maintenance, is_locked_out, is_running, is_silent, ready};
+use crate::node::membership::{is_in_maintenance, is_running, ready};
 use ichor_crds::{Hardware, MachineRole, TalosCluster, TalosMachine};
 
 /// Returns the lowest Kubernetes version that the other approved control planes of the cluster run. If none of them runs, this is the version in
@@ -24,16 +24,9 @@ pub fn kubernetes_version<'a>(
         others.find(|other| ready(other).is_none() || (lowest.is_none() && may_run_unseen(other)))
     {
         let name = unread.metadata.name.as_deref().unwrap_or_default();
-        let namespace = unread.metadata.namespace.as_deref().unwrap_or_default();
-        let mut text = format!(
+        return Err(format!(
             "control plane {name} must be read first, because the machine gets the Kubernetes version that the cluster runs"
-        );
-        if is_silent(unread) && !is_locked_out(unread) {
-            text = format!(
-                "{text}. If {name} is gone: ichor machine remove {name} --unreachable -n {namespace}"
-            );
-        }
-        return Err(text);
+        ));
     }
     Ok(lowest.unwrap_or(&cluster.spec.kubernetes_version))
 }

@@ -221,13 +221,16 @@ fn a_restore_that_waits_for_the_endpoint_lets_its_repair_through() {
 }
 
 #[test]
-fn without_a_quorum_the_remedy_is_a_restore() {
-    for (etcd, want) in [
-        (Etcd::Member, "ichor machine remove"),
-        (Etcd::Unhealthy, "ichor backup restore"),
+fn a_control_plane_waits_for_a_silent_one_or_for_the_operation_on_it() {
+    for (operation, want) in [
+        (None, "must be running first"),
+        (
+            Some("x"),
+            "operation x has another control plane in progress",
+        ),
     ] {
         let mut facts = member(joined("controlplane"), "", SYSCTL);
-        running(&mut facts).health.etcd = etcd;
+        facts.operation_beside = operation.map(str::to_owned);
         let silent = |number| {
             let mut other = TalosMachine::clone(&stopped(number));
             let mut status = other.status.take().expect("a status");
@@ -238,6 +241,6 @@ fn without_a_quorum_the_remedy_is_a_restore() {
         };
         facts.control_planes = vec![silent(2), silent(3)];
         let status = reported(&facts).status;
-        assert!(ready(&status).2.contains(want), "{status:?}");
+        assert!(ready(&status).2.ends_with(want), "{status:?}");
     }
 }

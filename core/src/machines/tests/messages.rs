@@ -89,22 +89,3 @@ fn the_reconciler_adds_nothing_to_the_status_of_a_discovered_machine() {
         assert_eq!(report.status, first);
     }
 }
-
-#[test]
-fn only_a_silent_control_plane_is_offered_for_removal() {
-    for (why, is_offered) in [
-        (reason::JOINING, false),
-        (reason::NOT_RUNNING, false),
-        (reason::CURRENT_CONFIG_UNAVAILABLE, true),
-    ] {
-        let mut other = machine(2, "controlplane");
-        let mut status = configured(Duration::from_mins(1), Some("cp-2")).expect("a status");
-        crate::machines::hold::set_ready(&mut status, &other, false, why, "", now());
-        status.kubernetes_version = None;
-        other.status = Some(status);
-        let (new, cluster) = (machine(1, "worker"), cluster());
-        let found = crate::machines::kubernetes_version(&new, &cluster, [&other].into_iter());
-        let text = found.expect_err("its version is not known");
-        assert_eq!(text.contains("--unreachable"), is_offered, "{text}");
-    }
-}

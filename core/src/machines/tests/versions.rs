@@ -77,12 +77,7 @@ fn a_machine_without_the_installer_image_of_its_specs_reports_it() {
     for (what, wanted, schematic, want) in [
         ("never asked for", "a", "b", Some("upgrades keep the image")),
         ("corrected", "b", "b", None),
-        (
-            "asked for",
-            "a",
-            "b",
-            Some("ichor upgrade talos installs it"),
-        ),
+        ("asked for", "a", "b", Some("an upgrade of Talos installs")),
         ("upgraded", "a", "a", None),
     ] {
         let mut facts = facts(machine.clone(), runs(1, Etcd::NotRead));

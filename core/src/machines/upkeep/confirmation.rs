@@ -9,7 +9,7 @@ use crate::config::configuration::Update;
 use crate::machines::change::ChangeState;
 use crate::machines::change::defects::{Usability, show_defects, usability};
 use crate::machines::change::reboot::{postpone, unstage};
-use crate::machines::change::record::{forget, note};
+use crate::machines::change::record::{forget, in_patches, note};
 use crate::machines::change::tries::{
     has_failed_try, has_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
     tries_api_server, tries_kubelet, try_record,
@@ -19,7 +19,6 @@ use crate::machines::hold::set_ready;
 use crate::machines::{ControllerLog, Facts, Report, Settings, rules};
 use crate::node::address::record_address;
 use crate::node::health::{ApiServer, Node};
-use crate::node::readyz::Answer;
 use crate::support::time::{as_stored, elapsed};
 use ichor_crds::conditions::{UNSAFE_TO_REBOOT, machine as reason};
 use ichor_crds::{TalosMachineStatus, TryRecord};
@@ -101,7 +100,8 @@ pub(super) fn begin(
     let (reason, condition) = describe(&record);
     report.status.network_try = Some(record);
     let text = format!(
-        "the machine is trying new settings, and Talos reverts them unless {condition}. Changed settings: {}",
+        "the machine is trying new settings{}, and Talos reverts them unless {condition}. Changed settings: {}",
+        in_patches(&update.tried_patches),
         update.changed_paths()
     );
     set_ready(
@@ -120,14 +120,10 @@ pub(super) fn begin(
 fn has_new_api_server(facts: &Facts) -> bool {
     facts.running().is_some_and(|seen| {
         let health = &seen.health;
-        let has_answered = health
-            .readyz
-            .as_ref()
-            .is_some_and(|it| it.answer == Answer::Ready);
         let is_new = match health.api_server {
             ApiServer::Ready => health.readyz.is_some(),
             // Talos cannot read the kubelet, and has defined the Pod minutes ago. A kubelet that works has stopped the old process by now.
-            ApiServer::Unknown => has_answered && health.node == Node::Ready,
+            ApiServer::Unknown => health.has_answered() && health.node == Node::Ready,
             ApiServer::NotReady | ApiServer::Outdated => false,
         };
         is_new && health.outage().is_none()

@@ -12,8 +12,7 @@ use crate::machines::hold::Hold;
 use crate::machines::{
     Comparison, Facts, Settings, Stored, Trial, Upkeep, configures_machines, inside, rules,
 };
-use crate::node::health::Etcd;
-use crate::node::membership::{is_configured, is_locked_out, is_running, is_silent, ready};
+use crate::node::membership::{is_configured, is_locked_out, is_running, ready};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
@@ -381,12 +380,10 @@ pub(super) fn gives_way(facts: &Facts, update: &Update, settings: &Settings) -> 
 /// `ClusterTransitioning`: etcd loses its quorum if two of three control planes stop, and a change may have unexpected effects.
 fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
     let stopped = stopped_control_plane(facts).filter(|_| !needs_repair(facts, settings))?;
-    let name = stopped.name_any();
-    let mut text = format!("control plane {name} must be running first");
-    // One that answers, or is being installed, must not be removed.
-    if is_silent(stopped) && !is_locked_out(stopped) {
-        text = format!("{text}. {}", if_gone(facts, &name));
+    if let Some(operation) = &facts.operation_beside {
+        return Some(awaited_operation(operation, settings));
     }
+    let text = format!("control plane {} must be running first", stopped.name_any());
     let hold = Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck);
     Some(hold)
 }
@@ -410,19 +407,4 @@ pub(super) fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
 pub(super) fn needs_repair(facts: &Facts, settings: &Settings) -> bool {
     let is_down = facts.stopped_for >= settings.settle && rules::health(facts, settings).is_some();
     (is_down || facts.restore_awaits_endpoint) && stopped_control_plane(facts).is_some()
-}
-
-/// Returns the command that removes another machine if it does not come back.
-fn if_gone(facts: &Facts, name: &str) -> String {
-    let namespace = facts.machine.namespace().unwrap_or_default();
-    // Only a quorum can remove a member.
-    let has_no_leader = facts
-        .running()
-        .is_some_and(|it| it.health.etcd == Etcd::Unhealthy);
-    if has_no_leader {
-        return format!(
-            "If most control planes are gone, etcd has no quorum, and needs a restore: ichor backup restore --help -n {namespace}"
-        );
-    }
-    format!("If it is gone: ichor machine remove {name} --unreachable -n {namespace}")
 }

@@ -127,13 +127,12 @@ impl<'a> Kind<'a> {
         self.class == Class::Rollout
     }
 
-    /// Whether it may start while an operation of the `other` kind is paused.
-    pub fn passes(self, other: Kind<'_>) -> bool {
-        let class = match (self.class, self.start) {
+    /// Returns the class as which it may start while another operation is paused.
+    pub fn passing_class(self) -> Class {
+        match (self.class, self.start) {
             (Class::Rollout, Start::AtOnce) => Class::Direct,
             (class, _) => class,
-        };
-        other.passed_by.contains(&class)
+        }
     }
 
     /// Whether it goes through the cluster in batches. It then skips a machine that leaves, and lets a person repair one that has failed.

@@ -130,6 +130,12 @@ fn only_an_urgent_defragmentation_passes_a_paused_rollout() {
         (&urgent, &rollout, true),
         (&urgent, &shutdown, false),
     ] {
-        assert_eq!(Kind::of(new).passes(Kind::of(paused)), want, "{new:?}");
+        assert_eq!(
+            Kind::of(paused)
+                .passed_by
+                .contains(&Kind::of(new).passing_class()),
+            want,
+            "{new:?}"
+        );
     }
 }

@@ -31,7 +31,7 @@ use ichor_crds::Acceptance;
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order of a plan. The data comes last, next to the question.
-const CHECKS: [Check; 22] = [
+const CHECKS: [Check; 23] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -49,6 +49,7 @@ const CHECKS: [Check; 22] = [
     images::lost_parts,
     boot::failing_controllers,
     staged::failed_changes,
+    staged::installed_versions,
     staged::power_offs,
     drain::last_healthy_node,
     drain::closed_budgets,

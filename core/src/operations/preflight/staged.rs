@@ -1,8 +1,11 @@
-//! Checks that no machine boots into a change that has failed on another one [one-gate].
+//! Checks what machines boot into: a change that has failed on another one [one-gate], or a Talos that a cancelled upgrade has installed.
 
 use super::{Facts, Finding, Hold, Readings, by_machine};
+use crate::config::image::Installer;
 use crate::machines::change::gate;
 use crate::machines::staged_warning;
+use crate::node::calls::installation_on;
+use crate::operations::Kind;
 use crate::operations::steps::Step;
 use ichor_crds::Acceptance;
 
@@ -27,6 +30,18 @@ pub(super) fn failed_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
             machine.label(),
             Finding::warning(text).holding(Hold::UntilAccepted(vec![consent])),
         ))
+    }))
+}
+
+/// The operation's own installation is no surprise.
+pub(super) fn installed_versions(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let own = Kind::of(&facts.operation.spec).version;
+    by_machine(facts.rebooted().filter_map(|machine| {
+        let image = &installation_on(machine, machine.status.as_ref()?.boot_id.as_ref())?.image;
+        let version = Installer::parse(image).tag.unwrap_or(image);
+        let text =
+            format!("the reboot starts Talos {version}, which an earlier upgrade has installed");
+        (Some(version) != own).then(|| (machine.label(), Finding::warning(text)))
     }))
 }
 

@@ -42,6 +42,13 @@ fn upgrade() -> Value {
     json!({"kind": "talosUpgrade", "talosUpgrade": {"version": "v1.14.3", "target": {"machines": ["a"]}}})
 }
 
+/// Lets the machine install another Talos, and not reboot.
+fn cancelled(case: &mut Case) {
+    let status = case.status();
+    status.installation =
+        object(json!({"image": "factory.talos.dev/installer/a:v1.14.3", "bootID": status.boot_id}));
+}
+
 /// A request, and a cluster with the ready workers `a` and `b`, in which every reading is fine.
 struct Case {
     facts: OperationFacts,
@@ -288,6 +295,7 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         (with(by_hand().running(ISCSI).wanting(EMPTY), |case| case.status().image_record = None), "", "the running image is kept"),
         (with(by_hand(), |case| case.status().conditions[0].reason = "CurrentConfigUnavailable".to_owned()), "", "set spec.upgradeHold"),
         (with(by_hand(), |case| case.readings.factory = Ok(names("missing"))), "", "would pause: missing"),
+        (with(reboot(), cancelled), "", "the reboot starts Talos v1.14.3"),
         (with(reboot(), |case| case.readings.storage = Ok(Some(names("degraded")))), "", "problems already: degraded"),
         (with(Case::new(on_a("reset")), |case| case.readings.impact = Ok(Impact { lost: names("shop/db"), ..Impact::default() })), "shop/db", "LAST COPY"),
         (with(Case::new(on_a("reset")), |case| case.readings.impact = Err("forbidden".to_owned())), "unknown", "NOT KNOWN"),

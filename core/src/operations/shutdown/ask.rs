@@ -171,6 +171,7 @@ fn answer<F>(
     };
     entry.boot_id = boot;
     entry.message = message;
+    entry.warned = None;
     Ok(fresh)
 }
 
@@ -187,7 +188,7 @@ fn last_boot(
     // A person has resumed the operation although the machine could not be asked.
     let is_given_up = before
         .filter(is_pending)
-        .is_some_and(|it| it.message.is_some());
+        .is_some_and(|entry| entry.warned == Some(true));
     let asked = before.filter(|it| !is_pending(it));
     match failure.cause {
         Cause::Unreachable if !is_given_up => Ok(asked.and_then(|it| it.boot_id.clone())),
@@ -213,9 +214,10 @@ fn unread(
                 entry.hostname = machine.hostname().map(str::to_owned);
                 entry.phase = MachineOperationPhase::Pending;
                 entry.message = Some(shorten(why, LINE_MAX));
+                entry.warned = Some(true);
             }
             Halt::Fail(format!(
-                "{why}. If you resume the operation, it continues without the machines that still cannot be asked, and they keep running"
+                "{why}. If you resume the operation, it continues without the machines that still cannot be asked, which keep running"
             ))
         }
         wait @ Halt::Wait(_) => wait,

@@ -330,12 +330,7 @@ fn note<F>(
 
 /// Whether a shutdown would interrupt an installation or a wipe. From Talos 1.13 on, the stage does not show the installation of an upgrade.
 fn writes_its_disk<F>(machine: &TalosMachine, answer: &Answering<F>) -> bool {
-    let status = machine.status.as_ref();
-    let installation = status.and_then(|status| status.installation.as_deref());
-    let is_installing = installation.is_some_and(|record| {
-        let has_ended = record.completed_at.is_some() || record.failed == Some(true);
-        record.boot_id.as_ref() == Some(&answer.boot_id) && !has_ended
-    });
+    let is_installing = crate::node::calls::is_installing(machine, Some(&answer.boot_id));
     match answer.stage {
         Stage::Resetting | Stage::Other => true,
         Stage::Booting | Stage::Running | Stage::Rebooting | Stage::ShuttingDown => is_installing,

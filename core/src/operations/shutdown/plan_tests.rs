@@ -588,6 +588,25 @@ fn a_resumed_shutdown_continues_without_machines_that_cannot_be_asked() {
 }
 
 #[test]
+fn only_a_mark_or_the_failure_of_an_earlier_release_gives_a_machine_up() {
+    let earlier = "If you resume the operation, it continues without the machines that still cannot be asked, and they keep running";
+    for (failure, is_given_up) in [(earlier, true), ("another step has failed", false)] {
+        let mut snapshot = new();
+        snapshot.machines.pop();
+        let mut draft = snapshot.draft();
+        draft.machine("worker-1").message = Some("any text".to_owned());
+        snapshot.operation.status = Some(draft.failed(failure).finish());
+        snapshot.operation.status = Some(snapshot.draft().retried().finish());
+        let plan = decide(
+            &snapshot,
+            asked(vec![failed("worker-1", Cause::Rejected)]),
+            &SETTINGS,
+        );
+        assert_eq!(!matches!(plan, Plan::Report(_)), is_given_up, "{failure}");
+    }
+}
+
+#[test]
 fn a_deleted_shutdown_asks_no_more_machines() {
     let mut snapshot = new();
     ask(&mut snapshot, vec![look("worker-1", "boot-1")]);

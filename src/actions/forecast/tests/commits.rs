@@ -230,3 +230,36 @@ fn a_comment_keeps_text_as_text_and_fits_the_limit() {
         assert!(comment.contains(part), "{part}: {comment:.2000}");
     }
 }
+
+#[test]
+fn another_disk_is_a_reinstallation_for_programs() {
+    let mut old = Files::prod();
+    plain_lab(&mut old);
+    let mut new = old.clone();
+    new.spec("cp-1")["install"] = json!({"diskSelector": {"model": "ACME"}});
+    let report = compare(&old.sources(), &new.sources()).expect("a report");
+    let change = &json!(report)["clusters"][0]["groups"][0];
+    assert!(
+        change["reboot"] == "reinstall" && change["unknown"][0].is_string(),
+        "{change}"
+    );
+    assert!(text(&report).contains("may change or reboot"));
+}
+
+#[test]
+fn only_a_whole_folder_lacks_stored_objects() {
+    let old = Files::prod();
+    let mut new = old.clone();
+    new.remove("names");
+    for is_whole in [false, true] {
+        let is_old = std::cell::Cell::new(true);
+        let read = |sources: &[Source], schemas: &mut Schemas, namespace: &str| {
+            let mut state = State::of_files(sources, schemas, namespace)?;
+            state.is_stored = is_old.replace(false);
+            state.is_whole = is_whole;
+            Ok(state)
+        };
+        let report = compare_with(read, &old.sources(), &new.sources()).expect("a report");
+        assert_eq!(text(&report).contains("NEW lacks"), is_whole);
+    }
+}

@@ -1,21 +1,12 @@
 import { Stack, Text } from "@mantine/core";
 import type { JSX, ReactNode } from "react";
-import { Health, type Cluster } from "../../api/client";
+import type { Cluster } from "../../api/client";
 import { useMembers } from "../../api/hooks";
 import { useLive } from "../../api/live";
 import { MachineMap, spread } from "../../components/MachineMap";
-import { Badge, Dimmed, Row, Section, Status, To } from "../../components/Page";
+import { Dimmed, Row, Section, To } from "../../components/Page";
 import { Done, hasBegun, isOpen, isRunning } from "../../components/progress";
-import { kubernetesOf, requesterOf, sentence, standingOf, titleOf, words } from "../../text";
-
-/** Between two machines of a rollout, all are healthy, but the cluster is not at rest. */
-export function ClusterStatus({ cluster }: { cluster: Cluster }): JSX.Element {
-  const operations = useLive().operations.filter((it) => it.cluster === cluster.name);
-  if (cluster.state?.health !== Health.GOOD) return <Status state={cluster.state} />;
-  if (operations.some(isRunning)) return <Badge tone="working">{standingOf(cluster.state)}</Badge>;
-  const isStopped = operations.some((it) => isOpen(it) && it.state?.health !== Health.WORKING);
-  return isStopped ? <Badge tone="waiting">{standingOf(cluster.state)}</Badge> : <Status state={cluster.state} />;
-}
+import { kubernetesOf, requesterOf, sentence, titleOf, words } from "../../text";
 
 interface Props {
   cluster: Cluster;

@@ -10,7 +10,7 @@ use crate::denial::FailedLookup;
 use crate::lookups::{ClusterLookup, Found, Lookups, Permission, Secret};
 use crate::paths::{Paths, paths};
 use crate::ports::Selector;
-use crate::request::{AdmissionKind, Change, DefaultValue, FieldRule, Rule, Warning};
+use crate::request::{AdmissionKind, Change, DefaultValue, FieldRule, Rule, WarningRule, warnings};
 use ichor_crds::{
     MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, NodeAddress, SystemUuid,
 };
@@ -54,7 +54,7 @@ impl AdmissionKind for MachineReclaim {
         talosconfig::caller_may_read,
         conflict::one_reclaim_per_machine,
     ];
-    const WARNINGS: &'static [Warning<Self>] = &[
+    const WARNINGS: &'static [WarningRule<Self>] = warnings![
         warning::force,
         warning::confirm_cluster_name,
         warning::force_ungraceful,

@@ -10,7 +10,7 @@ use crate::common::{self, cluster_missing};
 use crate::denial::FailedLookup;
 use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::{Paths, paths};
-use crate::request::{AdmissionKind, FieldRule, Warning};
+use crate::request::{AdmissionKind, FieldRule, WarningRule, warnings};
 use ichor_crds::{REQUESTED_BY, TalosAccessRequest, TalosAccessRequestSpec};
 
 type Facts = crate::request::Facts<TalosAccessRequest>;
@@ -32,7 +32,7 @@ impl AdmissionKind for TalosAccessRequest {
         decision::is_final,
         decision::no_self_approval,
     ];
-    const WARNINGS: &'static [Warning<Self>] = &[shape::admin, cluster_missing];
+    const WARNINGS: &'static [WarningRule<Self>] = warnings![shape::admin, cluster_missing];
 
     fn permission(facts: &Facts) -> Option<Permission> {
         if let Some(spec) = facts.created().filter(|spec| spec.is_inspection()) {

@@ -12,6 +12,7 @@ use crate::object_names::named;
 use crate::ports::{BundleLookup, LookupError, Selector};
 use ichor_certs::bundle::ValueError;
 use ichor_core::Parsed;
+use ichor_core::support::warning::Warning;
 use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosClusterSpec};
 use kube::ResourceExt;
 use std::collections::HashMap;
@@ -120,7 +121,7 @@ pub(super) fn malformed(snapshot: &Snapshot) -> Option<String> {
 }
 
 /// Warns about a cluster that is declared before its Secret.
-pub(super) fn missing(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn missing(snapshot: &Snapshot) -> Option<Warning> {
     let (name, content) = known(snapshot)?;
     let keys = format!("the output of talosctl gen secrets as key {BUNDLE_KEY}");
     (*content == BundleLookup::NoSecret).then(|| missing_secret_warning(PATH, name, &keys))

@@ -22,7 +22,9 @@ use crate::denial::FailedLookup;
 use crate::lookups::{Found, Lookups, Permission, Secret};
 use crate::paths::{Paths, paths};
 use crate::ports::{BundleLookup, Selector};
-use crate::request::{AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, Warning};
+use crate::request::{
+    AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, WarningRule, warnings,
+};
 use crate::versions::{Minor, NEWEST_CONTRACT};
 use ichor_certs::bundle::ValueError;
 use ichor_crds::{
@@ -92,7 +94,7 @@ impl AdmissionKind for TalosCluster {
         cilium::caller_may_patch,
     ];
     const DELETION_RULE: Option<DeletionRule<Self>> = Some(deletion::deny_deletion);
-    const WARNINGS: &'static [Warning<Self>] = &[
+    const WARNINGS: &'static [WarningRule<Self>] = warnings![
         warning::contract,
         warning::unaccepted_endpoint,
         warning::misspelt_acceptance,

@@ -7,6 +7,7 @@ use crate::endpoint::Endpoint;
 use crate::field::FieldError;
 use crate::versions::Minor;
 use ichor_core::config::patch_text::{SPLIT_CONTRACT, contract_of};
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::{Cidr, CidrError, NodeAddress, TalosClusterSpec};
 use ichor_machineconfig::subnet_problems;
 use std::net::IpAddr;
@@ -81,14 +82,15 @@ pub(super) fn fit_contract(facts: &Facts) -> Vec<FieldError> {
 }
 
 /// Warns about networks that tie a cluster to its contract, because they are immutable.
-pub(super) fn unfit_for_next_contract(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn unfit_for_next_contract(snapshot: &Snapshot) -> Option<Warning> {
     let facts = &snapshot.facts;
     let spec = facts.spec().filter(|spec| !has_split_contract(spec))?;
     let is_new = facts.old().is_none_or(|old| old.network != spec.network);
     let problem = problems(spec).into_iter().next().filter(|_| is_new)?;
-    Some(format!(
-        "spec.network: this cluster can never get contract {SPLIT_CONTRACT}, under which Talos rejects {problem}"
-    ))
+    let text = format!(
+        "this cluster can never get contract {SPLIT_CONTRACT}, under which Talos rejects {problem}"
+    );
+    Some(Warning::at("spec.network", WarningKind::Lasting, text))
 }
 
 fn has_split_contract(spec: &TalosClusterSpec) -> bool {

@@ -8,6 +8,7 @@ use ichor_core::cluster::warnings::Planned;
 use ichor_core::config::lifetime::meant_setting;
 use ichor_core::setup::discovery::DISCOVER_NOW;
 use ichor_core::support::text::namespace_flag;
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::{ABANDON, Acceptance, RETRY, TalosClusterSpec};
 use kube::ResourceExt;
 
@@ -24,13 +25,14 @@ pub(super) fn contract(snapshot: &Snapshot) -> Option<String> {
 }
 
 /// Such an entry accepts nothing.
-pub(super) fn misspelt_acceptance(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn misspelt_acceptance(snapshot: &Snapshot) -> Option<Warning> {
     let mut entries = snapshot.facts.spec()?.accept.iter();
     let (entry, meant) = entries.find_map(|entry| Some((entry, meant_setting(entry)?)))?;
-    Some(format!(
-        "spec.accept: no change has the setting {}; did you mean {meant}?",
+    let text = format!(
+        "no change has the setting {}; did you mean {meant}?",
         short(&entry.setting)
-    ))
+    );
+    Some(Warning::at("spec.accept", WarningKind::Mistake, text))
 }
 
 /// Machines that run do not get another endpoint until a person accepts it [accept-risky-changes].
@@ -67,7 +69,7 @@ pub(super) fn overlays(snapshot: &Snapshot) -> Option<String> {
 }
 
 /// Warns about an image that the machines cannot pull.
-pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn installer(snapshot: &Snapshot) -> Option<Warning> {
     let spec = snapshot.facts.spec()?;
     let image = spec.install_image.as_ref()?;
     unpublished_image_warning("spec.installImage", image, &spec.talos_version)
@@ -104,16 +106,19 @@ pub(super) fn discover_now(snapshot: &Snapshot) -> Option<String> {
 const TRIED: usize = 1 << 20;
 
 /// Warns about stored patches that are invalid with the new contract, and were valid with the old one if there was one.
-pub(super) fn patches(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn patches(snapshot: &Snapshot) -> Option<Warning> {
     let new = new_contract(&snapshot.facts)?;
     let old = snapshot.facts.old();
     let patches = match snapshot.findings.patches.as_ref()? {
         Ok(patches) => patches.iter(),
         Err(unknown) => {
-            return Some(format!(
-                "the stored TalosConfigPatches were not tested with the new contract: {}",
-                unknown.error
-            ));
+            return Some(
+                format!(
+                    "the stored TalosConfigPatches were not tested with the new contract: {}",
+                    unknown.error
+                )
+                .into(),
+            );
         }
     };
     let its = patches.filter(|patch| patch.spec.cluster_ref.name == snapshot.facts.name);
@@ -138,17 +143,18 @@ pub(super) fn patches(snapshot: &Snapshot) -> Option<String> {
         }
     }
     let Some((name, why)) = first else {
-        return (left > 0).then(|| format!("{left} of the stored TalosConfigPatches were not tested with the new contract, because they are too large together; each is tested when it changes"));
+        return (left > 0).then(|| format!("{left} of the stored TalosConfigPatches were not tested with the new contract, because they are too large together; each is tested when it changes").into());
     };
     let more = match broken - 1 + left {
         0 => String::new(),
         more => format!(" (and up to {more} more)"),
     };
     let why: String = why.chars().take(120).collect();
-    Some(format!(
+    let text = format!(
         "TalosConfigPatch {}{more} is invalid with the new contract: {why}",
         short(&name)
-    ))
+    );
+    Some(Warning::new(WarningKind::BreaksOther, text))
 }
 
 /// The spec, if the cluster is new or its contract changes.

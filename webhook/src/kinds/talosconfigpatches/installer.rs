@@ -3,12 +3,13 @@
 use super::trial::contract;
 use crate::installer_image::unpublished_image_warning;
 use crate::lookups::ClusterLookup;
+use ichor_core::support::warning::Warning;
 use ichor_crds::{MachineRole, TalosConfigPatch};
 use ichor_machineconfig::{Allowed, Patch, sample};
 
 type Snapshot = crate::request::Snapshot<TalosConfigPatch>;
 
-pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn installer(snapshot: &Snapshot) -> Option<Warning> {
     // Most patches set no installer, and parsing a large one takes long.
     let spec = snapshot.facts.spec();
     let spec = spec.filter(|spec| spec.patch.contains("/installer"))?;

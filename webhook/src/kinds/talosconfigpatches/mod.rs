@@ -18,7 +18,7 @@ use crate::object_names::validate_reference;
 use crate::paths::{Paths, paths};
 use crate::ports::Selector;
 use crate::rendered::{self, RENDERS, Sources};
-use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
+use crate::request::{AdmissionKind, FieldRule, Rule, WarningRule, warnings};
 use crate::target::labels;
 use ichor_core::config::fleet::{Verdict, may_delete};
 use ichor_core::machines::patches::hostnames;
@@ -52,7 +52,7 @@ impl AdmissionKind for TalosConfigPatch {
 
     const FIELDS: &'static [FieldRule<Self>] = &[references, contract, target, blank::target];
     const RULES: &'static [Rule<Self>] = &[secret::readable, render::patch];
-    const WARNINGS: &'static [Warning<Self>] = &[
+    const WARNINGS: &'static [WarningRule<Self>] = warnings![
         existing_cluster,
         blank::wide_target,
         secret::missing,

@@ -10,6 +10,7 @@ use crate::target::{Overlap, Target};
 use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::patch_text::{empty_item_warning, other_contract};
 use ichor_core::machines::patches::hostnames;
+use ichor_core::support::warning::Warning;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
 };
@@ -80,7 +81,7 @@ pub(super) fn empty_item(snapshot: &Snapshot) -> Option<String> {
     Some(format!("the patch {}", empty_item_warning(spec)?))
 }
 
-pub(super) fn findings(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
     rendered::warning(snapshot.findings.verdict.get()?)
 }
 

@@ -6,6 +6,7 @@ use crate::denial::FailedLookup;
 use crate::field::FieldError;
 use crate::lookups::{Lookups, Secret};
 use crate::patch_secret::{PatchSecretError, patch_text};
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::{LocalReference, TalosConfigPatchSpec};
 
 /// The Secret of a request.
@@ -73,11 +74,14 @@ pub(super) fn readable(snapshot: &Snapshot) -> Vec<FieldError> {
 }
 
 /// The Secret may be created after the patch [declare-in-any-order].
-pub(super) fn missing(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn missing(snapshot: &Snapshot) -> Option<Warning> {
     let error = snapshot.findings.source.error();
     let error = error.filter(|it| may_come_later(it))?;
-    Some(format!(
-        "spec.secretRef: {error}. Until then, the target machines get no configuration"
+    let text = format!("{error}. Until then, the target machines get no configuration");
+    Some(Warning::at(
+        "spec.secretRef",
+        WarningKind::NoPatchSecret,
+        text,
     ))
 }
 

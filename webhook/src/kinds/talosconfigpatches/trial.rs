@@ -10,6 +10,7 @@ use crate::target::{Overlap, Target};
 use ichor_core::config::patch_text::{
     allowed, concealed, contract_of, for_role, is_unread, other_contract, parse,
 };
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
 use ichor_machineconfig::{Allowed, CONTRACTS, Circumstances, Forbidden, Patch, Rejection, Trial};
@@ -188,10 +189,12 @@ impl Notes {
 }
 
 /// Warns that Pods get rights on the machines.
-pub(super) fn api_access(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn api_access(snapshot: &Snapshot) -> Option<Warning> {
     let text = "the patch decides which Pods may use the Talos API: everybody who can create a Pod in an allowed namespace can get the allowed roles on all machines of the cluster";
     let notes = snapshot.findings.notes.get()?;
-    notes.grants_api_access.then(|| text.to_owned())
+    notes
+        .grants_api_access
+        .then(|| Warning::new(WarningKind::ApiAccess, text))
 }
 
 /// Talos sets labels and taints in one update, which the API server rejects if it changes the taints of a worker
@@ -240,7 +243,7 @@ fn new_defects(
 }
 
 /// Warns about defects that the stored patch already had.
-pub(super) fn still_broken(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn still_broken(snapshot: &Snapshot) -> Option<Warning> {
     snapshot.facts.old()?;
     let spec = snapshot.findings.source.spec(&snapshot.facts)?;
     let defects = messages(
@@ -252,9 +255,8 @@ pub(super) fn still_broken(snapshot: &Snapshot) -> Option<String> {
     );
     let first = concealed([spec]).message(defects.first()?);
     let first: String = first.chars().take(180).collect();
-    Some(format!(
-        "the stored patch was already invalid and still is: {first}"
-    ))
+    let text = format!("the stored patch was already invalid and still is: {first}");
+    Some(Warning::new(WarningKind::StillInvalid, text))
 }
 
 /// Tests the patch on the sample of each targeted role. Returns the defects, and the trials for the roles to which the

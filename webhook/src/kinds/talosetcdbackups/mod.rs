@@ -10,7 +10,7 @@ use crate::common::cluster_missing;
 use crate::denial::FailedLookup;
 use crate::lookups::{ClusterLookup, Lookups, Secret};
 use crate::paths::{Paths, paths};
-use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
+use crate::request::{AdmissionKind, FieldRule, Rule, WarningRule, warnings};
 use ichor_crds::{TalosEtcdBackup, TalosEtcdBackupSpec};
 use tokio::try_join;
 
@@ -40,7 +40,7 @@ impl AdmissionKind for TalosEtcdBackup {
         recipient::recipients,
     ];
     const RULES: &'static [Rule<Self>] = &[shape::credentials, shape::bundle];
-    const WARNINGS: &'static [Warning<Self>] = &[
+    const WARNINGS: &'static [WarningRule<Self>] = warnings![
         shape::unencrypted,
         shape::backup_now,
         shape::credentials_missing,

@@ -7,6 +7,7 @@ use crate::endpoint::dial_error;
 use crate::field::FieldError;
 use crate::object_names::validate_reference;
 use ichor_core::support::time::parse_duration;
+use ichor_core::support::warning::Warning;
 use ichor_crds::{BACKUP_NOW, S3_KEYS, TalosEtcdBackup};
 
 type Facts = crate::request::Facts<TalosEtcdBackup>;
@@ -105,7 +106,7 @@ pub(super) fn bundle(snapshot: &Snapshot) -> Vec<FieldError> {
 }
 
 /// Warns about a backup that is declared before its Secret.
-pub(super) fn credentials_missing(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn credentials_missing(snapshot: &Snapshot) -> Option<Warning> {
     let secret = snapshot.findings.credentials.as_ref()?;
     let missing = secret.content.as_ref()?.is_none();
     let keys = format!("the keys {}", S3_KEYS.join(" and "));

@@ -16,7 +16,9 @@ use crate::denial::{Denial, FailedLookup};
 use crate::lookups::{ClusterLookup, Found, Lookups, Permission};
 use crate::paths::{Paths, paths};
 use crate::rendered::Sources;
-use crate::request::{AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, Warning};
+use crate::request::{
+    AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, WarningRule, warnings,
+};
 use ichor_core::config::fleet::Verdict;
 use ichor_crds::{
     ABANDON, Approval, MachineReclaim, NODE_ROLE, NodeAddress, SystemUuid, TalosMachine,
@@ -79,7 +81,7 @@ impl AdmissionKind for TalosMachine {
         image::needs_update_of_cluster,
     ];
     const DELETION_RULE: Option<DeletionRule<Self>> = Some(deletion::deny_deletion);
-    const WARNINGS: &'static [Warning<Self>] = &[
+    const WARNINGS: &'static [WarningRule<Self>] = warnings![
         warning::fingerprint,
         warning::shared_uuid,
         warning::abandoned,

@@ -8,6 +8,7 @@ use crate::lookups::{ClusterLookup, Lookups};
 use crate::ports::Selector;
 use crate::rendered::{self, Cluster, RENDERS, Sources};
 use ichor_core::config::fleet::Verdict;
+use ichor_core::support::warning::Warning;
 use ichor_crds::TalosMachine;
 use tokio::try_join;
 
@@ -58,7 +59,7 @@ pub(super) fn network(snapshot: &Snapshot) -> Vec<FieldError> {
     rendered::errors("spec.network", verdict)
 }
 
-pub(super) fn findings(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
     rendered::warning(snapshot.findings.verdict.get()?)
 }
 

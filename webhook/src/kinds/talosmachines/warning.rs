@@ -3,6 +3,7 @@
 use super::{Snapshot, approves};
 use crate::installer_image::{overlay_warning, unpublished_image_warning};
 use ichor_core::cluster::warnings::Planned;
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::ABANDON;
 
 /// Configurations are sent only to a machine with the approved certificate [pin-maintenance-certificate]. The warning does not
@@ -20,10 +21,11 @@ pub(super) fn fingerprint(snapshot: &Snapshot) -> Option<String> {
 }
 
 /// Some vendors use the same UUID for many boards [distrust-shared-uuids].
-pub(super) fn shared_uuid(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn shared_uuid(snapshot: &Snapshot) -> Option<Warning> {
     let uuid = snapshot.facts.spec()?.identity.system_uuid()?;
     (approves(&snapshot.facts) && !uuid.is_distinctive()).then(|| {
-        format!("the UUID {uuid} is a vendor default that many boards share: another machine may have it too")
+        let text = format!("the UUID {uuid} is a vendor default that many boards share: another machine may have it too");
+        Warning::new(WarningKind::Lasting, text)
     })
 }
 
@@ -35,7 +37,7 @@ pub(super) fn abandoned(snapshot: &Snapshot) -> Option<String> {
 }
 
 /// Warns about an image that the machine cannot pull.
-pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn installer(snapshot: &Snapshot) -> Option<Warning> {
     let install = snapshot.facts.spec()?.install.as_ref()?;
     let cluster = snapshot.findings.cluster.as_ref()?.found()?;
     let version = &cluster.spec.talos_version;

@@ -19,7 +19,7 @@ use crate::lookups::{ClusterLookup, Found, Lookups, Permission, Secret};
 use crate::object_names::{machine_name, named};
 use crate::paths::{Paths, paths};
 use crate::ports::Selector;
-use crate::request::{AdmissionKind, DefaultValue, FieldRule, Rule, Warning};
+use crate::request::{AdmissionKind, DefaultValue, FieldRule, Rule, WarningRule, warnings};
 use candidates::Candidates;
 use ichor_core::operations::{Kind, Request, Verb};
 use ichor_crds::{
@@ -77,7 +77,7 @@ impl AdmissionKind for TalosOperation {
         reference::identity,
         reference::new_cas,
     ];
-    const WARNINGS: &'static [Warning<Self>] = &[
+    const WARNINGS: &'static [WarningRule<Self>] = warnings![
         blank::wide_target,
         warning::waits,
         warning::unreachable,

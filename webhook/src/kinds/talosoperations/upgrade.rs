@@ -10,6 +10,7 @@ use ichor_core::cluster::downgrade::Downgrade;
 use ichor_core::cluster::skew::{self, Product};
 use ichor_core::config::target::includes;
 use ichor_core::operations::Request;
+use ichor_core::support::warning::Warning;
 use ichor_crds::{CniProvider, TalosCluster, TalosMachine, TalosOperationSpec};
 
 pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
@@ -57,7 +58,7 @@ pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {
 }
 
 /// Warns about an unpublished installer image, of the operation or of the cluster.
-pub(super) fn installer(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn installer(snapshot: &Snapshot) -> Option<Warning> {
     let (spec, cluster) = created(snapshot)?;
     let Request::TalosUpgrade(block) = Request::of(spec) else {
         return None;

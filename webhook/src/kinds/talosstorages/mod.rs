@@ -14,7 +14,7 @@ use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::{Paths, paths};
 use crate::ports::Selector;
 use crate::rendered::{self, RENDERS, Sources};
-use crate::request::{AdmissionKind, FieldRule, Rule, Warning};
+use crate::request::{AdmissionKind, FieldRule, Rule, WarningRule, warnings};
 use crate::target::labels;
 use ichor_core::config::fleet::Verdict;
 use ichor_crds::{MachineTarget, TalosMachine, TalosStorage, TalosStorageSpec, UserVolume};
@@ -43,7 +43,7 @@ impl AdmissionKind for TalosStorage {
     const FIELDS: &'static [FieldRule<Self>] =
         &[references, target, blank::target, selectors, sizes];
     const RULES: &'static [Rule<Self>] = &[render::volumes];
-    const WARNINGS: &'static [Warning<Self>] = &[
+    const WARNINGS: &'static [WarningRule<Self>] = warnings![
         existing_cluster,
         blank::wide_target,
         blank::blank_protection,

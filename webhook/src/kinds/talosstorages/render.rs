@@ -5,6 +5,7 @@ use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::rendered::{self, Cluster};
 use ichor_core::config::fleet::Verdict;
+use ichor_core::support::warning::Warning;
 use ichor_crds::{TalosStorage, TalosStorageSpec};
 
 /// The volumes must be valid by themselves, and then in the rendered configurations.
@@ -20,7 +21,7 @@ pub(super) fn volumes(snapshot: &Snapshot) -> Vec<FieldError> {
     rendered::errors("spec.volumes", verdict)
 }
 
-pub(super) fn findings(snapshot: &Snapshot) -> Option<String> {
+pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
     rendered::warning(snapshot.findings.verdict.get()?)
 }
 

@@ -218,8 +218,8 @@ mod tests {
     #[test]
     fn a_suggested_command_has_the_namespace_unless_it_is_the_default() {
         for (namespace, end) in [
-            ("ichor-system", "--unreachable"),
-            ("lab", "--unreachable -n lab"),
+            ("ichor-system", "ichor status"),
+            ("lab", "ichor status -n lab"),
         ] {
             let why = etcd("vvd")
                 .forbids_reboot(Some(namespace))

@@ -1,6 +1,7 @@
 //! Checks the snapshot, the volumes, and that the control plane answers.
 
 use super::{IS_WORKER, failed, open, unreadable};
+use crate::machines::is_joining;
 use crate::node::calls::Cause;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -77,6 +78,16 @@ fn checked<F>(
     snapshot?;
     let host = match contact {
         Contact::Made(host) => host,
+        Contact::Failed(failure)
+            if failure.cause == Cause::Unreachable
+                && is_joining(&task.machine, task.now, task.limits.overdue) =>
+        {
+            let text = format!(
+                "{} does not respond yet, because it installs Talos. If this takes more than some minutes, check its console",
+                task.machine.label()
+            );
+            return Err(StepError::wait(NOT_READY, text));
+        }
         Contact::Failed(failure) if failure.cause == Cause::Unreachable => {
             let text = format!(
                 "{} does not respond: {}. If it is gone, set the annotation {ABANDON}=true on its TalosMachine, and delete that",

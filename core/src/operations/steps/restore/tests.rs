@@ -128,3 +128,20 @@ fn a_restore_waits_for_kubelets_and_then_names_the_silent_ones() {
         assert!(got.ends_with(want), "{got}");
     }
 }
+
+#[test]
+fn a_machine_that_installs_talos_is_not_given_up() {
+    for (age, is_given_up) in [(Duration::ZERO, false), (LIMITS.overdue, true)] {
+        let mut task = task(Step::CheckSnapshot(CheckSnapshot {
+            restore: restore().into(),
+        }));
+        let status = task.machine.status.get_or_insert_default();
+        status.node_name = None;
+        status.applied_at = Some(Time(task.now - age));
+        let got = outcome(&succeeded(
+            &task,
+            decided(&task, &Fake::new().failing(Cause::Unreachable)),
+        ));
+        assert_eq!(got.contains("abandon"), is_given_up, "{got}");
+    }
+}

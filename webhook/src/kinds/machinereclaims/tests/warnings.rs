@@ -5,7 +5,8 @@ use ichor_crds::MachineRole;
 const LONGEST: usize = 256;
 
 fn warnings(change: Change) -> Vec<String> {
-    verdict(snapshot(change)).outcome.expect("it is allowed")
+    let warnings = verdict(snapshot(change)).outcome.expect("it is allowed");
+    warnings.iter().map(ToString::to_string).collect()
 }
 
 fn inspected_as(change: impl FnOnce(&mut ReclaimInspection)) -> MachineReclaimStatus {

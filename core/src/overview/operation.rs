@@ -1,16 +1,13 @@
 //! What an operation needs from a person.
 
-use crate::actions::text::ichor_command;
-use ichor_core::operations::preflight::{losses, unaccepted, unconfirmed_claims};
-use ichor_core::operations::queue::{is_scheduled, waiting_reason};
-use ichor_core::operations::shutdown::is_incomplete;
-use ichor_core::operations::{Request, was_withdrawn};
-use ichor_core::overview::SCHEDULED;
+use super::SCHEDULED;
+use crate::operations::preflight::{losses, unaccepted, unconfirmed_claims};
+use crate::operations::queue::{is_scheduled, waiting_reason};
+use crate::operations::shutdown::is_incomplete;
+use crate::operations::{Request, was_withdrawn};
 use ichor_crds::conditions::operation::COMPLETED;
-use ichor_crds::conditions::{
-    COMPLETE, SHUTDOWN, WAITING, machine::OUTSIDE_WINDOW, reclaim::UNREACHABLE,
-};
-use ichor_crds::{COPIED, OperationPhase, RETRY, TalosOperation, YES, is_copied};
+use ichor_crds::conditions::{COMPLETE, SHUTDOWN, WAITING};
+use ichor_crds::{OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
 
 /// The state of an operation for a person.
@@ -46,50 +43,6 @@ impl<'a> State<'a> {
             _ if !unconfirmed_findings(operation).is_empty() => Self::Unconfirmed,
             (_, Some(reason)) if !is_retried => Self::Failed(reason),
             _ => Self::Working,
-        }
-    }
-
-    /// Returns what a person can do next with the operation.
-    pub fn next(self, operation: &TalosOperation) -> String {
-        let (name, namespace) = (
-            operation.name_any(),
-            operation.namespace().unwrap_or_default(),
-        );
-        let command = |verb: &str| ichor_command(&format!("operation {verb} {name}"), &namespace);
-        match self {
-            Self::Working if is_unreachable(operation) => format!(
-                "The machine is unreachable, so check its power and its console. To cancel: {}",
-                command("cancel")
-            ),
-            Self::Working if waiting_reason(operation) == Some(OUTSIDE_WINDOW) => {
-                format!("To start it now: {}", command("resume --now"))
-            }
-            Self::Working => format!("To follow it: {}", command("follow")),
-            Self::ShutDown => format!(
-                "Power on all machines that are off. The operation then completes by itself. If a machine never stops or never returns: {}",
-                command("cancel")
-            ),
-            Self::Paused => format!("To continue: {}", command("resume")),
-            Self::Unconfirmed if unconfirmed_claims(operation).is_empty() => {
-                let fixed = match failure(operation) {
-                    Some(_) => format!("After fixing the cause: {}", command("resume")),
-                    None => "It goes on when the cause is gone".to_owned(),
-                };
-                format!("{fixed}. To go on anyway: {}", command("confirm"))
-            }
-            Self::Unconfirmed => format!(
-                "Save the data, or cancel the operation. To destroy the data: {}",
-                command("confirm")
-            ),
-            Self::Failed(_) => format!("After fixing the cause: {}", command("resume")),
-            Self::Copied => format!(
-                "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all: \
-                 kubectl annotate talosoperation {name} -n {namespace} {COPIED}-"
-            ),
-            Self::Completed if has_notes(operation) || is_incomplete(operation) => {
-                "Check what its result names.".to_owned()
-            }
-            Self::Completed => "Nothing to do.".to_owned(),
         }
     }
 }
@@ -134,17 +87,14 @@ pub fn unconfirmed_findings(operation: &TalosOperation) -> Vec<String> {
     texts
 }
 
-fn has_notes(operation: &TalosOperation) -> bool {
-    let mut entries = operation.status.iter().flat_map(|it| &it.machines);
-    entries.any(|it| it.message.is_some())
-}
-
-fn is_unreachable(operation: &TalosOperation) -> bool {
-    waiting_reason(operation) == Some(UNREACHABLE)
+/// Whether the result of an operation names something to check.
+pub(super) fn has_remarks(operation: &TalosOperation) -> bool {
+    let mut entries = operation.status.iter().flat_map(|status| &status.machines);
+    entries.any(|entry| entry.message.is_some()) || is_incomplete(operation)
 }
 
 /// Returns the phase of an operation.
-pub(super) fn phase(operation: &TalosOperation) -> OperationPhase {
+pub fn phase(operation: &TalosOperation) -> OperationPhase {
     let status = operation.status.as_ref();
     status.map(|status| status.phase).unwrap_or_default()
 }
@@ -171,6 +121,8 @@ pub fn message(operation: &TalosOperation) -> Option<&str> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ichor_crds::COPIED;
+    use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
     use serde_json::json;
 
     fn operation(phase: &str, failure: Option<&str>, paused: bool, key: &str) -> TalosOperation {

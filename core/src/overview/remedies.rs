@@ -1,0 +1,625 @@
+//! The table of remedies: the next steps for each state, the safest first [remedies-are-values]. `ichor status`, `show` and the web UI print them.
+//!
+//! A state without a row has its remedy in its message, or needs none.
+
+use super::cluster::{
+    CA_EXPIRES, ETCD_FULL, ETCD_NEARLY_FULL, IMAGES_DIFFER, MACHINES_PAUSED, NO_BACKUP,
+    NO_CONTROL_PLANE, NO_MACHINES, ORPHANS, PARTLY_POWERED_OFF, QUORUM_LOST, ROTATION_UNFINISHED,
+};
+use super::inventory::{CLUSTER, MACHINE, OPERATION, PATCH, RECLAIM};
+use super::machine::{AWAITS_APPROVAL, Awaits, UNREACHABLE, UNREPORTED};
+use super::operation::{self, State};
+use super::{
+    Assessment, ClusterDigest, Dialog, Inventory, Item, Level, MachineDigest, SpecMatch, Step,
+    is_plain, sentences,
+};
+use crate::git::tools::Tool;
+use crate::operations::Class;
+use crate::operations::preflight::{unaccepted, unconfirmed_claims};
+use crate::operations::queue::waiting_reason;
+use crate::operations::steps::IF_IT_HANGS;
+use crate::support::version::is_older;
+use ichor_crds::conditions::operation::STEP_FAILED;
+use ichor_crds::conditions::{
+    CHANGE_FAILED, CONTROLLER_WARNING, LINK_MISSING, LOCKED_OUT, POWERED_OFF, cluster as cause,
+    machine as reason,
+};
+use ichor_crds::{
+    Acceptance, BUNDLE_KEY, COPIED, OperationKind, RETRY, TalosConfigPatch, TalosOperation, YES,
+};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt as _;
+
+impl Inventory {
+    /// Returns the steps for an item. Those for machines are about the first.
+    pub fn steps(&self, item: &Item, now: Timestamp) -> Vec<Step> {
+        let (Some(name), state) = (item.names.first(), &item.assessment) else {
+            return Vec::new();
+        };
+        match (item.kind, state.reason.as_str()) {
+            (CLUSTER, _) => self.cluster_row(name, state),
+            (MACHINE, _) => self.machine_item_row(name, state, now),
+            (OPERATION, _) => self.own_steps(OPERATION, name),
+            (PATCH, CHANGE_FAILED) => self.own_steps(PATCH, name),
+            (RECLAIM, _) => {
+                let purpose = if state.level == Level::Waiting {
+                    "To review and confirm it"
+                } else {
+                    "To follow it"
+                };
+                vec![Step::ichor(
+                    purpose,
+                    format!("machine reclaim --request {name}"),
+                )]
+            }
+            ("TalosAccessRequest", "Pending") => {
+                vec![Step::ichor(
+                    "To approve it",
+                    format!("access approve {name}"),
+                )]
+            }
+            (_, _) => Vec::new(),
+        }
+    }
+
+    /// Returns the steps for a machine.
+    pub fn machine_steps(&self, name: &str, now: Timestamp) -> Vec<Step> {
+        self.machine_row(name, &self.machine(name, now), now)
+    }
+
+    /// Returns the steps for a cluster: those of its own state and advice, and of the most urgent of its other objects.
+    pub fn cluster_steps(&self, name: &str, now: Timestamp) -> Vec<Step> {
+        let mut members = self.members(name);
+        if let Some(step) = members.find_map(|(machine, _)| self.before_power_on(machine, now)) {
+            return vec![step];
+        }
+        let own = self.cluster_row(name, &self.cluster(name, now));
+        if !own.is_empty() {
+            return own;
+        }
+        let mut items = self.items(now);
+        items.retain(|item| item.cluster == name && item.assessment.level <= Level::Waiting);
+        let first_other = items.iter().position(|item| item.kind != CLUSTER);
+        let mut all = Vec::new();
+        for (index, item) in items.iter().enumerate() {
+            let steps = self.steps(item, now);
+            if Some(index) == first_other && steps.is_empty() {
+                all.push(Step::ichor("To see what needs you, and why", "status"));
+            } else if Some(index) == first_other || item.kind == CLUSTER {
+                all.extend(steps);
+            }
+        }
+        all
+    }
+
+    /// A list has less about a machine than `machine show`, so that comes first, unless the cause is known.
+    fn machine_item_row(&self, name: &str, state: &Assessment, now: Timestamp) -> Vec<Step> {
+        let has_failed_change = self
+            .machines
+            .get(name)
+            .is_some_and(|one| one.has_failed_change);
+        let purpose = match state.reason.as_str() {
+            AWAITS_APPROVAL => Some("To see its hardware"),
+            UNREACHABLE
+            | reason::UNHEALTHY
+            | reason::NOT_RUNNING
+            | reason::TALOS_CONNECT_FAILED
+            | reason::JOINING
+                if state.level == Level::Broken && !has_failed_change =>
+            {
+                Some("To see why")
+            }
+            _ => None,
+        };
+        let show =
+            purpose.map(|text| Step::ichor(text, format!("machine show {}", self.words(name))));
+        show.into_iter()
+            .chain(self.machine_row(name, state, now))
+            .collect()
+    }
+
+    fn machine_row(&self, name: &str, state: &Assessment, now: Timestamp) -> Vec<Step> {
+        let Some(machine) = self.machines.get(name) else {
+            return Vec::new();
+        };
+        let (words, cluster) = (self.words(name), &machine.cluster);
+        let needs_person = state.level <= Level::Waiting;
+        let step = match state.reason.as_str() {
+            _ if let Some(step) = self.before_power_on(name, now) => step,
+            _ if state.level == Level::NotKnown => not_known(),
+            _ if state.level == Level::PoweredOff => Step::say("To use it again, power it on"),
+            STEP_FAILED => Step::ichor("To see why the operation has failed, and how to go on", "operation list"),
+            _ if state.level == Level::Working => return self.ready_row(name, machine),
+            UNREPORTED => unreported(),
+            AWAITS_APPROVAL => self.approval(name, "Open the console of the machine to compare its fingerprint, and approve the machine"),
+            reason::REJECTED => self.approval(name, "Ichor does nothing with this machine. To approve it after all"),
+            LOCKED_OUT => Step::say("If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md)"),
+            reason::PAUSED => self.unpause(machine),
+            _ if needs_person && (machine.has_failed_change || machine.awaits == Awaits::FailedChange) => {
+                return self.failed_change_row(machine);
+            }
+            _ if needs_person && machine.awaits == Awaits::Acceptance => accept(cluster),
+            // In the other cases, a plain reboot may be wrong, which only the message says.
+            reason::REBOOT_REQUIRED if state.cause.is_some() => {
+                let all = Step::ichor("To reboot", format!("cluster reboot {cluster} --required"));
+                self.request(cluster, Class::Rollout, all.opens(Dialog::Reboot))
+            }
+            reason::NODE_DRIFTED | reason::INSTALL_TIME_ONLY_CHANGE | reason::APPLY_FAILED => {
+                Step::ichor("To see the change", format!("config diff {words}"))
+            }
+            reason::RENDER_FAILED | reason::DRY_RUN_FAILED => {
+                Step::ichor("Correct the setting in the message. To see the change", format!("config diff {words}"))
+            }
+            reason::INSTALL_DISK_REFUSED => Step::ichor("To install Talos on another disk", format!("machine approve {words} --disk DISK")),
+            reason::BOOTSTRAP_LOST => Step::ichor("To see how to request another bootstrap", format!("cluster show {cluster}")),
+            UNREACHABLE if machine.boots_new_talos => Step::say(format!("It has been unreachable since it installed another Talos. {IF_IT_HANGS}")),
+            UNREACHABLE => return self.unreachable_row(name, machine, now),
+            _ => return Vec::new(),
+        };
+        vec![step]
+    }
+
+    fn ready_row(&self, name: &str, machine: &MachineDigest) -> Vec<Step> {
+        let cluster = &machine.cluster;
+        let show = |text: &str| Step::ichor(text, format!("cluster show {cluster}"));
+        vec![match self.spec_match(name) {
+            SpecMatch::OtherVersions => show(
+                "It runs another version than its TalosCluster has. To see the difference, and how to end it",
+            ),
+            SpecMatch::OtherImage => {
+                let version = machine.versions[0]
+                    .as_deref()
+                    .filter(|version| is_plain(version));
+                let upgrade = format!(
+                    "upgrade talos {} --cluster {cluster} --dry-run",
+                    version.unwrap_or("VERSION")
+                );
+                Step::ichor("To see what an upgrade would install", upgrade)
+            }
+            SpecMatch::ClusterNotRead => show(
+                "Its TalosCluster cannot be read, so it is not known whether the machine needs an upgrade. To see why",
+            ),
+            SpecMatch::VersionsNotRead => Step::say(
+                "Its version of Talos or Kubernetes is not known, so it may need an upgrade. Ichor reads the version of Kubernetes from the tag of the kubelet image in its configuration",
+            ),
+            SpecMatch::BeingChecked => Step::say("Wait until Ichor has checked its configuration"),
+            SpecMatch::OnlyWatched | SpecMatch::Same => return Vec::new(),
+        }]
+    }
+
+    /// The row of the machine on which a change has failed, and of those that it holds. `tryAgain` repeats the harm, so it comes last.
+    fn failed_change_row(&self, machine: &MachineDigest) -> Vec<Step> {
+        let members = || self.members(&machine.cluster).map(|(_, member)| member);
+        let mut patches = machine.failed_patches.clone();
+        if !machine.has_failed_change {
+            patches.extend(members().flat_map(|member| member.failed_patches.clone()));
+            patches.sort_unstable();
+            patches.dedup();
+        }
+        let mut steps = Vec::new();
+        for patch in &patches {
+            steps.extend(self.own_steps(PATCH, patch));
+            if self.forbidden.contains(PATCH) {
+                steps.push(Step::say(format!(
+                    "Revert or correct patch {patch}, in Git if it comes from there"
+                )));
+            }
+        }
+        if patches.is_empty() {
+            steps.push(Step::say("Revert or correct the change that has failed"));
+        } else if steps.is_empty() {
+            return vec![Step::say(
+                "The patch is deleted. Wait until Ichor has noticed that",
+            )];
+        }
+        if machine.has_failed_change && machine.is_silent() {
+            steps.push(Step::say(
+                "If the machine stays unreachable, look at its console",
+            ));
+        }
+        if machine.awaits == Awaits::Acceptance {
+            steps.push(accept(&machine.cluster));
+        } else if members().any(|member| member.offers_try_again) {
+            let again = format!(
+                "cluster accept {} --only {}",
+                machine.cluster,
+                Acceptance::TRY_AGAIN
+            );
+            steps.push(
+                Step::ichor("Only if the change is not the cause, send it again", again)
+                    .opens(Dialog::Accept),
+            );
+        }
+        steps
+    }
+
+    fn unreachable_row(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<Step> {
+        let mut steps = vec![Step::say(
+            "If the machine is off, for example after a shutdown, power it on",
+        )];
+        let levels = self.levels(&machine.cluster, now);
+        // A removal needs a control plane that works. An operation that was not read may be rebooting the machine.
+        let can_remove = levels
+            .iter()
+            .any(|(other, level)| other.is_control_plane && *level != Level::Broken)
+            && !self.forbidden.contains(OPERATION);
+        if can_remove {
+            let remove = Step::ichor(
+                "Only if it is gone for good",
+                format!("machine remove {} --unreachable", self.words(name)),
+            );
+            steps.push(self.request(&machine.cluster, Class::Direct, remove));
+        }
+        steps
+    }
+
+    /// A user must know of a wipe that waits for a machine before they power it on.
+    fn before_power_on(&self, name: &str, now: Timestamp) -> Option<Step> {
+        let operation = self.waiting_wipe(name, now)?;
+        let text = format!(
+            "An operation waits to wipe {}. To keep the machine, cancel that before you power it on",
+            self.label(name)
+        );
+        Some(Step::ichor(text, format!("operation cancel {operation}")))
+    }
+
+    fn approval(&self, name: &str, text: &str) -> Step {
+        let machine = self.machines.get(name).filter(|machine| !machine.has_role);
+        let role = machine.map(|machine| {
+            let mut members = self.members(&machine.cluster);
+            if members.any(|(_, member)| member.is_control_plane) {
+                " --role worker"
+            } else {
+                " --role controlplane"
+            }
+        });
+        Step::ichor(
+            text,
+            format!("machine approve {name}{}", role.unwrap_or_default()),
+        )
+        .opens(Dialog::AddMachine)
+    }
+
+    fn unpause(&self, machine: &MachineDigest) -> Step {
+        let cluster = self.clusters.get(&machine.cluster);
+        let (kind, tool) = if machine.is_paused {
+            (MACHINE, machine.tool)
+        } else {
+            (CLUSTER, cluster.and_then(|cluster| cluster.tool))
+        };
+        Step::say(format!(
+            "To continue, remove spec.paused from the {kind}{}",
+            in_git(tool)
+        ))
+    }
+
+    /// Returns a step that requests an operation of this class, unless an unfinished one would make Ichor refuse it.
+    fn request(&self, cluster: &str, class: Class, step: Step) -> Step {
+        self.blocker(cluster, class).map_or(step, |other| {
+            Step::ichor(
+                "Another operation must end first. To see it",
+                format!("operation show {other}"),
+            )
+        })
+    }
+
+    fn cluster_row(&self, name: &str, state: &Assessment) -> Vec<Step> {
+        let Some(cluster) = self.clusters.get(name) else {
+            return Vec::new();
+        };
+        let members = || self.members(name);
+        let step = match state.reason.as_str() {
+            _ if state.level == Level::NotKnown => not_known(),
+            UNREPORTED => unreported(),
+            cause::SECRETS_BUNDLE_UNAVAILABLE | cause::BUNDLE_DIFFERS => Step::kubectl(
+                "Store the secrets of the cluster again, from a copy. Ichor then uses them within a minute",
+                format!(
+                    "create secret generic {} --from-file={BUNDLE_KEY}=FILE --dry-run=client -o yaml | kubectl apply -f -",
+                    cluster.bundle
+                ),
+            ),
+            cause::CONFLICT if cluster.tool.is_some() => Step::say(format!(
+                "If the other TalosCluster is right, delete this one{}",
+                in_git(cluster.tool)
+            )),
+            cause::CONFLICT => Step::kubectl(
+                "If the other TalosCluster is right, delete this one",
+                format!("delete taloscluster {name}"),
+            ),
+            cause::RESTORE_DELETED => {
+                Step::ichor("Restore etcd again. To see the backups", "backup list")
+            }
+            cause::BOOTSTRAP_LOST => Step::kubectl(
+                "Start all approved control planes, then request another bootstrap",
+                format!("annotate taloscluster {name} {RETRY}={YES}"),
+            ),
+            QUORUM_LOST => {
+                return vec![
+                    Step::ichor(
+                        "Start the control planes that are down. To see the members",
+                        format!("etcd status {name}"),
+                    ),
+                    Step::ichor(
+                        "Only if they are gone for good, restore etcd from a snapshot",
+                        "backup restore --help",
+                    ),
+                ];
+            }
+            ETCD_FULL | ETCD_NEARLY_FULL => {
+                let defragment = Step::ichor(
+                    "To release unused space, and end the alarm if there is one",
+                    format!("etcd defragment --cluster {name}"),
+                );
+                self.request(name, Class::Direct, defragment.opens(Dialog::Defragment))
+            }
+            POWERED_OFF | PARTLY_POWERED_OFF => {
+                Step::say("To use the machines that are off, power them on")
+            }
+            NO_MACHINES | NO_CONTROL_PLANE => self.first_machines(name, cluster),
+            NO_BACKUP => {
+                Step::ichor("To create a backup", "backup create --help").opens(Dialog::Backup)
+            }
+            ORPHANS => return self.orphans_row(name, cluster),
+            CA_EXPIRES => Step::ichor(
+                "A rotation renews the CAs talos and kubernetes, but no other",
+                "cluster rotate-ca --help",
+            ),
+            ROTATION_UNFINISHED => {
+                let flags = cluster.rotating.join(" ");
+                Step::ichor(
+                    "To continue the rotation",
+                    format!("cluster rotate-ca {name} {flags}"),
+                )
+            }
+            MACHINES_PAUSED => {
+                return Vec::from_iter(
+                    members()
+                        .find(|(_, member)| member.is_paused)
+                        .map(|(_, member)| self.unpause(member)),
+                );
+            }
+            CONTROLLER_WARNING => Step::say(
+                "Read the log. If it shows an error, correct that setting before the machine reboots",
+            ),
+            LINK_MISSING => Step::say(
+                "Correct the name of the link in the patch or the TalosMachine that has it",
+            ),
+            cause::VERSIONS_DIFFER | IMAGES_DIFFER => return self.versions_row(name, cluster),
+            cause::MANIFESTS_DIFFER => upgrade(
+                "To update the manifests",
+                OperationKind::ApplyManifests,
+                "manifests",
+                "",
+                name,
+            ),
+            cause::CILIUM_DIFFERS => upgrade(
+                "When the spec is right, apply it",
+                OperationKind::CiliumUpgrade,
+                "cilium",
+                &cluster.cilium_version,
+                name,
+            ),
+            _ => return Vec::new(),
+        };
+        vec![step]
+    }
+
+    fn first_machines(&self, name: &str, cluster: &ClusterDigest) -> Step {
+        const BOOT: &str = "The cluster needs a control plane. Boot a machine with Talos, and";
+        let mut machines = self.machines.values();
+        let (text, arguments) = if machines
+            .any(|machine| machine.cluster == name && machine.is_pending())
+        {
+            (
+                "Approve or reject the machines that wait. To list them".to_owned(),
+                "machine list",
+            )
+        } else if !cluster.is_managed {
+            let text = "A machine without an approved TalosMachine counts as an orphan, which operators can wipe. To adopt the machines";
+            (text.to_owned(), "adopt")
+        } else if cluster.has_discovery {
+            (format!("{BOOT} look for it"), "machine discover")
+        } else {
+            (format!("{BOOT} add its address"), "machine add ADDRESS")
+        };
+        Step::ichor(text, format!("{arguments} --cluster {name}")).opens(Dialog::AddMachine)
+    }
+
+    fn orphans_row(&self, name: &str, cluster: &ClusterDigest) -> Vec<Step> {
+        let Some(address) = self.orphans(name).into_iter().next() else {
+            return Vec::new();
+        };
+        let adopt = if cluster.is_managed {
+            Step::ichor(
+                "To keep one",
+                format!("adopt --cluster {name} --add-machine {address}"),
+            )
+        } else {
+            Step::ichor("To adopt them", format!("adopt --cluster {name}"))
+        };
+        let wipe = Step::ichor(
+            "To wipe one",
+            format!("machine reclaim {address} --cluster {name}"),
+        );
+        vec![adopt, wipe.opens(Dialog::AddMachine)]
+    }
+
+    /// Offers the upgrade that the spec asks for, or else the edit of the spec that follows one. Talos comes first, and its upgrade also installs
+    /// another image.
+    fn versions_row(&self, name: &str, cluster: &ClusterDigest) -> Vec<Step> {
+        let (Some(wanted), false) = (&cluster.wanted_versions, cluster.has_upcoming_upgrade) else {
+            return Vec::new();
+        };
+        let members = self.members(name).map(|(_, member)| member);
+        let members: Vec<_> = members
+            .filter(|member| member.is_member && !member.has_upgrade_hold)
+            .collect();
+        let products = [
+            ("talos", OperationKind::TalosUpgrade),
+            ("kubernetes", OperationKind::KubernetesUpgrade),
+        ];
+        for (index, (product, kind)) in products.into_iter().enumerate() {
+            let running = members
+                .iter()
+                .filter_map(|member| member.versions[index].as_deref());
+            let mut running = running.filter(|version| is_plain(version));
+            let newest = running.clone().fold(wanted[index].as_str(), |one, other| {
+                if is_older(one, other) { other } else { one }
+            });
+            if running.any(|version| version != newest) {
+                return vec![upgrade("To upgrade", kind, product, newest, name)];
+            }
+            if newest != wanted[index] {
+                let text = format!(
+                    "Set spec.{product}Version of the TalosCluster to {newest}{}",
+                    in_git(cluster.tool)
+                );
+                return vec![Step::say(text).opens(Dialog::SaveVersions)];
+            }
+        }
+        if members.iter().any(|member| member.has_other_image) {
+            return vec![upgrade(
+                "To review and install the image",
+                OperationKind::TalosUpgrade,
+                "talos",
+                &wanted[0],
+                name,
+            )];
+        }
+        Vec::new()
+    }
+
+    /// Returns the words by which a command finds a machine. Another cluster may have a machine with the same host name.
+    pub fn words(&self, name: &str) -> String {
+        let label = self.label(name);
+        match self.machines.get(name) {
+            Some(machine) if machine.is_approved && is_plain(label) => {
+                format!("{label} --cluster {}", machine.cluster)
+            }
+            Some(_) | None => name.to_owned(),
+        }
+    }
+}
+
+/// Returns the step that takes back the last change of a patch.
+pub fn revert(patch: &TalosConfigPatch) -> Step {
+    let (name, tool) = (patch.name_any(), Tool::of(&patch.metadata));
+    let text = format!("Revert or correct patch {name}");
+    // Deleting an older patch would also remove the settings that work.
+    let is_new = patch.metadata.generation == Some(1)
+        && patch
+            .status
+            .iter()
+            .all(|status| status.applied_machines.unwrap_or_default() == 0);
+    match &patch.spec.secret_ref {
+        Some(secret) => Step::say(format!("{text} in Secret {}{}", secret.name, in_git(tool))),
+        None if tool.is_some() => Step::say(format!("{text}{}", in_git(tool))),
+        None if is_new => Step::kubectl(
+            format!("Revert patch {name}"),
+            format!("delete talosconfigpatch {name}"),
+        )
+        .opens(Dialog::Patch(name)),
+        None => {
+            Step::kubectl(text, format!("edit talosconfigpatch {name}")).opens(Dialog::Patch(name))
+        }
+    }
+}
+
+impl State<'_> {
+    /// Returns what a person can do next with the operation.
+    pub fn next(self, operation: &TalosOperation) -> String {
+        sentences(
+            &operation_steps(self, operation),
+            &operation.namespace().unwrap_or_default(),
+        )
+    }
+}
+
+/// Returns the steps for an operation in this state.
+pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
+    let name = object.name_any();
+    let step = |text: &str, verb: &str| Step::ichor(text, format!("operation {verb} {name}"));
+    let resume = step("After fixing the cause", "resume");
+    vec![match state {
+        State::Working => match waiting_reason(object) {
+            Some(UNREACHABLE) => step(
+                "The machine is unreachable, so check its power and its console. To cancel",
+                "cancel",
+            ),
+            Some(reason::OUTSIDE_WINDOW) => step("To start it now", "resume --now"),
+            Some(_) | None => step("To follow it", "follow"),
+        },
+        State::ShutDown => {
+            return vec![
+                Step::say(
+                    "Power on all machines that are off. The operation then completes by itself",
+                ),
+                step("If a machine never stops or never returns", "cancel"),
+            ];
+        }
+        State::Paused => step("To continue", "resume"),
+        State::Unconfirmed if !unconfirmed_claims(object).is_empty() => {
+            return vec![
+                Step::say("Save the data, or cancel the operation"),
+                step("To destroy the data", "confirm"),
+            ];
+        }
+        State::Unconfirmed => {
+            let may_not_boot = unaccepted(object)
+                .iter()
+                .any(|finding| finding.setting == Acceptance::FAILING_CONTROLLER);
+            let first = if operation::failure(object).is_some() {
+                resume
+            } else if may_not_boot {
+                Step::say("Correct the setting that Talos cannot use. The operation then goes on")
+            } else {
+                Step::say("It goes on when the cause is gone")
+            };
+            return vec![first, step("To go on anyway", "confirm")];
+        }
+        State::Failed(_) => resume,
+        State::Copied => Step::kubectl(
+            "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all",
+            format!("annotate talosoperation {name} {COPIED}-"),
+        ),
+        State::Completed if operation::has_remarks(object) => {
+            Step::say("Check what its result names")
+        }
+        State::Completed => Step::say("Nothing to do"),
+    }]
+}
+
+/// Returns the step for an object about which Ichor has not reported anything.
+pub fn unreported() -> Step {
+    Step::kubectl(
+        "Ichor checks a new object within seconds. If nothing changes, see whether the controller runs",
+        "get pods",
+    )
+}
+
+fn accept(cluster: &str) -> Step {
+    Step::ichor(
+        "To review the change that waits, and accept it",
+        format!("cluster accept {cluster}"),
+    )
+    .opens(Dialog::Accept)
+}
+
+fn not_known() -> Step {
+    Step::ichor("To see why its state is not known", "status")
+}
+
+fn upgrade(text: &str, kind: OperationKind, product: &str, version: &str, cluster: &str) -> Step {
+    let subject = format!("{product} {version}");
+    Step::ichor(
+        text,
+        format!("upgrade {} --cluster {cluster}", subject.trim_end()),
+    )
+    .opens(Dialog::Upgrade(kind, version.to_owned()))
+}
+
+/// An edit in the cluster would be reverted by the tool [git-wins].
+fn in_git(tool: Option<&Tool>) -> String {
+    tool.map(|tool| format!(" in Git, from which {} applies it", tool.name))
+        .unwrap_or_default()
+}

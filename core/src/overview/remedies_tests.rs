@@ -1,0 +1,333 @@
+use super::tests::{cluster, condition, inventory, machine, now, other};
+use super::*;
+use ichor_crds::{TalosConfigPatch, TalosOperation};
+use serde_json::{Value, json};
+
+const FLUX: &str = "kustomize.toolkit.fluxcd.io/name";
+
+fn with(mut object: Value, conditions: &[Value]) -> Value {
+    let all = object["status"]["conditions"].as_array_mut();
+    all.expect("conditions").extend_from_slice(conditions);
+    object
+}
+
+fn add_operation(all: &mut Inventory, mut spec: Value, status: &Value) {
+    spec["clusterRef"] = json!({"name": "prod"});
+    let object = json!({"metadata": {"name": "x"}, "spec": spec, "status": status});
+    let object: TalosOperation = serde_json::from_value(object).expect("an operation");
+    let state = operation::State::of(&object);
+    let level = if state == operation::State::Working {
+        Level::InProgress
+    } else {
+        Level::Broken
+    };
+    let steps = operation_steps(state, &object);
+    all.insert(
+        "x",
+        Digest::Operation(
+            other("TalosOperation", level),
+            Activities::of(&object, now()),
+            steps,
+        ),
+    );
+}
+
+/// Returns the subjects and the steps of each entry of `ichor status`.
+fn status(all: &Inventory) -> Vec<(String, String)> {
+    let found = briefs(&all.items(now()), all, now()).into_iter();
+    found
+        .map(|brief| {
+            (
+                brief.subjects.join(" "),
+                sentences(&brief.steps, "ichor-system"),
+            )
+        })
+        .collect()
+}
+
+#[test]
+fn the_revert_of_a_failed_patch_comes_before_another_try() {
+    let mut failed = with(
+        machine("b", "NetworkTryFailed"),
+        &[
+            condition("ChangeFailed", "True", "Undone", ""),
+            condition("FailedPatches", "True", "ChangeFailed", "firewall"),
+        ],
+    );
+    failed["status"]["awaitingAcceptance"] = json!([{"setting": "tryAgain", "value": "1"}]);
+    let machines = [machine("a", "NetworkTryFailed"), failed];
+    let secret = json!({"secretRef": {"name": "rules"}});
+    for (metadata, spec, applied, want) in [
+        (
+            json!({"generation": 1}),
+            json!({}),
+            0,
+            "Revert patch firewall: kubectl delete talosconfigpatch firewall -n ichor-system",
+        ),
+        (
+            json!({"generation": 2}),
+            json!({}),
+            0,
+            "Revert or correct patch firewall: kubectl edit talosconfigpatch firewall -n ichor-system",
+        ),
+        (
+            json!({"generation": 1}),
+            json!({}),
+            1,
+            "Revert or correct patch firewall: kubectl edit talosconfigpatch firewall -n ichor-system",
+        ),
+        (
+            json!({"generation": 1, "labels": {FLUX: "apps"}}),
+            json!({}),
+            0,
+            "Revert or correct patch firewall in Git, from which Flux applies it.",
+        ),
+        (
+            json!({"generation": 1}),
+            secret,
+            0,
+            "Revert or correct patch firewall in Secret rules.",
+        ),
+        (
+            Value::Null,
+            json!({}),
+            0,
+            "Revert or correct patch firewall, in Git if it comes from there.",
+        ),
+    ] {
+        let mut all = inventory(cluster(), &machines);
+        all.set_forbidden("TalosConfigPatch", metadata.is_null());
+        if !metadata.is_null() {
+            let mut patch =
+                json!({"metadata": metadata, "spec": spec, "status": {"appliedMachines": applied}});
+            patch["metadata"]["name"] = "firewall".into();
+            patch["spec"]["clusterRef"] = json!({"name": "prod"});
+            let patch: TalosConfigPatch = serde_json::from_value(patch).expect("a patch");
+            all.insert(
+                "firewall",
+                Digest::Patch(other("TalosConfigPatch", Level::Working), revert(&patch)),
+            );
+        }
+        let steps = format!(
+            "{want}\nOnly if the change is not the cause, send it again: ichor cluster accept prod --only tryAgain"
+        );
+        assert_eq!(
+            status(&all),
+            [("b".to_owned(), steps.clone()), ("a".to_owned(), steps)]
+        );
+        assert_eq!(all.machine("a", now()).level, Level::Waiting);
+    }
+    let reverted = status(&inventory(cluster(), &machines));
+    assert!(
+        reverted.iter().all(|(_, steps)| !steps.contains("accept")),
+        "{reverted:?}"
+    );
+}
+
+#[test]
+fn no_reboot_is_advised_while_an_operation_does_it_or_would_refuse_it() {
+    let staged = with(
+        machine("a", "RebootRequired"),
+        &[condition("NeedsReboot", "True", "NeedsReboot", "")],
+    );
+    let rolling = json!({"kind": "reboot", "rollingReboot": {"onlyRequired": true}});
+    let entry = |name: &str, phase: &str, boot: &str| json!({"phase": "InProgress", "machines": [{"name": name, "phase": phase, "bootID": boot, "completedAt": now()}]});
+    let calm = inventory(cluster(), std::slice::from_ref(&staged));
+    assert_eq!(
+        status(&calm)[0].1,
+        "To reboot: ichor cluster reboot prod --required"
+    );
+    let waits = "Another operation must end first. To see it: ichor operation show x";
+    for (spec, progress, level, want) in [
+        (&rolling, Value::Null, Level::InProgress, ""),
+        (&rolling, entry("a", "Pending", ""), Level::InProgress, ""),
+        (
+            &rolling,
+            entry("a", "InProgress", "boot-1"),
+            Level::InProgress,
+            "",
+        ),
+        (
+            &rolling,
+            entry("a", "Completed", "boot-1"),
+            Level::InProgress,
+            "",
+        ),
+        // It has staged another change since its reboot.
+        (
+            &rolling,
+            entry("a", "Completed", "boot-0"),
+            Level::Waiting,
+            waits,
+        ),
+        (&rolling, entry("b", "Pending", ""), Level::Waiting, waits),
+        (
+            &json!({"kind": "etcdDefragment"}),
+            Value::Null,
+            Level::Waiting,
+            waits,
+        ),
+    ] {
+        let mut all = calm.clone();
+        add_operation(&mut all, spec.clone(), &progress);
+        let steps = sentences(&all.machine_steps("a", now()), "ichor-system");
+        assert_eq!(
+            (all.machine("a", now()).level, steps.as_str()),
+            (level, want),
+            "{progress}"
+        );
+    }
+}
+
+#[test]
+fn a_removal_is_the_last_step_and_only_for_a_machine_that_nothing_explains() {
+    let silent = machine("a", "CurrentConfigUnavailable");
+    let reboot = json!({"kind": "reboot", "rollingReboot": {}});
+    let away = json!([{"name": "a", "phase": "InProgress", "bootID": "boot-1"}]);
+    for (neighbour, progress, is_offered) in [
+        ("Converged", None, true),
+        ("NotRunning", None, false),
+        (
+            "Converged",
+            Some(json!({"phase": "InProgress", "machines": away})),
+            false,
+        ),
+        ("Converged", Some(json!({"phase": "InProgress"})), false),
+        (
+            "Converged",
+            Some(
+                json!({"phase": "Paused", "failureReason": "it did not return", "machines": away}),
+            ),
+            true,
+        ),
+    ] {
+        let mut all = inventory(cluster(), &[silent.clone(), machine("b", neighbour)]);
+        if let Some(progress) = &progress {
+            add_operation(&mut all, reboot.clone(), progress);
+        }
+        let steps = sentences(&all.machine_steps("a", now()), "lab");
+        let remove = ".\nOnly if it is gone for good: ichor machine remove a --cluster prod --unreachable -n lab";
+        assert_eq!(steps.ends_with(remove), is_offered, "{progress:?}: {steps}");
+        assert_eq!(
+            steps.contains("remove"),
+            is_offered,
+            "{progress:?}: {steps}"
+        );
+    }
+}
+
+#[test]
+fn a_difference_of_versions_leads_to_its_upgrade_or_to_the_spec() {
+    let differs = [condition("VersionsDiffer", "True", "VersionsDiffer", "")];
+    for (talos, kubernetes, want) in [
+        (
+            ["v1.13.9", "v1.14.0"],
+            "v1.36.1",
+            "To upgrade: ichor upgrade talos v1.14.0 --cluster prod",
+        ),
+        (
+            ["v1.14.0", "v1.14.2"],
+            "v1.37.0",
+            "To upgrade: ichor upgrade talos v1.14.2 --cluster prod",
+        ),
+        (
+            ["v1.14.0"; 2],
+            "v1.36.1",
+            "To upgrade: ichor upgrade kubernetes v1.37.0 --cluster prod",
+        ),
+        (
+            ["v1.14.2"; 2],
+            "v1.37.0",
+            "Set spec.talosVersion of the TalosCluster to v1.14.2 in Git, from which Flux applies it.",
+        ),
+        (["v1.14.0", "v1.15.0; reboot"], "v1.37.0", ""),
+    ] {
+        let mut prod = with(cluster(), &differs);
+        prod["metadata"]["labels"] = json!({FLUX: "apps"});
+        let machines = [0, 1].map(|index| {
+            let mut one = machine(["a", "b"][index], "Converged");
+            one["status"]["talosVersion"] = talos[index].into();
+            one["status"]["kubernetesVersion"] = kubernetes.into();
+            one
+        });
+        let all = inventory(prod, &machines);
+        assert_eq!(status(&all)[0].1, want);
+        assert_eq!(all.cluster_standing("prod", now()).level, Level::Waiting);
+    }
+}
+
+#[test]
+fn a_name_from_a_machine_adds_nothing_to_a_command() {
+    let mut sick = machine("a", "Unhealthy");
+    sick["status"]["nodeName"] = "a; reboot".into();
+    assert_eq!(
+        status(&inventory(cluster(), &[sick]))[0].1,
+        "To see why: ichor machine show a"
+    );
+}
+
+#[test]
+fn each_warning_of_a_machine_has_a_step() {
+    for (kind, want) in [
+        ("ControllerWarning", "before the machine reboots"),
+        ("LinkMissing", "Correct the name of the link"),
+    ] {
+        let warned = with(
+            machine("a", "Converged"),
+            &[condition(kind, "True", kind, "")],
+        );
+        let found = status(&inventory(cluster(), &[warned]));
+        assert!(found[0].1.contains(want), "{found:?}");
+    }
+    let finding =
+        json!({"setting": "failingController", "value": "a", "message": "a may not come back"});
+    let waiting = condition("Waiting", "True", "FindingUnconfirmed", "");
+    let mut all = inventory(cluster(), &[machine("a", "Converged")]);
+    let held = json!({"phase": "Paused", "conditions": [waiting], "findings": [finding]});
+    add_operation(
+        &mut all,
+        json!({"kind": "reboot", "rollingReboot": {}}),
+        &held,
+    );
+    assert!(
+        status(&all)[0]
+            .1
+            .starts_with("Correct the setting that Talos cannot use"),
+        "{:?}",
+        status(&all)
+    );
+}
+
+#[test]
+fn the_controller_may_be_away_for_a_while_when_its_only_control_plane_restarts() {
+    for (renewed, access, machines, has_operation, want) in [
+        ("11:55", "self", 1, true, Level::InProgress),
+        ("11:45", "self", 1, true, Level::Broken),
+        ("11:55", "bundle", 1, true, Level::Broken),
+        ("11:55", "self", 2, true, Level::Broken),
+        ("11:55", "self", 1, false, Level::Broken),
+    ] {
+        let mut prod = cluster();
+        prod["spec"]["kubernetesAccess"] = access.into();
+        let mut all = inventory(
+            prod,
+            &[machine("a", "Converged"), machine("b", "Converged")][..machines],
+        );
+        let lease = json!({"metadata": {}, "spec": {"renewTime": format!("2026-12-01T{renewed}:00.000000Z"), "leaseDurationSeconds": 15}});
+        all.leader = controller(
+            Some(&serde_json::from_value(lease).expect("a Lease")),
+            "lab",
+            now(),
+        );
+        if has_operation {
+            let upgrade =
+                json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.1"}});
+            add_operation(&mut all, upgrade, &json!({"phase": "InProgress"}));
+        }
+        assert_eq!(
+            all.items(now())[0].assessment.level,
+            want,
+            "{renewed} {access} {machines}"
+        );
+    }
+}

@@ -1,0 +1,105 @@
+//! One thing that a person can do next [remedies-are-values].
+
+use crate::support::text::ichor_command;
+use ichor_crds::OperationKind;
+
+/// A next step. Its text may come from machines, and is not escaped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Step {
+    /// What to do, or what the command is for.
+    pub text: String,
+    command: Option<Command>,
+    /// What the web UI opens instead of the command.
+    pub dialog: Option<Dialog>,
+}
+
+/// The arguments of a command, without the namespace.
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Command {
+    Ichor(String),
+    Kubectl(String),
+}
+
+/// A part of the web UI that carries out a step.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Dialog {
+    /// Accepts the changes that wait.
+    Accept,
+    /// Finds and approves machines.
+    AddMachine,
+    /// Creates a backup.
+    Backup,
+    /// Defragments etcd.
+    Defragment,
+    /// Edits or deletes the patch with this name.
+    Patch(String),
+    /// Reboots the machines that need it.
+    Reboot,
+    /// Writes the versions that run into the spec.
+    SaveVersions,
+    /// Starts a rollout of this kind, to this version if it has one.
+    Upgrade(OperationKind, String),
+}
+
+impl Step {
+    /// Creates a step that has no command.
+    pub fn say(text: impl Into<String>) -> Self {
+        Self {
+            text: text.into(),
+            command: None,
+            dialog: None,
+        }
+    }
+
+    /// Creates a step with a command of `ichor`.
+    pub fn ichor(text: impl Into<String>, arguments: impl Into<String>) -> Self {
+        let command = Some(Command::Ichor(arguments.into()));
+        Self {
+            command,
+            ..Self::say(text)
+        }
+    }
+
+    pub(super) fn kubectl(text: impl Into<String>, arguments: impl Into<String>) -> Self {
+        let command = Some(Command::Kubectl(arguments.into()));
+        Self {
+            command,
+            ..Self::say(text)
+        }
+    }
+
+    pub(super) fn opens(mut self, dialog: Dialog) -> Self {
+        self.dialog = Some(dialog);
+        self
+    }
+
+    /// Returns the command for the objects in this namespace.
+    pub fn command(&self, namespace: &str) -> Option<String> {
+        Some(match self.command.as_ref()? {
+            Command::Ichor(arguments) => ichor_command(arguments, namespace),
+            Command::Kubectl(arguments) => format!("kubectl {arguments} -n {namespace}"),
+        })
+    }
+
+    /// `To continue: ichor operation resume reboot-x7k2p9wd`
+    pub fn sentence(&self, namespace: &str) -> String {
+        match self.command(namespace) {
+            Some(command) => format!("{}: {command}", self.text),
+            None => format!("{}.", self.text),
+        }
+    }
+}
+
+/// Returns one line for each step.
+pub fn sentences(steps: &[Step], namespace: &str) -> String {
+    let lines: Vec<_> = steps.iter().map(|step| step.sentence(namespace)).collect();
+    lines.join("\n")
+}
+
+/// Whether a text from a machine is one argument in every shell, and no flag.
+pub fn is_plain(word: &str) -> bool {
+    word.starts_with(|first: char| first.is_ascii_alphanumeric())
+        && word
+            .chars()
+            .all(|letter| letter.is_ascii_alphanumeric() || "-_.:".contains(letter))
+}
