@@ -160,7 +160,7 @@ fn files_are_created_only_where_talos_boots_with_them() {
         ("replace", "/var/a", "has no valid op"),
         ("''", "/var/a", "has no valid op"),
     ] {
-        let text = format!("machine: {{files: [{{op: {op}, path: {path}, content: x}}]}}");
+        let text = format!("machine: {{files: [{{op: {op}, path: {path}, content: 'x = 1'}}]}}");
         check(&patched("v1.14", false, &text), want, &text);
     }
 }
