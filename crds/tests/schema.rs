@@ -279,13 +279,13 @@ fn fields() -> BTreeSet<String> {
     fields
 }
 
-/// Section "Fields that rules read" of docs/reference/security.md lists every annotation of Ichor and every status field that a
+/// Section "Fields that rules read" of docs/development/threat-model.md lists every annotation of Ichor and every status field that a
 /// CEL rule reads.
 #[test]
 fn the_docs_list_the_fields_that_rules_read() {
     let folder = std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("..");
     let read = |path: &str| std::fs::read_to_string(folder.join(path)).expect(path);
-    let security = read("docs/reference/security.md");
+    let security = read("docs/development/threat-model.md");
     let section = security.split("## Fields that rules read").nth(1);
     let section = section.and_then(|rest| rest.split("\n## ").next());
     let section = section.expect("the section").to_owned();

@@ -1,5 +1,5 @@
 // Command acceptance uses Ichor on a disposable Talos cluster as a user does, and judges it with Talos's own client. It shares no code with
-// Ichor. `make acceptance` starts it, and docs/guides/acceptance.md describes it.
+// Ichor. `make acceptance` starts it, and docs/development/acceptance.md describes it.
 package main
 
 import (

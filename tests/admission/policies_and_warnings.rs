@@ -396,6 +396,12 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosConfigPatch",
+        "empty_item",
+        "an empty list item",
+        "…has an empty list item in line …, as after the substitution of a variable that is not set; give it a value, or remove the line",
+    ),
+    (
+        "TalosConfigPatch",
         "findings",
         "a rendered configuration closes the port of the Talos API, has nothing to delete, shares an address on a link that may be isolated, lacks what another object may add, or has a problem from before",
         "… (and … more)",
@@ -609,7 +615,7 @@ fn the_document_lists_every_warning() -> Result<()> {
         let Ok(text) = fs::read_to_string(folder.join("mod.rs")) else {
             continue;
         };
-        let Some((_, after)) = text.split_once("const WARNINGS: &'static [Warning<Self>] =") else {
+        let Some((_, after)) = text.split_once("const WARNINGS: &'static [WarningRule<Self>] =") else {
             continue;
         };
         let (_, kind) = text
@@ -646,6 +652,7 @@ fn the_document_lists_every_warning() -> Result<()> {
         found.push(sources.join("rendered.rs"));
         found.push(sources.join("../../certs/src/bundle/values.rs"));
         found.push(sources.join("../../core/src/cluster/warnings.rs"));
+        found.push(sources.join("../../core/src/config/patch_text.rs"));
         let all: Result<Vec<String>, _> = found.iter().map(fs::read_to_string).collect();
         let all = all?.concat().replace("\\\"", "\"");
         for (_, name, _, message) in WARNINGS.iter().filter(|row| row.0 == kind) {

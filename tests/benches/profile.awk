@@ -1,4 +1,4 @@
-# Adds up the samples of a profile by part. docs/reference/benchmarks.md describes how to record the profile.
+# Adds up the samples of a profile by part. docs/development/benchmarks.md describes how to record the profile.
 # Usage: perf report --stdio --quiet --fields sample,sym | awk -f tests/benches/profile.awk
 #
 # A sample belongs to the first part that matches the name of its function, regardless of the caller.

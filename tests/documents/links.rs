@@ -6,7 +6,7 @@ use ichor_ground::paths::workspace;
 use std::path::Path;
 
 /// Pages and headings that released programs and manifests name.
-const RELEASED: [&str; 18] = [
+const RELEASED: [&str; 20] = [
     "docs/guides/add-existing-cluster.md#protect-machines-in-use",
     "docs/guides/add-extension.md",
     "docs/guides/alerts.md",
@@ -16,9 +16,11 @@ const RELEASED: [&str; 18] = [
     "docs/guides/init.md",
     "docs/guides/install.md",
     "docs/guides/own-cluster-down.md",
+    "docs/guides/reclaim.md",
     "docs/guides/restrict-webhook.md",
     "docs/guides/rotate-cas.md#update-git",
     "docs/guides/try-with-qemu.md",
+    "docs/guides/validate.md",
     "docs/guides/web-page.md",
     "docs/reference/admission.md",
     "docs/reference/cli.md",

@@ -97,11 +97,11 @@ fn is_name(word: &str) -> bool {
 #[test]
 fn every_row_of_records_and_security_cites_an_existing_test() -> Result<()> {
     let known = tests()?;
-    // The threat model is for users, so it cites its tests in comments.
+    // The threat model is for auditors, so it cites its tests in comments.
     for (document, last_columns, before_tests, rows_at_least) in [
         ("docs/records.md", &["| test |"][..], " | ", 40),
         (
-            "docs/reference/security.md",
+            "docs/development/threat-model.md",
             &["| protection |", "| answer |"],
             "<!--",
             30,

@@ -52,6 +52,7 @@ fn every_reason_has_an_entry() -> Result<()> {
             "backup" => "TalosEtcdBackup",
             "change" => "The condition ChangeFailed",
             "cluster" => "TalosCluster",
+            "controller" => "The condition ControllerWarning",
             "health" => "The condition Healthy",
             "machine" => "TalosMachine",
             "operation" => "TalosOperation",
@@ -75,7 +76,7 @@ fn every_reason_has_an_entry() -> Result<()> {
 
 #[test]
 fn every_phase_of_a_reclaim_is_explained() -> Result<()> {
-    let page = read("docs/reference/reclaims.md")?;
+    let page = read("docs/guides/reclaim.md")?;
     let crd: serde_json::Value = serde_saphyr::from_str(&read("crds/yaml/machinereclaims.yaml")?)?;
     let schema = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"];
     let phases = schema["properties"]["status"]["properties"]["phase"]["enum"].as_array();

@@ -1,4 +1,4 @@
-//! Attacks the release build with the memory limit of the chart, 256 MiB (docs/reference/security.md, "Denial of service"). `make limits`
+//! Attacks the release build with the memory limit of the chart, 256 MiB (docs/development/threat-model.md, "Denial of service"). `make limits`
 //! runs these tests. `cargo test` ignores them, because they need that build and exclusive use of the machine.
 //!
 //! During each attack, the process keeps running and keeps its lease (5 s, renewed within 3 s), and its peak memory is below 200 MiB. Other
@@ -166,7 +166,7 @@ fn half_sent(target: SocketAddr, half: &Bytes, stop: &CancellationToken) -> Join
 }
 
 impl Figures {
-    /// Returns a row for the table in docs/reference/security.md.
+    /// Returns a row for the table in docs/development/threat-model.md.
     fn row(&self) -> String {
         format!(
             "| {} | {} | {} MiB | {} ms of {} | {} ms of {} |",

@@ -37,7 +37,7 @@ pub(crate) fn running<'a>(
 
 /// Whether a machine may run a configuration: every approved machine that is not known to be in maintenance mode.
 /// `status.appliedHash` is not checked, because a restored machine has no status, and a missing field must not weaken a
-/// rule (docs/reference/security.md).
+/// rule (docs/development/threat-model.md).
 pub(crate) fn may_run(machine: &Parsed<TalosMachine>) -> bool {
     let waits = machine.status.as_ref().is_some_and(is_in_maintenance);
     machine.is_approved() && (!waits || !machine.is_complete())

@@ -1,5 +1,5 @@
 // Command peer implements Ichor's admission webhook in Go with controller-runtime. The benchmarks compare it with Ichor's webhook, with the
-// same rules and the same TLS settings. It has all rules of machinereclaims, and those for creations of the other kinds (docs/reference/benchmarks.md
+// same rules and the same TLS settings. It has all rules of machinereclaims, and those for creations of the other kinds (docs/development/benchmarks.md
 // has the limits of the comparison). It is not part of Ichor's releases.
 package main
 

@@ -55,7 +55,7 @@ pub(crate) async fn run(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> R
     alice.run_unseen(PAUSED).await.map(drop)
 }
 
-/// Fills the disk of a worker, and checks that the commands of "Getting started" find that.
+/// Fills the disk of a worker, and checks that the commands of "Explore the demo" find that.
 pub(crate) async fn leave_a_fault(alice: &Person, home: &Fleet) -> Result<()> {
     home.node("home-worker-1")?.set_disk_full(true);
     let shown = alice.run_unseen("ichor machine show home-worker-1").await?;
