@@ -293,7 +293,7 @@ mod tests {
         let (result, ()) = tokio::join!(client.versions(), pass_time);
         let error = result.expect_err("no response").to_string();
         assert!(
-            error.contains("is not available: it did not respond in time. The NetworkPolicy"),
+            error.contains("is not available: it did not respond in time. For a request from Ichor's Pods, their NetworkPolicy"),
             "{error}"
         );
     }

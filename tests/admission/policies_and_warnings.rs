@@ -615,7 +615,8 @@ fn the_document_lists_every_warning() -> Result<()> {
         let Ok(text) = fs::read_to_string(folder.join("mod.rs")) else {
             continue;
         };
-        let Some((_, after)) = text.split_once("const WARNINGS: &'static [WarningRule<Self>] =") else {
+        let Some((_, after)) = text.split_once("const WARNINGS: &'static [WarningRule<Self>] =")
+        else {
             continue;
         };
         let (_, kind) = text

@@ -49,21 +49,31 @@ async fn nothing_is_written_while_a_patch_is_encrypted() -> Result<()> {
     let sops = "sops:\n  mac: ENC[AES256_GCM,data:abc,type:str]\n";
     let encrypted = |name| secret(name, "ENC[AES256_GCM,data:abc,type:str]") + sops;
     let decrypted = secret("s", "cluster: {scheduler: {env: {A: hunter2}}}");
-    for (own, other, code, said) in [
+    for (own, other_name, other, code, said) in [
         (
             encrypted("s"),
+            "other.yaml",
             encrypted("keys"),
             1,
             "Either decrypt the file",
         ),
         (
             decrypted.clone(),
+            ".hidden.yaml",
+            patch.replace("name: p", "name: q"),
+            1,
+            ".hidden.yaml has a TalosConfigPatch",
+        ),
+        (
+            decrypted.clone(),
+            "other.yaml",
             format!("{patch}{sops}"),
             1,
             "other.yaml has a TalosConfigPatch",
         ),
         (
             decrypted,
+            "other.yaml",
             encrypted("keys"),
             0,
             "Encrypt the file before you commit",
@@ -75,7 +85,7 @@ async fn nothing_is_written_while_a_patch_is_encrypted() -> Result<()> {
             ("patch.yaml", patch),
             ("secret.yaml", &own),
         ];
-        for (name, text) in files.into_iter().chain([("other.yaml", other.as_str())]) {
+        for (name, text) in files.into_iter().chain([(other_name, other.as_str())]) {
             std::fs::write(folder.path().join(name), text)?;
         }
         let mut command = Command::new(ichor());

@@ -419,7 +419,8 @@ async fn manifests_are_applied_and_pruned_on_request(home: &Home) -> Result<()> 
         .kubectl("get configmap changed dropped helm -n kube-system -o jsonpath={.items[*].data}")
         .await?;
     ensure_eq!(data, r#"{"second":""} {"first":""} {"first":""}"#);
-    home.reports(MANIFESTS_DIFFER, Some("). Obsolete")).await?;
+    home.reports(MANIFESTS_DIFFER, Some("applyManifests does. Obsolete"))
+        .await?;
     let pruned = home.ichor("upgrade manifests --prune --watch").await?;
     check_order(
         &pruned,

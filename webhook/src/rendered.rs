@@ -7,7 +7,7 @@ use crate::lookups::{Found, Lookups};
 use crate::ports::Selector;
 use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::target::applies;
-use ichor_core::support::warning::Warning;
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
@@ -119,9 +119,9 @@ pub(crate) fn targeted<'m>(
 pub(crate) fn excused(verdict: Option<Verdict>, is_restored: bool) -> Verdict {
     let mut verdict = verdict.unwrap_or_default();
     if is_restored {
-        verdict
-            .warnings
-            .splice(..0, verdict.refusals.drain(..).map(Warning::from));
+        let refusals = verdict.refusals.drain(..);
+        let excused = refusals.map(|text| Warning::new(WarningKind::Excused, text));
+        verdict.warnings.splice(..0, excused);
     }
     verdict
 }

@@ -20,7 +20,7 @@ pub enum Basis {
     Table,
     /// The machine. The condition `ChangeAssessed` records this, so that the change does not look inherited in the next reconcile.
     Machine,
-    /// The table, because a release up to 0.5.0 may have held or staged this very configuration. An upgrade of Ichor must not release it.
+    /// The table, because an earlier release may have held or staged this very configuration. An upgrade of Ichor must not release it.
     Inherited,
 }
 
@@ -60,7 +60,10 @@ impl Assessment {
         if differences == literal.differences && config == literal.config && !depends_on_version {
             return literal;
         }
-        if is_inherited(machine, &literal.config) {
+        let mut listed = literal.differences.iter();
+        let was_held = is_assessed_by_earlier(machine, &literal.config)
+            && listed.any(|difference| ends_limit(difference, current, &config));
+        if was_held || is_inherited(machine, &literal.config) {
             literal.basis = Basis::Inherited;
             return literal;
         }
@@ -80,7 +83,7 @@ pub fn shown(
     rendered: &Config,
     concealed: &Concealed,
 ) -> Vec<Difference> {
-    if is_inherited(machine, rendered)
+    if (is_inherited(machine, rendered) || is_assessed_by_earlier(machine, rendered))
         && Assessment::of(machine, current, rendered.clone(), concealed).basis == Basis::Inherited
     {
         return concealed.diff(current, rendered);
@@ -158,13 +161,14 @@ fn lower_effects(
                 difference.effect = Effect::Immediate;
                 assumed_disk = Some(disk);
             }
-        } else if needs_wipe
-            && difference.rendered.is_none()
-            && is_ephemeral(&difference.path)
-            && loses_its_limit(current, rendered)
-            && !is_held_for_wipe(machine, rendered)
-        {
+        } else if ends_limit(difference, current, rendered) {
             difference.effect = Effect::Reboot;
+        } else if needs_wipe
+            && is_ephemeral(&difference.path)
+            && loses_its_limit(rendered, current)
+            && is_revert(machine, current, rendered, is_ephemeral)
+        {
+            difference.effect = Effect::Immediate;
         } else if needs_wipe && is_volume_size(&difference.path) {
             if grows(&difference.path, current, rendered) == Some(true) {
                 difference.effect = Effect::Reboot;
@@ -258,12 +262,22 @@ fn loses_its_limit(current: &Config, rendered: &Config) -> bool {
             .all(|field| old[field] == new[field])
 }
 
-/// Release 0.6.0 has held the removal of a limit, also in a change that it has assessed. An upgrade of Ichor must not release it.
-fn is_held_for_wipe(machine: &TalosMachine, rendered: &Config) -> bool {
+/// Whether a difference belongs to the removal of EPHEMERAL's limit, and is more than a larger size. Release 0.6.0 has held that for a wipe.
+fn ends_limit(difference: &Difference, current: &Config, rendered: &Config) -> bool {
+    let path = &difference.path;
+    difference.effect == Effect::Installation
+        && difference.rendered.is_none()
+        && is_ephemeral(path)
+        && loses_its_limit(current, rendered)
+        && !(is_volume_size(path) && grows(path, current, rendered) == Some(true))
+}
+
+/// Whether release 0.6.0 has assessed this very configuration. It wrote the type of the condition as its reason.
+fn is_assessed_by_earlier(machine: &TalosMachine, declared: &Config) -> bool {
     machine.status.as_ref().is_some_and(|status| {
         let mut conditions = status.conditions.iter();
-        conditions.any(|condition| condition.reason == INSTALL_TIME_ONLY_CHANGE)
-            && status.config_hash == Some(hash(&rendered.to_yaml()))
+        conditions.any(|condition| condition.reason == CHANGE_ASSESSED)
+            && status.config_hash == Some(hash(&declared.to_yaml()))
     })
 }
 

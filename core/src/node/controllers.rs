@@ -5,7 +5,7 @@
 
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::TalosMachine;
-use ichor_machineconfig::Difference;
+use ichor_machineconfig::{CRI_FILE, Concealed, Config, Detail, Difference};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// Time in which a new configuration has reached the inputs of each controller. An earlier run may have failed with the old one.
@@ -60,6 +60,7 @@ const CONTROLLERS: [(Purpose, &[&str]); 7] = [
         &[
             "k8s.ControlPlaneStaticPodController",
             "k8s.RenderConfigsStaticPodController",
+            "secrets.KubernetesDynamicCertsController",
             // Since 1.14.
             "k8s.ControlPlaneAPIServerFinalController",
             "k8s.ControlPlaneAuthenticationController",
@@ -119,6 +120,12 @@ pub struct NextBoot {
     pub staged: Option<Vec<Difference>>,
 }
 
+/// Returns how the configuration of the next boot differs from the running one. The difference in a file has its path.
+pub fn staged(running: &Config, next: &Config) -> Vec<Difference> {
+    let details = Concealed::default().details(running, next);
+    details.into_iter().map(Detail::labelled).collect()
+}
+
 /// Returns the controllers whose lines are read.
 pub fn names() -> Vec<&'static str> {
     known().map(|(name, _)| name).collect()
@@ -161,12 +168,15 @@ pub fn failed(events: &[Event], configured_at: Timestamp) -> Vec<Failed> {
             return None;
         }
         let last_start = own().find(|event| !event.is_failure);
+        // The order of the log counts, because a change of the time servers may set the clock back.
+        let oldest_first = events.iter().filter(|event| event.controller == name);
+        let last_before = oldest_first.take_while(is_before).last();
         Some(Failed {
             name,
             purpose,
             is_current: last_start
                 .is_some_and(|start| start.at.duration_since(configured_at) >= PROPAGATION),
-            is_older: own().find(is_before).is_some_and(|event| event.is_failure),
+            is_older: last_before.is_some_and(|event| event.is_failure),
         })
     };
     known().filter_map(judge).collect()
@@ -191,7 +201,10 @@ impl Failed {
         let mut edits = differences.iter().filter(|edit| edit.current.is_some());
         edits.any(|edit| {
             let path = edit.path.trim_start_matches("document ");
-            part.settings().iter().any(|start| path.starts_with(start))
+            let is_other_file = path.starts_with("machine.files")
+                && !path.contains(CRI_FILE)
+                && edit.current.as_deref() != Some(CRI_FILE);
+            !is_other_file && part.settings().iter().any(|start| path.starts_with(start))
         })
     }
 

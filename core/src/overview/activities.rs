@@ -20,6 +20,8 @@ pub struct Activities {
     machines: BTreeMap<String, Activity>,
     /// What it will do to every machine of this cluster, before it has listed them.
     planned: Option<(String, Activity)>,
+    /// Whether it restarts the API servers, also without a request to their machines.
+    restarts_kubernetes: bool,
     /// The classes of the requests that are refused meanwhile.
     pub(super) holds_back: Vec<Class>,
 }
@@ -98,6 +100,10 @@ impl Activities {
         Self {
             machines: all,
             planned,
+            restarts_kubernetes: matches!(
+                request,
+                Request::KubernetesUpgrade(_) | Request::CaRotation(_)
+            ),
             holds_back: classes
                 .filter(|class| holds_back(operation, *class))
                 .collect(),
@@ -106,6 +112,15 @@ impl Activities {
 
     pub(super) fn will_wipe(&self, machine: &str) -> bool {
         self.machines.get(machine) == Some(&Activity::WillWipe)
+    }
+
+    /// Whether it may have stopped the API server of this control plane.
+    pub(super) fn interrupts(&self, control_plane: &str) -> bool {
+        self.restarts_kubernetes
+            || matches!(
+                self.machines.get(control_plane),
+                Some(Activity::InProgress { .. })
+            )
     }
 
     pub(super) fn get(&self, machine: &str, cluster: &str) -> Option<&Activity> {

@@ -177,16 +177,21 @@ impl Inventory {
     /// Says how the controller is. While an operation restarts the only control plane of Ichor's own cluster, it is away for a while.
     pub fn controller(&self) -> Assessment {
         let stops_ichor = |item: &&Item| {
-            let control_planes = self
+            let control_planes: Vec<_> = self
                 .members(&item.cluster)
-                .filter(|(_, member)| member.is_control_plane);
+                .filter(|(_, member)| member.is_control_plane)
+                .collect();
+            let [(only, _)] = control_planes[..] else {
+                return false;
+            };
+            let activities = self.activities.get(&item.names.concat());
             item.kind == OPERATION
                 && item.assessment.word == Level::InProgress.word()
                 && self
                     .clusters
                     .get(&item.cluster)
                     .is_some_and(|cluster| cluster.runs_ichor)
-                && control_planes.count() == 1
+                && activities.is_some_and(|activities| activities.interrupts(only))
         };
         if self.leader.is_recent
             && let Some(operation) = self.others.values().find(stops_ichor)
@@ -330,11 +335,11 @@ impl Inventory {
             has_unfinished_operation: has(OPERATION, |level| level < Level::Working),
         };
         let mut all = cluster.advise(&around, now);
+        let orphans = self.orphans(name);
         // A reclaim is listed by itself, and deletes such a Node.
-        if has(RECLAIM, |level| level < Level::Working) {
+        if orphans.is_empty() && has(RECLAIM, |level| level < Level::Working) {
             all.retain(|advice| advice.reason != UNMANAGED_NODES);
         }
-        let orphans = self.orphans(name);
         if !orphans.is_empty() {
             let text = format!("Nodes run without a TalosMachine: {}", listed(&orphans));
             all.push(Assessment::new(Level::Waiting, ORPHANS, text));

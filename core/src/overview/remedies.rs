@@ -18,7 +18,7 @@ use crate::operations::Class;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::waiting_reason;
 use crate::operations::steps::IF_IT_HANGS;
-use crate::support::version::is_older;
+use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
     CHANGE_FAILED, CONTROLLER_WARNING, LINK_MISSING, LOCKED_OUT, POWERED_OFF, cluster as cause,
@@ -466,15 +466,23 @@ impl Inventory {
             let newest = running.clone().fold(wanted[index].as_str(), |one, other| {
                 if is_older(one, other) { other } else { one }
             });
-            if running.any(|version| version != newest) {
-                return vec![upgrade("To upgrade", kind, product, newest, name)];
-            }
             if newest != wanted[index] {
                 let text = format!(
                     "Set spec.{product}Version of the TalosCluster to {newest}{}",
                     in_git(cluster.tool)
                 );
                 return vec![Step::say(text).opens(Dialog::SaveVersions)];
+            }
+            let skips_minor = |version: &str| {
+                let both = Minor::of(version).zip(Minor::of(newest));
+                both.is_some_and(|(from, to)| from.skips_minor(to))
+            };
+            if running.clone().any(skips_minor) {
+                let text = "An upgrade cannot skip a minor release. To list the versions that fit";
+                return vec![upgrade(text, kind, product, "", name)];
+            }
+            if running.any(|version| version != newest) {
+                return vec![upgrade("To upgrade", kind, product, newest, name)];
             }
         }
         if members.iter().any(|member| member.has_other_image) {
@@ -507,10 +515,10 @@ pub fn revert(patch: &TalosConfigPatch) -> Step {
     let text = format!("Revert or correct patch {name}");
     // Deleting an older patch would also remove the settings that work.
     let is_new = patch.metadata.generation == Some(1)
-        && patch
-            .status
-            .iter()
-            .all(|status| status.applied_machines.unwrap_or_default() == 0);
+        && patch.status.iter().all(|status| {
+            let machines = status.applied_machines.max(status.configured_machines);
+            machines.unwrap_or_default() == 0
+        });
     match &patch.spec.secret_ref {
         Some(secret) => Step::say(format!("{text} in Secret {}{}", secret.name, in_git(tool))),
         None if tool.is_some() => Step::say(format!("{text}{}", in_git(tool))),

@@ -98,8 +98,7 @@ fn the_revert_of_a_failed_patch_comes_before_another_try() {
         let mut all = inventory(cluster(), &machines);
         all.set_forbidden("TalosConfigPatch", metadata.is_null());
         if !metadata.is_null() {
-            let mut patch =
-                json!({"metadata": metadata, "spec": spec, "status": {"appliedMachines": applied}});
+            let mut patch = json!({"metadata": metadata, "spec": spec, "status": {"appliedMachines": 0, "configuredMachines": applied}});
             patch["metadata"]["name"] = "firewall".into();
             patch["spec"]["clusterRef"] = json!({"name": "prod"});
             let patch: TalosConfigPatch = serde_json::from_value(patch).expect("a patch");
@@ -228,7 +227,12 @@ fn a_difference_of_versions_leads_to_its_upgrade_or_to_the_spec() {
         (
             ["v1.14.0", "v1.14.2"],
             "v1.37.0",
-            "To upgrade: ichor upgrade talos v1.14.2 --cluster prod",
+            "Set spec.talosVersion of the TalosCluster to v1.14.2 in Git, from which Flux applies it.",
+        ),
+        (
+            ["v1.14.0"; 2],
+            "v1.35.4",
+            "An upgrade cannot skip a minor release. To list the versions that fit: ichor upgrade kubernetes --cluster prod",
         ),
         (
             ["v1.14.0"; 2],
@@ -300,12 +304,22 @@ fn each_warning_of_a_machine_has_a_step() {
 
 #[test]
 fn the_controller_may_be_away_for_a_while_when_its_only_control_plane_restarts() {
-    for (renewed, access, machines, has_operation, want) in [
-        ("11:55", "self", 1, true, Level::InProgress),
-        ("11:45", "self", 1, true, Level::Broken),
-        ("11:55", "bundle", 1, true, Level::Broken),
-        ("11:55", "self", 2, true, Level::Broken),
-        ("11:55", "self", 1, false, Level::Broken),
+    let upgrade = json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.1"}});
+    let reboot = json!({"kind": "reboot", "rollingReboot": {}});
+    for (renewed, access, machines, operation, want) in [
+        (
+            "11:55",
+            "self",
+            1,
+            Some((&upgrade, "worker")),
+            Level::InProgress,
+        ),
+        ("11:55", "self", 1, Some((&reboot, "a")), Level::InProgress),
+        ("11:55", "self", 1, Some((&reboot, "worker")), Level::Broken),
+        ("11:45", "self", 1, Some((&upgrade, "a")), Level::Broken),
+        ("11:55", "bundle", 1, Some((&upgrade, "a")), Level::Broken),
+        ("11:55", "self", 2, Some((&upgrade, "a")), Level::Broken),
+        ("11:55", "self", 1, None, Level::Broken),
     ] {
         let mut prod = cluster();
         prod["spec"]["kubernetesAccess"] = access.into();
@@ -319,10 +333,10 @@ fn the_controller_may_be_away_for_a_while_when_its_only_control_plane_restarts()
             "lab",
             now(),
         );
-        if has_operation {
-            let upgrade =
-                json!({"kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.37.1"}});
-            add_operation(&mut all, upgrade, &json!({"phase": "InProgress"}));
+        if let Some((spec, name)) = operation {
+            let entry = json!({"name": name, "phase": "InProgress", "bootID": "1"});
+            let status = json!({"phase": "InProgress", "machines": [entry]});
+            add_operation(&mut all, spec.clone(), &status);
         }
         assert_eq!(
             all.items(now())[0].assessment.level,

@@ -563,7 +563,10 @@ fn an_orphan_with_an_open_reclaim_is_not_offered_for_adoption() {
     let open =
         |address: &str| Digest::Reclaim(other("MachineReclaim", Waiting), address.to_owned());
     for (reclaim, want) in [
-        (open("10.5.0.8"), &["Orphans", "MachineReclaim"][..]),
+        (
+            open("10.5.0.8"),
+            &["UnmanagedNodes", "Orphans", "MachineReclaim"][..],
+        ),
         (open("10.5.0.7"), &["MachineReclaim"]),
         (
             Digest::Other(other("MachineReclaim", Inactive)),

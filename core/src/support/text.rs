@@ -13,7 +13,7 @@ use sha2::{Digest as _, Sha256};
 pub const LINE_MAX: usize = 1024;
 
 /// The cause and the remedy for an outgoing connection that times out. A NetworkPolicy sees the port after a Service has translated it.
-pub const NO_RESPONSE: &str = "it did not respond in time. The NetworkPolicy of Ichor's Pods must allow its port (chart value networkPolicy.egressPorts). \
+pub const NO_RESPONSE: &str = "it did not respond in time. For a request from Ichor's Pods, their NetworkPolicy must allow its port (chart value networkPolicy.egressPorts). \
                                Behind a Service or a gateway of the same cluster, that is the port of the Pod, such as 10443, and not that of the address";
 
 /// Returns ` -n NAMESPACE` for an `ichor` command in a message; nothing for the default namespace of the CLI.

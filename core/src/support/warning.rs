@@ -19,6 +19,8 @@ pub struct Warning {
 pub enum WarningKind {
     /// The request probably has a mistake.
     Mistake,
+    /// It would be a refusal, if the object were not restored or adopted.
+    Excused,
     /// A healthy cluster may keep it for ever.
     Lasting,
     /// The patch lets Pods use the Talos API. This may last, too.

@@ -144,7 +144,10 @@ impl Nodes {
     pub(super) fn failed(&self, error: &kube::Error) -> AccessRefused {
         let text = bounded(&error.to_string(), ERROR_MAX);
         tracing::info!(cluster = %self.cluster, error = text, "a request to a Kubernetes API failed");
-        self.unavailable(endpoint::cause(error))
+        self.unavailable(match endpoint::cause(error) {
+            endpoint::TIMED_OUT => ichor_core::support::text::NO_RESPONSE,
+            cause => cause,
+        })
     }
 
     /// Returns the error for a request without a usable response.

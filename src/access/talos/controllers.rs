@@ -6,7 +6,7 @@ use crate::access::clusters::Managed;
 use ichor_core::machines::ControllerLog;
 use ichor_core::node::controllers::{self, Event, Failed, NextBoot};
 use ichor_crds::{NodeAddress, TalosMachine};
-use ichor_machineconfig::{Concealed, Config};
+use ichor_machineconfig::Config;
 use ichor_talos::{Connection, TalosError};
 use std::time::Duration;
 use tokio::time::timeout;
@@ -60,10 +60,8 @@ pub async fn next_boot(connection: &Connection) -> Result<NextBoot, String> {
             let parse = |text: Option<String>| Config::parse(&text?).ok();
             let running = parse(connection.configuration().await?);
             let next = parse(connection.next_configuration().await?);
-            boot.staged = running.zip(next).map(|(running, next)| {
-                let details = Concealed::default().details(&running, &next).into_iter();
-                details.map(|detail| detail.difference).collect()
-            });
+            let both = running.zip(next);
+            boot.staged = both.map(|(running, next)| controllers::staged(&running, &next));
         }
         Ok::<_, TalosError>(boot)
     };

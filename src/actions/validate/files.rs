@@ -147,11 +147,14 @@ pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
 /// Returns the files of which [`unread_patches`] speaks.
 pub fn unread_files(files: &[PathBuf], others: &[PathBuf]) -> Vec<PathBuf> {
     let read: HashSet<PathBuf> = files.iter().map(|file| canonical(file)).collect();
-    let visible = others.iter().filter(|path| !is_hidden(path));
+    // Flux also applies hidden files.
+    let (hidden, visible): (Vec<_>, Vec<_>) = others.iter().partition(|path| is_hidden(path));
     let entries = visible
+        .into_iter()
         .filter(|path| path.is_symlink() || !path.is_dir())
         .flat_map(|path| walk(WalkDir::new(path).follow_links(true)).flatten());
-    let paths = entries.map(DirEntry::into_path);
+    let hidden = hidden.into_iter().filter(|path| path.is_file()).cloned();
+    let paths = entries.map(DirEntry::into_path).chain(hidden);
     paths.filter(|path| is_missed(path, &read)).collect()
 }
 

@@ -290,11 +290,8 @@ async fn warn(
         return;
     };
     let refusals = if_edited(admission, object.value().clone()).await;
-    // An excused refusal is also a warning, which may be shortened.
-    warnings.retain(|warning| {
-        let start: String = warning.text.chars().take(40).collect();
-        !refusals.iter().any(|refusal| refusal.text.contains(&start))
-    });
+    // The refusals say the same, and are complete.
+    warnings.retain(|warning| warning.kind != WarningKind::Excused || refusals.is_empty());
     let whole = if object.value()["spec"]["patch"].is_string() {
         "spec.patch"
     } else {
@@ -302,7 +299,9 @@ async fn warn(
     };
     for warning in warnings {
         let severity = match warning.kind {
-            WarningKind::Mistake | WarningKind::StillInvalid => Severity::Warning,
+            WarningKind::Mistake | WarningKind::Excused | WarningKind::StillInvalid => {
+                Severity::Warning
+            }
             // A healthy cluster must pass `--strict`.
             WarningKind::Lasting | WarningKind::ApiAccess => Severity::Note,
             // Files have no Secrets, and the others repeat another finding.

@@ -12,11 +12,9 @@ use crate::cli::outcome::Outcome;
 use crate::cli::output::resource_name;
 use crate::cli::screen::{Label, Line, Screen};
 use anyhow::ensure;
-use ichor_core::operations::Kind;
-use ichor_core::operations::Verb;
 use ichor_core::operations::preflight::unconfirmed_claims;
-use ichor_crds::TalosMachine;
-use ichor_crds::TalosOperation;
+use ichor_core::operations::{Kind, Request, Verb};
+use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 
 /// Pauses an operation.
@@ -153,6 +151,11 @@ pub async fn confirm_findings(args: &ConfirmArgs) -> anyhow::Result<Outcome> {
             Kind::of(&found.spec).machine(),
         )
         .await?;
+    }
+    if matches!(Request::of(&found.spec), Request::TalosUpgrade(block) if block.downgrade == Some(true))
+    {
+        let cluster = Some(found.spec.cluster_ref.name.as_str());
+        permission::require::<TalosCluster>(&client, namespace, &["update"], cluster).await?;
     }
     let mut screen = Screen::new(watch.end.output.is_some());
     for finding in &findings {

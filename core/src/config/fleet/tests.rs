@@ -395,6 +395,22 @@ fn a_machine_that_runs_an_unusable_setting_gets_other_changes() {
             "mirror for \"docker.io\" has no scheme",
         ),
         (
+            patch(
+                "bad",
+                &Value::Null,
+                "{apiVersion: v1alpha1, kind: CRICustomizationConfig, name: a, content: 'hunter2: false'}",
+            ),
+            "not valid TOML in line 1",
+        ),
+        (
+            patch(
+                "bad",
+                &Value::Null,
+                "{apiVersion: v1alpha1, kind: RegistryMirrorConfig, name: docker.io, endpoints: [{url: 'hunter2.example:5000'}]}",
+            ),
+            "has no scheme",
+        ),
+        (
             patch("bad", &control_planes, anonymous),
             "conditions: {$patch: delete}",
         ),

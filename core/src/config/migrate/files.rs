@@ -46,10 +46,12 @@ pub fn plan_files(files: &[File], options: &Options, report: &mut Report) -> Vec
 /// Whether a file that cannot be rewritten has a TalosConfigPatch that does not name the new contract. It may be a template, or encrypted.
 pub fn has_old_patch(text: &str) -> bool {
     documents(text).iter().any(|document| {
-        let signs = document.replace([' ', '"', '\''], "");
-        let has = |field: &str| signs.contains(field);
-        let is_patch = has("clusterRef:") && (has("patch:") || has("secretRef:"));
-        is_patch && !has(&format!("contract:{CONTRACT}"))
+        let lines = document.lines().filter_map(|line| line.split('#').next());
+        let signs = lines.collect::<String>().replace([' ', '"', '\''], "");
+        let count = |field: &str| signs.matches(field).count();
+        // A list may have several patches, and objects of other kinds.
+        let patches = count("clusterRef:").min(count("patch:") + count("secretRef:"));
+        patches > count(&format!("contract:{CONTRACT}"))
     })
 }
 

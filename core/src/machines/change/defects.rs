@@ -9,7 +9,7 @@ use super::verdict::{Arrival, arrival};
 use crate::config::content::Content;
 use crate::machines::hold::set_condition;
 use crate::machines::{ControllerLog, Facts, NameServers, Reading, is_same};
-use crate::node::controllers::{self, Failed};
+use crate::node::controllers::{self, Failed, Part, Purpose};
 use crate::node::membership::{condition_of, health};
 use ichor_crds::conditions::{
     CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, HAD_NO_NAME_SERVER, controller as reason,
@@ -84,6 +84,13 @@ pub(crate) fn usability(facts: &Facts) -> Usability {
 /// Whether a controller that the next boot needs has failed, whatever the cause. It would hide the same fault of a change.
 pub(crate) fn may_not_boot(facts: &Facts) -> bool {
     failed_controllers(facts).any(Failed::breaks_boot)
+}
+
+/// Whether Talos may have defined no static Pods for the running configuration. The old API server then stays ready, and proves nothing.
+pub(crate) fn may_keep_old_pods(facts: &Facts) -> bool {
+    facts.controller_log == ControllerLog::Unreadable
+        || failed_controllers(facts)
+            .any(|failed| failed.purpose == Purpose::Start(Part::StaticPods))
 }
 
 /// Says what a failed change has broken, also after it was undone.

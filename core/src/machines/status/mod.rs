@@ -158,7 +158,7 @@ fn show_basis(status: &mut TalosMachineStatus, facts: &Facts) {
         status,
         facts,
         CHANGE_ASSESSED,
-        is_assessed.then_some((true, CHANGE_ASSESSED, text)),
+        is_assessed.then_some((true, "ByMachine", text)),
     );
 }
 

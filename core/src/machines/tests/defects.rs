@@ -55,6 +55,11 @@ fn only_a_run_with_the_current_configuration_counts() {
             Some((true, false)),
         ),
         (
+            "the clock is set back",
+            "s-900 f0.1 s-300 f-300",
+            Some((false, false)),
+        ),
+        (
             "the start of the log is lost",
             "f7000 s7060 f7060",
             Some((true, false)),
@@ -187,6 +192,58 @@ fn the_verdict_names_the_patch_the_controller_and_the_log() {
         "ichor machine logs node-1 controller-runtime",
     ] {
         assert!(message.contains(part), "{message}");
+    }
+}
+
+#[test]
+fn each_controller_that_real_talos_has_failed_with_fails_a_change() {
+    for controller in [
+        "files.CRIConfigController",
+        "files.CRIRegistryConfigController",
+        "k8s.ControlPlaneAuthenticationController",
+        "k8s.ControlPlaneSchedulerFinalController",
+        "k8s.RenderConfigsStaticPodController",
+        "secrets.KubernetesDynamicCertsController",
+    ] {
+        let mut worker = Worker::new();
+        worker.after(0, SYSCTL, healthy());
+        let failing = log(controller, "s-900 f0.1 s2 f2");
+        assert_eq!(worker.after(5, SYSCTL, failing), FAILED, "{controller}");
+    }
+}
+
+#[test]
+fn a_try_of_the_network_does_not_fail_for_an_earlier_change() {
+    const WITH_LINK: &str = "machine: {kubelet: {extraConfig: {maxPod: 200}}, network: {interfaces: [{interface: eth1, mtu: 1400}]}}";
+    let mut facts = member(Worker::broken().machine, TYPO, WITH_LINK);
+    facts.controller_log = failing();
+    add_defects(&mut facts);
+    let tried = sent(&facts);
+    facts.machine.status = tried.announced;
+    facts.upkeep = None;
+    facts.tried_for = SETTINGS.settle;
+    facts.controller_log = failing_as_before();
+    let configuration = running(&mut facts).configuration.get_or_insert_default();
+    configuration.hash = tried.configuration.hash().to_owned();
+    let Plan::Confirm(confirmed) = plan(&facts) else {
+        panic!("no confirmation");
+    };
+    facts.machine.status = Some(confirmed.report.status);
+    assert_eq!(ChangeState::of(&facts.machine), FAILED);
+}
+
+#[test]
+fn an_old_api_server_proves_nothing_while_talos_defines_no_pods() {
+    let render = "k8s.RenderConfigsStaticPodController";
+    for (log, want) in [
+        (log(render, "s-20 f-20 s60 f60"), true),
+        (ControllerLog::Unreadable, true),
+        (failing_as_before(), false),
+        (healthy(), false),
+    ] {
+        let mut facts = member(joined("controlplane"), "", "");
+        facts.controller_log = log;
+        assert_eq!(change::defects::may_keep_old_pods(&facts), want);
     }
 }
 
@@ -358,7 +415,7 @@ fn a_try_is_not_confirmed_while_a_controller_fails() {
         (TYPO, healthy(), true),
         (TYPO, failing_as_before(), true),
         (TYPO, log(KUBELET, "s-900 f0.1"), false),
-        (TYPO, ControllerLog::Unreadable, false),
+        (TYPO, ControllerLog::Unreadable, true),
     ] {
         let mut facts = only(joined("controlplane"), patch);
         let tried = sent(&facts);

@@ -140,6 +140,22 @@ fn what_an_earlier_release_has_held_stays_held_until_an_edit() {
 }
 
 #[test]
+fn a_removed_limit_stays_held_if_an_earlier_release_has_assessed_it() {
+    let small = ephemeral("maxSize: 40GiB");
+    let assessed = reconciled(&compared(&worker("v1.14.1"), &small, UDEV));
+    assert_eq!(outcome(&compared(&assessed, &small, UDEV)).1, REBOOT);
+    let mut machine = inherited(UDEV);
+    let earlier = json!({"type": "ChangeAssessed", "status": "True", "reason": "ChangeAssessed", "message": "", "lastTransitionTime": now()});
+    let conditions = &mut machine.status.get_or_insert_default().conditions;
+    conditions.push(serde_json::from_value(earlier).expect("a condition"));
+    for _ in 0..2 {
+        let facts = compared(&machine, &small, UDEV);
+        assert_eq!(outcome(&facts).1, WIPE);
+        machine = reconciled(&facts);
+    }
+}
+
+#[test]
 fn another_order_by_hand_is_no_hold_of_an_earlier_release() {
     let modules = |list: &str| format!("machine: {{kernel: {{modules: [{list}]}}}}");
     let declared = modules("{name: a}, {name: b}");
@@ -170,7 +186,11 @@ fn what_an_earlier_release_has_staged_stays_staged() {
 fn the_revert_of_an_unproven_disk_or_size_gets_through() {
     let small = ephemeral("maxSize: 40GiB");
     let large = ephemeral("maxSize: 80GiB");
-    for (before, after) in [("", SAME_DISK), (small.as_str(), large.as_str())] {
+    for (before, after) in [
+        ("", SAME_DISK),
+        (small.as_str(), large.as_str()),
+        (small.as_str(), ""),
+    ] {
         let machine = reconciled(&compared(&worker("v1.13.5"), before, after));
         let mut facts = compared(&machine, after, before);
         running(&mut facts).boot_id = Some("boot-3".to_owned());

@@ -6,17 +6,17 @@
 
 use crate::Next;
 use crate::config::configuration::Update;
-use crate::machines::change::ChangeState;
-use crate::machines::change::defects::{Usability, show_defects, usability};
+use crate::machines::change::defects::{Usability, may_keep_old_pods, show_defects, usability};
 use crate::machines::change::reboot::{postpone, unstage};
 use crate::machines::change::record::{forget, in_patches, note};
 use crate::machines::change::tries::{
     has_failed_try, has_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
     tries_api_server, tries_kubelet, try_record,
 };
+use crate::machines::change::{ChangeState, Failure};
 use crate::machines::health::readiness::show_health;
 use crate::machines::hold::set_ready;
-use crate::machines::{ControllerLog, Facts, Report, Settings, rules};
+use crate::machines::{Facts, Report, Settings, rules};
 use crate::node::address::record_address;
 use crate::node::health::{ApiServer, Node};
 use crate::support::time::{as_stored, elapsed};
@@ -172,11 +172,12 @@ pub(in crate::machines) fn confirm<C>(
     }
     let is_for_api_server = tries_api_server(&facts.machine);
     let is_for_kubelet = tries_kubelet(&facts.machine);
-    // Health does not show settings that Talos has ignored, and nobody could repair the only control plane after its next boot.
-    let is_unchecked =
-        (is_for_api_server || is_for_kubelet) && facts.controller_log == ControllerLog::Unreadable;
-    if is_unchecked
-        || usability(facts) != Usability::Usable
+    // A try of the network that fails because of an earlier change would hold the revert of that change. The earlier verdict stays.
+    let has_failed_before = !is_for_api_server
+        && !is_for_kubelet
+        && ChangeState::of(&facts.machine) == ChangeState::Failed(Failure::Unhealthy);
+    if (usability(facts) != Usability::Usable && !has_failed_before)
+        || (is_for_api_server && may_keep_old_pods(facts))
         || (is_for_api_server && !has_new_api_server(facts))
         || (is_for_kubelet && !has_new_kubelet(facts, settings))
     {

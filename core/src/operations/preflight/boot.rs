@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 const QUESTION: &str = "whether Talos can use the configuration of each machine after its boot";
 const REMEDY: &str = "Correct the configuration before the reboot";
 
-/// Finds a failing controller, whoever has caused it. An unread log holds only a machine whose status knows of one.
+/// Finds a failing controller, whoever has caused it. An unread log holds only a machine that is known to have one.
 pub(super) fn failing_controllers(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut unread = None;
@@ -22,8 +22,9 @@ pub(super) fn failing_controllers(facts: &Facts<'_>, readings: &Readings) -> Vec
             Ok(boot) => problem(machine, boot),
             Err(why) => {
                 unread.get_or_insert(why);
-                (is_known_not_to_boot(machine) && !has_staged_correction(machine)).then(|| {
-                    "its status says that a controller of Talos fails, so it may not work after a boot".to_owned()
+                let is_known = is_known_not_to_boot(machine) || was_found(facts, machine);
+                (is_known && !has_staged_correction(machine)).then(|| {
+                    "a controller of Talos has failed at the last reading, so it may not work after a boot".to_owned()
                 })
             }
         };
@@ -36,6 +37,14 @@ pub(super) fn failing_controllers(facts: &Facts<'_>, readings: &Readings) -> Vec
     }
     findings.extend(unread.map(|why| Finding::unread(QUESTION, &why)));
     findings
+}
+
+/// A machine at rest reads no log, so only the operation may know of its failure.
+fn was_found(facts: &Facts<'_>, machine: &TalosMachine) -> bool {
+    let entry = Acceptance::new(Acceptance::FAILING_CONTROLLER, machine.label());
+    let statuses = facts.operation.status.iter();
+    let mut stored = statuses.flat_map(|status| &status.findings);
+    stored.any(|finding| finding.acceptance() == entry)
 }
 
 fn next_boot<'a>(

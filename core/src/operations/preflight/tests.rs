@@ -594,7 +594,7 @@ fn a_failing_controller_holds_a_reboot_and_an_upgrade_unless_its_correction_is_s
         let parse = |text| ichor_machineconfig::Config::parse(text).expect("a configuration");
         let boot = NextBoot {
             failed: controllers::failed(&[failure], at(0)),
-            staged: Some(ichor_machineconfig::diff(&parse(typo), &parse(next))),
+            staged: Some(controllers::staged(&parse(typo), &parse(next))),
         };
         case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
         let (accepted, _) = consent(&case.in_the_plan());
@@ -604,6 +604,61 @@ fn a_failing_controller_holds_a_reboot_and_an_upgrade_unless_its_correction_is_s
             want,
             "{request} {controller} {next}"
         );
+    }
+}
+
+#[test]
+fn only_an_edit_of_its_own_file_may_correct_containerd() {
+    let config = |customization: &str, other: &str| {
+        let files = [
+            (ichor_machineconfig::CRI_FILE, customization),
+            ("/var/a", other),
+        ];
+        let files = files.iter().filter(|(_, content)| !content.is_empty());
+        let files: Vec<_> = files
+            .map(|(path, content)| json!({"op": "create", "path": path, "content": content}))
+            .collect();
+        let text = json!({"machine": {"files": files}}).to_string();
+        ichor_machineconfig::Config::parse(&text).expect("a configuration")
+    };
+    let failure = Event {
+        controller: "files.CRIConfigController",
+        at: at(0),
+        is_failure: true,
+    };
+    let failed = controllers::failed(&[failure], at(0))[0];
+    for (customization, other, want) in [
+        ("a = 1", "x", true),
+        ("", "x", true),
+        ("", "", true),
+        ("a: 1", "y", false),
+        ("a: 1", "", false),
+    ] {
+        let staged = controllers::staged(&config("a: 1", "x"), &config(customization, other));
+        assert_eq!(failed.may_be_corrected_by(&staged), want, "{staged:?}");
+    }
+}
+
+#[test]
+fn an_unread_log_does_not_end_the_hold_for_a_failing_controller() {
+    let mut case = Case::new(on_a("reboot"));
+    let failure = Event {
+        controller: "k8s.KubeletSpecController",
+        at: at(0),
+        is_failure: true,
+    };
+    let failing = NextBoot {
+        failed: controllers::failed(&[failure], at(0)),
+        staged: Some(Vec::new()),
+    };
+    for (boot, want) in [
+        (Ok(failing), true),
+        (Err("timeout".to_owned()), true),
+        (Ok(NextBoot::default()), false),
+    ] {
+        case.readings.next_boots = Ok([("a".to_owned(), boot)].into());
+        case.reconcile();
+        assert_eq!(is_held(&case.facts.operation), want);
     }
 }
 

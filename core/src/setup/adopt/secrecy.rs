@@ -5,12 +5,14 @@ use std::fmt;
 
 /// Words that only resemble the name of a credential.
 const HARMLESS: [&str; 5] = [
-    "auth is",
+    "author:",
     "bypass",
     "pass through",
     "pass-through",
     "passthrough",
 ];
+/// Parts of what may be the name of a credential or of its user, if a value follows.
+const STEMS: [&str; 6] = ["@", "auth", "key", "pass", "secret", "token"];
 /// What stands between the name of a credential and its value.
 const SEPARATORS: [&str; 4] = [":", "=", " - ", " is "];
 
@@ -84,8 +86,11 @@ fn looks_like_credential(comment: &str) -> bool {
         .filter_map(|separator| Some(comment.rsplit_once(separator)?.0));
     let words: Vec<&str> = comment.split_whitespace().collect();
     let mut from_name = words.iter().skip_while(|word| !has_name(word));
+    // A name with a single word after it, such as "password tiger".
+    let is_before_last = from_name.clone().count() == 2;
     comment.contains("-----begin")
-        || beginnings.any(has_name)
+        || is_before_last
+        || beginnings.any(|text| has_name(text) || STEMS.iter().any(|stem| text.contains(stem)))
         || words.iter().any(|word| has_user(word))
         || words
             .iter()
@@ -123,7 +128,12 @@ mod tests {
             ("# token abcdef.0123456789abcdef", Some(1)),
             ("# for GPU pass-through", None),
             ("# PCI passthrough: needs vfio-pci", None),
-            ("# the auth is unchanged", None),
+            ("# basic auth is admin:hunter", Some(1)),
+            ("# keyData: LSAt", Some(1)),
+            ("# key1: x", Some(1)),
+            ("# authentication: admin/hunter", Some(1)),
+            ("# admin@example.com: hunter", Some(1)),
+            ("# password correct-horse-battery", Some(1)),
             ("# needed by external-secrets", None),
             ("# Author: me@example.com", None),
             ("# see https://example.com/docs/auth", None),

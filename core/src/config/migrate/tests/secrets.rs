@@ -155,6 +155,14 @@ fn only_a_patch_without_the_contract_makes_an_unread_file_an_obstacle() {
     for (text, want) in [
         (PATCH, true),
         (
+            "spec: # TODO contract: v1.14\n  clusterRef: {}\n  patch: a\n",
+            true,
+        ),
+        (
+            "items:\n- spec: {contract: v1.14, clusterRef: {}, patch: a}\n- spec: {clusterRef: {}, patch: a}\n",
+            true,
+        ),
+        (
             "kind: ENC[a]\nspec:\n  clusterRef:\n    name: ENC[b]\n  patch: ENC[c]\n",
             true,
         ),
