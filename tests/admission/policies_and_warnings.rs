@@ -657,7 +657,9 @@ fn the_document_lists_every_warning() -> Result<()> {
         let all: Result<Vec<String>, _> = found.iter().map(fs::read_to_string).collect();
         let all = all?.concat().replace("\\\"", "\"");
         for (_, name, _, message) in WARNINGS.iter().filter(|row| row.0 == kind) {
-            let missing = message.split('…').find(|part| !all.contains(part));
+            // The path of a warning is apart from its text.
+            let mut parts = message.split('…').flat_map(|part| part.split(": "));
+            let missing = parts.find(|part| !all.contains(part));
             ensure!(
                 missing.is_none(),
                 "{kind}, {name}: {missing:?} is not in the sources"

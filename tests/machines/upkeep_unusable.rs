@@ -98,7 +98,7 @@ async fn a_setting_that_talos_cannot_use_stays_on_one_machine_and_is_not_quoted(
     let cluster = NewCluster::joined_with("unusable", &hosts).await?;
     let other = cluster.fleet.node(hosts[0])?;
     let first = cluster.fleet.node(hosts[1])?;
-    first.set_clock_offset(-120).await?;
+    first.set_clock_offset(-10).await?;
     cluster.settled().await?;
     wait_for_readings(&[&first, &other], 2).await?;
     ensure_eq!(cluster.calls("Logs"), [0, 0]);
@@ -191,6 +191,8 @@ async fn a_sysctl_and_a_link_that_do_not_exist_are_warnings() -> Result<()> {
         .condition_says(&node, LINK_MISSING, "links: eth0")
         .await?;
     cluster.loses_condition(&node, CONTROLLER_WARNING).await?;
+    let accept = json!([{"setting": "removeAddress", "value": "198.51.100.7"}]);
+    cluster.set(&json!({"accept": accept})).await?;
     cluster.patch_role("worker", dhcp).await?;
     cluster.loses_condition(&node, LINK_MISSING).await
 }

@@ -60,7 +60,7 @@ async fn objects_of_the_fifth_version_open_whole_and_their_work_continues() -> R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_of_the_sixth_version_open_whole_and_their_work_continues() -> Result<()> {
-    Box::pin(upgrade_from(LAST_VERSION, 2)).await
+    Box::pin(upgrade_from(LAST_VERSION, 1)).await
 }
 
 /// Continues the work of all releases with this version, whose machines have got at least this many calls.

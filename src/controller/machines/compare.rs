@@ -32,10 +32,13 @@ pub async fn add_upkeep(
 ) -> Result<(), ReadError> {
     let mut objects = state(context, cluster, &[]);
     let state = state_of(facts, &objects);
+    let reported = objects.clone();
     let comparison = match known(context, facts, &state) {
         Some(known) => known,
         None => Box::pin(compare(context, facts, cluster, read, &mut objects)).await?,
     };
+    // The other machines learn of an edited Secret from the status of its patch. Until then, this one must not pass them [order-by-harm].
+    let is_ahead = objects != reported;
     let mut upkeep = Upkeep {
         comparison,
         state: state.clone(),
@@ -76,7 +79,8 @@ pub async fn add_upkeep(
     facts.edits_end_in = context
         .services
         .commits
-        .wait(&cluster.name, clock::monotonic());
+        .wait(&cluster.name, clock::monotonic())
+        .or(is_ahead.then_some(context.settings.watch));
     let needs_dry_run = needs_dry_run(facts, &context.settings);
     // A holder that cannot be read delays nobody.
     let holds = needs_dry_run
