@@ -166,7 +166,9 @@ fn lower_effects(
         } else if needs_wipe
             && is_ephemeral(&difference.path)
             && loses_its_limit(rendered, current)
-            && is_revert(machine, current, rendered, is_ephemeral)
+            && is_revert(machine, current, rendered, |part| {
+                part.starts_with("VolumeConfig: provisioning")
+            })
         {
             difference.effect = Effect::Immediate;
         } else if needs_wipe && is_volume_size(&difference.path) {

@@ -5,7 +5,7 @@
 
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::TalosMachine;
-use ichor_machineconfig::{CRI_FILE, Concealed, Config, Detail, Difference};
+use ichor_machineconfig::{Concealed, Config, Difference};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
 /// Time in which a new configuration has reached the inputs of each controller. An earlier run may have failed with the old one.
@@ -120,10 +120,14 @@ pub struct NextBoot {
     pub staged: Option<Vec<Difference>>,
 }
 
-/// Returns how the configuration of the next boot differs from the running one. The difference in a file has its path.
+/// Returns how the configuration of the next boot differs from the running one. Of the files, only containerd's customization is read by a controller.
 pub fn staged(running: &Config, next: &Config) -> Vec<Difference> {
-    let details = Concealed::default().details(running, next);
-    details.into_iter().map(Detail::labelled).collect()
+    let mut details = Concealed::default().details(running, next);
+    details.retain(|detail| {
+        detail.is_live_since_1_14 || !detail.difference.path.starts_with("machine.files")
+    });
+    let details = details.into_iter();
+    details.map(|detail| detail.difference).collect()
 }
 
 /// Returns the controllers whose lines are read.
@@ -201,10 +205,7 @@ impl Failed {
         let mut edits = differences.iter().filter(|edit| edit.current.is_some());
         edits.any(|edit| {
             let path = edit.path.trim_start_matches("document ");
-            let is_other_file = path.starts_with("machine.files")
-                && !path.contains(CRI_FILE)
-                && edit.current.as_deref() != Some(CRI_FILE);
-            !is_other_file && part.settings().iter().any(|start| path.starts_with(start))
+            part.has_setting(path)
         })
     }
 
@@ -224,6 +225,11 @@ impl Part {
             Self::Containerd => "containerd",
             Self::StaticPods => "the static Pods",
         }
+    }
+
+    /// Whether a setting with this path is for the part.
+    pub(crate) fn has_setting(self, path: &str) -> bool {
+        self.settings().iter().any(|start| path.starts_with(start))
     }
 
     /// Returns the starts of the paths of its settings.

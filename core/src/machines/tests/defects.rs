@@ -93,6 +93,7 @@ struct Worker {
     runs: &'static str,
     accept: Vec<ichor_crds::Acceptance>,
     name_servers: NameServers,
+    has_pending_pod: bool,
     rollout: Rollout,
     start: Instant,
     elapsed: Duration,
@@ -105,6 +106,7 @@ impl Worker {
             runs: "",
             accept: Vec::new(),
             name_servers: NameServers::Responding,
+            has_pending_pod: false,
             rollout: Rollout::default(),
             start: Instant::now(),
             elapsed: Duration::ZERO,
@@ -123,6 +125,9 @@ impl Worker {
             .configuration
             .get_or_insert_default()
             .version = self.elapsed.as_secs();
+        if self.has_pending_pod {
+            running(&mut facts).health.unmet = vec!["staticPods: pending".to_owned()];
+        }
         if needs_controller_log(&facts) {
             facts.controller_log = log;
         }
@@ -283,6 +288,23 @@ fn neither_another_edit_nor_an_unread_log_ends_a_failure() {
         ControllerLog::Unreadable,
     ] {
         assert_eq!(worker.after(70, WITH_SYSCTL, log), FAILED);
+    }
+}
+
+#[test]
+fn the_static_pods_get_time_to_restart_with_their_new_settings() {
+    const FLAG: &str = "cluster: {scheduler: {extraArgs: {v: '2'}}}";
+    for (patch, want) in [(FLAG, ChangeState::Settling), (SYSCTL, FAILED)] {
+        let mut control_plane = Worker::new();
+        control_plane.machine = joined("controlplane");
+        control_plane.after(0, patch, healthy());
+        control_plane.has_pending_pod = true;
+        assert_eq!(control_plane.after(150, patch, healthy()), want, "{patch}");
+        assert_eq!(
+            control_plane.after(100, patch, healthy()),
+            FAILED,
+            "{patch}"
+        );
     }
 }
 

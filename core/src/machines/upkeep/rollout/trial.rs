@@ -3,9 +3,11 @@
 use super::turn::Turn;
 use crate::machines::change::defects::{Usability, usability};
 use crate::machines::change::reboot::{has_inherited, is_active, record, was_requested};
+use crate::machines::change::record::content;
 use crate::machines::change::tries::{has_failed_try, is_trying, try_record};
 use crate::machines::change::{ChangeState, verdict::is_blamed};
 use crate::machines::{Facts, Settings, Trial, is_same, rules};
+use crate::node::controllers::Part;
 use crate::node::health::Health;
 use crate::support::time::{as_stored, elapsed};
 use ichor_crds::{TalosMachine, TalosMachineStatus, TrialRecord, TryRecord};
@@ -16,6 +18,8 @@ use std::time::{Duration, Instant};
 
 /// A reboot is attributed to a change only if the machine goes down within this time.
 const AT_ONCE: Duration = Duration::from_secs(15);
+/// Number of settle times in which the static Pods restart. The API server needs about a minute, and the other two then wait in a back-off.
+const STATIC_PODS_SETTLES: u32 = 4;
 
 /// A machine that is being changed.
 #[derive(Debug)]
@@ -168,6 +172,12 @@ impl Current {
             None if age(self.last) < settings.settle && !self.may_be_unsent => {
                 Trial::Watched(settings.watch)
             }
+            None if seen.is_some()
+                && restarts_static_pods(facts)
+                && age(self.last) < settings.settle * STATIC_PODS_SETTLES =>
+            {
+                Trial::Watched(settings.watch)
+            }
             None => Trial::Failed,
         }
     }
@@ -194,4 +204,14 @@ impl Current {
     pub(super) fn is_late(&self, now: Instant, overdue: Duration) -> bool {
         now.saturating_duration_since(self.last) + self.earlier >= overdue
     }
+}
+
+/// Whether a control plane runs a change of its static Pods that has no verdict yet. With its only API server, Ichor restarts, too.
+fn restarts_static_pods(facts: &Facts) -> bool {
+    let paths = content(&facts.machine).map(|change| change.paths());
+    let mut paths = paths.into_iter().flatten();
+    facts.is_control_plane()
+        && !has_failed_try(&facts.machine)
+        && !ChangeState::of(&facts.machine).is_judged()
+        && paths.any(|path| Part::StaticPods.has_setting(&path))
 }
