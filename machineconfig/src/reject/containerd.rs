@@ -57,9 +57,13 @@ pub(super) fn repeated_file(files: &[&Value]) -> Option<Finding> {
     Some(Finding { text, weight })
 }
 
+/// The start of a variable, which Flux replaces after a file was validated. If one stays, Talos's log shows that.
+const VARIABLE: &str = "${";
+
 /// The parser's own message is left out, because it quotes the text.
 fn invalid_toml(file: &Value) -> Option<Finding> {
-    let content = file["content"].as_str()?;
+    let content = file["content"].as_str();
+    let content = content.filter(|content| !content.contains(VARIABLE))?;
     let error = toml::de::DeTable::parse(content).err()?;
     let start = error.span().unwrap_or_default().start;
     let before = content.bytes().take(start);
@@ -76,7 +80,9 @@ fn missing_scheme<'a>(
 ) -> Option<Finding> {
     let has_scheme = |url: &str| {
         let scheme = url.split_once("://").unwrap_or_default().0;
-        scheme.eq_ignore_ascii_case("http") || scheme.eq_ignore_ascii_case("https")
+        url.starts_with(VARIABLE)
+            || scheme.eq_ignore_ascii_case("http")
+            || scheme.eq_ignore_ascii_case("https")
     };
     let mut urls = urls.into_iter().filter_map(Value::as_str);
     (!urls.all(has_scheme)).then(|| {

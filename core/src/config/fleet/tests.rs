@@ -433,6 +433,17 @@ fn a_machine_that_runs_an_unusable_setting_gets_other_changes() {
     }
 }
 
+#[test]
+fn a_variable_may_stand_for_a_mirror_or_a_value_in_toml() {
+    let mirror = "machine: {registries: {mirrors: {docker.io: {endpoints: ['${MIRROR}']}}}}";
+    for one in [
+        patch("a", &Value::Null, mirror),
+        customization("a", "a = ${A}"),
+    ] {
+        assert_eq!(judged(&machines(), &[one]).refusals, [""; 0]);
+    }
+}
+
 /// [patch-like-talos]
 #[test]
 fn a_merge_that_talos_would_not_make_warns_with_an_edit_that_ends_the_warning() {
