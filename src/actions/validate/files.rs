@@ -1,7 +1,7 @@
 //! Finds and reads the files to check.
 
 use super::kustomization::CommonMetadata;
-use super::paths::{canonical, has_objects, is_hidden};
+use super::paths::{canonical, has_extension, has_objects, is_hidden};
 use super::report::{Problem, Severity};
 use super::selection::Selection;
 use super::skipped;
@@ -153,9 +153,10 @@ pub fn unread_files(files: &[PathBuf], others: &[PathBuf]) -> Vec<PathBuf> {
         .into_iter()
         .filter(|path| path.is_symlink() || !path.is_dir())
         .flat_map(|path| walk(WalkDir::new(path).follow_links(true)).flatten());
-    let hidden = hidden.into_iter().filter(|path| path.is_file()).cloned();
-    let paths = entries.map(DirEntry::into_path).chain(hidden);
-    paths.filter(|path| is_missed(path, &read)).collect()
+    let hidden = hidden.into_iter().filter(|path| has_extension(path));
+    let paths = entries.map(DirEntry::into_path);
+    let missed = paths.filter(|path| is_missed(path, &read));
+    missed.chain(hidden.cloned()).collect()
 }
 
 fn is_missed(path: &Path, read: &HashSet<PathBuf>) -> bool {

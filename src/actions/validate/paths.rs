@@ -12,7 +12,7 @@ pub(super) fn has_objects(path: &Path) -> bool {
     has_extension(path) && !is_hidden(path) && path.is_file()
 }
 
-fn has_extension(path: &Path) -> bool {
+pub(super) fn has_extension(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default();
     ["yaml", "yml", "json"]
         .iter()

@@ -286,17 +286,25 @@ impl<'a> Planner<'a, '_> {
             self.refuse(index, &why);
             return None;
         }
-        if spec.contract.as_deref() == Some(CONTRACT) {
-            self.report.unchanged += 1;
-            return None;
-        }
-        if is_unread(spec) {
+        let names_contract = spec.contract.as_deref() == Some(CONTRACT);
+        if is_unread(spec) && !names_contract {
             self.report_unread(label);
             return None;
         }
         let scenes = stage.scenes(object, &self.pairs);
         let rewritten = rewrite(&spec.patch, &self.keep, self.usage(), &scenes);
         drop(scenes);
+        if names_contract {
+            if named_documents(&rewritten.text).len() > documents.len() {
+                let why = format!(
+                    "it has spec.contract: {CONTRACT}, but fields of the old format; remove spec.contract, and migrate again"
+                );
+                self.refuse(index, &why);
+            } else {
+                self.report.unchanged += 1;
+            }
+            return None;
+        }
         let is_same = rewritten.text == spec.patch;
         let mut whole = rewritten.text.clone();
         whole.extend(
@@ -348,13 +356,13 @@ impl<'a> Planner<'a, '_> {
     fn report_unread(&mut self, label: &str) {
         let first_way = match self.subject.origin {
             Origin::Files => {
-                "decrypt the file of its Secret, migrate with that file among the paths, and encrypt it again"
+                "decrypt the file of its Secret in place, migrate with that file among the paths, and encrypt it again"
             }
             Origin::Stored => "make its Secret readable for you, and migrate again",
         };
         self.report.unread.push(format!("{label} is in a Secret"));
         self.report.obstacles.push(format!(
-            "{label} cannot be read, and may have the old format. Either {first_way}; or convert that patch by hand, and set its spec.contract: {CONTRACT}"
+            "{label} may have the old format, and its Secret is encrypted, missing, or lacks its key. Either {first_way}; or convert that patch by hand, and set its spec.contract: {CONTRACT}"
         ));
     }
 

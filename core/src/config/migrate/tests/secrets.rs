@@ -92,6 +92,9 @@ fn a_patch_that_cannot_be_read_is_an_obstacle_unless_it_names_the_contract() {
         let (_, report) = moved(&files(&named, &secrets), &options(&[]));
         assert_eq!(report.obstacles, [""; 0]);
     }
+    let named = format!("{PATCH}  contract: v1.14\n");
+    let (_, report) = moved(&files(&named, &readable), &options(&[]));
+    assert!(report.refusals.concat().contains("remove spec.contract"));
 }
 
 #[test]
