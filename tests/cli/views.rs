@@ -169,7 +169,7 @@ async fn mistakes_get_advice(admin: &Kubectl, viewer: &Kubectl) -> Result<()> {
         (
             "backup now home",
             1,
-            "To list the backups: ichor backup list",
+            "cluster home has no backup. To create one: ichor backup create --help",
         ),
         ("config diff home", 2, "take --cluster home"),
         ("config diff ntp.yaml", 2, "use --patch FILE"),

@@ -129,7 +129,10 @@ impl Inventory {
             _ if state.level == Level::NotKnown => not_known(),
             _ if state.level == Level::PoweredOff => Step::say("To use it again, power it on"),
             STEP_FAILED => Step::ichor("To see why the operation has failed, and how to go on", "operation list"),
-            _ if state.level == Level::Working => return self.ready_row(name, machine),
+            _ if state.level == Level::Working => {
+                let warned = machine.warnings.iter().filter_map(|(kind, _)| warning_step(kind));
+                return warned.chain(self.ready_row(name, machine)).collect();
+            }
             UNREPORTED => unreported(),
             AWAITS_APPROVAL => self.approval(name, "Open the console of the machine to compare its fingerprint, and approve the machine"),
             reason::REJECTED => self.approval(name, "Ichor does nothing with this machine. To approve it after all"),
@@ -378,12 +381,7 @@ impl Inventory {
                         .map(|(_, member)| self.unpause(member)),
                 );
             }
-            CONTROLLER_WARNING => Step::say(
-                "Read the log. If it shows an error, correct that setting before the machine reboots",
-            ),
-            LINK_MISSING => Step::say(
-                "Correct the name of the link in the patch or the TalosMachine that has it",
-            ),
+            kind if let Some(step) = warning_step(kind) => step,
             cause::VERSIONS_DIFFER | IMAGES_DIFFER => return self.versions_row(name, cluster),
             cause::MANIFESTS_DIFFER => upgrade(
                 "To update the manifests",
@@ -603,6 +601,19 @@ pub fn unreported() -> Step {
         "Ichor checks a new object within seconds. If nothing changes, see whether the controller runs",
         "get pods",
     )
+}
+
+/// Returns the step for a condition that warns about a machine that is ready.
+fn warning_step(kind: &str) -> Option<Step> {
+    match kind {
+        CONTROLLER_WARNING => Some(Step::say(
+            "Read the log. If it shows an error, correct that setting before the machine reboots",
+        )),
+        LINK_MISSING => Some(Step::say(
+            "Correct the name of the link in the patch or the TalosMachine that has it. Then accept the removal of the address from the old link",
+        )),
+        _ => None,
+    }
 }
 
 fn accept(cluster: &str) -> Step {

@@ -280,8 +280,10 @@ fn each_warning_of_a_machine_has_a_step() {
             machine("a", "Converged"),
             &[condition(kind, "True", kind, "")],
         );
-        let found = status(&inventory(cluster(), &[warned]));
+        let all = inventory(cluster(), &[warned]);
+        let found = status(&all);
         assert!(found[0].1.contains(want), "{found:?}");
+        assert!(all.machine_steps("a", now())[0].text.contains(want));
     }
     let finding =
         json!({"setting": "failingController", "value": "a", "message": "a may not come back"});

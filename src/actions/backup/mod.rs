@@ -25,7 +25,7 @@ use super::text::not_found;
 use anyhow::{Result, bail, ensure};
 use ichor_core::backup::{is_requested, prefix};
 use ichor_crds::conditions::{READY, SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER};
-use ichor_crds::{BACKUP_NOW, Snapshot, TalosEtcdBackup, YES};
+use ichor_crds::{BACKUP_NOW, Snapshot, TalosCluster, TalosEtcdBackup, YES};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
@@ -44,6 +44,12 @@ pub async fn find_backup(client: &Client, namespace: &str, name: &str) -> Result
         names.is_empty(),
         "{name} is a cluster. Name one of its backups: {}",
         names.join(", ")
+    );
+    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
+    let cluster = bounded("reading the cluster", clusters.get_metadata_opt(name)).await;
+    ensure!(
+        !cluster.is_ok_and(|cluster| cluster.is_some()),
+        "cluster {name} has no backup. To create one: ichor backup create --help"
     );
     bail!(missing)
 }

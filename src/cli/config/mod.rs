@@ -122,7 +122,7 @@ async fn compare(machine: &str, cluster: Option<&str>, args: &CommonArgs) -> any
             &args.connect.namespace,
         );
         print(&format!(
-            "cluster {name} is only watched. To see what an adoption would store: {adopt}\n"
+            "cluster {name} is only watched. To see what an adoption would store, with its talosconfig: {adopt}\n"
         ))?;
         return Ok(true);
     }

@@ -434,6 +434,17 @@ fn a_machine_that_runs_an_unusable_setting_gets_other_changes() {
 }
 
 #[test]
+fn an_authentication_that_loses_its_limits_of_anonymous_requests_warns() {
+    let start = "{apiVersion: v1alpha1, kind: KubeAuthenticationConfig, configuration:";
+    let text = format!(
+        "{start} {{$patch: delete}}}}\n---\n{start} {{jwt: [{{issuer: {{url: 'https://a'}}}}]}}}}"
+    );
+    let replaces = patch("a", &json!({"role": "controlplane"}), &text);
+    let warnings = judged(&machines(), &[replaces]).warnings;
+    assert!(warnings[0].text.contains("on every path"), "{warnings:?}");
+}
+
+#[test]
 fn a_variable_may_stand_for_a_mirror_or_a_value_in_toml() {
     let mirror = "machine: {registries: {mirrors: {docker.io: {endpoints: ['${MIRROR}']}}}}";
     for one in [
@@ -454,7 +465,7 @@ fn a_merge_that_talos_would_not_make_warns_with_an_edit_that_ends_the_warning() 
             "KubeAuthenticationConfig",
             "configuration",
             "{jwt: []}",
-            "{jwt: [{issuer: {url: 'https://a'}}]}",
+            "{jwt: [{issuer: {url: 'https://a'}}], anonymous: {enabled: true, conditions: [{path: /livez}]}}",
         ),
         (
             "KubeAuthenticationConfig",

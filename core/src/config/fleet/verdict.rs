@@ -1,6 +1,7 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
 use super::{Fleet, claims, is_control_plane, kubernetes_version, skew};
+use crate::config::lookup::find;
 use crate::config::patch_text::{
     allowed_by, concealed, contract_of, is_unread, typo_warning, with_file_sources,
 };
@@ -85,6 +86,17 @@ fn talos_version(machine: &TalosMachine) -> Option<&str> {
     machine.status.as_ref()?.talos_version.as_deref()
 }
 
+/// Warns if a patch replaces the authentication, and leaves out the limits of anonymous requests.
+fn opens_anonymous(before: &Config, after: &Config) -> Option<String> {
+    let has = |config, pointer| find(config, "KubeAuthenticationConfig", pointer).is_some();
+    let is_lost = has(before, "/configuration/anonymous")
+        && has(after, "/configuration")
+        && !has(after, "/configuration/anonymous");
+    is_lost.then(|| {
+        "KubeAuthenticationConfig: without configuration.anonymous, the API server allows anonymous requests on every path; add anonymous to the patch, with its conditions".to_owned()
+    })
+}
+
 impl Fleet<'_> {
     /// Judges a change of the configuration of a machine. New findings are refused from the weight `refused` on.
     pub fn judge(
@@ -108,7 +120,8 @@ impl Fleet<'_> {
             let text = concealed.message(&with_file_sources(&finding, after, patches));
             verdict.note(text, is_known, finding.weight >= refused);
         }
-        for text in self.merged_fields(machine, before, after) {
+        let merged = self.merged_fields(machine, before, after).into_iter();
+        for text in opens_anonymous(before, after).into_iter().chain(merged) {
             add(
                 &mut verdict.warnings,
                 Warning::new(WarningKind::Lasting, concealed.message(&text)),
