@@ -85,7 +85,8 @@ async fn other_names_need_no_reboot(git: &mut Repository) -> Result<()> {
         boots.push(node.boot_id());
     }
     let predicted = git.predict(1).await?[0].take();
-    ensure_eq!(predicted["reboot"], json!("none"));
+    // Only the machine can tell that the disk is the same.
+    ensure_eq!(predicted["reboot"], json!("reinstall"));
     ensure_eq!(predicted["waits"], json!([]));
     ensure_eq!(predicted["settings"].as_array().map(Vec::len), Some(2));
 
