@@ -69,7 +69,7 @@ async fn nothing_is_written_while_a_patch_is_encrypted() -> Result<()> {
             "other.yaml",
             format!("{patch}{sops}"),
             1,
-            "other.yaml has a TalosConfigPatch",
+            "other.yaml (TalosConfigPatch p): it is encrypted",
         ),
         (
             decrypted,

@@ -64,7 +64,14 @@ impl Inventory {
 
     /// Returns the steps for a machine.
     pub fn machine_steps(&self, name: &str, now: Timestamp) -> Vec<Step> {
-        self.machine_row(name, &self.machine(name, now), now)
+        let steps = self.machine_row(name, &self.machine(name, now), now);
+        // An operation that waits for the machine hides that it is silent.
+        let machine = self.machines.get(name);
+        let may_hang = machine.is_some_and(|one| one.boots_new_talos && one.is_silent());
+        if steps.is_empty() && may_hang {
+            return vec![if_it_hangs()];
+        }
+        steps
     }
 
     /// Returns the steps for a cluster: those of its own state and advice, and of the most urgent of its other objects.
@@ -155,7 +162,7 @@ impl Inventory {
             }
             reason::INSTALL_DISK_REFUSED => Step::ichor("To install Talos on another disk", format!("machine approve {words} --disk DISK")),
             reason::BOOTSTRAP_LOST => Step::ichor("To see how to request another bootstrap", format!("cluster show {cluster}")),
-            UNREACHABLE if machine.boots_new_talos => Step::say(format!("It has been unreachable since it installed another Talos. {IF_IT_HANGS}")),
+            UNREACHABLE if machine.boots_new_talos => if_it_hangs(),
             UNREACHABLE => return self.unreachable_row(name, machine, now),
             _ => return Vec::new(),
         };
@@ -622,6 +629,12 @@ fn accept(cluster: &str) -> Step {
         format!("cluster accept {cluster}"),
     )
     .opens(Dialog::Accept)
+}
+
+fn if_it_hangs() -> Step {
+    Step::say(format!(
+        "It has been unreachable since it installed another Talos. {IF_IT_HANGS}"
+    ))
 }
 
 fn not_known() -> Step {
