@@ -502,7 +502,8 @@ fn a_merge_that_talos_would_not_make_warns_with_an_edit_that_ends_the_warning() 
             ];
             let verdict = judged(&machines, &patches);
             assert_eq!(verdict.refusals, [""; 0], "{text}");
-            Vec::from_iter(verdict.warnings.into_iter().map(|warning| warning.text))
+            let texts = verdict.warnings.into_iter().map(|warning| warning.text);
+            texts.collect::<Vec<_>>()
         };
         let found = warnings(&document(value));
         assert!(
