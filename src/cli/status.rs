@@ -196,7 +196,9 @@ pub(super) fn lines(
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::actions::overview::Assessed as _;
     use ichor_core::overview::Assessment;
+    use ichor_crds::TalosCluster;
 
     #[test]
     fn the_status_of_one_cluster_has_its_items_and_the_controller() {
@@ -227,11 +229,20 @@ mod tests {
             assessment: Assessment::new(Level::Broken, "NoBackup", "long")
                 .because("no \u{1b}backup"),
         });
-        let inventory = Inventory::new(Assessment::new(Level::Working, "Ready", ""));
+        let mut inventory = Inventory::new(Assessment::new(Level::Working, "Ready", ""));
+        let cluster = json!({"metadata": {}, "spec": {
+            "endpoint": "https://10.5.0.10:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
+            "secretsBundleRef": {"name": "bundle"}, "kubernetesAccess": "bundle",
+        }});
+        let cluster: TalosCluster = serde_json::from_value(cluster).expect("a cluster");
+        for item in &items {
+            inventory.insert(&item.cluster, cluster.digest(Timestamp::UNIX_EPOCH));
+        }
         let want = [
             "\u{1b}[31mBROKEN\u{1b}[0m",
             r"  Cluster a, Cluster b\u{1b}",
             r"    no \u{1b}backup",
+            "    To create a backup: ichor backup create --help -n lab",
         ];
         assert_eq!(
             lines(&inventory, &[], &items, "lab", Timestamp::UNIX_EPOCH, true)[2..],

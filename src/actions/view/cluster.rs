@@ -401,6 +401,27 @@ mod tests {
     }
 
     #[test]
+    fn machines_that_are_off_come_before_those_that_wait_for_approval() {
+        let off = json!({
+            "metadata": {"name": "a"},
+            "spec": {"approval": "Approved", "role": "controlplane", "identity": {"uuid": "a"}},
+            "status": {"conditions": [
+                condition("Ready", "False", "CurrentConfigUnavailable", ""),
+                condition("Waiting", "True", "MachineOff", ""),
+                condition("PoweredOff", "True", "PoweredOff", ""),
+            ]},
+        });
+        let machines = [
+            Parsed::read(&off).expect("a machine"),
+            machine("b", "Pending", "worker"),
+        ];
+        let cluster = cluster(&json!([condition("Ready", "True", "Ready", "")]));
+        let text = view(&cluster, &machines).lines().join("\n");
+        assert!(text.contains("power them on"), "{text}");
+        assert!(!text.contains("ichor machine approve"), "{text}");
+    }
+
+    #[test]
     fn every_state_has_a_next_step() {
         let stalled = condition("Stalled", "True", "x", "x");
         let not_ready = |reason: &str| condition("Ready", "False", reason, "why");
