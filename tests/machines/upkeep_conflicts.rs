@@ -2,7 +2,7 @@
 //! reboot, the leader changes as well.
 
 use super::reasons::{NAME, PATCH, create, edit, objects, start, wait_for_readings};
-use super::{has, is_tainted, registered_in, set_spec};
+use super::{has, is_tainted, registered_in, set_spec, sysctl};
 use crate::common;
 use crate::machines::{NewCluster, machine};
 use anyhow::{Result, ensure};
@@ -29,8 +29,11 @@ const REBOOT_RECORD: &str = "the record of a reboot";
 /// Descriptions of the writes that had a conflict.
 type Conflicts = Arc<Mutex<HashSet<String>>>;
 
+/// The name of an object whose writes all have a conflict.
+type Contested = Arc<Mutex<Option<String>>>;
+
 /// Makes every second write to each TalosMachine, TalosCluster, TalosOperation, disruption lock and Node fail with a conflict. It succeeds when it is repeated.
-fn interfere(client: kube::Client, conflicts: Conflicts) -> Gate {
+fn interfere(client: kube::Client, conflicts: Conflicts, contested: Contested) -> Gate {
     let disturbed: Arc<Mutex<HashSet<String>>> = Arc::default();
     Arc::new(move |seen: Seen| {
         let path = seen.path.split('?').next().unwrap_or_default();
@@ -49,7 +52,9 @@ fn interfere(client: kube::Client, conflicts: Conflicts) -> Gate {
             let mut disturbed = disturbed.lock().unwrap_or_else(PoisonError::into_inner);
             // A cordon that is not repeated must not let the next update of its Node pass.
             let write = format!("{} {object}", seen.method);
-            !disturbed.remove(&write) && disturbed.insert(write)
+            let contested = contested.lock().unwrap_or_else(PoisonError::into_inner);
+            contested.iter().any(|name| object.ends_with(name))
+                || (!disturbed.remove(&write) && disturbed.insert(write))
         };
         if must_fail {
             let mut conflicts = conflicts.lock().unwrap_or_else(PoisonError::into_inner);
@@ -100,7 +105,9 @@ pub(super) fn configured(node: &NodeHandle) -> usize {
 async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
     let conflicts = Conflicts::default();
-    let gate = interfere(plane.client().await?, Arc::clone(&conflicts));
+    let contested = Contested::default();
+    let client = plane.client().await?;
+    let gate = interfere(client, Arc::clone(&conflicts), Arc::clone(&contested));
     let proxy = Proxy::start(&plane, gate).await?;
     let mut options = options
         .with("--machine-watch-interval", "500ms")
@@ -132,7 +139,7 @@ async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()>
         .await?;
         cluster.gets_reason(&worker, CONVERGED).await?;
         ensure_eq!((configured(&cp), configured(&worker)), (1, 2));
-        anyhow::Ok(())
+        check_order(&cluster, &plane.kubectl(), &contested).await
     };
     let joined = Box::pin(joined).await;
     joined.map_err(|error| controller.explain(&error))?;
@@ -171,6 +178,24 @@ async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()>
 
     options.server = None;
     Box::pin(check_next_leader(&cluster, &plane, controller, &options)).await
+}
+
+/// A worker that cannot store the record of its change keeps its place before the control plane [order-by-harm].
+async fn check_order(cluster: &NewCluster, kubectl: &Kubectl, contested: &Contested) -> Result<()> {
+    let (cp, worker) = (cluster.fleet.node("cp")?, cluster.fleet.node("worker")?);
+    let contest = |name| *contested.lock().unwrap_or_else(PoisonError::into_inner) = name;
+    cluster.settled().await?;
+    contest(Some(worker.uuid().to_lowercase()));
+    let patch = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": "ordered", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": NAME}, "patch": sysctl("vm.ordered")},
+    });
+    kubectl.apply(&patch.to_string()).await?;
+    wait_for_readings(&[&cp], 8).await?;
+    ensure!(!has(&cp, "vm.ordered")?, "the control plane went first");
+    contest(None);
+    cluster.all_have("vm.ordered").await?;
+    cluster.settled().await
 }
 
 /// The next leader does not pass on a change after which a machine has rebooted by itself.

@@ -434,11 +434,14 @@ async fn check_readings(rows: &[Row]) -> Result<()> {
 pub(super) async fn wait_for_readings(machines: &[&NodeHandle], number: u64) -> Result<()> {
     let before = connections(machines);
     eventually("the machines to be read again", async || {
-        let now = connections(machines);
-        let mut both = now.iter().zip(&before);
-        Ok(both
-            .all(|(now, before)| *now >= before + number)
-            .then_some(()))
+        let is_read = |(node, before): (&&NodeHandle, &u64)| {
+            let calls = node.calls();
+            let numbers = || calls.iter().map(|call| call.connection);
+            // The earlier calls may have been forgotten.
+            let forgotten = numbers().min().unwrap_or_default().saturating_sub(1);
+            numbers().max() >= Some(forgotten.max(*before) + number)
+        };
+        Ok(machines.iter().zip(&before).all(is_read).then_some(()))
     })
     .await
 }

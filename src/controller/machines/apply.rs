@@ -46,7 +46,11 @@ pub async fn apply(
         unrecorded.machine.status = before;
         unrecorded
     };
-    let applied = match sent? {
+    let sent = sent?;
+    if !matches!(sent, Sent::Outdated) {
+        turns::used(context, &facts.machine);
+    }
+    let applied = match sent {
         Sent::Outdated => return Ok(Next::After(settings.watch)),
         Sent::GaveWay(operation) => {
             let waits = report_operation(&unrecorded(), &operation, settings);

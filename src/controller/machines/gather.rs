@@ -128,7 +128,9 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
         &context.sources.patches,
         &context.sources.storages,
     );
-    facts.edits_end_in = context.services.commits.wait(&cluster.name, read_at);
+    let edits_end_in = context.services.commits.wait(&cluster.name, read_at);
+    // The comparison may have waited, and then has made no dry run.
+    facts.edits_end_in = edits_end_in.or(facts.edits_end_in);
     facts.now = clock::now();
     Ok((facts, connection))
 }

@@ -56,11 +56,14 @@ pub fn begin(
     let overdue = context.settings.overdue;
     context.rollout(machine, |rollout| {
         rollout.begin(turn, clock::monotonic(), overdue)
-    })?;
+    })
+}
+
+/// Notes that a machine has used its turn. If its record cannot be stored, for example because of a conflict, it keeps its place instead.
+pub fn used(context: &Context, machine: &TalosMachine) {
     context
         .memory
         .note(uid(machine), |known| known.waits = None);
-    Ok(())
 }
 
 /// Notes the end of a reconcile that began in this epoch.
