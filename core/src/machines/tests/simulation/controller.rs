@@ -159,7 +159,7 @@ impl World {
                 .and_then(|record| record.recorded_at.as_ref())
                 .map_or(Duration::ZERO, |at| elapsed(at.0, self.now())),
             cluster: Ok(self.cluster.clone()),
-            operation_beside: beside::operation_on(&control_planes, &self.operations),
+            operation_beside: self.operation_on(&control_planes),
             control_planes,
             unsettled: others(change::gate::concerns_others),
             is_awaited: request
@@ -176,6 +176,10 @@ impl World {
             ),
             ..EMPTY.with(Facts::clone)
         }
+    }
+
+    fn operation_on(&self, control_planes: &[Stored]) -> Option<String> {
+        beside::operation_on(control_planes, &self.operations).filter(|_| self.looks_beside)
     }
 
     fn read(&mut self, index: usize, facts: &mut Facts) {
@@ -275,7 +279,7 @@ impl World {
             self.write(index, status);
         }
         if plan.gives_way
-            && let Some(operation) = beside::operation_on(&facts.control_planes, &self.operations)
+            && let Some(operation) = self.operation_on(&facts.control_planes)
         {
             return self.give_way(index, facts, &plan, &operation);
         }

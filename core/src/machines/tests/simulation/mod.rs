@@ -30,8 +30,12 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
 fn play(seed: u64, model: Model) {
     let mut world = World::new(seed);
     world.model = model;
+    play_in(world);
+}
+
+fn play_in(mut world: World) {
     world.has_faults = true;
-    world.happen(Event::Rolling(seed.is_multiple_of(2)));
+    world.happen(Event::Rolling(world.seed.is_multiple_of(2)));
     for _ in 0..10 {
         let event = world.any_event();
         world.happen(event);
@@ -133,6 +137,24 @@ fn rare_schedules_pass() {
     // upgrade during a try, and an accepted try beside a dead control plane.
     for seed in [557, 5900, 3350, 6778, 8648, 7790] {
         play(seed, Model::WithoutRaces);
+    }
+}
+
+#[test]
+fn two_control_planes_stop_at_once_if_changes_and_operations_ignore_each_other() {
+    for (seed, fault) in [
+        (8, "while another one has an unproven change"),
+        (29, "while an operation reboots another one"),
+    ] {
+        play(seed, Model::Whole);
+        let careless = || {
+            let mut world = World::new(seed);
+            world.looks_beside = false;
+            play_in(world);
+        };
+        let panic = std::panic::catch_unwind(careless).expect_err("a broken invariant");
+        let message = panic.downcast_ref::<String>().expect("a message");
+        assert!(message.contains(fault), "{message}");
     }
 }
 

@@ -139,7 +139,8 @@ impl World {
             Turn::Start(tasks) | Turn::Continue(tasks) => {
                 if let Some(report) = self.preflight(&facts, &tasks) {
                     Plan::Report(Box::new(report))
-                } else if let Some(task) = beside::contender(&facts.operation, &tasks)
+                } else if self.looks_beside
+                    && let Some(task) = beside::contender(&facts.operation, &tasks)
                     && let Some(wait) = beside::awaited_change(task, self.objects())
                 {
                     Plan::Report(Box::new(operations::halted(

@@ -116,12 +116,14 @@ struct Failure {
 }
 
 pub struct World {
-    seed: u64,
+    pub seed: u64,
     pub random: Random,
     pub elapsed: Duration,
     pub has_faults: bool,
     pub only_workers: bool,
     pub model: Model,
+    /// Whether changes and operations look at each other [one-control-plane-at-a-time].
+    pub looks_beside: bool,
     /// Decides about what only the whole model has.
     races: Random,
     pub cluster: TalosCluster,
@@ -142,6 +144,7 @@ impl World {
             elapsed: Duration::ZERO,
             has_faults: false,
             model: Model::Whole,
+            looks_beside: true,
             races: Random::new(!seed),
             only_workers: seed % 3 == 1,
             cluster: cluster(),
