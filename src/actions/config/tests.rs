@@ -458,6 +458,7 @@ fn a_preview_predicts_like_the_diff_of_a_commit() {
     let rows = [
         ("machine: {files: [{op: create, path: /var/a, content: b}]}", "machine.files[0].content (/var/a): (hidden)"),
         ("machine: {install: {extraKernelArgs: [quiet]}}", "only the next upgrade"),
+        ("machine: {install: {extensions: [{image: example.com/a}]}}", "into spec.schematic"),
         ("machine: {network: {kubespan: {mtu: 1400}}}", r#"spec.accept: {setting: "withoutTry""#),
     ];
     for (text, want) in rows {
