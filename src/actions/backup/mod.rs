@@ -19,6 +19,7 @@ pub use saved::{MissingBundle, Saved};
 pub use source::{Location, Source, Url};
 
 use super::error::{ActionError, bounded};
+use super::find::find;
 use super::follow::{Follower, Update};
 use super::object;
 use super::text::not_found;
@@ -30,28 +31,19 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
+/// What a name that a user has given for a backup stands for.
+enum Named {
+    Backup(Box<TalosEtcdBackup>),
+    /// A cluster with these backups, of which there is at least one.
+    Cluster(Vec<TalosEtcdBackup>),
+}
+
 /// Returns the backup with this name.
 pub async fn find_backup(client: &Client, namespace: &str, name: &str) -> Result<TalosEtcdBackup> {
-    let backups: Api<TalosEtcdBackup> = Api::namespaced(client.clone(), namespace);
-    let found = bounded("reading the backup", backups.get_opt(name)).await?;
-    if let Some(backup) = found {
-        return Ok(backup);
+    match named(client, namespace, name).await? {
+        Named::Backup(backup) => Ok(*backup),
+        Named::Cluster(backups) => bail!(choices(name, &backups)),
     }
-    let missing = not_found("TalosEtcdBackup", name, namespace);
-    let all = backups_of(client, namespace, name).await?;
-    let names: Vec<_> = all.iter().map(TalosEtcdBackup::name_any).collect();
-    ensure!(
-        names.is_empty(),
-        "{name} is a cluster. Name one of its backups: {}",
-        names.join(", ")
-    );
-    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
-    let cluster = bounded("reading the cluster", clusters.get_metadata_opt(name)).await;
-    ensure!(
-        !cluster.is_ok_and(|cluster| cluster.is_some()),
-        "cluster {name} has no backup. To create one: ichor backup create --help"
-    );
-    bail!(missing)
 }
 
 /// Like [`find_backup`], but the name of a cluster stands for its only backup.
@@ -60,27 +52,42 @@ pub async fn find_backup_or_only(
     namespace: &str,
     name: &str,
 ) -> Result<TalosEtcdBackup> {
-    let found = find_backup(client, namespace, name).await;
-    if found.is_err()
-        && let Ok([only]) = backups_of(client, namespace, name).await.as_deref()
-    {
-        return Ok(only.clone());
+    match named(client, namespace, name).await? {
+        Named::Backup(backup) => Ok(*backup),
+        Named::Cluster(backups) => match backups.as_slice() {
+            [only] => Ok(only.clone()),
+            several => bail!(choices(name, several)),
+        },
     }
-    found
 }
 
-async fn backups_of(
-    client: &Client,
-    namespace: &str,
-    cluster: &str,
-) -> Result<Vec<TalosEtcdBackup>> {
+async fn named(client: &Client, namespace: &str, name: &str) -> Result<Named> {
+    let api: Api<TalosEtcdBackup> = Api::namespaced(client.clone(), namespace);
+    if let Some(backup) = bounded("reading the backup", api.get_opt(name)).await? {
+        return Ok(Named::Backup(Box::new(backup)));
+    }
     let all = object::list::<TalosEtcdBackup>(client, namespace, &ListParams::default()).await?;
-    let all = all
+    let backups: Vec<TalosEtcdBackup> = all
         .into_iter()
-        .filter_map(|one| one.try_parse::<TalosEtcdBackup>().ok());
-    Ok(all
-        .filter(|backup| backup.spec.cluster_ref.name == cluster)
-        .collect())
+        .filter_map(|one| one.try_parse::<TalosEtcdBackup>().ok())
+        .filter(|backup| backup.spec.cluster_ref.name == name)
+        .collect();
+    if !backups.is_empty() {
+        return Ok(Named::Cluster(backups));
+    }
+    ensure!(
+        find::<TalosCluster>(client, namespace, name).await.is_err(),
+        "cluster {name} has no backup. To create one: ichor backup create --help"
+    );
+    bail!(not_found("TalosEtcdBackup", name, namespace))
+}
+
+fn choices(cluster: &str, backups: &[TalosEtcdBackup]) -> String {
+    let names: Vec<_> = backups.iter().map(TalosEtcdBackup::name_any).collect();
+    format!(
+        "{cluster} is a cluster. Name one of its backups: {}",
+        names.join(", ")
+    )
 }
 
 /// Requests a snapshot.

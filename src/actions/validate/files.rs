@@ -144,7 +144,7 @@ pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
     unread.collect()
 }
 
-/// Returns the files of which [`unread_patches`] speaks.
+/// Returns the files of which [`unread_patches`] speaks, and hidden files with the extension of a manifest.
 pub fn unread_files(files: &[PathBuf], others: &[PathBuf]) -> Vec<PathBuf> {
     let read: HashSet<PathBuf> = files.iter().map(|file| canonical(file)).collect();
     // Flux also applies hidden files.
