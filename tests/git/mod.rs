@@ -5,6 +5,7 @@ mod repository;
 
 use anyhow::{Context as _, Result, ensure};
 use ichor_ground::{ensure_eq, eventually};
+use ichor_simulator::Call;
 use repository::{Repository, Tool};
 use serde_json::{Value, json};
 
@@ -29,7 +30,7 @@ async fn refactor(mut git: Repository) -> Result<()> {
         node.attach_disk(ichor_simulator::DiskSpec::virtio("vdb", "DATA"));
     }
     git.add("TalosStorage", "data", json!({"volumes": [{"name": "data", "diskSelector": {"match": "!system_disk"}, "minSize": "1GiB"}]}));
-    git.add_patch("both", BOTH);
+    git.add_patch("both", &BOTH.replace("'1'", "'0'"));
     let predicted = git.predict(1).await?;
     ensure!(
         predicted[0]["machines"][1].is_string() && predicted[0]["reboot"] == "none",
@@ -41,6 +42,16 @@ async fn refactor(mut git: Repository) -> Result<()> {
         git.changes() == 2,
         "each machine gets the commit in one call"
     );
+    // Only an edit that replaces a value is checked against the loss of the folder.
+    git.files.pop();
+    git.add_patch("both", BOTH);
+    git.commit().await?;
+    git.is_healthy().await?;
+    for node in git.cluster.fleet.nodes() {
+        let calls = node.calls_of("ApplyConfiguration");
+        let dry_runs: Vec<_> = calls.iter().map(Call::is_dry_run).collect();
+        ensure!(dry_runs.ends_with(&[true, false]), "{dry_runs:?}");
+    }
 
     for file in git
         .files
@@ -78,7 +89,7 @@ async fn refactor(mut git: Repository) -> Result<()> {
     git.commit().await?;
     git.machines_say("-unpruned are equal").await?;
     git.has_failed("TalosMachine").await?;
-    ensure_eq!(git.changes(), 2);
+    ensure_eq!(git.changes(), 4);
     Ok(())
 }
 
@@ -86,7 +97,7 @@ async fn changes_nothing(git: &mut Repository, what: &str) -> Result<()> {
     git.predict(0).await?;
     git.commit().await?;
     git.is_healthy().await?;
-    ensure!(git.changes() == 2, "{what} has changed a machine");
+    ensure!(git.changes() == 4, "{what} has changed a machine");
     Ok(())
 }
 

@@ -98,6 +98,9 @@ async fn send(
         record_answers(&mut status, facts);
         let changed = with_trial(context, facts, status);
         facts.machine = status::put(&context.statuses, &facts.machine, changed).await?;
+        context.rollout(&facts.machine, |rollout| {
+            plan.note_record(rollout, &facts.machine);
+        });
     }
     if plan.gives_way
         && let Some(operation) = operation_beside(context, facts).await?
@@ -105,10 +108,7 @@ async fn send(
         return Ok(Sent::GaveWay(operation));
     }
     Ok(Sent::Called(match plan.timeout {
-        Some(timeout) => {
-            context.rollout(&facts.machine, |rollout| rollout.expect_try(&facts.machine));
-            plan.connection.try_out(&plan.configuration, timeout).await
-        }
+        Some(timeout) => plan.connection.try_out(&plan.configuration, timeout).await,
         None => {
             plan.connection
                 .apply(&plan.configuration, plan.staged)

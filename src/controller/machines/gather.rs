@@ -66,6 +66,11 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
                 .saturating_sub(services.leader.steady_for()),
         };
     }
+    facts.owned_by_git = owned_by_git(
+        &cluster.name,
+        &context.sources.patches,
+        &context.sources.storages,
+    );
     facts.bootstrap_for = bootstrap_age(context, &cluster.object);
     // A change that moves the machine is confirmed only at the new address [try-network-changes].
     let tried = tried_address(machine);
@@ -123,11 +128,6 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
         }
         _ => context.stop(machine, Timer::Discovery),
     }
-    facts.owned_by_git = owned_by_git(
-        &cluster.name,
-        &context.sources.patches,
-        &context.sources.storages,
-    );
     let edits_end_in = context.services.commits.wait(&cluster.name, read_at);
     // The comparison may have waited, and then has made no dry run.
     facts.edits_end_in = edits_end_in.or(facts.edits_end_in);

@@ -85,6 +85,20 @@ fn others_follow_when_the_first_machine_has_remained_ready() {
 }
 
 #[test]
+fn a_trial_passes_only_when_the_store_has_its_record() {
+    let mut all = Changes::new();
+    assert!(all.begin(turn(1, "a"), 0));
+    let stale = seen(1, "boot-1", true);
+    let mut recorded = stale.clone();
+    let status = recorded.machine.status.get_or_insert_default();
+    all.0.record(&uuid(1), status, now());
+    all.0.expect_record(&recorded.machine, false);
+    assert_eq!(all.read(&stale, 100), WATCHED);
+    assert!(!all.begin(turn(2, "a"), 100));
+    assert_eq!(all.read(&recorded, 105), Trial::Passed);
+}
+
+#[test]
 fn workers_get_a_change_after_one_batch_and_control_planes_one_at_a_time() {
     let mut all = Changes::new();
     assert!(all.begin(turn(1, "a"), 0));

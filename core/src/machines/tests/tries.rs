@@ -199,14 +199,16 @@ fn the_trial_of_a_tried_change_does_not_pass_before_its_end() {
     let turn = begin(&before).turn.expect("a turn");
     assert_eq!(rollout.begin(turn, start, SETTINGS.overdue), Ok(()));
     let open = trying(BLOCK);
-    rollout.expect_try(&open.machine);
+    rollout.expect_record(&open.machine, true);
     let later = start + 2 * SETTINGS.settle;
     // The store does not have the record at first.
     for facts in [&before, &open] {
         let trial = rollout.observe(facts, later, &SETTINGS);
         assert_eq!(trial, Trial::Watched(SETTINGS.watch));
     }
-    let failed = member(reverted(BLOCK), "", BLOCK);
+    let mut failed = member(reverted(BLOCK), "", BLOCK);
+    let status = failed.machine.status.get_or_insert_default();
+    rollout.record(&uuid(1), status, now());
     assert_eq!(rollout.observe(&failed, later, &SETTINGS), Trial::Passed);
     assert_eq!(
         rollout.outcome(&update(&before.machine, "", BLOCK).id()),

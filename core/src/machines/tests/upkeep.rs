@@ -101,7 +101,7 @@ pub(super) fn stopped(number: u8) -> Stored {
 }
 
 /// What prevents a change, in the order of the rules: the reason, whether it needs a person, and what comes next (record 0060).
-const WAITS: [(&str, Change, &str, bool, Next); 11] = [
+const WAITS: [(&str, Change, &str, bool, Next); 12] = [
     (
         "a configuration that cannot be read",
         |it| upkeep(it).comparison = Comparison::Unreadable,
@@ -163,6 +163,13 @@ const WAITS: [(&str, Change, &str, bool, Next); 11] = [
         reason::DRY_RUN_FAILED,
         false,
         RECHECK,
+    ),
+    (
+        "a dry run that was not made",
+        |it| upkeep(it).dry_run = None,
+        reason::CHANGE_PENDING,
+        false,
+        Next::After(SETTINGS.watch),
     ),
     (
         "a machine that was lost after this change",

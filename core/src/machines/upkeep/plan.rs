@@ -19,8 +19,8 @@ use crate::machines::{Facts, Settings, Upkeep};
 use crate::node::calls::Answer;
 use crate::node::membership::has_joined;
 use crate::support::time::as_stored;
-use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::machine as reason;
+use ichor_crds::{TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::{Duration, Instant};
 
@@ -70,6 +70,13 @@ impl<C> ApplyPlan<C> {
         if rollout.is_follower(&turn.machine) && self.timeout.is_none() {
             self.announced = None;
             self.report.next = Next::After(settings.probe);
+        }
+    }
+
+    /// Notes the machine as it was just stored, with the announced status.
+    pub fn note_record(&self, rollout: &mut Rollout, stored: &TalosMachine) {
+        if self.turn.is_some() {
+            rollout.expect_record(stored, self.timeout.is_some());
         }
     }
 

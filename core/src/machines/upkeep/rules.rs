@@ -99,7 +99,7 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     }
     if is_staged(facts, upkeep, update) {
         Step::Staged(update)
-    } else if let Some(hold) = commit::incomplete(facts) {
+    } else if let Some(hold) = commit::incomplete(facts).or_else(|| unchecked(upkeep, settings)) {
         Step::Wait(hold)
     } else if upkeep.effect() == Effect::Immediate {
         Step::Apply(update)
@@ -319,6 +319,13 @@ fn dry_run(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let why = upkeep.dry_run.as_ref()?.as_ref().err()?;
     let text = format!("Talos does not accept the configuration: {why}");
     Some(Hold::time(reason::DRY_RUN_FAILED, text, settings.recheck))
+}
+
+/// `ChangePending`: no dry run is made while a rule holds the change, and that hold may end before the decision.
+fn unchecked(upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let text = "the change begins when Talos has checked it";
+    let hold = Hold::time(reason::CHANGE_PENDING, text, settings.watch);
+    upkeep.dry_run.is_none().then_some(hold)
 }
 
 /// `ConfigDiffFailed`: only the boot ID shows whether a change is still staged, or was undone.

@@ -277,6 +277,7 @@ impl World {
         }
         if let Some(status) = plan.announced.take() {
             self.write(index, status);
+            plan.note_record(&mut self.controller.rollout, &self.machines[index].object);
         }
         if plan.gives_way
             && let Some(operation) = self.operation_on(&facts.control_planes)
@@ -289,9 +290,6 @@ impl World {
         }
         let machine = &mut self.machines[index];
         machine.recent.extend(wanted.parts_since(machine.runs));
-        if plan.timeout.is_some() {
-            self.controller.rollout.expect_try(&machine.object);
-        }
         if self.fault(30) {
             self.log.push(format!("killed before the call to {index}"));
             self.machines[index].is_disturbed = true;

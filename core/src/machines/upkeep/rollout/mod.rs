@@ -246,12 +246,13 @@ impl Rollout {
         }
     }
 
-    /// Notes the try that was just recorded for a machine, so that its trial does not pass with an older status.
-    pub fn expect_try(&mut self, machine: &TalosMachine) {
+    /// Notes the change that was just recorded for a machine, so that its trial does not pass with an older status.
+    pub fn expect_record(&mut self, machine: &TalosMachine, is_try: bool) {
         let name = machine.name_any();
         let current = self.current.get_mut(&name);
         if let Some(current) = current.or_else(|| self.followers.get_mut(&name)) {
-            current.unseen_try = try_record(machine).cloned();
+            current.awaits_record = true;
+            current.unseen_try = try_record(machine).filter(|_| is_try).cloned();
         }
     }
 

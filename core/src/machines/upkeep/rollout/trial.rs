@@ -23,6 +23,7 @@ const STATIC_PODS_SETTLES: u32 = 4;
 
 /// A machine that is being changed.
 #[derive(Debug)]
+#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub(super) struct Current {
     pub(super) turn: Turn,
     pub(super) began: Instant,
@@ -44,6 +45,8 @@ pub(super) struct Current {
     pub(super) is_judged: bool,
     /// The record of its try, until the store shows it.
     pub(super) unseen_try: Option<TryRecord>,
+    /// Whether the store may lack the record of the trial. Without it, nothing reads whether Talos can use the change.
+    pub(super) awaits_record: bool,
     /// The machine's previous change, kept until this one is sent.
     pub(super) replaced: Option<Box<Self>>,
 }
@@ -62,6 +65,7 @@ impl Current {
             may_be_unsent: false,
             is_judged: false,
             unseen_try: None,
+            awaits_record: false,
             replaced: None,
         }
     }
@@ -138,6 +142,7 @@ impl Current {
     pub(super) fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
         // The trial begins with the confirmation of a tried change, and a reverted one proves nothing.
         (self.unseen_try).take_if(|sent| Some(&*sent) == try_record(&facts.machine));
+        self.awaits_record &= !self.is_recorded(facts);
         if self.unseen_try.is_some() || is_trying(&facts.machine) {
             return Trial::Watched(settings.watch);
         }
@@ -162,6 +167,7 @@ impl Current {
         self.ready_since = self.ready_since.or(Some(now)).filter(|_| is_ready);
         let age = |at: Instant| now.saturating_duration_since(at);
         match self.ready_since.map(age) {
+            Some(_) if self.awaits_record => Trial::Watched(settings.watch),
             Some(ready) if ready >= settings.settle => Trial::Passed,
             Some(_) if self.turn.alone => Trial::Watched(settings.watch),
             // There may be thousands of workers, so they are not polled while they settle.
@@ -184,13 +190,17 @@ impl Current {
 
     /// Whether the stored status has the verdict on this change, or needs none.
     pub(super) fn has_verdict(&self, facts: &Facts) -> bool {
+        self.is_recorded(facts)
+            && (ChangeState::of(&facts.machine).is_judged() || !is_blamed(facts))
+    }
+
+    fn is_recorded(&self, facts: &Facts) -> bool {
         let stored = facts
             .machine
             .status
             .as_ref()
             .and_then(|status| status.trial.as_ref()?.change.as_ref());
         stored == Some(&self.turn.change)
-            && (ChangeState::of(&facts.machine).is_judged() || !is_blamed(facts))
     }
 
     /// Whether everything works that did before the change.
