@@ -24,6 +24,9 @@ fn asking(words: &str) -> (TalosMachine, Turn) {
     if words.contains("sick") {
         running(&mut facts).health.node = Node::NotReady(None);
     }
+    if words.contains("restarting") {
+        facts.trial = Trial::Watched(SETTINGS.watch);
+    }
     let plan = sent(&facts);
     facts.machine.status = Some(plan.report.status);
     (facts.machine, plan.turn.expect("a turn"))
@@ -36,6 +39,7 @@ fn a_healthy_worker_is_first_and_the_holder_of_the_endpoint_last() {
         ("sick worker", "worker", true, true),
         ("holder", "worker", true, true),
         ("holder", "control plane", true, true),
+        ("sick restarting holder", "worker", true, true),
         ("holder", "holder", false, true),
         ("control plane", "reverted worker", false, true),
         ("worker", "worker", false, false),
