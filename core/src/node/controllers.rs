@@ -214,7 +214,14 @@ impl Failed {
             Purpose::Start(part) => format!("{} may not start after a boot", part.name()),
             Purpose::Setting(setting) => format!("{setting} is not applied"),
         };
-        format!("Talos's controller {} fails, so {consequence}", self.name)
+        let name = self.name;
+        if self.is_current {
+            format!("Talos's controller {name} fails, so {consequence}")
+        } else {
+            format!(
+                "Talos's controller {name} has failed, and may need 90 seconds to try the current configuration. Until it works, {consequence}"
+            )
+        }
     }
 }
 

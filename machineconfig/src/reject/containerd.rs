@@ -60,16 +60,16 @@ pub(super) fn repeated_file(files: &[&Value]) -> Option<Finding> {
 /// The start of a variable, which Flux replaces after a file was validated. If one stays, Talos's log shows that.
 const VARIABLE: &str = "${";
 
-/// The parser's own message is left out, because it quotes the text.
+/// The parser's own message is left out, because it quotes the text. In other messages, a "line" is one of the patch.
 fn invalid_toml(file: &Value) -> Option<Finding> {
     let content = file["content"].as_str();
     let content = content.filter(|content| !content.contains(VARIABLE))?;
     let error = toml::de::DeTable::parse(content).err()?;
     let start = error.span().unwrap_or_default().start;
     let before = content.bytes().take(start);
-    let line = before.filter(|byte| *byte == b'\n').count() + 1;
+    let row = before.filter(|byte| *byte == b'\n').count() + 1;
     Some(Finding::invalid(format!(
-        "the customization of containerd is not valid TOML in line {line} of its content, so containerd would not start; write each setting once, as key = value"
+        "the customization of containerd is not valid TOML in row {row} of its content, so containerd would not start; write each setting once, as key = value"
     )))
 }
 
@@ -87,7 +87,7 @@ fn missing_scheme<'a>(
     let mut urls = urls.into_iter().filter_map(Value::as_str);
     (!urls.all(has_scheme)).then(|| {
         Finding::invalid(format!(
-            "an endpoint of the mirror for {} has no scheme, so pulls could fail; begin it with http:// or https://",
+            "an endpoint of the mirror for {} has no valid scheme, so pulls could fail; begin it with http:// or https://",
             shown(registry)
         ))
     })

@@ -112,6 +112,7 @@ async fn each_mistake_is_reported_at_its_line() {
         ("servers:", "server:", &[("patch:11 Error", "server")]),
         (time, "      time: {}\n      time: {}\n", &[("patch:11 Error", "line 11")]),
         (time, "      token: abcdef.0123456789abcdef\n", &[("patch:10 Error", "control plane; remove machine.token"), ("patch:10 Error", "worker; remove machine.token")]),
+        (time, "      files: [{op: create, path: /etc/cri/conf.d/20-customization.part, content: \"[a]\\nb: c\"}]\n", &[("patch:8 Error", "row 2 of its content")]),
         (time, "      install: {disk: /dev/sdb}\n", &[("patch:8 Error", "different installation disk")]),
         ("  patch", target, &[("patch:8 Warning", "selects no machine")]),
         ("{name: time}", "{name: time, resourceVersion: '7'}", &[("patch:5 Warning", "remove it")]),

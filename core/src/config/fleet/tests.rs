@@ -384,15 +384,15 @@ fn a_machine_that_runs_an_unusable_setting_gets_other_changes() {
     for (bad, want) in [
         (
             customization("bad", "[plugins]\nhunter2: false\n"),
-            "not valid TOML in line 2",
+            "not valid TOML in row 2",
         ),
         (
             customization("bad", "[a]\n[b]\n[a]\n"),
-            "not valid TOML in line 3",
+            "not valid TOML in row 3",
         ),
         (
             patch("bad", &Value::Null, mirror),
-            "mirror for \"docker.io\" has no scheme",
+            "mirror for \"docker.io\" has no valid scheme",
         ),
         (
             patch(
@@ -400,7 +400,7 @@ fn a_machine_that_runs_an_unusable_setting_gets_other_changes() {
                 &Value::Null,
                 "{apiVersion: v1alpha1, kind: CRICustomizationConfig, name: a, content: 'hunter2: false'}",
             ),
-            "not valid TOML in line 1",
+            "not valid TOML in row 1",
         ),
         (
             patch(
@@ -408,7 +408,7 @@ fn a_machine_that_runs_an_unusable_setting_gets_other_changes() {
                 &Value::Null,
                 "{apiVersion: v1alpha1, kind: RegistryMirrorConfig, name: docker.io, endpoints: [{url: 'hunter2.example:5000'}]}",
             ),
-            "has no scheme",
+            "has no valid scheme",
         ),
         (
             patch("bad", &control_planes, anonymous),

@@ -268,6 +268,8 @@ fn a_correction_is_judged_at_the_next_start_of_the_controller() {
                 state != ChangeState::Settled && state != FAILED,
                 "{state:?}"
             );
+            let ready = worker.says("Ready");
+            assert!(ready.contains("may need 90 seconds"), "{ready}");
         }
         worker.after(5, correction, log.clone());
         assert_eq!(worker.after(60, correction, log), want, "{correction}");
