@@ -278,6 +278,9 @@ impl World {
         if let Some(status) = plan.announced.take() {
             self.write(index, status);
             plan.note_record(&mut self.controller.rollout, &self.machines[index].object);
+            if plan.timeout.is_some() {
+                self.machines[index].tried = self.wanted(index);
+            }
         }
         if plan.gives_way
             && let Some(operation) = self.operation_on(&facts.control_planes)

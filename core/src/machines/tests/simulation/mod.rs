@@ -138,6 +138,10 @@ fn rare_schedules_pass() {
     for seed in [557, 5900, 3350, 6778, 8648, 7790] {
         play(seed, Model::WithoutRaces);
     }
+    // The try of a good link ends unconfirmed on a machine that another setting has broken.
+    for seed in [3343, 7228] {
+        play(seed, Model::Whole);
+    }
 }
 
 #[test]

@@ -61,6 +61,8 @@ pub struct Machine {
     pub stale: Option<TalosMachine>,
     /// When Talos ends its try, and what it runs then.
     pub rollback: Option<(Duration, Patches)>,
+    /// What its last try had, even if the call was lost.
+    pub tried: Patches,
     pub is_off: bool,
     pub role: &'static str,
     pub exists: bool,
@@ -180,6 +182,7 @@ impl World {
             recent: Vec::new(),
             stale: None,
             rollback: None,
+            tried: Patches::default(),
             is_off: false,
             is_disturbed: false,
             has_lost_call: false,
@@ -541,14 +544,10 @@ impl World {
                 .any(|part| self.patches.have(*part) || keeps_link(part.0));
             has_rest && (machine.runs.harm() || machine.is_off || is_undone(machine))
         };
-        // A reboot or a lost call has ended the try of a good link.
-        let has_link = self.patches.0[Setting::Link as usize] == Value::Good;
+        // A reboot, a repair, a lost call or a setting that Talos cannot use has ended the try of a good link.
+        let has_link = |patches: Patches| patches.have((Setting::Link as usize, Value::Good));
         let lost_try = |machine: &Machine| {
-            has_link
-                && has_failed_try(&machine.object)
-                && machine
-                    .recent
-                    .contains(&(Setting::Link as usize, Value::Good))
+            has_link(self.patches) && has_failed_try(&machine.object) && has_link(machine.tried)
         };
         let mut machines = self.machines.iter();
         if machines.any(|machine| {
