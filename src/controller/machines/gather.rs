@@ -66,11 +66,9 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
                 .saturating_sub(services.leader.steady_for()),
         };
     }
-    facts.owned_by_git = owned_by_git(
-        &cluster.name,
-        &context.sources.patches,
-        &context.sources.storages,
-    );
+    let sources = &context.sources;
+    let count_owned = |name: &str| owned_by_git(name, &sources.patches, &sources.storages);
+    facts.owned_by_git = count_owned(&cluster.name);
     facts.bootstrap_for = bootstrap_age(context, &cluster.object);
     // A change that moves the machine is confirmed only at the new address [try-network-changes].
     let tried = tried_address(machine);
@@ -128,6 +126,8 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
         }
         _ => context.stop(machine, Timer::Discovery),
     }
+    // The folder may have been pruned before the render.
+    facts.owned_by_git = count_owned(&cluster.name);
     let edits_end_in = context.services.commits.wait(&cluster.name, read_at);
     // The comparison may have waited, and then has made no dry run.
     facts.edits_end_in = edits_end_in.or(facts.edits_end_in);
