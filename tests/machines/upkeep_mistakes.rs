@@ -109,9 +109,8 @@ async fn a_pruned_vip_and_a_mistyped_endpoint_wait_for_an_acceptance() -> Result
     let is_shown =
         unanswered.out.contains(&diff) && unanswered.out.contains("typo-cp, typo-new, typo-worker");
     ensure!(is_shown && unanswered.code == Some(3), "{unanswered:?}");
-    let said = format!("{}{}", unanswered.out, unanswered.err);
     for text in ["api-audiences:", "No API server of the cluster responds"] {
-        ensure!(said.contains(text), "{unanswered:?}");
+        ensure!(unanswered.out.contains(text), "{unanswered:?}");
     }
     cluster.is_untouched()?;
 
