@@ -7,11 +7,11 @@ use crate::runtime::metrics::Metrics;
 use crate::runtime::queue::Queue;
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-/// Backoff after the first error. It doubles with each further one.
+/// Backoff after the first error. It doubles with each retry that fails.
 const MIN_BACKOFF: Duration = Duration::from_millis(500);
 /// Maximum backoff.
 const MAX_BACKOFF: Duration = Duration::from_mins(5);
@@ -119,7 +119,7 @@ async fn reconcile_once<K>(
         Ok(Next::OnEvent) => ("success", None),
         Ok(Next::After(pause)) => ("requeue_after", Some(pause)),
         Err(error) => {
-            let count = failures.add(name);
+            let count = failures.add(name, clock::monotonic());
             let pause = jittered(backoff(count));
             if count <= EXPECTED_CONFLICTS && is_conflict(error.as_ref()) {
                 tracing::debug!(controller = workers.name, object = name, error = %format!("{error:#}"), retry_ms = pause.as_millis(), "a reconcile read a stale object");
@@ -135,9 +135,16 @@ async fn reconcile_once<K>(
     again
 }
 
-/// Number of consecutive failures of each object.
+/// The consecutive failures of each object.
 #[derive(Debug, Default)]
-struct Failures(Mutex<HashMap<String, u32>>);
+struct Failures(Mutex<HashMap<String, Streak>>);
+
+#[derive(Debug)]
+struct Streak {
+    count: u32,
+    /// The end of the backoff after the last failure that counted.
+    retry_at: Instant,
+}
 
 impl Failures {
     fn clear(&self, key: &str) {
@@ -147,12 +154,19 @@ impl Failures {
             .remove(key);
     }
 
-    /// Counts a failure, and returns the new number.
-    fn add(&self, key: &str) -> u32 {
+    /// Counts a failure, and returns the new number. An attempt that an event causes during the backoff does not count. Otherwise, ten
+    /// events during an outage of seconds would leave the object alone for minutes.
+    fn add(&self, key: &str, now: Instant) -> u32 {
         let mut failures = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let count = failures.entry(key.to_owned()).or_default();
-        *count = count.saturating_add(1);
-        *count
+        let streak = failures.entry(key.to_owned()).or_insert(Streak {
+            count: 0,
+            retry_at: now,
+        });
+        if now >= streak.retry_at {
+            streak.count = streak.count.saturating_add(1);
+            streak.retry_at = now + backoff(streak.count);
+        }
+        streak.count
     }
 }
 
@@ -176,14 +190,32 @@ mod tests {
     #[test]
     fn the_backoff_grows_for_each_object_and_a_success_resets_it() {
         let failures = Failures::default();
-        assert_eq!(backoff(failures.add("a")), MIN_BACKOFF);
-        assert_eq!(backoff(failures.add("a")), MIN_BACKOFF * 2);
-        assert_eq!(backoff(failures.add("b")), MIN_BACKOFF);
+        let mut now = clock::monotonic();
+        let mut fail = |key| {
+            now += MAX_BACKOFF;
+            backoff(failures.add(key, now))
+        };
+        assert_eq!(fail("a"), MIN_BACKOFF);
+        assert_eq!(fail("a"), MIN_BACKOFF * 2);
+        assert_eq!(fail("b"), MIN_BACKOFF);
         failures.clear("a");
-        assert_eq!(backoff(failures.add("a")), MIN_BACKOFF);
+        assert_eq!(fail("a"), MIN_BACKOFF);
         for _ in 0..40 {
-            assert!(backoff(failures.add("a")) <= MAX_BACKOFF);
+            assert!(fail("a") <= MAX_BACKOFF);
         }
+    }
+
+    #[test]
+    fn events_do_not_make_the_backoff_longer_than_the_outage() {
+        let failures = Failures::default();
+        let began = clock::monotonic();
+        let mut pause = Duration::ZERO;
+        for tenths in 0..100 {
+            let outage = Duration::from_millis(100) * tenths;
+            pause = backoff(failures.add("a", began + outage));
+            assert!(pause <= outage + MIN_BACKOFF, "{pause:?} after {outage:?}");
+        }
+        assert_eq!(pause, Duration::from_secs(8));
     }
 
     fn workers() -> Workers<TalosCluster> {
@@ -197,7 +229,7 @@ mod tests {
         }
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_conflict_has_a_backoff_and_is_an_error_only_if_it_persists() {
         for (code, reason, times, errors) in [
             (409, "Conflict", 5, 0),
@@ -217,6 +249,7 @@ mod tests {
                 let error = anyhow::Error::new(kube::Error::Api(status.boxed())).context("a write");
                 let pause = reconcile_once(&workers, &failures, "a", async { Err(error) }).await;
                 assert!(pause >= Some(backoff(count)), "{reason} {count}: {pause:?}");
+                tokio::time::advance(backoff(count)).await;
             }
             let text = crate::runtime::metrics::text(&registry).expect("metrics");
             let line = format!("reconcile_errors_total{{controller=\"test\"}} {errors}\n");

@@ -184,7 +184,6 @@ async fn a_conflict_on_every_write_changes_nothing_about_the_end() -> Result<()>
 async fn check_order(cluster: &NewCluster, kubectl: &Kubectl, contested: &Contested) -> Result<()> {
     let (cp, worker) = (cluster.fleet.node("cp")?, cluster.fleet.node("worker")?);
     let contest = |name| *contested.lock().unwrap_or_else(PoisonError::into_inner) = name;
-    cluster.settled().await?;
     contest(Some(worker.uuid().to_lowercase()));
     let patch = json!({
         "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": "ordered", "namespace": NAMESPACE},
@@ -193,12 +192,14 @@ async fn check_order(cluster: &NewCluster, kubectl: &Kubectl, contested: &Contes
     kubectl.apply(&patch.to_string()).await?;
     wait_for_readings(&[&cp], 8).await?;
     ensure!(!has(&cp, "vm.ordered")?, "the control plane went first");
-    // The worker's backoff has grown to minutes. Without the patch, it needs no write, which ends that.
-    let delete = ["delete", "talosconfigpatch", "ordered", "-n", NAMESPACE];
-    kubectl.run(&delete).await?;
-    wait_for_readings(&[&cp, &worker], 3).await?;
     contest(None);
-    cluster.settled().await
+    eventually("the control plane to follow", async || {
+        Ok(has(&cp, "vm.ordered")?.then_some(()))
+    })
+    .await?;
+    ensure!(has(&worker, "vm.ordered")?, "the worker was left out");
+    cluster.gets_reason(&worker, CONVERGED).await?;
+    cluster.gets_reason(&cp, CONVERGED).await
 }
 
 /// The next leader does not pass on a change after which a machine has rebooted by itself.
