@@ -43,7 +43,7 @@ test("a failed upgrade is resumed behind a confirmation", async ({ alice: page }
   await expect(dialog(page)).toContainText("re-runs the step that failed");
   expect(operations()[0].metadata.annotations).not.toHaveProperty(["ichor.maesh.dev/retry"]);
   await press(page, "Run the step again");
-  await expect(page.getByText("2 of 2")).toBeVisible();
+  await expect(page.getByText("2 of 2", { exact: true })).toBeVisible();
   await expect(page.getByText("Completed").first()).toBeVisible();
   expect((await machine("worker-1")).version).toBe("v1.14.3");
   expect(operations()[0].metadata.annotations["ichor.maesh.dev/requested-by"]).toBe("alice");
@@ -74,7 +74,7 @@ test("an extension is added and installed without a terminal", async ({ alice: p
   await inspect(page, "plan");
   await page.getByLabel("Type prod").fill("prod");
   await press(dialog(page), "Upgrade");
-  await expect(page.getByText("2 of 2")).toBeVisible();
+  await expect(page.getByText("2 of 2", { exact: true })).toBeVisible();
   await follow(page, "prod-worker-1");
   await expect(section(page, "Details")).toContainText("Extensionsiscsi-tools");
 });
@@ -113,7 +113,7 @@ test("the overview leads to what runs now and tonight", async ({ alice: page }) 
   await follow(page, "Overview");
   await follow(section(page, "prod"), /^Reboot$/);
   await machine("worker-1", "finish-boot");
-  await expect(page.getByText("1 of 1")).toBeVisible();
+  await expect(page.getByText("1 of 1", { exact: true })).toBeVisible();
   kubectl("delete taloscluster second");
   kubectl("patch taloscluster prod --type=merge -p", { spec: { maintenanceWindows: null } });
 });
