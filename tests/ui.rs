@@ -98,8 +98,10 @@ async fn the_page_works_in_a_browser() -> Result<()> {
     world.stop().await?;
     let output = output.context("starting Playwright, which `make page` installs")?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
-    println!("{text}");
-    ensure!(output.status.success(), "the tests in the browser failed");
+    // The summary of a tier shows only the beginning of an error.
+    let (results, failures) = text.split_once("\n  1) ").unwrap_or((&text, ""));
+    println!("{results}");
+    ensure!(output.status.success(), "in the browser: {failures}");
     Ok(())
 }
 
