@@ -8,6 +8,8 @@ const MARK: char = '\u{feff}';
 pub struct Saved {
     original: String,
     encoding: Encoding,
+    /// Whether all its lines end with a carriage return alone. `original` then has line feeds instead.
+    has_only_returns: bool,
 }
 
 #[derive(Clone, Copy)]
@@ -30,7 +32,17 @@ impl Saved {
             [0xff, 0xfe, ..] | [_, 0, ..] => (utf16(u16::from_le_bytes)?, Encoding::Utf16Little),
             _ => (String::from_utf8(bytes.to_vec()).ok()?, Encoding::Utf8),
         };
-        Some(Self { original, encoding })
+        let has_only_returns = original.contains('\r') && !original.contains('\n');
+        let original = if has_only_returns {
+            original.replace('\r', "\n")
+        } else {
+            original
+        };
+        Some(Self {
+            original,
+            encoding,
+            has_only_returns,
+        })
     }
 
     /// Returns the text with Unix line ends, and without byte order marks.
@@ -67,6 +79,9 @@ impl Saved {
                     _ => {}
                 }
             }
+        }
+        if self.has_only_returns {
+            result = result.replace('\n', "\r");
         }
         match self.encoding {
             Encoding::Utf8 => result.into_bytes(),

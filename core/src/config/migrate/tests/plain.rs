@@ -71,7 +71,8 @@ fn a_patch_that_works_under_both_contracts_stays() {
 fn files_keep_their_encoding_and_their_line_ends() {
     type Form<'a> = &'a dyn Fn(&str) -> Vec<u8>;
     let windows = |text: &str| text.replace('\n', "\r\n");
-    let forms: [Form<'_>; 6] = [
+    let forms: [Form<'_>; 7] = [
+        &|text| text.replace('\n', "\r").into_bytes(),
         &|text| windows(text).into_bytes(),
         &|text| format!("\u{feff}{text}").into_bytes(),
         &|text| text.trim_end().into(),
