@@ -244,7 +244,7 @@ fn anything(left: Value, right: Value, path: &str) -> Result<Value, Error> {
         }
         (_, Value::Null) => Err(differ("null does not delete a value; use $patch: delete")),
         _ => Err(differ(
-            "the configuration has a value of another type; delete it first in a separate patch ($patch: delete)",
+            "an earlier patch or the base configuration gives it another type; correct the one that is wrong, or delete the value first in a separate patch ($patch: delete)",
         )),
     }
 }
