@@ -147,8 +147,8 @@ pub(super) fn said(entry: &MachineOperationStatus) -> String {
 /// Drops the records of a machine that is done, because the status of a rollout may have thousands.
 fn brief(entry: MachineOperationStatus) -> MachineOperationStatus {
     MachineOperationStatus {
-        // The reboot policy requests one reboot for each boot.
-        boot_id: entry.boot_id.filter(|_| entry.change.is_some()),
+        // The status of the machine may still be from this boot. Then neither the reboot policy nor the overview may ask for a reboot again.
+        boot_id: entry.boot_id,
         name: entry.name,
         hostname: entry.hostname,
         phase: entry.phase,
@@ -219,4 +219,20 @@ fn progress(facts: &OperationFacts, mut draft: Draft) -> Draft {
         )
     });
     draft.running(reason, &text)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_machine_that_is_done_keeps_its_old_boot_and_loses_its_record() {
+        let done = brief(MachineOperationStatus {
+            boot_id: Some("boot-1".to_owned()),
+            recorded_request: Some("Reboot".to_owned()),
+            ..MachineOperationStatus::default()
+        });
+        assert_eq!(done.boot_id.as_deref(), Some("boot-1"));
+        assert_eq!(done.recorded_request, None);
+    }
 }

@@ -280,6 +280,17 @@ fn the_reason_is_not_all_that_a_status_says() {
 }
 
 #[test]
+fn a_status_from_before_a_reboot_asks_for_no_other_one() {
+    for (rebooted_on, level) in [("boot-1", InProgress), ("boot-0", Waiting)] {
+        let done = json!({"name": "a", "phase": "Completed", "bootID": rebooted_on, "completedAt": "2026-12-01T11:59:00Z"});
+        let status = json!({"phase": "Completed", "machines": [done]});
+        let mut all = inventory(cluster(), &[machine("a", "RebootRequired")]);
+        all.insert("x", operation("reboot", &status));
+        assert_eq!(all.machine("a", now()).level, level, "{rebooted_on}");
+    }
+}
+
+#[test]
 fn only_an_operation_explains_a_silent_machine() {
     let status = |phase: &str, entry: &str, boot: &str| {
         json!({"phase": phase, "machines": [{
