@@ -121,10 +121,11 @@ mod tests {
 
     #[test]
     fn the_status_decides_about_a_ca_whatever_the_bundle_has() {
-        let now = crate::runtime::clock::now();
         let old = ichor_simulator::Bundle::generate()
             .and_then(|it| it.yaml())
             .expect("a bundle");
+        // The bundle's CA is valid only from the second in which it was made.
+        let now = crate::runtime::clock::now();
         let saved = format!("\u{feff}# keys\r\n{}", old.replace('\n', "\r\n"));
         let previous = CaPair::read(old.as_bytes(), Part::TalosApi).expect("a CA");
         let new = CaPair::create(Part::TalosApi, now).expect("a CA");
