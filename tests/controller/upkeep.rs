@@ -1,6 +1,6 @@
 //! Tests of the controller's own maintenance and start: its serving Secret, pruning of old requests, and its roles.
 
-use crate::common::ichor;
+use crate::common::{budget::create, ichor};
 use anyhow::{Result, ensure};
 use ichor_certs::access::PrivateKey;
 use ichor_crds::ReclaimPhase;
@@ -17,6 +17,7 @@ use tokio::net::TcpListener;
 use tokio::task::JoinSet;
 
 const ACCESS: &str = "talosaccessrequest";
+const OPERATION: &str = "talosoperation";
 
 /// [stay-up-when-unready] (tuppr#93, #95): an incomplete serving Secret does not keep the controller from becoming ready.
 #[tokio::test]
@@ -42,6 +43,8 @@ async fn ended_requests_are_pruned() -> Result<()> {
     let (plane, mut options) = World::exclusive(ichor()).await?;
     options.flags.push("--reclaim-history=2s".to_owned());
     options.flags.push("--inspection-history=2s".to_owned());
+    options.flags.push("--operation-history=2s".to_owned());
+    let options = options.with("--operation-watch-interval", "500ms");
     let _controller = Controller::start(&plane, &options).await?;
     let setup = ClusterSetup {
         workers: 1,
@@ -63,7 +66,12 @@ async fn ended_requests_are_pruned() -> Result<()> {
     ];
     let merged = admin.merge(ACCESS, "expired", &expiry, &as_controller);
     ensure!(merged.await?.ok);
-    for (kind, name) in [("machinereclaim", ends.name.as_str()), (ACCESS, "expired")] {
+    let generated = reboot_twice(&cluster).await?;
+    for (kind, name) in [
+        ("machinereclaim", ends.name.as_str()),
+        (ACCESS, "expired"),
+        (OPERATION, &generated),
+    ] {
         eventually("the ended request to be pruned", async || {
             let found = alice.try_run(&["get", kind, name, "-n", NAMESPACE]).await?;
             Ok(found.err.contains("NotFound").then_some(()))
@@ -71,10 +79,28 @@ async fn ended_requests_are_pruned() -> Result<()> {
         .await?;
     }
     ensure!(waits.status().await?.phase == ReclaimPhase::AwaitingConfirmation);
-    admin
-        .run(&["get", ACCESS, "valid", "-n", NAMESPACE])
-        .await?;
+    for (kind, name) in [(ACCESS, "valid"), (OPERATION, "applied")] {
+        admin.run(&["get", kind, name, "-n", NAMESPACE]).await?;
+    }
     Ok(())
+}
+
+/// Completes the operation `applied`, and then creates one with a generated name, which it returns.
+async fn reboot_twice(cluster: &GroundCluster) -> Result<String> {
+    let worker = cluster.node("worker-1")?.hostname();
+    let mut reboot = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
+        "metadata": {"name": "applied", "generateName": "once-", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": cluster.name}, "kind": "reboot", "node": {"name": worker}},
+    });
+    let admin = cluster.kubectl();
+    admin.apply(&reboot.to_string()).await?;
+    let wait = format!(
+        "wait {OPERATION} applied -n {NAMESPACE} --for=jsonpath={{.status.phase}}=Completed --timeout=4m"
+    );
+    admin.run(&wait.split(' ').collect::<Vec<_>>()).await?;
+    reboot["metadata"] = json!({"generateName": "once-", "namespace": NAMESPACE});
+    create(cluster, &reboot, "name").await
 }
 
 /// Requests an inspection of the cluster `pruned`, and waits for its certificate.

@@ -18,7 +18,7 @@ mod upsd;
 mod volumes;
 mod window;
 
-use crate::common::{self, budget::create};
+use crate::common;
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING};
 use ichor_crds::conditions::{SHUTDOWN, WAITING};
@@ -40,7 +40,6 @@ async fn ground() -> Result<&'static World> {
         ("--operation-watch-interval", "500ms"),
         ("--operation-observe-timeout", "5s"),
         ("--operation-silence", "1s"),
-        ("--operation-history", "1s"),
     ];
     GROUND.get(World::start_with(common::ichor(), &flags)).await
 }
@@ -91,23 +90,6 @@ impl Target {
         });
         let kubectl = self.cluster.kubectl();
         kubectl.apply(&operation.to_string()).await.map(drop)
-    }
-
-    /// Creates an operation with a generated name, and waits until it is deleted after its end [keep-ended-requests].
-    async fn run_once(&self, kind: &str) -> Result<()> {
-        let operation = json!({
-            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
-            "metadata": {"generateName": "once-", "namespace": NAMESPACE},
-            "spec": {"clusterRef": {"name": self.cluster.name}, "kind": kind},
-        });
-        let name = create(&self.cluster, &operation, "name").await?;
-        let deleted = eventually("the deletion of an ended operation", async || {
-            let left = self.operations.get_opt(&name).await?;
-            ensure!(left.is_none(), "{left:?}");
-            Ok(Some(()))
-        });
-        let controller = &ground().await?.controller;
-        deleted.await.map_err(|error| controller.explain(&error))
     }
 
     async fn change(&self, name: &str, change: &Value) -> Result<()> {
@@ -368,9 +350,6 @@ async fn record_0067_a_shutdown_completes_when_all_machines_are_back() -> Result
     let again = json!({"kind": "shutdown"});
     target.request("night-again", again).await?;
     target.completed("night-again").await?;
-    target.run_once("shutdown").await?;
-    // It has ended before, but it was applied.
-    target.operations.get("night-again").await?;
 
     // Other operations wait for it, and then go on by themselves.
     let worker = target.cluster.node("worker-1")?;
