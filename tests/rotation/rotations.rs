@@ -36,6 +36,24 @@ async fn rotations(load: &Load, replicas: &[Replica], number: usize) -> Result<(
     .await
 }
 
+/// Waits until each kind of request has passed many times, while the rotations go on. None may have failed.
+async fn enough_requests(load: &Load) -> Result<()> {
+    let counters = &load.counters;
+    let minimums = [
+        ("reviews", &counters.reviews, 300),
+        ("handshakes", &counters.handshakes, 30),
+        ("dry runs", &counters.dry_runs, 40),
+    ];
+    for (what, counter, minimum) in minimums {
+        within(TIMEOUT, what, async || {
+            load.check()?;
+            Ok((counter.load(Ordering::Relaxed) > minimum).then_some(()))
+        })
+        .await?;
+    }
+    Ok(())
+}
+
 /// Three rotations with two replicas, then three with five, one of which is killed during a rotation. No admission and no handshake fails,
 /// except those in progress at the killed replica.
 #[tokio::test(flavor = "multi_thread")]
@@ -59,21 +77,16 @@ async fn three_rotations_under_load_with_two_and_five_replicas() -> Result<()> {
     for replica in &replicas {
         check_metrics(replica).await?;
     }
-    load.check()?;
-    let counters = load.end("two replicas, three rotations").await;
-    ensure!(counters.reviews.load(Ordering::Relaxed) > 300);
-    ensure!(counters.handshakes.load(Ordering::Relaxed) > 30);
-    ensure!(counters.dry_runs.load(Ordering::Relaxed) > 40);
+    enough_requests(&load).await?;
+    load.end("two replicas, three rotations").await;
 
     replicas.extend(fleet.replicas(3).await?);
     let load = Load::start(&fleet, webhooks(&replicas), &request, rates).await?;
     rotations(&load, &replicas, 2).await?;
-    load.check()?;
+    enough_requests(&load).await?;
     kill_mid_rotation(&fleet, &load, &mut replicas).await?;
     load.check_except_killed()?;
-    let counters = load.end("five replicas, three rotations, one killed").await;
-    ensure!(counters.reviews.load(Ordering::Relaxed) > 300);
-    ensure!(counters.dry_runs.load(Ordering::Relaxed) > 40);
+    load.end("five replicas, three rotations, one killed").await;
     Ok(())
 }
 
