@@ -12,6 +12,11 @@ use serde_json::json;
 /// [removal-changes-no-machine]
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_of_the_chart_and_a_removal_change_no_machine() -> Result<()> {
+    Box::pin(upgrade_and_remove("0.7.0", "684ca9d4")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upgrade_of_the_sixth_chart_changes_no_machine() -> Result<()> {
     Box::pin(upgrade_and_remove("0.6.0", "11d519a2")).await
 }
 

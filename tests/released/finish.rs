@@ -104,7 +104,8 @@ impl Cluster {
             Awaited::Trial => "/status/trial",
             Awaited::Acceptance => "/status/unprovenChange/undone",
             Awaited::Confirmation => "/status/findings/0",
-            Awaited::Pruning => "/status/awaitingAcceptance/0",
+            Awaited::Pruning | Awaited::Risk => "/status/awaitingAcceptance/0",
+            Awaited::Correction => "/status/unprovenChange",
         };
         let stored = self
             .objects
@@ -128,13 +129,32 @@ impl Cluster {
                 }
                 return Ok(());
             }
-            Awaited::Acceptance | Awaited::Pruning => ["cluster", "accept"],
+            Awaited::Correction => return self.correct_patch().await,
+            Awaited::Acceptance | Awaited::Pruning | Awaited::Risk => ["cluster", "accept"],
             Awaited::Confirmation => ["operation", "confirm"],
         };
         let command = [noun, verb, &self.site.cluster, "--yes"];
         // Admission may time out on a busy machine.
         eventually("the consent", async || {
             check_output(&run(&self.kubectl, &command, "").await?, 0, &[]).map(Some)
+        })
+        .await
+    }
+
+    async fn correct_patch(&self) -> Result<()> {
+        let mut objects = self.objects.iter();
+        let stored = objects
+            .find(|object| object["kind"] == "TalosConfigPatch")
+            .context("no patch")?;
+        let text = stored["spec"]["patch"].as_str().context("no text")?;
+        let correction =
+            Patch::Merge(json!({"spec": {"patch": text.replace("maxPod", "maxPods")}}));
+        let patches = api(&self.client, stored)?;
+        eventually("the correction to be admitted", async || {
+            patches
+                .patch(name(stored), &PatchParams::default(), &correction)
+                .await?;
+            Ok(Some(()))
         })
         .await
     }

@@ -57,6 +57,10 @@ pub enum Awaited {
     Confirmation,
     /// A person accepts that all patches from Git are gone.
     Pruning,
+    /// A person accepts a change that Talos cannot undo by itself.
+    Risk,
+    /// A person corrects the typo in the patch of the cluster.
+    Correction,
 }
 
 /// A machine at the time when the controller was killed.

@@ -5,6 +5,7 @@ use ichor_talos::{Addresses, ApiServer, ApplyMode, ApplyReport, BootImage, Budge
     Guard, Hardware, HardwareDisk, HardwareLink, Identity, Installation, Installed, Kind, LeaseLost, LinkDefect, Load, Log, MachineStatus,
     MachineType, Mount, Observer, OtherLink, Outcome, PORT, Pool, Readiness, RebootMode, ResetRequest, Service, ServiceState, Stage,
     TalosError, Talosconfig, TalosconfigError, Unguarded, Unobserved, UpgradeApi, Version, Volume};
+use ichor_talos::{ControllerEvent, LinkNames};
 fields!(Addresses, ..: floating own);
 variants!(ApiServer: NotReady Outdated Ready Unknown);
 variants!(ApplyMode: DryRun First NoReboot Staged);
@@ -18,11 +19,12 @@ methods!(Connection: address addresses api_server apply_configuration boot_id bo
     configuration diagnostics discovered_volumes disks etcd_defragment etcd_disarm_alarms etcd_forfeit_leadership etcd_leave
     etcd_local_member_id etcd_members etcd_remove_member etcd_snapshot etcd_status fingerprint hardware hardware_noting_macs
     has_current_api_server_pod hostname identity install installation installation_error is_etcd_empty is_init is_usable kernel_command_line
-    kernel_log kubelet_healthy_since lacks_name_server lacks_time_server
+    kernel_log kubelet_healthy_since lacks_name_server lacks_time_server configured_at controller_events link_names
     load log_names machine_status machine_type manifests mounts next_configuration node_identity node_name peer_certificate
     peer_verified_by power_cycle pull_image pull_pod_image readiness reboot reboot_with recover_etcd reset reset_with resources_as_yaml
     restart_kubelet service_log service_states services shutdown stage static_pod try_configuration upgrade upgrade_with version
     versioned_configuration volume_errors volumes wipe_etcd wipe_etcd_partition);
+fields!(ControllerEvent<'_>, ..: at controller is_failure);
 methods!(Credential: ca expires_at from_pem minted not_after not_before);
 variants!(CredentialError: Ca Certificate Key(0) KeyKind KeyMismatch NoCa NoCertificate);
 fields!(Diagnostic: details id message);
@@ -50,6 +52,7 @@ variants!(Kind: AlreadyDone Answer CertificateRequired ClientCa ClientCertificat
     Handshake LeaseLost LocalAddress Maintenance NodeCertificateTime PinMismatch RebootRequired Role TooLarge Unsupported Volume WrongCa
     WrongName);
 variants!(LinkDefect: NoAddress NotEthernet Virtual(0));
+fields!(LinkNames, ..: aliases is_physical name);
 fields!(Load: booted_at busy_seconds cpus idle_seconds memory memory_available);
 methods!(Log: chunk);
 fields!(MachineStatus: ready stage);

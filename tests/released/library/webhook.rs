@@ -19,7 +19,7 @@ fields!(ClusterSecrets: cluster_id secret);
 methods!(ClusterSecrets: shared_with);
 variants!(Denial: Forbidden(0) Invalid(0) Unknown(what error));
 methods!(Denial: code message reason);
-methods!(DryRun: admit create);
+methods!(DryRun: admit create judge);
 fields!(Facts<MachineReclaim>: allow_local_addresses annotations applied_annotations caller caller_uid change ichor_namespace name namespace
     old_annotations review);
 methods!(Facts<MachineReclaim>: annotates change_of_spec is_annotated is_by_the_controller is_ichors spec status);
