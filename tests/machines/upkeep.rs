@@ -8,6 +8,8 @@ mod advice;
 mod conflicts;
 #[path = "upkeep_contract.rs"]
 mod contract;
+#[path = "upkeep_endpoint.rs"]
+mod endpoint;
 #[path = "upkeep_gate.rs"]
 mod gate;
 #[path = "upkeep_health.rs"]

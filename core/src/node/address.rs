@@ -1,10 +1,30 @@
 //! The addresses of a machine, as its spec and its status name them.
 
+use crate::support::text::host_of;
 use ichor_crds::{NodeAddress, TalosMachine, TalosMachineStatus};
 
 /// Returns the addresses of a machine: its endpoint, those of its link, and the one where it was found.
 pub fn addresses(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
     declared(machine).chain(found_at(machine))
+}
+
+/// Whether the host of a URL is an own address of the machine, or its host name. A VIP moves on to another machine.
+pub fn is_host_of(machine: &TalosMachine, url: &str) -> bool {
+    let mut vips = machine
+        .status
+        .iter()
+        .flat_map(|status| &status.virtual_addresses);
+    let is_own = addresses(machine).any(|address| has_host(url, &address.to_string()))
+        || machine.hostname().is_some_and(|name| has_host(url, name));
+    is_own && !vips.any(|vip| has_host(url, vip))
+}
+
+/// Whether a URL has this address or name as its host, in any spelling.
+pub(crate) fn has_host(url: &str, host: &str) -> bool {
+    match [host_of(url), host].map(str::parse::<NodeAddress>) {
+        [Ok(one), Ok(other)] => one == other,
+        [Err(_), _] | [_, Err(_)] => host_of(url).eq_ignore_ascii_case(host),
+    }
 }
 
 /// Returns the addresses in its spec.

@@ -11,6 +11,9 @@ pub mod blocked;
 mod conclude;
 mod conflicts;
 pub mod defragment_policy;
+mod endpoint;
+#[cfg(test)]
+mod endpoint_tests;
 mod entry;
 mod kinds;
 mod notices;
@@ -35,8 +38,6 @@ pub mod steps;
 pub(crate) mod tests;
 mod transition;
 pub mod upcoming;
-#[cfg(test)]
-mod vip_tests;
 mod withdrawal;
 
 pub use crate::operations::steps::{Halt, Presence, Wait};

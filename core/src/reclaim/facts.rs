@@ -33,6 +33,8 @@ pub struct Facts {
     pub too_much_to_show: Vec<String>,
     /// Warnings about volumes that are kept but may be unreadable afterwards, in Ichor's words.
     pub may_be_unreadable: Vec<String>,
+    /// The endpoint of its managed cluster.
+    pub endpoint: Option<String>,
     /// What the wipe does to the data of a managed cluster; an error if its Kubernetes API does not say that.
     pub impact: Option<Result<crate::cluster::volumes::Impact, ()>>,
 }

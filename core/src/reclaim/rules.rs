@@ -4,6 +4,7 @@
 use super::facts::{ApprovedMachine, Facts};
 use crate::cluster::drain::{PodController, PodFacts};
 use crate::cluster::quorum::{self, Effect};
+use crate::node::address::has_host;
 use crate::node::calls::{EtcdAnswer, LinkDefect, OtherLink, PROXY_NOT_USED};
 use crate::node::identity::Sign;
 use crate::support::text::{listed, namespace_flag};
@@ -57,7 +58,7 @@ enum Verdict {
 type Rule = fn(&Case) -> Option<Verdict>;
 
 /// The rules, in the order in which a person reads their texts.
-const RULES: [Rule; 20] = [
+const RULES: [Rule; 21] = [
     approved_machine_uses_remove_node,
     uuid_of_an_approved_machine,
     place_of_an_approved_machine,
@@ -72,6 +73,7 @@ const RULES: [Rule; 20] = [
     one_of_two_members,
     quorum_holds,
     etcd_lets_none_go_that_quorum_needs,
+    has_the_endpoint,
     node_is_in_use,
     orphan_may_be_adopted,
     ungraceful_leaves_the_member,
@@ -433,6 +435,22 @@ fn node_is_in_use(case: &Case) -> Option<Verdict> {
     };
     let text = format!("Kubernetes node {} is Ready and {runs}", node.name);
     Some(Verdict::Hint(text))
+}
+
+/// Only a warning, because record 0136 lists the refusals [endpoint-survives].
+fn has_the_endpoint(case: &Case) -> Option<Verdict> {
+    let endpoint = case.facts.endpoint.as_ref()?;
+    let mut hosts = case
+        .facts
+        .inspection
+        .hostname
+        .iter()
+        .chain([&case.spec.address]);
+    hosts.any(|host| has_host(endpoint, host)).then(|| {
+        Verdict::Hint(format!(
+            "the endpoint {endpoint} of its cluster leads to this machine, so kubectl may stop working. First change spec.endpoint of the TalosCluster"
+        ))
+    })
 }
 
 /// "For an orphan it adds a Warning that names the alternative which keeps the configuration".

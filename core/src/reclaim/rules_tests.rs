@@ -610,3 +610,21 @@ fn a_node_that_is_ready_is_named_with_its_pods() {
         assert!(assessment.grave.is_empty() && assessment.refusals.is_empty());
     }
 }
+
+#[test]
+fn the_machine_at_the_endpoint_gets_a_warning() {
+    for (endpoint, warns) in [
+        ("https://10.5.0.7:6443", true),
+        ("https://10.5.0.70:6443", false),
+    ] {
+        let mut facts = orphan();
+        facts.endpoint = Some(endpoint.to_owned());
+        let said = judge(&spec(), &facts, &[]);
+        assert_eq!(
+            said.warnings.concat().contains("spec.endpoint"),
+            warns,
+            "{said:?}"
+        );
+        assert!(said.refusals.is_empty(), "{said:?}");
+    }
+}

@@ -1,6 +1,5 @@
 //! Reads which controllers of Talos fail [ask-talos-about-use].
 
-use super::failure::ReadError;
 use super::machines::{Machine, Machines};
 use crate::access::clusters::Managed;
 use ichor_core::machines::ControllerLog;
@@ -39,13 +38,18 @@ impl Machines {
         cluster: &Managed,
         machine: &TalosMachine,
     ) -> Result<NextBoot, String> {
-        let address = machine.dial_endpoint().map(str::parse::<NodeAddress>);
-        let address = address.and_then(Result::ok).ok_or(UNREADABLE)?.ip();
-        let dial = async {
-            let access = self.minted(cluster, address)?;
-            Ok::<_, ReadError>(self.dialer.connect(address, &access.credential).await?)
-        };
-        next_boot(&dial.await.map_err(|_| UNREADABLE)?).await
+        next_boot(&self.dial_stored(cluster, machine).await.ok_or(UNREADABLE)?).await
+    }
+
+    /// Connects to the address of a machine, without a check of its identity.
+    pub(super) async fn dial_stored(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+    ) -> Option<Connection> {
+        let address = machine.dial_endpoint()?.parse::<NodeAddress>().ok()?.ip();
+        let access = self.minted(cluster, address).ok()?;
+        self.dialer.connect(address, &access.credential).await.ok()
     }
 }
 

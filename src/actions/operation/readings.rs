@@ -1,14 +1,14 @@
 //! Reads what the preflight of a plan needs, with the rights of the user.
 
 use super::access::{PODS, as_administrator, talos_administrator};
-use crate::access::{Factory, Nodes, next_boot};
+use crate::access::{Factory, Nodes, next_boot, running_endpoints};
 use crate::actions::config::{connect, read_cluster, render};
 use crate::actions::live::dialer;
 use futures::future::join_all;
 use ichor_core::config::breaking;
 use ichor_core::config::image::{Installer, Origin, factory_url};
 use ichor_core::node::controllers::NextBoot;
-use ichor_core::operations::preflight::{Components, Facts, Reading, Readings};
+use ichor_core::operations::preflight::{Components, Facts, Reading, Readings, RunningEndpoint};
 use ichor_core::operations::steps::check;
 use ichor_core::support::version::Minor;
 use ichor_crds::{AccessMode, Snapshot, TalosCluster, TalosEtcdBackup};
@@ -23,6 +23,8 @@ pub const VOLUMES: Duration = Duration::from_secs(15);
 const BOOTS_MAX: usize = 32;
 /// Time limit for connecting to one of them. A firewall may keep this computer from all.
 const DIAL: Duration = Duration::from_secs(3);
+/// Time limit for reading the endpoints of all machines.
+const ENDPOINTS: Duration = Duration::from_secs(15);
 
 /// Makes the readings that a plan needs. `allow_local_addresses` is for the Image Factory.
 pub(super) async fn read(
@@ -94,8 +96,11 @@ pub(super) async fn read(
     let boots = async {
         readings.next_boots = Box::pin(next_boots(client, facts, allow_local_addresses)).await;
     };
+    let users = async {
+        readings.endpoints = Box::pin(endpoints(client, facts, allow_local_addresses)).await;
+    };
     tokio::join!(
-        drains, gates, storage, impact, kubernetes, factory, talos, boots
+        drains, gates, storage, impact, kubernetes, factory, talos, boots, users
     );
     readings
 }
@@ -131,6 +136,28 @@ async fn next_boots(
         (machine.name_any(), boot)
     });
     Ok(join_all(reads).await.into_iter().collect())
+}
+
+/// Asks the other machines which endpoint they run.
+async fn endpoints(
+    client: &Client,
+    facts: &Facts<'_>,
+    allow_local_addresses: bool,
+) -> Reading<BTreeMap<String, RunningEndpoint>> {
+    let users = facts.endpoint_users();
+    if users.is_empty() {
+        return Ok(BTreeMap::new());
+    }
+    let credential = &in_time(PODS, talos_administrator(client, facts.cluster)).await?;
+    let dialer = &dialer(allow_local_addresses);
+    let reads = running_endpoints(&users, |machine| async move {
+        let dial = tokio::time::timeout(DIAL, connect(machine, credential, dialer));
+        dial.await.ok()?.ok()
+    });
+    match tokio::time::timeout(ENDPOINTS, reads).await {
+        Ok(read) if read.values().any(|one| *one != RunningEndpoint::Silent) => Ok(read),
+        Ok(_) | Err(_) => Err("the machines do not respond to this computer".to_owned()),
+    }
 }
 
 /// Returns why the first health check of the cluster that does not pass fails.

@@ -4,10 +4,10 @@ use super::context::Context;
 use crate::kit::Key;
 use futures::future::join_all;
 use ichor_core::node::controllers::NextBoot;
-use ichor_core::operations::preflight::{self, Facts, Reading, Readings};
+use ichor_core::operations::preflight::{self, Facts, Reading, Readings, RunningEndpoint};
 use ichor_core::operations::steps::{StepError, Task};
 use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halted};
-use ichor_crds::TalosMachine;
+use ichor_crds::{MachineRole, TalosMachine};
 use kube::ResourceExt as _;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -23,10 +23,19 @@ pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task])
     }
     // An operation without its cluster has no tasks.
     let cluster = snapshot.cluster.as_ref()?;
-    // The operation reads only its own machines, but a change may have failed on any.
+    // The operation reads only its own machines, but a change may have failed on any, and any may use a control plane as its endpoint.
     let mut machines = Cow::Borrowed(snapshot.machines.as_slice());
-    for other in context.machines.find(&Key::Unsettled(cluster.name_any())) {
-        if machines
+    let wipes_control_plane = tasks
+        .iter()
+        .any(|task| task.wipes() && task.machine.spec.role == Some(MachineRole::ControlPlane));
+    let others = if wipes_control_plane {
+        Key::Cluster(cluster.name_any())
+    } else {
+        Key::Unsettled(cluster.name_any())
+    };
+    for other in context.machines.find(&others) {
+        if snapshot
+            .machines
             .iter()
             .all(|read| read.metadata.name != other.metadata.name)
         {
@@ -79,8 +88,20 @@ pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task])
         return Some(halted(snapshot, Halt::Wait(wait), &context.settings));
     }
     readings.next_boots = Box::pin(next_boots(context, &facts)).await;
+    if wipes_control_plane {
+        readings.endpoints = Ok(Box::pin(endpoints(context, &facts)).await);
+    }
     let findings = preflight::findings(&facts, &readings);
     preflight::hold(snapshot, &findings, &context.settings)
+}
+
+/// Without the secrets of the cluster, no machine is read, and the operation waits for all of them.
+async fn endpoints(context: &Context, facts: &Facts<'_>) -> BTreeMap<String, RunningEndpoint> {
+    let machines = &context.services.machines;
+    match machines.visited(&facts.cluster.name_any()).await {
+        Ok(cluster) => machines.endpoints(&cluster, &facts.endpoint_users()).await,
+        Err(_) => BTreeMap::new(),
+    }
 }
 
 async fn next_boots(

@@ -25,6 +25,7 @@ pub mod pki;
 pub mod proxy;
 pub mod quota;
 mod recorded;
+pub mod relay;
 pub mod replicas;
 pub mod request;
 pub mod s3;

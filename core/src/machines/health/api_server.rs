@@ -42,8 +42,13 @@ pub(crate) fn offer_acceptance(mut hold: Hold, facts: &Facts, settings: &Setting
     let closed = closed.iter().map(|it| change(&it.setting, &it.value, None));
     hold.awaits = closed.collect();
     if !hold.awaits.is_empty() {
+        let remedy = if seen.health.outage().is_none() {
+            "Correct the last change, or change spec.endpoint of the TalosCluster if its machine is gone"
+        } else {
+            "Correct the last change"
+        };
         hold.message = format!(
-            "{}. Correct the last change. If the port is closed on purpose: {}",
+            "{}. {remedy}. If the port is closed on purpose: {}",
             hold.message,
             accept_command(cluster)
         );

@@ -2,7 +2,6 @@
 
 use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, drained};
-use crate::cluster::vip;
 use crate::node::disks::BEFORE_GIVING_AWAY;
 use crate::operations::steps::Step::{
     self, DeleteMachine, DeleteNode, Drain, Evacuate, LeaveEtcd, PowerOff, Reboot, Reset,
@@ -43,18 +42,6 @@ pub(super) fn kind(action: NodeAction, block: &NodeOperation) -> Kind<'_> {
 pub(super) struct OneMachine<'a>(pub NodeAction, pub &'a NodeOperation);
 
 impl Planner for OneMachine<'_> {
-    fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
-        let terms = self.terms();
-        if !self.steps().contains(&Reset) || terms.force {
-            return None;
-        }
-        let address = vip::lost_without(cluster.object, self.1.machine.as_ref()?)?;
-        Some(format!(
-            "no other control plane can hold the VIP of the endpoint. {}",
-            vip::remedy(address)
-        ))
-    }
-
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         let machines = cluster.machines.iter().copied();
         let named = machines.filter(|it| it.metadata.name == self.1.machine);

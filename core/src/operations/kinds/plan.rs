@@ -7,6 +7,7 @@ use crate::cluster::drain::is_switched_off;
 use crate::cluster::volumes::Fate;
 use crate::config::image::Upgrade;
 use crate::config::target::includes;
+use crate::operations::endpoint;
 use crate::operations::steps::{Purpose, Step, Task, Terms};
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperationSpec};
 
@@ -132,6 +133,12 @@ impl<'a> Procedure<'a> {
         machines: &'a [TalosMachine],
         own_node: Option<&'a str>,
     ) -> Result<Self, String> {
+        if let Some(departure) = Request::of(spec).departure(machines)
+            && departure.is_guarded()
+            && let Some(loss) = endpoint::loss(object, departure)
+        {
+            return Err(loss);
+        }
         let mut machines: Vec<_> = machines.iter().filter(|it| is_member(spec, it)).collect();
         let control_planes = machines.iter().filter(|it| is_control_plane(it)).count();
         let target = Request::of(spec).kind().target();

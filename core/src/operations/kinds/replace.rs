@@ -3,9 +3,8 @@
 
 use super::declaration::{Class, Kind, Scope, Verb};
 use super::{Cluster, Planner, node};
-use crate::cluster::vip;
-use crate::node::address::addresses;
 use crate::node::membership::{condition_of, is_running};
+use crate::operations::endpoint::is_down;
 use crate::operations::steps::{Step, Terms, volumes};
 use crate::support::text::namespace_flag;
 use ichor_crds::conditions::LOCKED_OUT;
@@ -57,31 +56,11 @@ impl Planner for Stage<'_> {
         if self.terms().is_gone {
             return None;
         }
-        let endpoint = &cluster.object.spec.endpoint;
-        let host = crate::support::text::host_of(endpoint);
-        if addresses(old).any(|it| it.to_string() == host)
-            || old.spec.hostname.as_deref() == Some(host)
-        {
-            return Some(format!(
-                "the endpoint of the cluster is {endpoint}, which would be gone with the old machine. First change spec.endpoint of the TalosCluster to a \
-                 virtual IP address or another control plane"
-            ));
-        }
-        // Until it has its configuration, the rules for new machines check the VIP.
-        let joined = named(cluster, &self.block.replacement).filter(|it| is_running(it));
-        if let Some((new, address)) = joined.zip(vip::lost_without(cluster.object, name))
-            && !vip::can_hold(new, address)
-        {
-            return Some(format!(
-                "only the old machine can hold the VIP of the endpoint. {}",
-                vip::remedy(address)
-            ));
-        }
         if let Some(lockout) = condition_of(old, LOCKED_OUT) {
             return Some(lockout.message.clone());
         }
-        let has_joined = joined.is_some();
-        (self.joins && !has_joined && !is_running(old)).then(|| {
+        let has_joined = named(cluster, &self.block.replacement).is_some_and(is_running);
+        (self.joins && !has_joined && is_down(old)).then(|| {
             format!(
                 "the old machine is not running, and etcd admits no member while one is down. If it is gone, power it off, cancel any operation that waits for it, \
                  and replace it with --unreachable, which wipes nothing. If it \

@@ -6,11 +6,12 @@ use super::{
     Planner, cilium, defragment, kubernetes_upgrade, manifests, node, reboot, replace, restore,
     rotation, shutdown, talos_upgrade,
 };
+use crate::operations::endpoint::{Departure, Manner};
 use crate::operations::steps::Step;
 use ichor_crds::{
     ApplyManifests, CaRotation, CiliumUpgrade, ClusterShutdown, EtcdDefragment, EtcdRestore,
     KubernetesUpgrade, NodeOperation, OperationKind, ReplaceControlPlane, RollingReboot,
-    TalosOperationSpec, TalosUpgrade,
+    TalosMachine, TalosOperationSpec, TalosUpgrade,
 };
 
 /// What an operation asks for.
@@ -122,6 +123,51 @@ impl<'a> Request<'a> {
             Self::CaRotation(block) => rotation::stages(block),
             Self::Shutdown(_) | Self::Incomplete(_) => Vec::new(),
         }
+    }
+
+    /// Returns the one of these machines that it takes away from a running cluster [endpoint-survives].
+    pub(in crate::operations) fn departure(
+        self,
+        machines: &[TalosMachine],
+    ) -> Option<Departure<'_>> {
+        let manner = match self {
+            Self::Node(NodeAction::PowerOff, _) => Manner::PoweredOff,
+            Self::Node(NodeAction::Remove, block) if block.unreachable == Some(true) => {
+                Manner::Gone
+            }
+            Self::ReplaceControlPlane(block) if block.unreachable == Some(true) => Manner::Gone,
+            Self::Node(NodeAction::Reset | NodeAction::Remove, block)
+                if block.force == Some(true) =>
+            {
+                Manner::Forced
+            }
+            Self::Node(NodeAction::Reset | NodeAction::Remove, _)
+            | Self::ReplaceControlPlane(_) => Manner::Wiped,
+            Self::Node(NodeAction::Reboot, _)
+            | Self::RollingReboot(_)
+            | Self::TalosUpgrade(_)
+            | Self::KubernetesUpgrade(_)
+            | Self::CiliumUpgrade(_)
+            | Self::ApplyManifests(_)
+            | Self::EtcdRestore(_)
+            | Self::Shutdown(_)
+            | Self::EtcdDefragment(_)
+            | Self::CaRotation(_)
+            | Self::Incomplete(_) => return None,
+        };
+        let named = |name: &str| {
+            machines.iter().find(|machine| {
+                machine.is_approved() && machine.metadata.name.as_deref() == Some(name)
+            })
+        };
+        let kind = self.kind();
+        Some(Departure {
+            machine: named(kind.machine()?)?,
+            successor: kind
+                .replacement()
+                .and_then(|block| named(&block.replacement)),
+            manner,
+        })
     }
 
     /// Whether it shuts a cluster down.

@@ -4,12 +4,11 @@ use super::declaration::{Class, Holds, Kind, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
 use crate::cluster::{runs_ichor, vip};
-use crate::node::address::addresses;
+use crate::node::address::is_host_of;
 use crate::node::membership::{is_configured, is_in_maintenance};
 use crate::operations::steps::{
     CheckSnapshot, OWN_CLUSTER, Step, UploadSnapshot, WipeEtcd, volumes,
 };
-use crate::support::text::host_of;
 use ichor_crds::{EtcdRestore, MachineOperationStatus, TalosMachine};
 
 /// Number of kubelets that are restarted at the same time.
@@ -92,11 +91,9 @@ impl Planner for Stage<'_> {
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         let mut control_planes = rollout::batches(cluster, None, is_control_plane).concat();
         // The others join only when the endpoint works.
-        let host = host_of(&cluster.object.spec.endpoint);
         let vip = vip::required(cluster.object);
         control_planes.sort_by_key(|it| {
-            it.spec.hostname.as_deref() != Some(host)
-                && !addresses(it).any(|it| it.to_string() == host)
+            !is_host_of(it, &cluster.object.spec.endpoint)
                 && !vip.is_some_and(|address| vip::can_hold(it, address))
         });
         match self.1 {

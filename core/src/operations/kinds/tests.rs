@@ -306,13 +306,8 @@ fn a_control_plane_is_replaced_in_the_order_that_etcd_allows() {
         ),
         (vip, false, true, "leaving etcd cp-3, joining etcd cp-4"),
         (vip, false, false, "replace it with --unreachable"),
-        (own, true, false, "would be gone with the old machine"),
-        (
-            "https://cp-3",
-            true,
-            false,
-            "would be gone with the old machine",
-        ),
+        (own, true, false, "First change spec.endpoint"),
+        ("https://cp-3", true, false, "First change spec.endpoint"),
     ] {
         let (mut cluster, mut machines) = (CLUSTER.clone(), machines("cp-3 cp-1 cp-2 cp-4"));
         cluster.spec.endpoint = endpoint.to_owned();

@@ -1,6 +1,6 @@
 //! What the checks are given, and which readings a plan needs.
 
-use super::Components;
+use super::{Components, RunningEndpoint};
 use crate::cluster::drain::Obstacle;
 use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::Guard;
@@ -59,6 +59,8 @@ pub struct Readings {
     pub factory: Reading<Vec<String>>,
     /// What the next boot would bring, by the name of the machine. A plan reads only its first machines.
     pub next_boots: Reading<BTreeMap<String, Reading<NextBoot>>>,
+    /// The endpoints of [`Facts::endpoint_users`], by the name of the machine.
+    pub endpoints: Reading<BTreeMap<String, RunningEndpoint>>,
 }
 
 impl Default for Readings {
@@ -76,6 +78,7 @@ impl Default for Readings {
             components: unread(),
             factory: unread(),
             next_boots: unread(),
+            endpoints: unread(),
         }
     }
 }

@@ -7,6 +7,7 @@ use crate::operations::steps::{Step, Task, volumes};
 use crate::operations::withdrawal::is_automatic;
 use crate::operations::{Halt, Kind, OperationFacts, Report, Settings, halted};
 use crate::support::text::{LINE_MAX, shorten};
+use ichor_crds::conditions::machine::CHANGE_PENDING;
 use ichor_crds::conditions::operation::{FINDING_UNCONFIRMED, IN_PROGRESS};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::{
@@ -40,6 +41,10 @@ fn is_at_first_check(entry: &MachineOperationStatus) -> bool {
 pub fn hold(facts: &OperationFacts, findings: &[Finding], settings: &Settings) -> Option<Report> {
     if let Some(refusal) = findings.iter().find(|one| one.hold == Hold::Refused) {
         let halt = Halt::Fail(shorten(&refusal.text, LINE_MAX));
+        return Some(halted(facts, halt, settings));
+    }
+    if let Some(awaited) = findings.iter().find(|one| one.hold == Hold::UntilChanged) {
+        let halt = Halt::wait(CHANGE_PENDING, shorten(&awaited.text, LINE_MAX));
         return Some(halted(facts, halt, settings));
     }
     let unread = findings.iter().filter(|one| one.hold == Hold::UntilRead);

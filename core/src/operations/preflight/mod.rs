@@ -8,6 +8,7 @@ mod boot;
 mod components;
 mod data;
 mod drain;
+mod endpoint;
 mod facts;
 mod gates;
 mod held;
@@ -20,6 +21,7 @@ mod tests;
 
 pub use components::Components;
 pub use data::{as_recorded, losses, of_impact};
+pub use endpoint::RunningEndpoint;
 pub use facts::{Facts, Reading, Readings};
 pub use held::{accepted, hold, is_held, needs_preflight, unaccepted, unconfirmed_claims};
 pub(crate) use images::of_exchange;
@@ -31,12 +33,14 @@ use ichor_crds::Acceptance;
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order of a plan. The data comes last, next to the question.
-const CHECKS: [Check; 23] = [
+const CHECKS: [Check; 25] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
     request::breaking_changes,
     request::etcd,
+    endpoint::in_spec,
+    endpoint::on_machines,
     request::surprises,
     gates::window,
     gates::health_checks,
@@ -88,6 +92,8 @@ pub enum Hold {
     Refused,
     /// A successful read.
     UntilRead,
+    /// A change that is on its way to other machines.
+    UntilChanged,
     /// These entries in `spec.accept`.
     UntilAccepted(Vec<Acceptance>),
     /// These entries in `spec.confirmDataLoss`.
@@ -126,7 +132,7 @@ pub fn consent(findings: &[Finding]) -> (Vec<Acceptance>, Vec<String>) {
     let mut claims = Vec::new();
     for finding in findings {
         match &finding.hold {
-            Hold::Warning | Hold::Refused | Hold::UntilRead => {}
+            Hold::Warning | Hold::Refused | Hold::UntilRead | Hold::UntilChanged => {}
             Hold::UntilAccepted(entries) => accepted.extend_from_slice(entries),
             Hold::UntilConfirmed(entries) => claims.extend_from_slice(entries),
         }

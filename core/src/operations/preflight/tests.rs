@@ -83,6 +83,7 @@ impl Case {
             removed_apis: Ok(Vec::new()),
             components: Ok(Components::default()),
             factory: Ok(Vec::new()),
+            endpoints: Ok(BTreeMap::new()),
             next_boots: Ok(["a", "b"]
                 .map(|name| (name.to_owned(), Ok(NextBoot::default())))
                 .into()),

@@ -126,6 +126,7 @@ async fn facts(
     let mut facts = Facts {
         cluster_id_agrees: cluster
             .is_some_and(|own| Some(own.bundle.cluster_id()) == said.cluster_id.as_deref()),
+        endpoint: cluster.map(|own| own.object.spec.endpoint.clone()),
         claims_only: owner.claimed,
         inspection: ReclaimInspection {
             identity: said.identity.clone(),

@@ -90,7 +90,7 @@ fn checked<F>(
         }
         Contact::Failed(failure) if failure.cause == Cause::Unreachable => {
             let text = format!(
-                "{} does not respond: {}. If it is gone, set the annotation {ABANDON}=true on its TalosMachine, and delete that",
+                "{} does not respond: {}. If it is gone, set the annotation {ABANDON}=true on its TalosMachine, and delete that. If the endpoint is its address, also change spec.endpoint of the TalosCluster",
                 task.machine.label(),
                 failure.message
             );

@@ -1,0 +1,120 @@
+//! Keeps the endpoint of a cluster when an operation takes a machine away [endpoint-survives].
+//!
+//! [`loss`] judges the objects, for a VIP and for the machine's own address. An edit of the spec reaches the machines only minutes later, so
+//! the preflight also reads which endpoint they run.
+
+use crate::cluster::vip;
+use crate::machines::change::ChangeState;
+use crate::node::address::is_host_of;
+use crate::node::membership::{is_running, ready};
+use ichor_crds::conditions::machine::REBOOTING;
+use ichor_crds::{MachineRole, TalosCluster, TalosMachine};
+use kube::ResourceExt as _;
+
+const GUIDE: &str = "docs/guides/accept-changes.md#change-the-endpoint";
+
+/// A machine that an operation wipes, removes or switches off.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Departure<'a> {
+    pub machine: &'a TalosMachine,
+    /// The control plane that takes its place.
+    pub successor: Option<&'a TalosMachine>,
+    pub manner: Manner,
+}
+
+/// How a machine departs.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Manner {
+    Wiped,
+    /// It is wiped, whatever that does to the cluster.
+    Forced,
+    /// A person says that it is gone already.
+    Gone,
+    PoweredOff,
+}
+
+impl Departure<'_> {
+    /// Whether a loss of the endpoint stops the operation. While a control plane is down, the others get no change, so the remedy could never
+    /// reach them.
+    pub(super) fn is_guarded(self) -> bool {
+        match self.manner {
+            Manner::Wiped => !is_down(self.machine),
+            Manner::Forced | Manner::Gone | Manner::PoweredOff => false,
+        }
+    }
+}
+
+/// Says why the endpoint in the spec ends with a departure, and how to keep it.
+pub(super) fn loss(cluster: &TalosCluster, departure: Departure<'_>) -> Option<String> {
+    let machine = departure.machine;
+    let name = machine.label();
+    let endpoint = &cluster.spec.endpoint;
+    let (cause, remedy) = if let Some(address) = lost_vip(cluster, departure) {
+        (
+            format!("only {name} can hold the VIP of the endpoint"),
+            vip::remedy(address),
+        )
+    } else if is_host_of(machine, endpoint) && !is_last(cluster, departure) {
+        (
+            format!("the endpoint {endpoint} is the address of {name}"),
+            format!(
+                "First change spec.endpoint of the TalosCluster to a VIP or another control plane, and get a new kubeconfig ({GUIDE})"
+            ),
+        )
+    } else {
+        return None;
+    };
+    Some(match departure.manner {
+        Manner::PoweredOff => format!("{cause}, so kubectl does not work until you start it again"),
+        Manner::Wiped | Manner::Forced if !is_down(machine) => {
+            format!("{cause}, so kubectl would stop working. {remedy}")
+        }
+        Manner::Wiped | Manner::Forced | Manner::Gone => format!(
+            "{cause}, which is not running. {remedy}. Do not wait for that change, because the other control planes get it only when {name} has left"
+        ),
+    })
+}
+
+/// Until a successor runs, the rules for new machines check that it gets the VIP.
+fn lost_vip<'a>(cluster: &'a TalosCluster, departure: Departure<'_>) -> Option<&'a str> {
+    let address = vip::lost_without(cluster, &departure.machine.name_any())?;
+    let is_inherited = departure
+        .successor
+        .is_some_and(|new| !is_running(new) || vip::can_hold(new, address));
+    (!is_inherited).then_some(address)
+}
+
+/// The cluster ends with its last control plane, which the rule for the quorum says.
+fn is_last(cluster: &TalosCluster, departure: Departure<'_>) -> bool {
+    let control_planes = cluster
+        .status
+        .as_ref()
+        .and_then(|status| status.control_planes);
+    departure.successor.is_none()
+        && departure.machine.spec.role == Some(MachineRole::ControlPlane)
+        && control_planes == Some(1)
+}
+
+/// Whether a machine is known not to run. The change of the endpoint itself restarts each API server, and that must not lift the guard.
+pub(super) fn is_down(machine: &TalosMachine) -> bool {
+    let has_fault = ready(machine).is_some_and(|ready| ready.reason != REBOOTING);
+    has_fault && !is_running(machine) && !awaits_verdict(machine)
+}
+
+/// Whether a machine that was healthy has got a change, which may still fail or be undone.
+pub(super) fn awaits_verdict(machine: &TalosMachine) -> bool {
+    let trial = machine
+        .status
+        .as_ref()
+        .and_then(|status| status.trial.as_ref());
+    match ChangeState::of(machine) {
+        ChangeState::Trying => true,
+        ChangeState::Unanswered | ChangeState::Settling => {
+            trial.is_some_and(|trial| trial.was_ready == Some(true))
+        }
+        ChangeState::Settled
+        | ChangeState::Staged
+        | ChangeState::Failed(_)
+        | ChangeState::Released(_) => false,
+    }
+}

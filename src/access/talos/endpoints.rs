@@ -1,0 +1,55 @@
+//! Reads which endpoint of their cluster machines run [endpoint-survives].
+
+use super::machines::Machines;
+use crate::access::clusters::Managed;
+use futures::future::join_all;
+use ichor_core::operations::preflight::RunningEndpoint;
+use ichor_crds::TalosMachine;
+use ichor_machineconfig::{Config, network};
+use ichor_talos::Connection;
+use kube::ResourceExt as _;
+use std::collections::BTreeMap;
+use tokio::sync::Semaphore;
+
+/// Maximum number of machines that are read at the same time.
+const AT_ONCE: usize = 32;
+
+impl Machines {
+    /// Reads the endpoints of these machines, by their names.
+    pub async fn endpoints(
+        &self,
+        cluster: &Managed,
+        machines: &[&TalosMachine],
+    ) -> BTreeMap<String, RunningEndpoint> {
+        running_endpoints(machines, |machine| self.dial_stored(cluster, machine)).await
+    }
+}
+
+/// Does the same on any connections with the role os:admin.
+pub async fn running_endpoints<'a, Dial: Future<Output = Option<Connection>>>(
+    machines: &[&'a TalosMachine],
+    dial: impl Fn(&'a TalosMachine) -> Dial,
+) -> BTreeMap<String, RunningEndpoint> {
+    let slots = &Semaphore::new(AT_ONCE);
+    let dial = &dial;
+    let mut reads = Vec::new();
+    for &machine in machines {
+        reads.push(async move {
+            let _slot = slots.acquire().await;
+            let endpoint = match Box::pin(dial(machine)).await {
+                Some(connection) => {
+                    let url = Box::pin(read(&connection)).await;
+                    url.map_or(RunningEndpoint::Unread, RunningEndpoint::Url)
+                }
+                None => RunningEndpoint::Silent,
+            };
+            (machine.name_any(), endpoint)
+        });
+    }
+    join_all(reads).await.into_iter().collect()
+}
+
+async fn read(connection: &Connection) -> Option<String> {
+    let text = connection.configuration().await.ok()??;
+    network::endpoint(&Config::parse(&text).ok()?).map(str::to_owned)
+}
