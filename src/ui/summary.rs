@@ -296,6 +296,7 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         end_time: time(status.completed_at.as_ref()),
         stage: text(status.stage.as_ref()),
         paused: operation.spec.paused == Some(true),
+        resume_warning: operation::resume_warning(operation).unwrap_or_default(),
         failure_reason: visible(operation::failure(operation).unwrap_or_default()),
         requester: text(operation.annotations().get(REQUESTED_BY)),
         create_time: time(operation.metadata.creation_timestamp.as_ref()),

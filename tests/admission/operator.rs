@@ -3,6 +3,7 @@
 
 use crate::admission::rules::{Attempt, attempt};
 use crate::admission::webhook_only::{accepted, refused};
+use crate::cli::terminal::{check_output, run};
 use crate::common::{ichor, world};
 use anyhow::{Result, ensure};
 use ichor_crds::{REQUESTED_BY, ReclaimPhase};
@@ -38,6 +39,80 @@ async fn an_operator_cannot_reclaim_a_machine_in_use_without_the_webhook() -> Re
     })
     .await?;
     try_to_reclaim(&world, &oleg, "in-use").await
+}
+
+/// [consent-expires] [dedicated-verbs]
+#[tokio::test]
+async fn only_an_admin_resumes_a_reset_that_has_waited_for_weeks() -> Result<()> {
+    let world = world().await?;
+    let oleg = world.operator("oleg").await?;
+    let admin = world.plane.kubectl();
+    let cluster = world
+        .cluster(&ClusterSetup {
+            workers: 1,
+            ..ClusterSetup::new("lapsed")
+        })
+        .await?;
+    cluster.settled().await?;
+    let machine = cluster.node("worker-1")?.uuid().to_lowercase();
+    let pause = |is_paused: bool| json!({"spec": {"paused": is_paused}});
+    accepted(
+        &oleg
+            .merge("talosmachine", &machine, &pause(true), &[])
+            .await?,
+    )?;
+    let reset = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": "lapsed", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "lapsed"}, "kind": "reset", "node": {"name": machine, "confirm": machine}},
+    });
+    admin.apply(&reset.to_string()).await?;
+    let status_with = async |field: &str| {
+        eventually(field, async || {
+            let status = stored(&admin, "talosoperation", "lapsed").await?["status"].take();
+            Ok(status.get(field).is_some().then_some(status))
+        })
+        .await
+    };
+    let mut status = status_with("conditions").await?;
+    crate::released::stored::move_times(&mut status, jiff::SignedDuration::from_hours(-500));
+    let as_controller = [
+        "--subresource=status",
+        "--as=system:serviceaccount:ichor-system:ichor-controller",
+        "--as-group=system:masters",
+    ];
+    accepted(
+        &admin
+            .merge(
+                "talosoperation",
+                "lapsed",
+                &json!({"status": status}),
+                &as_controller,
+            )
+            .await?,
+    )?;
+    accepted(
+        &oleg
+            .merge("talosmachine", &machine, &pause(false), &[])
+            .await?,
+    )?;
+    status_with("failureReason").await?;
+
+    let shown = run(&oleg, &["operation", "show", "lapsed"], "").await?;
+    let advice = ["operation cancel", "To wipe machine"].map(|text| shown.out.find(text));
+    ensure!(advice[0].is_some() && advice.is_sorted(), "{shown:?}");
+    let resume = ["operation", "resume", "lapsed"];
+    check_output(&run(&oleg, &resume, "").await?, 1, &["ichor-admin"])?;
+    ensure!(cluster.resets() == 0);
+    check_output(
+        &run(&admin, &resume, "").await?,
+        0,
+        &["Ichor will wipe machine"],
+    )?;
+    status_with("lastRetry").await?;
+    admin
+        .run(&["delete", "talosoperation", "lapsed", "-n", NAMESPACE])
+        .await
+        .map(drop)
 }
 
 /// Tries every change of a machine and its cluster that would allow a reclaim, then the changes that an operator may make, and then the

@@ -71,7 +71,7 @@ const POLICIES: &[Policy] = &[
     },
     Policy {
         name: "ichor-wipe",
-        rule: "creating a TalosOperation of kind reset, remove, replaceControlPlane or etcdRestore, or starting a copy of one, requires verb `wipe` on talosmachines",
+        rule: "creating a TalosOperation of kind reset, remove, replaceControlPlane, etcdRestore or caRotation, confirming or resuming it, or starting a copy of one, requires verb `wipe` on talosmachines; a restore from its stage `recover` on, and a rotation after its first pass, can be resumed without it",
         message: "requires verb \"wipe\" on talosmachines.ichor.maesh.dev (granted by role ichor-admin)",
     },
     Policy {

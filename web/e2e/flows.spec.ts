@@ -179,6 +179,15 @@ test("a reboot that has not begun names its machines before it is resumed", asyn
   kubectl("delete talosoperation later");
 });
 
+test("the resume of a reset says what it wipes", async ({ alice: page, local }) => {
+  const node = { name: "prod-worker-1", confirm: "prod-worker-1" };
+  create("TalosOperation", "forgotten", { spec: { clusterRef: { name: "prod" }, kind: "reset", paused: true, node } });
+  await page.goto(`${local.url}/operations/forgotten`);
+  await press(page, "Resume");
+  await expect(dialog(page)).toContainText("Ichor will wipe machine prod-worker-1");
+  kubectl("delete talosoperation forgotten");
+});
+
 test("a cluster is shut down by keyboard, and powered on", async ({ alice: page }) => {
   await follow(page, "Operations");
   await inspect(page, "operations");

@@ -365,6 +365,17 @@ fn collect_facts<K: AdmissionKind>(
             status: Box::new(old.status().map_err(unreadable("the stored status"))?),
         },
     };
+    let asks_for_retry =
+        |stored: &Stored<'_>| stored.annotation(ichor_crds::RETRY) == Some(ichor_crds::YES);
+    let retried = match object.zip(old) {
+        Some((object, old)) if K::IS_ACTION && asks_for_retry(object) && !asks_for_retry(old) => {
+            Some(Box::new((
+                old.spec().map_err(unreadable("the stored spec"))?,
+                old.status().map_err(unreadable("the stored status"))?,
+            )))
+        }
+        Some(_) | None => None,
+    };
     let is_new = |key: &String| {
         !old_annotations.contains_key(key) && !ADMISSION_RECORDS.contains(&key.as_str())
     };
@@ -401,6 +412,7 @@ fn collect_facts<K: AdmissionKind>(
         annotations,
         old_annotations,
         is_started,
+        retried,
         applied_annotations: applied_annotations.unwrap_or_default(),
         blank_fields,
         old_blank_fields: compared.map(Stored::blank_fields).unwrap_or_default(),

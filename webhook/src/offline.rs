@@ -26,6 +26,7 @@ pub fn check_new_cluster(
         annotations: BTreeMap::new(),
         old_annotations: BTreeMap::new(),
         is_started: false,
+        retried: None,
         applied_annotations: BTreeSet::new(),
         blank_fields: Vec::new(),
         old_blank_fields: Vec::new(),

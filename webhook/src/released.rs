@@ -476,6 +476,7 @@ where
         annotations: facts.annotations,
         old_annotations: facts.old_annotations,
         is_started: false,
+        retried: None,
         applied_annotations: facts.applied_annotations,
         labels: std::collections::BTreeMap::new(),
         blank_fields: Vec::new(),

@@ -165,6 +165,8 @@ pub(crate) struct Facts<K: AdmissionKind> {
     pub(crate) old_annotations: BTreeMap<String, String>,
     /// Whether the request removes the mark of a copy, which starts it.
     pub(crate) is_started: bool,
+    /// The stored spec and status of an action, if the request sets its annotation `retry` to `true`.
+    pub(crate) retried: Option<Box<(K::Spec, K::Status)>>,
     /// New annotations of Ichor that come from an applied file.
     pub(crate) applied_annotations: BTreeSet<String>,
     /// The paths of the fields that a new or changed spec has without content, as far as admission can see them.

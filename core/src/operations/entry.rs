@@ -1,5 +1,6 @@
 //! Decides whether an operation may continue (record 0095): a failed step runs again once for each request of a person.
 
+use super::consent::expired_wipe;
 use super::reboot_policy::{is_policy_reboot, is_uncordoning, revised};
 use super::shutdown::Deadline;
 use super::withdrawal::{is_automatic, is_withdrawn};
@@ -68,6 +69,9 @@ pub fn entry(snapshot: &OperationFacts) -> Entry {
         (false, false) if status.phase == OperationPhase::Completed => stop,
         (false, false) if is_paused && follows_machines(snapshot) => Entry::Continue,
         (false, false) if is_paused && !is_under_way => Entry::Stop(paused(snapshot)),
+        (false, false) if let Some(why) = expired_wipe(operation, snapshot.now) => {
+            Entry::Stop(snapshot.draft().failed(&why).report(Next::OnEvent))
+        }
         (false, false) if is_found_late(snapshot) => Entry::Stop(found_late(snapshot)),
         (false, false) if may_be_inherited(snapshot) => Entry::Stop(inherited(snapshot)),
         (false, false) => Entry::Continue,
@@ -129,7 +133,7 @@ fn is_found_late(snapshot: &OperationFacts) -> bool {
 
 fn found_late(snapshot: &OperationFacts) -> Report {
     let text = format!(
-        "Ichor could not start within {} after the operation was created, so it needs your consent again. Resume the operation, or cancel it",
+        "Ichor could not start within {} after the operation was created, so it needs your consent again. Cancel the operation, or resume it",
         in_words(CONSENT)
     );
     let draft = snapshot.draft().failed(&text);
@@ -154,7 +158,7 @@ fn may_be_inherited(snapshot: &OperationFacts) -> bool {
 }
 
 fn inherited(snapshot: &OperationFacts) -> Report {
-    let text = "the operation was created before this controller started, perhaps when its kind had no effect. Resume the operation, or cancel it";
+    let text = "the operation was created before this controller started, perhaps when its kind had no effect. Cancel the operation, or resume it";
     snapshot.draft().failed(text).report(Next::OnEvent)
 }
 

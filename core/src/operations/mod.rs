@@ -10,11 +10,14 @@ pub mod beside;
 pub mod blocked;
 mod conclude;
 mod conflicts;
+mod consent;
 pub mod defragment_policy;
 mod endpoint;
 #[cfg(test)]
 mod endpoint_tests;
 mod entry;
+#[cfg(test)]
+mod guard_tests;
 mod kinds;
 mod notices;
 pub mod policy;
@@ -38,6 +41,7 @@ pub mod steps;
 pub(crate) mod tests;
 mod transition;
 pub mod upcoming;
+pub mod wipe;
 mod withdrawal;
 
 pub use crate::operations::steps::{Halt, Presence, Wait};
@@ -62,8 +66,8 @@ pub use withdrawal::was_withdrawn;
 
 use crate::Next;
 use crate::operations::steps::Limits;
-use crate::support::time::{elapsed, in_words};
-use ichor_crds::conditions::{WAITING, machine, operation};
+use crate::support::time::elapsed;
+use consent::{CONSENT, Consent};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine, TalosOperation,
     TalosOperationStatus,
@@ -71,9 +75,6 @@ use ichor_crds::{
 use k8s_openapi::jiff::Timestamp;
 use status::Draft;
 use std::time::Duration;
-
-/// Time after which an operation that waits for its machine needs a person again [consent-expires].
-const CONSENT: Duration = Duration::from_mins(15);
 
 /// The durations of the operation reconciler.
 #[derive(Clone, Copy, Debug)]
@@ -163,16 +164,13 @@ impl OperationFacts {
         }
         let status = self.operation.status.iter();
         let mut conditions = status.flat_map(|status| &status.conditions);
-        let has_limit =
-            |reason: &str| has_limit(reason, Kind::of(&self.operation.spec).is_rollout());
-        let waiting = conditions.find(|one| one.type_ == WAITING && has_limit(&one.reason));
+        let consent = Consent::of(&self.operation);
+        let waiting = conditions.find(|condition| consent.runs_since(condition));
         let waited = waiting.map_or(Duration::ZERO, |one| self.since(one.last_transition_time.0));
         match halt {
-            Halt::Wait(wait) if has_limit(wait.reason) && waited >= CONSENT => Halt::Fail(format!(
-                "the operation could not continue within {}: {}",
-                in_words(CONSENT),
-                wait.message
-            )),
+            Halt::Wait(wait) if consent.limits(wait.reason) && waited >= CONSENT => {
+                Halt::Fail(consent::expiry(&wait.message))
+            }
             halt => halt,
         }
     }
@@ -194,24 +192,6 @@ pub fn known_since(operation: &TalosOperation) -> Option<Timestamp> {
     let last = machines.filter_map(|it| it.recorded_at.as_ref().or(it.started_at.as_ref()));
     let retry = status.last_retry.as_ref().or(status.started_at.as_ref());
     last.chain(retry).map(|at| at.0).max()
-}
-
-/// Whether a wait with this reason has a limit [consent-expires]. A person may pause an operation for any time, and another request may take hours.
-/// A rollout that a finding holds goes on by itself, as it does when its window opens.
-fn has_limit(reason: &str, is_rollout: bool) -> bool {
-    let has_none = [
-        operation::COPIED,
-        operation::PAUSED,
-        operation::QUEUED,
-        operation::PULL_FAILED,
-        machine::CLUSTER_SHUTTING_DOWN,
-        machine::CLUSTER_TRANSITIONING,
-        machine::CLUSTER_LOCK_HELD,
-        machine::OUTSIDE_WINDOW,
-        machine::HEALTH_CHECK_FAILED,
-    ];
-    let is_held_rollout = is_rollout && reason == operation::FINDING_UNCONFIRMED;
-    !has_none.contains(&reason) && !is_held_rollout
 }
 
 fn in_progress(status: &TalosOperationStatus) -> impl Iterator<Item = &MachineOperationStatus> {

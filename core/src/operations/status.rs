@@ -1,7 +1,8 @@
 //! Builds the status of a TalosOperation.
 
+use super::consent::Consent;
 use super::kinds::{Kind, Request, all_steps};
-use super::{Halt, Report, Settings, Wait, has_limit};
+use super::{Halt, Report, Settings, Wait};
 use crate::Next;
 use crate::operations::steps::{Purpose, Step, pull};
 use crate::support::earlier;
@@ -39,6 +40,7 @@ pub(super) struct Draft {
     status: TalosOperationStatus,
     is_shutdown: bool,
     is_rollout: bool,
+    consent: Consent,
     /// The steps of a rollout that need a drained machine.
     after_drain: Vec<Step>,
     generation: Option<i64>,
@@ -61,6 +63,7 @@ impl Draft {
             status,
             is_shutdown: Request::of(&operation.spec).is_shutdown(),
             is_rollout,
+            consent: Consent::of(operation),
             after_drain,
             generation: operation.metadata.generation,
             now,
@@ -161,11 +164,9 @@ impl Draft {
             }
         }
         // The time of the condition is the start of a wait with a limit.
-        let is_rollout = self.is_rollout;
-        let is_limited = has_limit(wait.reason, is_rollout);
+        let is_limited = self.consent.limits(wait.reason);
         let conditions = &mut self.status.conditions;
-        conditions
-            .retain(|one| one.type_ != WAITING || has_limit(&one.reason, is_rollout) == is_limited);
+        conditions.retain(|one| one.type_ != WAITING || self.consent.runs_since(one) == is_limited);
         self.set(WAITING, true, wait.reason, &wait.message);
         self.set(COMPLETE, false, wait.reason, &wait.message);
         self

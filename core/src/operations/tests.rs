@@ -1,14 +1,15 @@
 //! Examples for the tests of this folder.
 
-use super::{OperationFacts, Settings};
+use super::{Kind, OperationFacts, Settings};
 use crate::operations::steps::Limits;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, OperationKind, TalosCluster, TalosMachine,
-    TalosOperation,
+    TalosOperation, TalosOperationSpec,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
-use serde_json::json;
+use kube::CustomResourceExt as _;
+use serde_json::{Value, json};
 use std::time::Duration;
 
 /// UUID of the worker in [`snapshot`].
@@ -82,4 +83,29 @@ pub(crate) fn begun(step: &str) -> MachineOperationStatus {
         was_healthy: Some(true),
         ..MachineOperationStatus::default()
     }
+}
+
+/// Returns a request of each kind in the CRD, with its name.
+pub(crate) fn requests() -> Vec<(String, TalosOperationSpec)> {
+    let crd = json!(TalosOperation::crd());
+    let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    let kinds = spec["properties"]["kind"]["enum"]
+        .as_array()
+        .expect("kinds");
+    let block = json!({
+        "name": "a", "machine": "a", "replacement": "b", "confirm": "a", "version": "v1.14.3", "snapshot": "s", "backupRef": {"name": "b"},
+        "target": {"role": "worker"}, "secretRef": {"name": "s"}, "talos": true, "kubernetes": true, "within": "3m",
+    });
+    let request = |kind: &Value, field: &str| {
+        let spec = json!({"clusterRef": {"name": "prod"}, "kind": kind, field: block});
+        let name = kind.as_str().expect("a name").to_owned();
+        (name, serde_json::from_value(spec).expect("a spec"))
+    };
+    let mut all = vec![request(&json!("reboot"), "rollingReboot")];
+    for kind in kinds {
+        let decoded: OperationKind = serde_json::from_value(kind.clone()).expect("a kind");
+        let field = Kind::of(&TalosOperationSpec::new("prod", decoded)).block;
+        all.push(request(kind, field.unwrap_or("none")));
+    }
+    all
 }

@@ -14,10 +14,10 @@ use super::{
     is_plain, sentences,
 };
 use crate::git::tools::Tool;
-use crate::operations::Class;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::waiting_reason;
 use crate::operations::steps::IF_IT_HANGS;
+use crate::operations::{Class, wipe};
 use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
@@ -552,7 +552,16 @@ impl State<'_> {
 pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
     let name = object.name_any();
     let step = |text: &str, verb: &str| Step::ichor(text, format!("operation {verb} {name}"));
-    let resume = step("After fixing the cause", "resume");
+    let destroys = wipe::of_resume(object);
+    let resume = match &destroys {
+        Some(effect) => step(
+            &format!("To {effect}, fix the cause and resume it"),
+            "resume",
+        ),
+        None => step("After fixing the cause", "resume"),
+    };
+    let mut after_failure = Vec::from_iter(wipe::is_ahead(object).then(|| cancel(object)));
+    after_failure.push(resume);
     vec![match state {
         State::Working => match waiting_reason(object) {
             Some(UNREACHABLE) => step(
@@ -570,7 +579,10 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
                 step("If a machine never stops or never returns", "cancel"),
             ];
         }
-        State::Paused => step("To continue", "resume"),
+        State::Paused => match &destroys {
+            Some(effect) => step(&format!("To continue, and {effect}"), "resume"),
+            None => step("To continue", "resume"),
+        },
         State::Unconfirmed if !unconfirmed_claims(object).is_empty() => {
             return vec![
                 Step::say("Save the data, or cancel the operation"),
@@ -581,16 +593,19 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
             let may_not_boot = unaccepted(object)
                 .iter()
                 .any(|finding| finding.setting == Acceptance::FAILING_CONTROLLER);
-            let first = if operation::failure(object).is_some() {
-                resume
+            let mut steps = if operation::failure(object).is_some() {
+                after_failure
             } else if may_not_boot {
-                Step::say("Correct the setting that Talos cannot use. The operation then goes on")
+                vec![Step::say(
+                    "Correct the setting that Talos cannot use. The operation then goes on",
+                )]
             } else {
-                Step::say("It goes on when the cause is gone")
+                vec![Step::say("It goes on when the cause is gone")]
             };
-            return vec![first, step("To go on anyway", "confirm")];
+            steps.push(step("To go on anyway", "confirm"));
+            return steps;
         }
-        State::Failed(_) => resume,
+        State::Failed(_) => return after_failure,
         State::Copied => Step::kubectl(
             "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all",
             format!("annotate talosoperation {name} {COPIED}-"),
@@ -600,6 +615,15 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
         }
         State::Completed => Step::say("Nothing to do"),
     }]
+}
+
+/// A tool would create a deleted operation again, and that would count as a new consent.
+fn cancel(operation: &TalosOperation) -> Step {
+    const TEXT: &str = "It has destroyed nothing so far. To cancel it";
+    match Tool::of(&operation.metadata) {
+        Some(tool) => Step::say(format!("{TEXT}, delete it{}", in_git(Some(tool)))),
+        None => Step::ichor(TEXT, format!("operation cancel {}", operation.name_any())),
+    }
 }
 
 /// Returns the step for an object about which Ichor has not reported anything.

@@ -4,8 +4,10 @@ use crate::actions::error::{ActionError, bounded};
 use crate::actions::object::{patch_params, siblings};
 use crate::actions::rows::visible;
 use ichor_core::backup::wiped::EtcdState;
+use ichor_core::git::tools::Tool;
 use ichor_core::node::calls::Method;
 use ichor_core::operations::preflight::{unaccepted, unconfirmed_claims};
+use ichor_core::operations::{Kind, wipe};
 use ichor_core::overview::operation::failure;
 use ichor_core::support::text::listed;
 use ichor_crds::MachineOperationPhase;
@@ -17,8 +19,23 @@ use serde_json::{Value, json};
 /// What the deletion of an operation that is not completed does.
 pub const CANCELLING: &str = "Deleting an operation cancels what it has not begun. A call that was sent cannot be recalled, and nothing is rolled back.";
 
-/// Says what the deletion of an operation leaves unfinished.
-pub fn deletion_warning(operation: &TalosOperation) -> Option<String> {
+/// Says what a resume destroys.
+pub fn resume_warning(operation: &TalosOperation) -> Option<String> {
+    Some(visible(&format!(
+        "Ichor will {}.",
+        wipe::of_resume(operation)?
+    )))
+}
+
+/// Says what the deletion of an operation leaves unfinished, or starts again.
+pub fn deletion_warnings(operation: &TalosOperation) -> Vec<String> {
+    let again = Tool::of(&operation.metadata).map(|tool| {
+        format!("{} would create this operation again, and Ichor would carry it out anew. Remove it from Git first.", tool.name)
+    });
+    again.into_iter().chain(unfinished(operation)).collect()
+}
+
+fn unfinished(operation: &TalosOperation) -> Option<String> {
     if operation.spec.ca_rotation.is_some() {
         return Some("The cluster may keep accepting the old CA until you run ichor cluster rotate-ca again.".to_owned());
     }
@@ -26,6 +43,15 @@ pub fn deletion_warning(operation: &TalosOperation) -> Option<String> {
         return Some("This restore has wiped etcd. If you delete it, the cluster has no etcd until you restore again.".to_owned());
     }
     let entries = operation.status.iter().flat_map(|status| &status.machines);
+    let has_left_etcd = entries.clone().any(|entry| {
+        entry.phase == MachineOperationPhase::InProgress && entry.etcd_member_id.is_some()
+    });
+    if has_left_etcd && Kind::of(&operation.spec).wipes() {
+        return Some(
+            "The machine may have left etcd already. It can join again only after a reset."
+                .to_owned(),
+        );
+    }
     let installed = entries.filter(|entry| {
         entry.phase == MachineOperationPhase::InProgress
             && entry.recorded_request.as_deref() == Some(Method::Install.name())
@@ -141,6 +167,28 @@ async fn patch(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_cancellation_names_a_lost_member_and_a_tool_that_would_undo_it() {
+        let flux = json!({"kustomize.toolkit.fluxcd.io/name": "lab"});
+        for (labels, member, want) in [
+            (json!({}), None, ""),
+            (json!({}), Some("a1"), "left etcd"),
+            (flux, None, "Remove it from Git"),
+        ] {
+            let operation = json!({
+                "metadata": {"name": "remove-1", "labels": labels},
+                "spec": {"clusterRef": {"name": "prod"}, "kind": "remove", "node": {"name": "cp-1"}},
+                "status": {"machines": [{"name": "a", "phase": "InProgress", "etcdMemberID": member}]},
+            });
+            let said = deletion_warnings(&serde_json::from_value(operation).expect("an operation"))
+                .concat();
+            assert!(
+                said.contains(want) && said.is_empty() == want.is_empty(),
+                "{said}"
+            );
+        }
+    }
 
     #[test]
     fn record_0095_resuming_a_failed_operation_requests_the_retry_in_the_same_update() {

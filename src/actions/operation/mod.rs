@@ -11,7 +11,9 @@ mod readings;
 mod request;
 
 pub use access::{as_administrator, ask_endpoint};
-pub use change::{CANCELLING, confirm, delete, deletion_warning, pause, resume, resume_now};
+pub use change::{
+    CANCELLING, confirm, delete, deletion_warnings, pause, resume, resume_now, resume_warning,
+};
 pub use ichor_core::overview::operation::{State, failure, message, unconfirmed_findings, word};
 pub use planned::planned_machines;
 pub use preview::{MachineUpgrade, Preview, preview};

@@ -63,6 +63,9 @@ pub async fn resume(args: &ResumeArgs) -> anyhow::Result<Outcome> {
     };
     let mut screen = Screen::new(watch.end.output.is_some());
     screen.print(&[Line::step(Label::Request, text)])?;
+    if let Some(warning) = operation::resume_warning(&found) {
+        screen.print(&[Line::step(Label::Warning, warning)])?;
+    }
     if State::of(&found) == State::Working
         && found.spec.paused != Some(true)
         && !args.now
@@ -94,11 +97,8 @@ pub async fn cancel(args: &CancelArgs) -> anyhow::Result<Outcome> {
         Label::Warning,
         format!("this cancels {}", operation::headline(&found)),
     )])?;
-    let warnings = [
-        Some(operation::CANCELLING.to_owned()),
-        operation::deletion_warning(&found),
-    ];
-    for warning in warnings.into_iter().flatten() {
+    screen.print(&[Line::step(Label::Warning, operation::CANCELLING)])?;
+    for warning in operation::deletion_warnings(&found) {
         screen.print(&[Line::step(Label::Warning, warning)])?;
     }
     if !args.yes {

@@ -3,7 +3,7 @@
 use super::{details, fields, patches, session};
 use crate::actions::error::bounded;
 use crate::actions::object::Namespaced;
-use crate::actions::operation::{CANCELLING, State, deletion_warning};
+use crate::actions::operation::{CANCELLING, State, deletion_warnings};
 use crate::actions::plan::Question;
 use crate::actions::view::operation_view;
 use crate::actions::{gitops, object};
@@ -76,8 +76,7 @@ impl api::ObjectService for Ui {
                 let found: TalosOperation = details::get(client, &self.namespace, &name).await?;
                 let mut dialog = Dialog::new(&found.uid());
                 dialog.show(&operation_view(&found, &[], clock::now()).rows);
-                let warning = deletion_warning(&found);
-                dialog.review.warnings.extend(warning);
+                dialog.review.warnings.extend(deletion_warnings(&found));
                 if State::of(&found) != State::Completed {
                     dialog.say(CANCELLING);
                     dialog.ask_name(Question::name(

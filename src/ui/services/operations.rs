@@ -125,6 +125,10 @@ impl api::OperationService for Ui {
                 visible(reason)
             ));
             dialog.say("Fix the cause first. A retry cannot be undone.");
+            dialog
+                .review
+                .warnings
+                .extend(operation::resume_warning(&found));
             review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
         }
         if request.paused {
@@ -169,6 +173,10 @@ async fn release(
         dialog.review.warnings = findings.iter().map(|text| visible(text)).collect();
         dialog.ask_name(Question::name(&found.spec.cluster_ref.name, "go on anyway"));
     }
+    dialog
+        .review
+        .warnings
+        .extend(operation::resume_warning(found));
     let review = dialog.unless_confirmed(user, request.confirmation.as_option())?;
     if review.is_none() && request.now {
         operation::resume_now(&user.client, found)

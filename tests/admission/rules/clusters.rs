@@ -49,6 +49,13 @@ pub fn operations() -> Vec<Row> {
         ),
         row(
             kind,
+            "resuming a wipe requires verb wipe on talosmachines",
+            Attempt::Patch("copied-1", retried()),
+            by_editor(Attempt::Patch("copied-1", retried())),
+            "user \"editor\" cannot reset machines in namespace ichor-system: requires verb \"wipe\" on talosmachines.ichor.maesh.dev (granted by role ichor-admin)",
+        ),
+        row(
+            kind,
             "a copy from a backup or an export starts nothing until its mark is removed, which requires the verb of a new operation, or update",
             Attempt::Patch("copied-1", started()),
             by_editor(Attempt::Patch("copied-1", started())),
@@ -413,4 +420,8 @@ fn accept() -> serde_json::Value {
 
 fn ups(address: &str) -> serde_json::Value {
     json!({"spec": {"powerCut": {"ups": address, "within": "3m"}}})
+}
+
+fn retried() -> serde_json::Value {
+    json!({"metadata": {"annotations": {"ichor.maesh.dev/retry": "true"}}})
 }

@@ -133,9 +133,11 @@ function Timeline({ operation }: { operation: Operation }): JSX.Element {
 
 /** The one button that lets an operation go on. */
 export function Continue({ operation, planned = [] }: { operation: Operation; planned?: string[] }): ReactNode {
-  const { name, state, paused, failureReason } = operation;
+  const { name, state, paused, failureReason, resumeWarning } = operation;
+  // The main button never starts a wipe that has failed or expired.
+  const look = failureReason && resumeWarning ? "danger" : "primary";
   const ask = (label: string, title: string, verb: string, request: { now?: boolean; confirmFindings?: boolean }): JSX.Element => (
-    <Action label={label} title={title} needs={PATCH} look="primary">
+    <Action label={label} title={title} needs={PATCH} look={look}>
       <Confirm verb={verb} danger call={(confirmation) => api.operations.setOperationPaused({ name, ...request, confirmation })} />
     </Action>
   );
@@ -171,7 +173,7 @@ function Resume({ operation, planned }: { operation: Operation; planned: string[
     >
       <Stack>
         <Text size="sm">
-          {titleOf(operation, machines)} in cluster {operation.cluster} {what}.
+          {titleOf(operation, machines)} in cluster {operation.cluster} {what}. {operation.resumeWarning}
         </Text>
         <Failure error={error} />
         <Buttons label="Resume" busy={busy} danger />

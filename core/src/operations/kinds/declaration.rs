@@ -9,6 +9,8 @@ pub struct Kind<'a> {
     pub block: Option<&'static str>,
     /// The verb that its creator needs.
     pub verb: Verb,
+    /// The stages in which it first destroys something in the whole cluster. After them, a resume no longer needs the verb.
+    pub destructive_stages: &'static [&'static str],
     /// Its place in the queue of its cluster.
     pub class: Class,
     /// Whether it waits for maintenance windows and health checks.
@@ -99,6 +101,7 @@ impl<'a> Kind<'a> {
         Self {
             block: Some(block),
             verb,
+            destructive_stages: &[],
             class: Class::Direct,
             start: Start::AtOnce,
             passed_by: &[Class::Restore],

@@ -2,39 +2,13 @@
 
 use super::*;
 use crate::operations::steps::Purpose;
-use ichor_crds::{OperationKind, TalosOperation};
-use kube::CustomResourceExt as _;
-use serde_json::{Value, json};
+use crate::operations::tests::requests;
+use ichor_crds::OperationKind;
 use std::collections::BTreeSet;
 use std::mem::discriminant;
 
 const WIPE_POLICY: &str = include_str!("../../../../manifests/base/admission/wipe-policy.yaml");
 const COPY_POLICY: &str = include_str!("../../../../manifests/base/admission/copy-policy.yaml");
-
-/// Returns a request of each kind in the CRD, with its name.
-fn requests() -> Vec<(String, TalosOperationSpec)> {
-    let crd = json!(TalosOperation::crd());
-    let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
-    let kinds = spec["properties"]["kind"]["enum"]
-        .as_array()
-        .expect("kinds");
-    let block = json!({
-        "name": "a", "machine": "a", "replacement": "b", "confirm": "a", "version": "v1.14.3", "snapshot": "s", "backupRef": {"name": "b"},
-        "target": {"role": "worker"}, "secretRef": {"name": "s"}, "talos": true, "kubernetes": true, "within": "3m",
-    });
-    let request = |kind: &Value, field: &str| {
-        let spec = json!({"clusterRef": {"name": "prod"}, "kind": kind, field: block});
-        let name = kind.as_str().expect("a name").to_owned();
-        (name, serde_json::from_value(spec).expect("a spec"))
-    };
-    let mut all = vec![request(&json!("reboot"), "rollingReboot")];
-    for kind in kinds {
-        let decoded: OperationKind = serde_json::from_value(kind.clone()).expect("a kind");
-        let field = Kind::of(&TalosOperationSpec::new("prod", decoded)).block;
-        all.push(request(kind, field.unwrap_or("none")));
-    }
-    all
-}
 
 #[test]
 fn a_kind_needs_the_verb_wipe_exactly_if_a_step_wipes_or_replaces_keys() {

@@ -29,6 +29,7 @@ pub(super) const BLOCK: &str = "etcdRestore";
 
 pub(super) fn kind() -> Kind<'static> {
     Kind {
+        destructive_stages: &["wipe", "wipe again"],
         class: Class::Restore,
         passed_by: &[Class::Direct],
         holds: Holds::RestoredCluster,

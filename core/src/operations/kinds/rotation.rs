@@ -20,6 +20,10 @@ pub(super) const BLOCK: &str = "caRotation";
 pub(super) fn kind(block: &CaRotation) -> Kind<'_> {
     let first = block.cas().next().unwrap_or(Talos);
     Kind {
+        destructive_stages: match first {
+            Talos => const { &[name(Work::Pass(Talos, Accept))] },
+            Kubernetes => const { &[name(Work::Pass(Kubernetes, Accept))] },
+        },
         start: Start::AtOnce,
         passed_by: &[Class::Direct, Class::Rollout, Class::Restore],
         holds: Holds::Cluster,
@@ -65,7 +69,7 @@ pub(super) fn stages(block: &CaRotation) -> Vec<Box<dyn Planner + '_>> {
     steps.into_iter().map(stage).collect()
 }
 
-fn name(work: Work) -> &'static str {
+const fn name(work: Work) -> &'static str {
     match work {
         Work::Check => "check",
         Work::Pass(Talos, Accept) => "talos-accept",

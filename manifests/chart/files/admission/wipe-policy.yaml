@@ -20,13 +20,21 @@ spec:
       operations: [CREATE, UPDATE]
       scope: Namespaced
   # The CRD makes kind and block immutable. A copy is started when its mark is removed. A wipe may wait for confirmDataLoss or accept.
+  # A resume is a new consent, unless a restore or a rotation is past its first destructive stage.
   matchConditions:
   - name: created-or-started
     expression: >-
       request.operation == 'CREATE' || ('ichor.maesh.dev/copied' in oldObject.metadata.?annotations.orValue({}) &&
       !('ichor.maesh.dev/copied' in object.metadata.?annotations.orValue({}))) ||
       object.spec.?confirmDataLoss.orValue([]) != oldObject.spec.?confirmDataLoss.orValue([]) ||
-      object.spec.?accept.orValue([]) != oldObject.spec.?accept.orValue([])
+      object.spec.?accept.orValue([]) != oldObject.spec.?accept.orValue([]) ||
+      (((object.metadata.?annotations[?'ichor.maesh.dev/retry'].orValue('') == 'true' &&
+      oldObject.metadata.?annotations[?'ichor.maesh.dev/retry'].orValue('') != 'true') ||
+      (oldObject.spec.?paused.orValue(false) && !object.spec.?paused.orValue(false))) &&
+      !(oldObject.?status.?stage.orValue('') in {
+      'etcdRestore': ['recover', 'join', 'kubelets', 'network'],
+      'caRotation': ['talos-issue', 'talos-drop', 'api-servers', 'pods', 'kubernetes-issue', 'kubernetes-drop', 'finish'] +
+      (oldObject.spec.?caRotation.?talos.orValue(false) ? ['kubernetes-accept'] : [])}[?oldObject.spec.kind].orValue([])))
   variables:
   - name: doing # empty if nothing is wiped
     expression: >-

@@ -21,7 +21,7 @@ use crate::paths::{Paths, paths};
 use crate::ports::Selector;
 use crate::request::{AdmissionKind, DefaultValue, FieldRule, Rule, WarningRule, warnings};
 use candidates::Candidates;
-use ichor_core::operations::{Kind, Request, Verb};
+use ichor_core::operations::{Kind, Request, Verb, wipe};
 use ichor_crds::{
     MachineTarget, OperationKind, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
     TalosOperationSpec, is_object_name,
@@ -89,7 +89,8 @@ impl AdmissionKind for TalosOperation {
         copies::copied,
     ];
 
-    /// To start a copy, a caller needs the verb for new operations of the kind, or `update`. To confirm a finding, it needs the verb, too.
+    /// To start a copy, a caller needs the verb for new operations of the kind, or `update`. To confirm a finding or to resume a wipe, it
+    /// needs the verb, too.
     fn permission(facts: &Facts) -> Option<Permission> {
         let update = || Permission {
             verb: "update",
@@ -107,6 +108,7 @@ impl AdmissionKind for TalosOperation {
         facts
             .created()
             .or(confirms.map(|it| it.0))
+            .or(resumed_wipe(facts))
             .and_then(permission)
     }
 
@@ -219,6 +221,18 @@ fn of_cluster(spec: &TalosOperationSpec) -> Vec<Selector> {
     let name = named(Some(&spec.cluster_ref));
     let selector = name.map(|name| Selector::Field("spec.clusterRef.name", name.to_owned()));
     selector.into_iter().collect()
+}
+
+/// Returns the spec of a wipe for which the request asks for a retry, or lifts the pause. That is a new consent [consent-expires].
+fn resumed_wipe(facts: &Facts) -> Option<&TalosOperationSpec> {
+    let unpaused = facts
+        .change_of_spec()
+        .filter(|(new, old)| old.paused == Some(true) && new.paused != Some(true));
+    let (spec, status) = match facts.retried.as_deref() {
+        Some((spec, status)) => (spec, status),
+        None => (unpaused?.1, facts.status()?),
+    };
+    wipe::guards_resume(spec, status.stage.as_deref()).then_some(spec)
 }
 
 /// Returns the permission that a kind needs beside `create` [dedicated-verbs].

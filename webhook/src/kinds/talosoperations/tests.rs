@@ -824,3 +824,34 @@ async fn a_snapshot_that_is_not_listed_or_of_another_cluster_draws_a_warning() {
         create(stub, &restore).await.check_warning(want);
     }
 }
+
+#[tokio::test]
+async fn the_resume_of_a_wipe_requires_the_verb() {
+    let reset = create(two(), &node("reset", "cp-1")).await.object;
+    let block = json!({"backupRef": {"name": "nightly"}, "snapshot": "s1", "confirm": "prod"});
+    let restore = operation("etcdRestore", &[("/spec/etcdRestore", block)]);
+    let upgrade = operation(
+        "talosUpgrade",
+        &[("/spec/talosUpgrade", json!({"version": "v1.13.5"}))],
+    );
+    let denied = || Stub {
+        verb: Ok(Access::Denied),
+        ..two()
+    };
+    for (object, stage, want) in [
+        (&reset, None, "cannot reset machines"),
+        (&restore, Some("wipe"), "cannot restore etcd"),
+        (&restore, Some("recover"), ""),
+        (&upgrade, None, ""),
+    ] {
+        let plain = with(stored(object), &[("/status", json!({"stage": stage}))]);
+        let paused = with(plain.clone(), &[("/spec/paused", json!(true))]);
+        let retried = with(plain.clone(), &[(RETRY, json!("true"))]);
+        let ignored = with(plain.clone(), &[(RETRY, json!("yes"))]);
+        for (old, new) in [(&paused, &plain), (&plain, &retried), (&ignored, &retried)] {
+            update(denied(), old, new).await.check(want);
+            update(two(), old, new).await.check("");
+            update(denied(), new, old).await.check("");
+        }
+    }
+}

@@ -112,7 +112,7 @@ fn unknown_member(etcd: &Etcd) -> Halt {
         let text = format!(
             "{what}, because control plane {other} may be joining. If it never joins, remove it first"
         );
-        return Halt::wait(CLUSTER_TRANSITIONING, text);
+        return Halt::wait(NOT_READY, text);
     }
     let unnamed = etcd.members.iter().filter(|it| it.hostname.is_empty());
     let unnamed: Vec<String> = unnamed.map(|it| it.id.clone()).collect();

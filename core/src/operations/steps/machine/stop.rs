@@ -68,8 +68,11 @@ fn require_quorum(task: &Task, etcd: &Etcd) -> Result<(), StepError> {
         ));
     }
     if task.wipes() {
-        if task.terms.is_replaced {
-            may_reboot(etcd, false, namespace)?;
+        // This wait has a limit, so that the repair of that member does not start the wipe weeks later [consent-expires].
+        if task.terms.is_replaced
+            && let Some(why) = etcd.unhealthy_other(namespace)
+        {
+            return Err(StepError::wait(NOT_READY, why));
         }
         member_to_remove(etcd, &task.terms)?;
     } else if task.reboots() {

@@ -100,6 +100,7 @@ pub(super) fn snapshot(change: Change) -> Snapshot {
         annotations: by_alice.clone().into(),
         old_annotations: by_alice.into(),
         is_started: false,
+        retried: None,
         applied_annotations: std::collections::BTreeSet::new(),
         labels: std::collections::BTreeMap::new(),
         blank_fields: Vec::new(),
