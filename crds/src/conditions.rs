@@ -292,6 +292,10 @@ pub mod cluster {
     pub const OWNED_BY_GIT: &str = "OwnedByGit";
     /// None of them is left.
     pub const PRUNED: &str = "Pruned";
+    /// The cluster has patches or storages, and neither tool owns two of them.
+    pub const DECLARED: &str = "Declared";
+    /// All of them were deleted at once.
+    pub const ALL_DELETED: &str = "AllDeleted";
     /// A rollout has failed, and waits for a resume.
     pub const ROLLOUT_FAILED: &str = "RolloutFailed";
     /// The preflight holds a rollout.

@@ -139,7 +139,7 @@ pub fn describe(change: &RiskyChange) -> String {
             )
         }
         Acceptance::PRUNED => format!(
-            "{setting}: the machines lose the settings of all patches and TalosStorages from Git, which are gone since {value}"
+            "{setting}: the machines lose the settings of all patches and TalosStorages that are gone since {value}"
         ),
         Acceptance::NEXT_BOOT => format!(
             "{setting}: another configuration is saved for the next boot, and is replaced by the running one"

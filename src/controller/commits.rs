@@ -4,6 +4,7 @@ use crate::kit::digest::{Digest, digest};
 use crate::kit::memory::Memory;
 use crate::kit::{Kind, Manager, Store, Waker, spec_changed};
 use crate::runtime::clock;
+use ichor_core::git::pruned::Count;
 use ichor_core::git::quiet::Burst;
 use ichor_core::git::tools::Tool;
 use ichor_crds::{
@@ -93,12 +94,12 @@ impl Commits {
     }
 }
 
-/// Counts the patches and storages of a cluster that Flux or Argo CD owns.
-pub fn owned_by_git(
+/// Counts the patches and storages of a cluster.
+pub fn count_declared(
     cluster: &str,
     patches: &Store<TalosConfigPatch>,
     storages: &Store<TalosStorage>,
-) -> usize {
+) -> Count {
     let patches = patches.all();
     let storages = storages.all();
     let patches = patches
@@ -107,10 +108,13 @@ pub fn owned_by_git(
     let storages = storages
         .iter()
         .map(|storage| (&storage.spec.cluster_ref, &storage.metadata));
-    patches
+    let own = patches
         .chain(storages)
-        .filter(|(own, meta)| own.name == cluster && Tool::of(meta).is_some())
-        .count()
+        .filter(|(own, _)| own.name == cluster);
+    Count {
+        all: own.clone().count(),
+        from_git: own.filter(|(_, meta)| Tool::of(meta).is_some()).count(),
+    }
 }
 
 /// Wakes the objects of a cluster when that arrives, or when Ichor begins to manage it. Until then, they report that they have no effect.

@@ -1,6 +1,7 @@
 //! Applies commits with Flux's own library, and again in the order of Argo CD.
 
 mod forecast;
+mod kubectl;
 mod repository;
 
 use anyhow::{Context as _, Result, ensure};

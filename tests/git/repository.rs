@@ -1,4 +1,4 @@
-//! An adopted cluster whose objects Flux or Argo CD applies.
+//! An adopted cluster whose objects Flux, Argo CD or kubectl applies.
 
 use crate::cli::terminal::{check_output, run};
 use crate::common;
@@ -19,6 +19,7 @@ const SETTINGS: &str = "machine: {sysctls: {vm.a: '1'}, kubelet: {extraMounts: [
 pub enum Tool {
     Flux,
     Argo,
+    Kubectl,
 }
 
 pub struct Repository {
@@ -165,6 +166,16 @@ impl Repository {
     }
 
     async fn sync(&self) -> Result<CommandOutput> {
+        if self.tool == Tool::Kubectl {
+            let list = json!({"apiVersion": "v1", "kind": "List", "items": self.files});
+            let apply = ["apply", "--server-side", "-f", "-"];
+            return self
+                .world
+                .plane
+                .kubectl()
+                .pipe(&apply, &list.to_string())
+                .await;
+        }
         let commit = json!({"argo": self.tool == Tool::Argo, "force": self.forces, "old": self.applied, "new": self.files});
         retry_if_late(|| self.run_tool(&["sync"], &commit)).await
     }

@@ -10,9 +10,11 @@ use serde_json::Value;
 /// more than the owners of fields. Without the annotation, it would never own a value that a person has set with Ichor first.
 pub(crate) const HANDED_OVER: &str = "ichor.maesh.dev/handed-over";
 
-/// Returns the managed fields of an object without Ichor's claims on what a tool applies; `None` if they stay.
+/// Returns the managed fields of an object without Ichor's claims on what a tool or kubectl applies; `None` if they stay.
 pub(crate) fn handed_over(request: &Request<'_>, object: &Stored<'_>) -> Option<Value> {
-    Tool::of_manager(&request.field_manager)?;
+    if !fields::takes_over(&request.field_manager) {
+        return None;
+    }
     let mut entries = object.managed_fields();
     fields::hand_over(&mut entries).then(|| entries.into())
 }

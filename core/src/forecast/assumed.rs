@@ -106,9 +106,9 @@ pub(super) fn cluster(old: &Side, new: &Side) -> TalosCluster {
         .accept
         .retain(|entry| old.cluster.spec.accept.contains(entry));
     cluster.status.get_or_insert_default().endpoint_vip = endpoint_vip(old, new);
-    for owned in [old.owned_by_git, new.owned_by_git] {
+    for count in [old.declared, new.declared] {
         let mut status = cluster.status.clone().unwrap_or_default();
-        pruned::report(&mut status, &cluster, owned, ONCE);
+        pruned::report(&mut status, &cluster, count, pruned::Edits::Stopped, ONCE);
         cluster.status = Some(status);
     }
     cluster

@@ -50,7 +50,7 @@ impl<'a> Commit<'a> {
         Self {
             old,
             new,
-            predictor: Predictor::new(assumed::cluster(old, new), &new.machines, new.owned_by_git),
+            predictor: Predictor::new(assumed::cluster(old, new), &new.machines, new.declared),
             tested: TestedPatches::default(),
             machines,
             fleet: Fleet::new(&new.cluster, &new.machines, &new.patches, &new.storages),

@@ -6,6 +6,7 @@ use crate::Parsed;
 use crate::config::configuration::{Objects, Update};
 use crate::config::tested::TestedPatches;
 use crate::config::untried::ADVICE;
+use crate::git::pruned::Count;
 use crate::machines::{
     Facts, Hold, Reading, Running, Stored, expected, is_rolling, risks_only_kubelet,
 };
@@ -24,7 +25,7 @@ const UNTRIED_KUBELET: &str = "Talos cannot try the kubelet's settings on the on
 pub struct Predictor {
     cluster: TalosCluster,
     control_planes: Vec<Stored>,
-    owned_by_git: usize,
+    declared: Count,
 }
 
 /// One machine before and after an edit.
@@ -39,11 +40,7 @@ pub struct Edit<'a> {
 
 impl Predictor {
     /// The running machines must have a [`running_status`].
-    pub(super) fn new(
-        cluster: TalosCluster,
-        machines: &[TalosMachine],
-        owned_by_git: usize,
-    ) -> Self {
+    pub(super) fn new(cluster: TalosCluster, machines: &[TalosMachine], declared: Count) -> Self {
         let control_planes = machines
             .iter()
             .filter(|machine| is_control_plane(machine) && has_joined(machine));
@@ -52,7 +49,7 @@ impl Predictor {
             control_planes: control_planes
                 .map(|machine| Arc::new(Parsed::from(machine.clone())))
                 .collect(),
-            owned_by_git,
+            declared,
         }
     }
 
@@ -202,7 +199,7 @@ impl Predictor {
             .filter(|other| other.metadata.name != machine.metadata.name);
         Facts {
             control_planes: others.cloned().collect(),
-            owned_by_git: self.owned_by_git,
+            declared: self.declared,
             ..Facts::calm(machine.clone(), self.cluster.clone(), reading)
         }
     }

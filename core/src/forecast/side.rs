@@ -3,6 +3,7 @@
 use crate::config::configuration::Objects;
 use crate::config::patch_text::is_unread;
 use crate::config::target::applies;
+use crate::git::pruned::Count;
 use crate::machines::patches::{hostnames, targets};
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use kube::ResourceExt as _;
@@ -23,8 +24,8 @@ pub struct Side {
     pub sealed: BTreeMap<String, String>,
     /// The machines that have left the files, and whose objects stay.
     pub unlisted: BTreeSet<String>,
-    /// The number of patches and storages that Flux or Argo CD owns.
-    pub owned_by_git: usize,
+    /// The number of patches and storages.
+    pub declared: Count,
 }
 
 impl Side {

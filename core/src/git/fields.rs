@@ -7,12 +7,20 @@ use super::tools::{Tool, is_ichor};
 use crate::support::applied::LAST_APPLIED;
 use serde_json::{Map, Value};
 
-/// Removes the claims of Ichor's programs on the fields that a tool applies. Returns whether there were any.
+/// The field manager of `kubectl apply --server-side`. It is no [`Tool`], because it neither prunes nor reverts an edit by itself.
+const KUBECTL: &str = "kubectl";
+
+/// Whether Ichor gives up the fields that this manager applies.
+pub fn takes_over(manager: &str) -> bool {
+    manager == KUBECTL || Tool::of_manager(manager).is_some()
+}
+
+/// Removes the claims of Ichor's programs on the fields that a tool or kubectl applies. Returns whether there were any.
 pub fn hand_over(entries: &mut Vec<Value>) -> bool {
     let before = entries.clone();
-    let applied = before.iter().filter(|entry| {
-        entry["operation"] == "Apply" && Tool::of_manager(manager(entry)).is_some()
-    });
+    let applied = before
+        .iter()
+        .filter(|entry| entry["operation"] == "Apply" && takes_over(manager(entry)));
     for tool in applied {
         entries.retain_mut(|entry| {
             !is_own(entry) || subtract(&mut entry["fieldsV1"], &tool["fieldsV1"])

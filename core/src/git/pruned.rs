@@ -1,11 +1,32 @@
-//! Notices that a tool has deleted the whole folder of a cluster [pruning-changes-nothing].
+//! Notices that the whole folder of a cluster was deleted, by a tool or with kubectl [pruning-changes-nothing].
+//!
+//! The condition `Pruned` records that the cluster has had at least two patches and storages. Its reason says which of them count.
 
 use crate::support::time::as_stored;
 use ichor_crds::conditions::{PRUNED, cluster as reason};
 use ichor_crds::{Acceptance, TalosCluster, TalosClusterStatus, condition};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
-/// Whether the patches and storages from Git are gone.
+/// The number of patches and storages of a cluster.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Count {
+    /// Those that Flux or Argo CD owns.
+    pub from_git: usize,
+    /// All of them.
+    pub all: usize,
+}
+
+/// Whether the objects of a cluster may still be changing [whole-commits].
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Edits {
+    /// More may follow.
+    Ongoing,
+    /// The quiet time has passed.
+    Stopped,
+}
+
+/// Whether the patches and storages are gone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Folder {
     /// Some are left, there never were two, or a person has accepted their loss.
@@ -17,10 +38,14 @@ pub enum Folder {
 }
 
 impl Folder {
-    /// Judges a cluster for which the tools own so many patches and storages now.
-    pub fn of(cluster: &TalosCluster, owned: usize) -> Self {
-        let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
-        let Some(record) = conditions.find(|one| one.type_ == PRUNED && owned == 0) else {
+    /// Judges a cluster that has so many patches and storages now.
+    pub fn of(cluster: &TalosCluster, count: Count) -> Self {
+        let left = if is_from_git(cluster) {
+            count.from_git
+        } else {
+            count.all
+        };
+        let (Some(record), 0) = (record(cluster), left) else {
             return Self::Intact;
         };
         // The next accident has another time, and so needs another acceptance.
@@ -38,36 +63,62 @@ impl Folder {
     }
 }
 
-/// Updates the condition `Pruned`. It stays while one object is left, because a tool deletes them one by one.
+/// Whether only the objects of Flux or Argo CD count.
+pub fn is_from_git(cluster: &TalosCluster) -> bool {
+    record(cluster).is_some_and(|record| {
+        [reason::OWNED_BY_GIT, reason::PRUNED].contains(&record.reason.as_str())
+    })
+}
+
+/// Updates the condition `Pruned`. It stays while one object is left, because the objects are deleted one by one. Without a tool, it stays so
+/// only until the edits stop: a person who deletes the last patch later means just that patch.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
-    owned: usize,
+    count: Count,
+    edits: Edits,
     now: Timestamp,
 ) {
-    let is_recorded = status.conditions.iter().any(|one| one.type_ == PRUNED);
-    let (is_pruned, reason, text) = if Folder::of(cluster, owned) != Folder::Intact {
+    let is_gone = Folder::of(cluster, count) != Folder::Intact;
+    let may_be_going = count.all == 1 && edits == Edits::Ongoing && record(cluster).is_some();
+    let (reason, text) = if is_gone && is_from_git(cluster) {
         (
-            true,
             reason::PRUNED,
             "all patches and TalosStorages that Flux or Argo CD owned are gone. Machines keep their settings until the objects return, or you accept the loss",
         )
-    } else if owned >= 2 || (owned == 1 && is_recorded) {
+    } else if is_gone {
         (
-            false,
+            reason::ALL_DELETED,
+            "all patches and TalosStorages were deleted at once. Machines keep their settings until the objects return, or you accept the loss",
+        )
+    } else if count.from_git >= 2 || (count.from_git == 1 && is_from_git(cluster)) {
+        (
             reason::OWNED_BY_GIT,
             "Flux or Argo CD owns patches or TalosStorages",
         )
+    } else if count.all >= 2 || may_be_going {
+        (reason::DECLARED, "the cluster has patches or TalosStorages")
     } else {
         return status.conditions.retain(|one| one.type_ != PRUNED);
     };
     condition(
         &mut status.conditions,
         PRUNED,
-        is_pruned,
+        is_gone,
         reason,
         text,
         cluster.metadata.generation,
         as_stored(now),
     );
+}
+
+/// Whether the record in this status ends when the edits stop.
+pub fn ends_with_edits(status: &TalosClusterStatus, count: Count) -> bool {
+    let mut conditions = status.conditions.iter();
+    count.all == 1 && conditions.any(|one| one.type_ == PRUNED && one.reason == reason::DECLARED)
+}
+
+fn record(cluster: &TalosCluster) -> Option<&Condition> {
+    let mut conditions = cluster.status.as_ref()?.conditions.iter();
+    conditions.find(|one| one.type_ == PRUNED)
 }

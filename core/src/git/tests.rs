@@ -1,4 +1,4 @@
-use super::pruned::Folder;
+use super::pruned::{Count, Edits, Folder};
 use super::quiet::Burst;
 use super::*;
 use crate::support::applied::LAST_APPLIED;
@@ -75,7 +75,12 @@ fn each_loss_of_a_folder_needs_its_own_acceptance() {
         ("new ones", 3, false),
         ("another accident", 0, true),
     ];
-    for (second, (what, owned, waits)) in (0..).zip(rows) {
+    for (second, (what, from_git, waits)) in (0..).zip(rows) {
+        // The patches of commands do not count beside those of a tool.
+        let owned = Count {
+            from_git,
+            all: from_git + 2,
+        };
         assert_eq!(
             Folder::of(&cluster, owned) != Folder::Intact,
             waits,
@@ -86,6 +91,7 @@ fn each_loss_of_a_folder_needs_its_own_acceptance() {
             &mut status,
             &cluster,
             owned,
+            Edits::Stopped,
             Timestamp::from_second(second).expect("a time"),
         );
         cluster.status = Some(status);
@@ -94,6 +100,48 @@ fn each_loss_of_a_folder_needs_its_own_acceptance() {
         if let ("accept", Folder::Pruned(consent)) = (what, folder) {
             cluster.spec.accept.push(consent);
         }
+    }
+}
+
+#[test]
+fn without_a_tool_only_the_loss_of_all_objects_at_once_is_held() {
+    use Edits::{Ongoing, Stopped};
+    for (what, history, is_held) in [
+        ("the only patch", &[(1, Ongoing)][..], false),
+        ("two at once", &[(2, Stopped)], true),
+        (
+            "one after the other",
+            &[(3, Stopped), (2, Ongoing), (1, Ongoing)],
+            true,
+        ),
+        (
+            "the last one later",
+            &[(2, Stopped), (1, Ongoing), (1, Stopped), (1, Ongoing)],
+            false,
+        ),
+        (
+            "long after the loss",
+            &[(2, Stopped), (0, Ongoing), (0, Stopped)],
+            true,
+        ),
+    ] {
+        let mut cluster = cluster();
+        for (all, edits) in history.iter().copied().chain([(0, Ongoing)]) {
+            let mut status = cluster.status.clone().unwrap_or_default();
+            let count = Count { from_git: 0, all };
+            pruned::report(&mut status, &cluster, count, edits, Timestamp::UNIX_EPOCH);
+            assert_eq!(
+                pruned::ends_with_edits(&status, count),
+                all == 1 && !status.conditions.is_empty(),
+                "{what}"
+            );
+            cluster.status = Some(status);
+        }
+        assert_eq!(
+            matches!(Folder::of(&cluster, Count::default()), Folder::Pruned(_)),
+            is_held,
+            "{what}"
+        );
     }
 }
 
@@ -119,7 +167,9 @@ fn only_ichor_gives_up_fields_and_only_those_that_a_tool_applies() {
             &json!({"f:paused": {}}),
         ),
         ("ichor-cli", "argocd-controller", "Update", &own),
-        ("ichor-cli", "kubectl", "Apply", &own),
+        ("ichor-cli", "kubectl", "Apply", &json!({"f:paused": {}})),
+        ("ichor-cli", "kubectl", "Update", &own),
+        ("ichor-cli", "terraform", "Apply", &own),
         ("terraform", "kustomize-controller", "Apply", &own),
     ] {
         let mut entries = vec![

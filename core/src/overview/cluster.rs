@@ -10,7 +10,7 @@ use crate::git::tools::Tool;
 use crate::support::text::listed;
 use crate::{cilium, setup::discovery};
 use ichor_crds::conditions::{
-    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, READY, UNMANAGED_NODES,
+    BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, PRUNED, READY, UNMANAGED_NODES,
     UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
 };
 use ichor_crds::{EXTERNAL_BACKUP, EtcdAlarm, OperationKind, TalosCluster, YES};
@@ -63,6 +63,8 @@ pub struct ClusterDigest {
     pub(super) has_upcoming_upgrade: bool,
     pub(super) has_discovery: bool,
     pub(super) runs_ichor: bool,
+    /// Whether all its patches and storages are gone.
+    pub(super) is_pruned: bool,
     /// The name of the Secret with its bundle.
     pub(super) bundle: String,
     pub(super) cilium_version: String,
@@ -134,6 +136,7 @@ impl ClusterDigest {
         Self {
             own: own.or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
+            is_pruned: find(PRUNED).is_some_and(|record| record.status == "True"),
             wanted_versions: declares_versions(cluster).then(|| {
                 [
                     cluster.spec.talos_version.clone(),

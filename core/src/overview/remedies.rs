@@ -148,7 +148,7 @@ impl Inventory {
             _ if needs_person && (machine.has_failed_change || machine.awaits == Awaits::FailedChange) => {
                 return self.failed_change_row(machine);
             }
-            _ if needs_person && machine.awaits == Awaits::Acceptance => accept(cluster),
+            _ if needs_person && machine.awaits == Awaits::Acceptance => return self.acceptance_row(cluster),
             // In the other cases, a plain reboot may be wrong, which only the message says.
             reason::REBOOT_REQUIRED if state.cause.is_some() => {
                 let all = Step::ichor("To reboot", format!("cluster reboot {cluster} --required"));
@@ -228,7 +228,7 @@ impl Inventory {
             ));
         }
         if machine.awaits == Awaits::Acceptance {
-            steps.push(accept(&machine.cluster));
+            steps.extend(self.acceptance_row(&machine.cluster));
         } else if members().any(|member| member.offers_try_again) {
             let again = format!(
                 "cluster accept {} --only {}",
@@ -241,6 +241,16 @@ impl Inventory {
             );
         }
         steps
+    }
+
+    /// The acceptance of a deleted folder strips the machines, so it comes last.
+    fn acceptance_row(&self, name: &str) -> Vec<Step> {
+        let pruned = self.clusters.get(name).filter(|cluster| cluster.is_pruned);
+        let restore = pruned.map(|cluster| match cluster.tool {
+            Some(_) => Step::say("To keep the settings, restore the deleted objects in Git"),
+            None => Step::say("To keep the settings, apply the deleted objects again"),
+        });
+        restore.into_iter().chain([accept(name)]).collect()
     }
 
     fn unreachable_row(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<Step> {

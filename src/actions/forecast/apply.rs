@@ -1,7 +1,7 @@
 //! Does to the old objects what a tool and the API server would do with a commit.
 
 use super::Report;
-use super::state::{CLUSTER, MACHINE, Objects, PATCH, State, called, cluster_of};
+use super::state::{CLUSTER, MACHINE, Objects, PATCH, STORAGE, State, called, cluster_of, key};
 use super::warnings::{Edited, Warnings};
 use ichor_core::git::tools::{TOOLS, Tool};
 use ichor_core::support::schema::{Mistake, Schemas};
@@ -118,6 +118,7 @@ fn prune<'a>(
 ) -> Vec<&'a Value> {
     let mut pruned = Vec::new();
     let mut kept = Vec::new();
+    let mut deletable = Vec::new();
     for (key, object) in old
         .objects
         .iter()
@@ -135,12 +136,23 @@ fn prune<'a>(
             pruned.push(object);
         } else {
             kept.push(called(object));
+            if !is_owned && [PATCH, STORAGE].contains(&key.0.as_str()) {
+                deletable.push(object);
+            }
         }
     }
     if !kept.is_empty() {
         report.notes.insert(format!(
             "NEW lacks these objects, which stay: {}",
             listed(&kept)
+        ));
+    }
+    for object in deletable {
+        let (kind, name) = key(object);
+        report.notes.insert(format!(
+            "kubectl apply deletes nothing. If you have removed {name} on purpose: kubectl delete {} {name} -n {}",
+            kind.to_lowercase(),
+            object["metadata"]["namespace"].as_str().unwrap_or_default()
         ));
     }
     if old.is_stored && !pruned.is_empty() {

@@ -7,6 +7,7 @@ use crate::actions::bundle::merge_string_data;
 use crate::actions::object::of_kind;
 use anyhow::{Context as _, Result, ensure};
 use ichor_core::forecast::{Side, forecast, running_status};
+use ichor_core::git::pruned::Count;
 use ichor_core::support::text::{hash, listed};
 use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosMachine};
 use k8s_openapi::api::core::v1::Secret;
@@ -94,6 +95,9 @@ fn side(
     let mut machines: Vec<TalosMachine> = of_kind(own.clone(), MACHINE)?;
     let exists = all.contains_key(&(CLUSTER.to_owned(), name.clone()));
     machines.retain(|machine| exists && machine.is_approved());
+    let declared = own
+        .clone()
+        .filter(|object| object["kind"] == PATCH || object["kind"] == STORAGE);
     Ok(Side {
         cluster: cluster.clone(),
         machines,
@@ -101,11 +105,10 @@ fn side(
         storages: of_kind(own.clone(), STORAGE)?,
         sealed: BTreeMap::new(),
         unlisted: BTreeSet::new(),
-        owned_by_git: own
-            .filter(|object| {
-                (object["kind"] == PATCH || object["kind"] == STORAGE) && is_from_git(object)
-            })
-            .count(),
+        declared: Count {
+            all: declared.clone().count(),
+            from_git: declared.filter(|object| is_from_git(object)).count(),
+        },
     })
 }
 

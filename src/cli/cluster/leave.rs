@@ -5,6 +5,7 @@ use crate::actions::cluster::find_cluster;
 use crate::actions::export::{Declared, Export};
 use crate::actions::leave;
 use crate::actions::permission;
+use crate::actions::rows::visible;
 use crate::actions::text::not_found;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
@@ -63,12 +64,18 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
             detach(tool)
         );
     }
+    let mut shown = Vec::new();
     if exists {
-        leave::require_idle(
-            &client,
-            &find_cluster(&client, namespace, Some(&name)).await?,
-        )
-        .await?;
+        let cluster = find_cluster(&client, namespace, Some(&name)).await?;
+        leave::require_idle(&client, &cluster).await?;
+        if !args.yes {
+            shown = Box::pin(Export::read(&client, &cluster, &dialer()))
+                .await?
+                .warnings;
+        }
+    }
+    for warning in &shown {
+        screen.print(&[Line::step(Label::Warning, visible(warning))])?;
     }
     if !args.yes {
         let plan = format!(
@@ -87,7 +94,15 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
         }
     }
     if exists {
-        Box::pin(export(&client, namespace, &name, &folder, &mut screen)).await?;
+        Box::pin(export(
+            &client,
+            namespace,
+            &name,
+            &folder,
+            &shown,
+            &mut screen,
+        ))
+        .await?;
     }
     let objects = Declared::list(&client, namespace, &name).await?;
     leave::remove(&client, &objects, &folder).await.inspect_err(|_| {
@@ -109,17 +124,19 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
     Ok(Outcome::Done)
 }
 
-/// Writes the export unless an earlier run has, and proves it.
+/// Writes the export unless an earlier run has, and proves it. It is read again, because the question may have been open for long.
 async fn export(
     client: &Client,
     namespace: &str,
     name: &str,
     folder: &Path,
+    shown: &[String],
     screen: &mut Screen,
 ) -> anyhow::Result<()> {
     let read = async || find_cluster(client, namespace, Some(name)).await;
     let cluster = read().await?;
-    let export = Export::read(client, &cluster, &dialer()).await?;
+    let mut export = Export::read(client, &cluster, &dialer()).await?;
+    export.warnings.retain(|warning| !shown.contains(warning));
     if !export.is_in(folder) {
         let failed = "no object was removed, because there is no current export";
         export.write(folder).context(failed)?;

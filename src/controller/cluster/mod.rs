@@ -7,7 +7,7 @@ mod metrics;
 pub use metrics::ClusterMetrics as Metrics;
 
 use crate::access::{CredentialUnavailable, Managed};
-use crate::controller::commits::owned_by_git;
+use crate::controller::commits::count_declared;
 use crate::controller::services::Services;
 use crate::kit::digest::digest;
 use crate::kit::events::Events;
@@ -236,8 +236,7 @@ impl ClusterReconciler {
             .collect();
         wiped::report(&mut status, &cluster, &operations, &approved, now);
         blocked::report(&mut status, &cluster, &operations, now);
-        let owned = owned_by_git(&cluster.name_any(), &self.patches, &self.storages);
-        pruned::report(&mut status, &cluster, owned, now);
+        let declared = count_declared(&cluster.name_any(), &self.patches, &self.storages);
         let source = ichor_core::cluster::manifests::source(approved.iter().copied())
             .filter(|it| is_usable && cluster.is_managed() && is_running(it));
         let seen = source.and_then(|it| self.read_objects(&mut status, &cluster, it, &operations));
@@ -266,7 +265,14 @@ impl ClusterReconciler {
         };
         let mut again = Box::pin(self.follow_policies(&facts, &mut status, read_at)).await?;
         let wait = self.services.commits.wait(&cluster.name_any(), read_at);
-        if quiet::report(&mut status, &cluster, wait.is_some(), now) {
+        let edits = match wait {
+            Some(_) => pruned::Edits::Ongoing,
+            None => pruned::Edits::Stopped,
+        };
+        pruned::report(&mut status, &cluster, declared, edits, now);
+        if quiet::report(&mut status, &cluster, wait.is_some(), now)
+            || pruned::ends_with_edits(&status, declared)
+        {
             again = again.min(wait.unwrap_or(again));
         }
         add_health(&mut status, &cluster, &machines, now);

@@ -4,12 +4,13 @@ use super::compare::add_upkeep;
 use super::context::{Context, cluster_of, uid};
 use super::memory::Timer;
 use crate::access::{Factory, Machine, Maintenance, Managed, Probe, ReadError};
-use crate::controller::commits::owned_by_git;
+use crate::controller::commits::count_declared;
 use crate::kit::{Key, Kind, live};
 use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
 use ichor_core::config::image;
+use ichor_core::git::pruned::Count;
 use ichor_core::machines::{
     Connection, ControllerLog, Evidence, Facts, Leader, NameServers, Reading, Running, Servers,
     Stored, Trace, Trial, Waiting, add_defects, is_new, is_same, is_trying, lacks_configuration,
@@ -67,8 +68,8 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
         };
     }
     let sources = &context.sources;
-    let count_owned = |name: &str| owned_by_git(name, &sources.patches, &sources.storages);
-    facts.owned_by_git = count_owned(&cluster.name);
+    let count = |name: &str| count_declared(name, &sources.patches, &sources.storages);
+    facts.declared = count(&cluster.name);
     facts.bootstrap_for = bootstrap_age(context, &cluster.object);
     // A change that moves the machine is confirmed only at the new address [try-network-changes].
     let tried = tried_address(machine);
@@ -127,7 +128,7 @@ pub async fn facts(context: &Context, machine: &TalosMachine) -> anyhow::Result<
         _ => context.stop(machine, Timer::Discovery),
     }
     // The folder may have been pruned before the render.
-    facts.owned_by_git = count_owned(&cluster.name);
+    facts.declared = count(&cluster.name);
     let edits_end_in = context.services.commits.wait(&cluster.name, read_at);
     // The comparison may have waited, and then has made no dry run.
     facts.edits_end_in = edits_end_in.or(facts.edits_end_in);
@@ -249,7 +250,7 @@ fn stored(context: &Context, machine: &TalosMachine) -> Facts {
         links: None,
         was_powered_off: has_powered_off(machine, operations().map(|operation| &**operation)),
         edits_end_in: None,
-        owned_by_git: 0,
+        declared: Count::default(),
         keys: None,
         moved_to: None,
         evidence: None,

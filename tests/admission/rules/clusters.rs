@@ -360,7 +360,7 @@ pub fn clusters() -> Vec<Row> {
             "a cluster with approved machines cannot be deleted without the annotation abandon",
             Attempt::Delete("zero"),
             Attempt::Delete("prod"),
-            "TalosCluster \"prod\" has approved machines (cp-1 and 1 more) and cannot be deleted; delete their TalosMachines first. To delete the cluster and leave its machines running: kubectl annotate taloscluster prod -n ichor-system ichor.maesh.dev/abandon=true, then delete it",
+            "TalosCluster \"prod\" has approved machines (cp-1 and 1 more) and cannot be deleted. To stop using Ichor and keep all machines as they are: ichor cluster leave prod. To delete only the TalosCluster: kubectl annotate taloscluster prod -n ichor-system ichor.maesh.dev/abandon=true, then delete it",
         ),
         row(
             kind,

@@ -4,7 +4,7 @@ use super::acceptance::accept_command;
 use super::record::content;
 use crate::config::configuration::Update;
 use crate::config::risks::change;
-use crate::git::pruned::Folder;
+use crate::git::pruned::{Folder, is_from_git};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings};
 use crate::node::membership::ready;
@@ -42,13 +42,23 @@ pub(crate) fn unjudged(facts: &Facts) -> Option<Hold> {
 /// `AwaitingAcceptance` for a first configuration, and for an update that takes settings away, after the folder was pruned.
 pub(crate) fn pruned(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let cluster = facts.cluster.as_ref().ok()?;
-    let cause = "all patches and TalosStorages that Flux or Argo CD owned are gone, and the machine would lack their settings";
-    let hold = match Folder::of(cluster, facts.owned_by_git) {
+    let (cause, remedy) = if is_from_git(cluster) {
+        (
+            "all patches and TalosStorages that Flux or Argo CD owned are gone, and the machine would lack their settings",
+            "Restore them in Git",
+        )
+    } else {
+        (
+            "all patches and TalosStorages were deleted at once, and the machine would lack their settings",
+            "Apply them again",
+        )
+    };
+    let hold = match Folder::of(cluster, facts.declared) {
         Folder::Intact => return None,
         Folder::Unreported => Hold::time(reason::CLUSTER_TRANSITIONING, cause, settings.watch),
         Folder::Pruned(consent) => {
             let text = format!(
-                "{cause}. Restore them in Git, or accept the loss: {}",
+                "{cause}. {remedy}, or accept the loss: {}",
                 accept_command(cluster)
             );
             Hold {

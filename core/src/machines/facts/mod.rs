@@ -9,6 +9,7 @@ pub(super) mod pod_network;
 use crate::Parsed;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::install_settings::InstallSettings;
+use crate::git::pruned::Count;
 use crate::machines::facts::comparison::Upkeep;
 use crate::node::calls::ReadFailure;
 use crate::node::controllers::Failed;
@@ -78,8 +79,8 @@ pub struct Facts {
     pub unsettled: Vec<Stored>,
     /// The time for which more objects of a commit may arrive. `None` if the objects were whole when they were read.
     pub edits_end_in: Option<Duration>,
-    /// The number of patches and storages of its cluster that Flux or Argo CD owns.
-    pub owned_by_git: usize,
+    /// The number of patches and storages of its cluster.
+    pub declared: Count,
     /// What its objects declare, if its change has failed and it cannot be compared.
     pub uncompared: Option<Rendered>,
     /// The patches that have parts of its change, if that has failed and they were rendered.
@@ -369,7 +370,7 @@ impl Facts {
             tried_for: Duration::ZERO,
             unsettled: Vec::new(),
             edits_end_in: None,
-            owned_by_git: 0,
+            declared: Count::default(),
             uncompared: None,
             failed_patches: None,
             servers: None,

@@ -21,11 +21,11 @@ fn first() -> Facts {
     facts(machine(1, "controlplane"), in_maintenance(1))
 }
 
-fn after_prune(mut facts: Facts) -> Facts {
+fn after_prune(mut facts: Facts, from_git: usize) -> Facts {
     let cluster = facts.cluster.as_mut().expect("a cluster");
-    for owned in [2, 0] {
+    for count in [pruned::Count { from_git, all: 2 }, pruned::Count::default()] {
         let mut status = cluster.status.clone().unwrap_or_default();
-        pruned::report(&mut status, cluster, owned, now());
+        pruned::report(&mut status, cluster, count, pruned::Edits::Stopped, now());
         cluster.status = Some(status);
     }
     facts
@@ -84,7 +84,13 @@ fn a_pruned_folder_takes_nothing_away_but_a_failed_change() {
         ),
         ("that and more", member(lost(SYSCTL), &both, ""), true),
     ] {
-        let mut facts = after_prune(facts);
+        let by_kubectl = plan(&after_prune(facts.clone(), 0));
+        assert_eq!(
+            matches!(by_kubectl, Plan::Report(_)),
+            waits,
+            "{what}, with kubectl"
+        );
+        let mut facts = after_prune(facts, 2);
         assert_eq!(matches!(plan(&facts), Plan::Report(_)), waits, "{what}");
         if waits {
             spec(&mut facts).accept =

@@ -88,7 +88,8 @@ spec:
     messageExpression: >-
       'TalosMachine "' + oldObject.metadata.name + '" (' + variables.called + ') is an approved machine of cluster ' +
       string(variables.spec.?clusterRef.?name.orValue('')) + ' and cannot be deleted: it would keep running with the keys of the cluster. ' +
-      'To remove it: ichor machine remove ' + variables.called + '. To delete only the TalosMachine: kubectl annotate talosmachine ' +
+      'To stop using Ichor and keep all machines as they are: ichor cluster leave ' + string(variables.spec.?clusterRef.?name.orValue('')) +
+      '. To wipe and remove this one: ichor machine remove ' + variables.called + '. To delete only the TalosMachine: kubectl annotate talosmachine ' +
       oldObject.metadata.name + ' -n ' + request.namespace + ' ichor.maesh.dev/abandon=true, then delete it'
   - expression: >-
       variables.ends || request.resource.resource != 'talosclusters' ||

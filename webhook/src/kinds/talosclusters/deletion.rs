@@ -5,6 +5,7 @@ use super::{Facts, Findings, Snapshot, machines};
 use crate::denial::FailedLookup;
 use crate::lookups::Lookups;
 use crate::request::Change;
+use ichor_core::support::text::namespace_flag;
 use ichor_crds::{ABANDON, TalosMachine};
 use tokio::try_join;
 
@@ -36,8 +37,9 @@ pub(super) fn deny_deletion(snapshot: &Snapshot) -> Option<String> {
         [first, rest @ ..] => (first, format!(" and {} more", rest.len())),
     };
     let (name, note, first) = (&facts.name, first.note(), called(first));
+    let flag = namespace_flag(Some(&facts.namespace));
     Some(format!(
-        "TalosCluster {name:?} has approved machines ({first}{more}) and cannot be deleted; delete their TalosMachines first. To delete the cluster and leave its machines running: kubectl annotate taloscluster {name} -n {} {ABANDON}=true, then delete it{note}",
+        "TalosCluster {name:?} has approved machines ({first}{more}) and cannot be deleted. To stop using Ichor and keep all machines as they are: ichor cluster leave {name}{flag}. To delete only the TalosCluster: kubectl annotate taloscluster {name} -n {} {ABANDON}=true, then delete it{note}",
         facts.namespace
     ))
 }

@@ -614,7 +614,7 @@ async fn a_cluster_with_approved_machines_is_not_deleted_by_mistake() {
         (
             approved(),
             lab(&[]),
-            "TalosCluster \"lab\" has approved machines (host-a and 1 more) and cannot be deleted; delete their TalosMachines first",
+            "TalosCluster \"lab\" has approved machines (host-a and 1 more) and cannot be deleted. To stop using Ichor and keep all machines as they are: ichor cluster leave lab",
         ),
         // A machine stored by a newer version may be approved, and the message says so.
         (

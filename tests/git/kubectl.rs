@@ -1,0 +1,81 @@
+//! Applies and deletes the folder of a cluster with kubectl, as the tutorial does.
+
+use super::repository::{Repository, Tool};
+use super::{PATCH, remove};
+use crate::cli::terminal::{check_output, run};
+use anyhow::{Result, ensure};
+use ichor_ground::{ensure_eq, eventually};
+use serde_json::{Value, json};
+
+/// [git-wins] [pruning-changes-nothing]
+#[tokio::test]
+async fn kubectl_takes_over_fields_and_a_deleted_folder_changes_no_machine() -> Result<()> {
+    let mut git = Repository::adopt("plain", Tool::Kubectl).await?;
+    let patch = "config patch plain-own - --cluster plain --yes --role worker";
+    git.ichor(patch, "machine: {sysctls: {vm.a: '1'}}", &[])
+        .await?;
+    git.take_over().await?;
+    let spec = &mut git.file("plain-own")?["spec"];
+    remove(spec, "target");
+    spec["patch"] = json!("machine: {sysctls: {vm.a: '1'}} # edited");
+    git.commit().await?;
+    ensure_eq!(
+        git.stored(PATCH, "plain-own").await?["spec"]["target"],
+        Value::Null
+    );
+    git.is_healthy().await?;
+    eventually("the record of the folder", async || {
+        let cluster = git.stored("TalosCluster", "plain").await?;
+        Ok(cluster["status"]
+            .to_string()
+            .contains("Declared")
+            .then_some(()))
+    })
+    .await?;
+
+    let kubectl = git.world.plane.kubectl();
+    let without = tempfile::tempdir()?;
+    let files = Vec::from_iter(
+        git.files
+            .iter()
+            .filter(|file| file["metadata"]["name"] != "plain-own"),
+    );
+    std::fs::write(
+        without.path().join("all.yaml"),
+        json!({"kind": "List", "items": files}).to_string(),
+    )?;
+    let diff = format!(
+        "config diff --allow-local-addresses --objects {}",
+        without.path().display()
+    );
+    git.ichor(
+        &diff,
+        "",
+        &["kubectl delete talosconfigpatch plain-own -n ichor-system"],
+    )
+    .await?;
+
+    let folder = git.cluster.folder().join("git").display().to_string();
+    let deleted = kubectl.try_run(&["delete", "-f", &folder]).await?;
+    ensure!(
+        deleted.err.matches("ichor cluster leave plain").count() == 3,
+        "{deleted:?}"
+    );
+    git.machines_say("Apply them again").await?;
+    let status = run(&kubectl, &["cluster", "show", "plain"], "").await?;
+    let advice = ["apply the deleted objects again", "ichor cluster accept"]
+        .map(|text| status.out.rfind(text));
+    ensure!(advice[0].is_some() && advice.is_sorted(), "{status:?}");
+
+    let out = format!("--out={}", without.path().join("export").display());
+    let unanswered = run(&kubectl, &["cluster", "leave", "plain", &out], "").await?;
+    check_output(&unanswered, 3, &["its objects differ"])?;
+    git.ichor(
+        &format!("cluster leave plain {out}"),
+        "plain\n",
+        &["no machine was changed"],
+    )
+    .await?;
+    ensure_eq!(git.changes(), 0);
+    Ok(())
+}
