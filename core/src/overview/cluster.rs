@@ -13,7 +13,7 @@ use ichor_crds::conditions::{
     BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, PRUNED, READY, UNMANAGED_NODES,
     UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
 };
-use ichor_crds::{EXTERNAL_BACKUP, EtcdAlarm, OperationKind, TalosCluster, YES};
+use ichor_crds::{ADOPTED, EXTERNAL_BACKUP, EtcdAlarm, OperationKind, TalosCluster, YES};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
@@ -63,6 +63,7 @@ pub struct ClusterDigest {
     pub(super) has_upcoming_upgrade: bool,
     pub(super) has_discovery: bool,
     pub(super) runs_ichor: bool,
+    pub(super) is_adopted: bool,
     /// Whether all its patches and storages are gone.
     pub(super) is_pruned: bool,
     /// The name of the Secret with its bundle.
@@ -136,6 +137,7 @@ impl ClusterDigest {
         Self {
             own: own.or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
+            is_adopted: cluster.labels().contains_key(ADOPTED),
             is_pruned: find(PRUNED).is_some_and(|record| record.status == "True"),
             wanted_versions: declares_versions(cluster).then(|| {
                 [

@@ -331,13 +331,9 @@ impl Inventory {
         let step = match state.reason.as_str() {
             _ if state.level == Level::NotKnown => not_known(),
             UNREPORTED => unreported(),
-            cause::SECRETS_BUNDLE_UNAVAILABLE | cause::BUNDLE_DIFFERS => Step::kubectl(
-                "Store the secrets of the cluster again, from a copy. Ichor then uses them within a minute",
-                format!(
-                    "create secret generic {} --from-file={BUNDLE_KEY}=FILE --dry-run=client -o yaml | kubectl apply -f -",
-                    cluster.bundle
-                ),
-            ),
+            cause::SECRETS_BUNDLE_UNAVAILABLE | cause::BUNDLE_DIFFERS => {
+                return bundle_row(cluster);
+            }
             cause::CONFLICT if cluster.tool.is_some() => Step::say(format!(
                 "If the other TalosCluster is right, delete this one{}",
                 in_git(cluster.tool)
@@ -655,6 +651,28 @@ fn warning_step(kind: &str) -> Option<Step> {
         )),
         _ => None,
     }
+}
+
+/// The file of an adoption has the name of a bundle, but contains whole Secrets. An earlier attempt may own their fields.
+fn bundle_row(cluster: &ClusterDigest) -> Vec<Step> {
+    let store = format!(
+        "create secret generic {} --from-file={BUNDLE_KEY}=FILE --dry-run=client -o yaml | kubectl apply -f -",
+        cluster.bundle
+    );
+    if !cluster.is_adopted {
+        let text = "Store the secrets of the cluster again, from a copy. Ichor then uses them within a minute";
+        return vec![Step::kubectl(text, store)];
+    }
+    vec![
+        Step::kubectl(
+            "Apply the Secrets that ichor adopt wrote. Ichor then uses them within a minute",
+            "apply --server-side --force-conflicts -f FOLDER/secrets/secrets.yaml",
+        ),
+        Step::kubectl(
+            "Without that file, store the output of ichor config bundle",
+            store,
+        ),
+    ]
 }
 
 fn accept(cluster: &str) -> Step {

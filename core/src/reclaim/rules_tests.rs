@@ -99,7 +99,7 @@ fn record_0136_an_approved_machine_is_refused_with_remove_node_and_not_with_adop
         assert_eq!(
             said.refusals,
             [format!(
-                "10.5.0.7 is the approved machine {uuid} (worker-3) of cluster prod. Use Remove node: ichor machine remove worker-3"
+                "10.5.0.7 is the approved machine {uuid} (worker-3) of cluster prod, so check the address. Use Remove node: ichor machine remove worker-3"
             )]
         );
         let all = format!("{:?}{:?}", said.refusals, said.warnings);

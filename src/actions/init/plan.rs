@@ -224,7 +224,7 @@ pub fn sighted(cluster: &str, address: NodeAddress, seen: &Maintenance) -> Resul
         namespace: None,
         address: address.ip(),
         is_endpoint: false,
-        is_new_cluster: true,
+        is_managed: true,
     };
     let sighting = Sighting {
         identity: seen.identity.clone(),

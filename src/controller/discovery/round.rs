@@ -56,7 +56,7 @@ impl<'a> Round<'a> {
             namespace: self.cluster.metadata.namespace.as_deref(),
             address,
             is_endpoint: self.endpoint.contains(&address),
-            is_new_cluster: self.cluster.spec.bootstrap,
+            is_managed: self.cluster.is_managed(),
         }
     }
 

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 const EDITOR: &[&str] = &["--as=editor"];
 
 /// The message about fields that an approval covers.
-const APPROVED_FIELDS: &str = "user \"editor\" cannot change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, taints or node-role labels of machines in namespace ichor-system: requires verb \"approve\"";
+const APPROVED_FIELDS: &str = "user \"editor\" cannot change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, adopted, taints or node-role labels of machines in namespace ichor-system: requires verb \"approve\"";
 
 /// Returns all rules.
 pub fn all() -> Vec<Row> {

@@ -48,7 +48,7 @@ func TestApproveWithoutWebhook(t *testing.T) {
 	plane := withoutWebhook(t)
 	const (
 		noApprove = `" cannot approve machines in namespace ichor-system: requires verb "approve" on talosmachines.ichor.maesh.dev (granted by role ichor-approver)`
-		noChange  = `" cannot change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, taints or node-role labels of machines in namespace ichor-system: requires verb "approve"`
+		noChange  = `" cannot change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, adopted, taints or node-role labels of machines in namespace ichor-system: requires verb "approve"`
 		noLabel   = `" cannot change metadata.labels of machines in namespace ichor-system: requires verb "approve"`
 		noBack    = `" cannot revoke the approval of machines in namespace ichor-system: requires verb "approve" on talosmachines.ichor.maesh.dev (granted by role ichor-approver)`
 		noConsent = `the approval of a machine cannot be revoked without the annotation ichor.maesh.dev/abandon: the machine keeps running with the keys of the cluster. ` +
@@ -82,6 +82,7 @@ func TestApproveWithoutWebhook(t *testing.T) {
 		{"another network", olga, spec(joined, `"network":{"addressing":"static","addresses":["10.5.0.66/24"]}`), "", noChange},
 		{"another disk", olga, spec(joined, `"install":{"disk":"/dev/sdb"}`), "", noChange},
 		{"another fingerprint", olga, spec(joined, `"maintenanceFingerprint":"`+print2+`"`), "", noChange},
+		{"adopted afterwards", olga, spec(joined, `"adopted":true`), "", noChange},
 		{"a taint", olga, spec(joined, `"taints":[{"key":"a","effect":"NoSchedule"}]`), "", noChange},
 		{"a role of the Node", olga, spec(joined, `"labels":{"node-role.kubernetes.io/storage":""}`), "", noChange},
 		{"a role of the Node by an approver", april, spec(joined, `"labels":{"node-role.kubernetes.io/storage":""}`), "", ""},

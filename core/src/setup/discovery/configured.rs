@@ -53,12 +53,11 @@ pub fn report_configured(
     match node {
         KubernetesNode::Unclear => None,
         // "An address with no such Node […] stays AlreadyConfigured."
-        KubernetesNode::Missing => Some(own(place, Reason::AlreadyConfigured, uuid)),
+        KubernetesNode::Missing => Some(own(place, Reason::AlreadyConfigured)),
         KubernetesNode::Found { system_uuid } => {
             // "A Node without a system UUID is still treated as a member."
             let system_uuid = system_uuid.parse().ok()?;
-            let uuid = uuid.or(Some(system_uuid));
-            (!known.has_uuid(system_uuid)).then(|| own(place, Reason::Orphan, uuid))
+            (!known.has_uuid(system_uuid)).then(|| own(place, Reason::Orphan))
         }
     }
 }
@@ -76,15 +75,17 @@ fn foreign(place: Place<'_>) -> Finding {
     )
 }
 
-/// Reports a machine of the cluster. If the cluster predates its TalosCluster, the machine is probably in use.
-fn own(place: Place<'_>, reason: Reason, uuid: Option<SystemUuid>) -> Finding {
-    let keep = uuid
-        .filter(|_| !place.is_new_cluster)
-        .map(|uuid| format!(" To keep it, create an approved TalosMachine with the name {uuid}."));
+/// Reports a machine of the cluster. It may be in use, so the wipe comes last.
+fn own(place: Place<'_>, reason: Reason) -> Finding {
+    let cluster = place.cluster;
+    let which = if place.is_managed {
+        format!(" --add-machine {}", place.address)
+    } else {
+        String::new()
+    };
     let text = format!(
-        "is a node of cluster {}, but has no TalosMachine.{} To wipe it and add it again",
-        place.cluster,
-        keep.unwrap_or_default()
+        "is a node of cluster {cluster}, but has no TalosMachine. To keep it: ichor adopt --cluster {cluster}{which}{}. To wipe it and add it again",
+        namespace_flag(place.namespace)
     );
     finding(place, reason, &text, "")
 }

@@ -20,8 +20,8 @@ pub struct Place<'a> {
     pub address: IpAddr,
     /// Whether it is the address of the cluster's endpoint, which may be a virtual one or that of a load balancer.
     pub is_endpoint: bool,
-    /// Whether Ichor creates the cluster (`spec.bootstrap`). The machines of any other cluster may be in use.
-    pub is_new_cluster: bool,
+    /// Whether Ichor configures the machines of the cluster.
+    pub is_managed: bool,
 }
 
 /// The reason for an Event about an address.

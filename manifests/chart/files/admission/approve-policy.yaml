@@ -48,7 +48,8 @@ spec:
       !(variables.now.?clusterRef == variables.was.?clusterRef && variables.now.?role == variables.was.?role &&
       variables.now.?endpoint == variables.was.?endpoint && variables.now.?hostname == variables.was.?hostname &&
       variables.now.?network == variables.was.?network && variables.now.?install == variables.was.?install &&
-      variables.now.?maintenanceFingerprint == variables.was.?maintenanceFingerprint && variables.now.?taints == variables.was.?taints) ||
+      variables.now.?maintenanceFingerprint == variables.was.?maintenanceFingerprint && variables.now.?taints == variables.was.?taints &&
+      variables.now.?adopted.orValue(false) == variables.was.?adopted.orValue(false)) ||
       variables.labels.exists(key, key.startsWith('node-role.kubernetes.io/') &&
       !(key in variables.oldLabels && variables.oldLabels[key] == variables.labels[key])) ||
       variables.oldLabels.exists(key, key.startsWith('node-role.kubernetes.io/') && !(key in variables.labels))
@@ -59,7 +60,7 @@ spec:
     expression: >-
       variables.approves ? 'approve machines' :
       variables.revokes ? 'revoke the approval of machines' :
-      request.operation == 'UPDATE' && variables.changes ? 'change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, taints or node-role labels of machines' :
+      request.operation == 'UPDATE' && variables.changes ? 'change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, adopted, taints or node-role labels of machines' :
       variables.relabels ? 'change metadata.labels of machines' :
       variables.abandons ? 'abandon machines' : ''
   validations:

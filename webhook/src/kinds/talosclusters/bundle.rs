@@ -13,7 +13,7 @@ use crate::ports::{BundleLookup, LookupError, Selector};
 use ichor_certs::bundle::ValueError;
 use ichor_core::Parsed;
 use ichor_core::support::warning::Warning;
-use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosClusterSpec};
+use ichor_crds::{ADOPTED, BUNDLE_KEY, TalosCluster, TalosClusterSpec};
 use kube::ResourceExt;
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -123,7 +123,12 @@ pub(super) fn malformed(snapshot: &Snapshot) -> Option<String> {
 /// Warns about a cluster that is declared before its Secret.
 pub(super) fn missing(snapshot: &Snapshot) -> Option<Warning> {
     let (name, content) = known(snapshot)?;
-    let keys = format!("the output of talosctl gen secrets as key {BUNDLE_KEY}");
+    let keys = if snapshot.facts.labels.contains_key(ADOPTED) {
+        "the keys of the cluster. Apply the file secrets/secrets.yaml that ichor adopt wrote"
+            .to_owned()
+    } else {
+        format!("the output of talosctl gen secrets as key {BUNDLE_KEY}")
+    };
     (*content == BundleLookup::NoSecret).then(|| missing_secret_warning(PATH, name, &keys))
 }
 

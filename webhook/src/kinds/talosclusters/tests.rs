@@ -67,6 +67,12 @@ async fn the_bundle_is_valid_and_the_caller_may_read_it() {
     create(gone, &lab(&[])).await.check_warning(
         "spec.secretsBundleRef.name: Secret \"lab-bundle\" does not exist yet; this object has no effect until it exists with the output of talosctl gen secrets as key bundle",
     );
+    let mut gone = empty();
+    gone.bundles.clear();
+    let adopted = lab(&[("/metadata/labels", json!({ichor_crds::ADOPTED: "lab"}))]);
+    create(gone, &adopted)
+        .await
+        .check_warning("Apply the file secrets/secrets.yaml that ichor adopt wrote");
     let denied = Stub {
         get_secret: Ok(Access::Denied),
         ..empty()

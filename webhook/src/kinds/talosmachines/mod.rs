@@ -217,7 +217,7 @@ fn permission(facts: &Facts) -> Option<Permission> {
     } else if revokes_approval(facts) {
         "revoke the approval of machines"
     } else if changes_what_is_approved(facts) {
-        "change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, taints or node-role labels of machines"
+        "change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, adopted, taints or node-role labels of machines"
     } else if facts.relabels {
         "change metadata.labels of machines"
     } else if facts.annotates(ABANDON) {
@@ -264,6 +264,7 @@ fn changes_what_is_approved(facts: &Facts) -> bool {
             &spec.network,
             &spec.install,
             &spec.maintenance_fingerprint,
+            spec.adopted,
             &spec.taints,
             roles,
         )

@@ -125,31 +125,51 @@ async fn approvals_and_changes_of_approved_fields_require_the_verb() {
 /// The fields of a pending machine stay when a person or a script approves it.
 #[tokio::test]
 async fn fields_that_an_approval_covers_require_the_verb_before_and_after_it() {
-    let refusal = "user \"alice\" cannot change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, taints or node-role labels of machines in namespace ichor-system: requires verb \"approve\"";
+    let refusal = "user \"alice\" cannot change clusterRef, role, endpoint, hostname, network, install, maintenanceFingerprint, adopted, taints or node-role labels of machines in namespace ichor-system: requires verb \"approve\"";
     let route = json!({"routes": [{"gateway": "10.5.0.66"}]});
     let taint = json!([{"key": "gpu", "effect": "NoSchedule"}]);
     let another = "6MyYvGEYNLhaDCqSeI9zIZPmSsO3a7hQnaMsmcjM2aU=";
+    let fields = [
+        ("adopted", json!(true), refusal),
+        ("clusterRef", json!({"name": "test"}), refusal),
+        ("role", json!("controlplane"), refusal),
+        ("endpoint", json!("10.5.0.8"), refusal),
+        ("endpoint", Value::Null, refusal),
+        ("hostname", json!("x"), refusal),
+        ("network", route, refusal),
+        ("install", json!({"disk": "/dev/sdb"}), refusal),
+        ("maintenanceFingerprint", json!(another), refusal),
+        ("taints", taint, refusal),
+        (
+            "labels",
+            json!({"node-role.kubernetes.io/storage": ""}),
+            refusal,
+        ),
+        ("labels", json!({"rack": "b1"}), ""),
+        ("upgradeHold", json!("disk"), ""),
+        ("driftPolicy", json!("warnOnly"), ""),
+        ("paused", json!(true), ""),
+        ("powerCycle", json!(true), ""),
+    ];
+    // Both the webhook and the policy list the protected fields, so an operator could change a new one.
+    let policy = include_str!("../../../../manifests/base/admission/approve-policy.yaml");
+    let crd = json!(<ichor_crds::TalosMachine as kube::CustomResourceExt>::crd());
+    let spec = &crd["spec"]["versions"][0]["schema"]["openAPIV3Schema"]["properties"]["spec"];
+    let with_own_rules = ["approval", "identity", "labels"];
+    let names = spec["properties"].as_object().expect("the fields").keys();
+    for name in names.filter(|name| !with_own_rules.contains(&name.as_str())) {
+        let row = fields.iter().find(|(field, ..)| field == name);
+        let (.., want) = row.unwrap_or_else(|| {
+            panic!("decide whether spec.{name} needs the verb approve, and add its row")
+        });
+        assert_eq!(
+            policy.contains(&format!("variables.now.?{name}")),
+            !want.is_empty(),
+            "{name}"
+        );
+    }
     for machine in [pending(), approved(), configured(), reset()] {
-        for (field, value, want) in [
-            ("clusterRef", json!({"name": "test"}), refusal),
-            ("role", json!("controlplane"), refusal),
-            ("endpoint", json!("10.5.0.8"), refusal),
-            ("endpoint", Value::Null, refusal),
-            ("hostname", json!("x"), refusal),
-            ("network", route.clone(), refusal),
-            ("install", json!({"disk": "/dev/sdb"}), refusal),
-            ("maintenanceFingerprint", json!(another), refusal),
-            ("taints", taint.clone(), refusal),
-            (
-                "labels",
-                json!({"node-role.kubernetes.io/storage": ""}),
-                refusal,
-            ),
-            ("labels", json!({"rack": "b1"}), ""),
-            ("upgradeHold", json!("disk"), ""),
-            ("driftPolicy", json!("warnOnly"), ""),
-            ("paused", json!(true), ""),
-        ] {
+        for (field, value, want) in fields.clone() {
             let field = format!("/spec/{field}");
             let changed = with(machine.clone(), &[(field.as_str(), value)]);
             update(denied(), &machine, &changed).await.check(want);

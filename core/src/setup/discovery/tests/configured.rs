@@ -48,10 +48,8 @@ fn record_0136_a_configured_machine_is_reported_unless_it_is_a_member() {
     }
 }
 
-/// The machines of a cluster that Ichor did not create are probably in use.
 #[test]
 fn a_node_of_an_existing_cluster_gets_a_talosmachine_before_it_is_wiped() {
-    let adopt = format!("create an approved TalosMachine with the name {UUID}");
     let own = "reclaim 10.5.0.9 --cluster prod";
     let pasted = "reclaim 10.5.0.9 --talosconfig FILE --cluster prod";
     let node = || Membership::Own {
@@ -60,20 +58,25 @@ fn a_node_of_an_existing_cluster_gets_a_talosmachine_before_it_is_wiped() {
             system_uuid: UUID.to_owned(),
         },
     };
-    for (membership, is_new_cluster, adopts, command) in [
+    for (membership, is_managed, adopts, command) in [
         (node(), false, true, own),
-        (node(), true, false, own),
+        (node(), true, true, own),
         (Foreign, false, false, pasted),
         (Foreign, true, false, pasted),
     ] {
         let place = Place {
-            is_new_cluster,
+            is_managed,
             ..place("10.5.0.9")
         };
         let finding = report_configured(place, &membership, &Known::default());
         let finding = finding.expect("a finding");
         let text = &finding.note;
-        let at = text.find(&adopt);
+        let at = text.find("ichor adopt --cluster prod");
+        assert_eq!(
+            text.contains("--add-machine 10.5.0.9"),
+            adopts && is_managed,
+            "{text}"
+        );
         assert_eq!(at.is_some(), adopts, "{text}");
         let wipe = text.find(command).expect("the command");
         assert!(at.is_none_or(|at| at < wipe), "{text}");

@@ -21,7 +21,7 @@ fn place(address: &str) -> Place<'static> {
         namespace: None,
         address: address.parse().expect("an address"),
         is_endpoint: address == "10.5.0.2",
-        is_new_cluster: true,
+        is_managed: true,
     }
 }
 
