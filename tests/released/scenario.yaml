@@ -9,7 +9,8 @@
 # offline:  whether "ichor backup restore --from" begins to restore the cluster's snapshot after the controller is killed. The recording then has
 #           its state folder.
 # boards:   whether the machines run an image with the overlay of a board.
-# awaits:   what holds the work: "trial", "confirmation", "pruning" or "acceptance". For an acceptance, the last step is undone by hand.
+# awaits:   what holds the work: "trial", "confirmation", "pruning", "risk", "correction" or "acceptance".
+#           For an acceptance, the last step is undone by hand.
 # steps:    lists of objects, which get the cluster as their clusterRef and as their default name. A step begins when the
 #           controller has nothing left to do. An object with "delete" is deleted.
 
@@ -89,6 +90,52 @@ assessed:
   steps:
   - - {kind: TalosCluster, spec: *running}
   - - {kind: TalosConfigPatch, spec: {patch: 'machine: {env: {STAGED: "yes"}, udev: {rules: [a]}}'}}
+
+# The migration from contract v1.11 waits for a reboot. The patch is the one that "ichor config migrate" writes.
+migrated:
+  machines: {cp: null}
+  cluster: &old {<<: *new, versionContract: v1.11}
+  steps:
+  - - {kind: TalosCluster, spec: {<<: *running, versionContract: v1.11}}
+  - - {kind: TalosCluster, spec: &migrated {<<: *running, versionContract: v1.14, contractPatches: 1}}
+    - &keep
+      kind: TalosConfigPatch
+      spec:
+        contract: v1.14
+        priority: -1000
+        patch: |
+          {apiVersion: v1alpha1, kind: SecurityProfileConfig, $patch: delete}
+          ---
+          {apiVersion: v1alpha1, kind: FilesystemTrimConfig, $patch: delete}
+          ---
+          {apiVersion: v1alpha1, kind: VolumeConfig, name: EPHEMERAL, $patch: delete}
+          ---
+          {apiVersion: v1alpha1, kind: KubeAPIServerConfig, startupProbes: false}
+          ---
+          {apiVersion: v1alpha1, kind: KubeAuthenticationConfig, $patch: delete}
+          ---
+          {apiVersion: v1alpha1, kind: KubeAuthenticationConfig, configuration: {anonymous: {enabled: false}, jwt: []}}
+
+# On the only control plane of Ichor's own cluster, the same migration waits for the acceptance withoutTry.
+untried:
+  machines: {cp: null}
+  calls: {cp: [ApplyConfiguration, Reboot]}
+  cluster: *old
+  awaits: risk
+  steps:
+  - - {kind: TalosCluster, spec: {<<: *running, versionContract: v1.11}}
+  - - {kind: TalosCluster, spec: {<<: *migrated, kubernetesAccess: self, rebootPolicy: rolling}}
+    - *keep
+
+# A controller of Talos cannot use the change on the worker, so the control plane does not get it.
+unusable:
+  machines: {cp: null, worker: null}
+  calls: {cp: [ApplyConfiguration], worker: [ApplyConfiguration, ApplyConfiguration]}
+  cluster: *new
+  awaits: correction
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - - {kind: TalosConfigPatch, spec: {patch: '{apiVersion: v1alpha1, kind: KubeletConfig, config: {maxPod: 200}}'}}
 
 # One control plane has the change, and its API server has not come back yet. The other one waits.
 trial:

@@ -151,6 +151,41 @@ func TestWipeWithoutWebhook(t *testing.T) {
 		{"another finding of a wipe, accepted by an operator", olga, patched("talosoperation", "ada", `{"spec":{"accept":[{"setting":"closedBudget","value":"shop/db"}]}}`), "", refused("remove machines")},
 		{"a loss of data, confirmed by an admin", ada, confirm, "", ""},
 	})
+
+	const (
+		retry  = `{"metadata":{"annotations":{"ichor.maesh.dev/retry":"true"}}}`
+		rotate = "caRotation: {secretRef: {name: new}, kubernetes: true"
+	)
+	change := func(name, patch string) []string { return patched("talosoperation", name, patch) }
+	fail := func(name, stage string) attempt {
+		status := `{"status":{"phase":"Paused","failureReason":"too late","stage":` + stage + `}}`
+		return attempt{name + " fails", []string{controller, everyRight}, append(change(name, status), "--subresource=status"), "", ""}
+	}
+	attempts(t, plane, []attempt{
+		fail("one", "null"),
+		{"an expired reset, resumed by an operator", olga, change("one", retry), "", refused("reset machines")},
+		{"an expired reset, resumed by an admin", ada, change("one", retry), "", ""},
+		{"paused by an operator", olga, change("one", `{"spec":{"paused":true}}`), "", ""},
+		{"the pause lifted by an operator", olga, change("one", `{"spec":{"paused":null}}`), "", refused("reset machines")},
+		{"the annotation removed by an operator", olga, change("one", `{"metadata":{"annotations":null}}`), "", ""},
+		{"the pause lifted with the verb for this machine", wim, change("one", `{"spec":{"paused":false}}`), "", ""},
+		{"cancelled by an operator", olga, []string{"delete", "talosoperation", "one", "-n", "ichor-system"}, "", ""},
+		fail("replace", `"join"`),
+		{"a replacement during its join", olga, change("replace", retry), "", refused("replace control planes")},
+		fail("wanda", `"wipe again"`),
+		{"a restore during its wipe", olga, change("wanda", retry), "", refused("restore etcd")},
+		fail("wanda", `"recover"`),
+		{"a restore after its wipe", olga, change("wanda", retry), "", ""},
+		{"a rotation of one CA", ada, create, operation("name: single", "caRotation", rotate+"}"), ""},
+		fail("single", `"kubernetes-accept"`),
+		{"a rotation in its first pass", olga, change("single", retry), "", refused("rotate CAs")},
+		{"a rotation of both CAs", ada, create, operation("name: both", "caRotation", rotate+", talos: true}"), ""},
+		fail("both", `"kubernetes-accept"`),
+		{"a rotation in its fourth pass", olga, change("both", retry), "", ""},
+		{"an upgrade", olga, create, operation("name: upgrade", "talosUpgrade", "talosUpgrade: {version: v1.14.3}"), ""},
+		fail("upgrade", "null"),
+		{"a failed upgrade, resumed by an operator", olga, change("upgrade", retry), "", ""},
+	})
 }
 
 // TestAccessRequestsWithoutWebhook tests who may approve access requests, and which users are recorded.
