@@ -60,7 +60,14 @@ impl Predictor {
             .map(|machine| as_running(machine, cluster))
             .collect();
         // A preview prunes nothing, so any number but zero will do.
-        Self::new(cluster.clone(), &running, 1)
+        Self::new(
+            cluster.clone(),
+            &running,
+            Count {
+                from_git: 1,
+                all: 1,
+            },
+        )
     }
 
     /// Predicts an edit of stored objects. The result lists no settings.
