@@ -4,7 +4,7 @@ use crate::kit::digest::{Digest, digest};
 use crate::kit::memory::Memory;
 use crate::kit::{Kind, Manager, Store, Waker, spec_changed};
 use crate::runtime::clock;
-use ichor_core::git::pruned::Count;
+use ichor_core::git::pruned::{Count, is_new_and_failed};
 use ichor_core::git::quiet::Burst;
 use ichor_core::git::tools::Tool;
 use ichor_crds::{
@@ -102,6 +102,10 @@ pub fn count_declared(
 ) -> Count {
     let patches = patches.all();
     let storages = storages.all();
+    let failed = patches
+        .iter()
+        .filter(|patch| patch.spec.cluster_ref.name == cluster && is_new_and_failed(patch))
+        .count();
     let patches = patches
         .iter()
         .map(|patch| (&patch.spec.cluster_ref, &patch.metadata));
@@ -112,6 +116,7 @@ pub fn count_declared(
         .chain(storages)
         .filter(|(own, _)| own.name == cluster);
     Count {
+        failed,
         all: own.clone().count(),
         from_git: own.filter(|(_, meta)| Tool::of(meta).is_some()).count(),
     }

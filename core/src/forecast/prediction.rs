@@ -66,6 +66,7 @@ impl Predictor {
             Count {
                 from_git: 1,
                 all: 1,
+                failed: 0,
             },
         )
     }

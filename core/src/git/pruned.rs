@@ -3,8 +3,8 @@
 //! The condition `Pruned` records that the cluster has had at least two patches and storages. Its reason says which of them count.
 
 use crate::support::time::as_stored;
-use ichor_crds::conditions::{PRUNED, cluster as reason};
-use ichor_crds::{Acceptance, TalosCluster, TalosClusterStatus, condition};
+use ichor_crds::conditions::{CHANGE_FAILED, PRUNED, READY, cluster as reason};
+use ichor_crds::{Acceptance, TalosCluster, TalosClusterStatus, TalosConfigPatch, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
@@ -15,6 +15,8 @@ pub struct Count {
     pub from_git: usize,
     /// All of them.
     pub all: usize,
+    /// Those for which [`is_new_and_failed`] holds.
+    pub failed: usize,
 }
 
 /// Whether the objects of a cluster may still be changing [whole-commits].
@@ -63,6 +65,14 @@ impl Folder {
     }
 }
 
+/// Whether the deletion of a patch is the revert of a failed change. If a cluster has no other objects, it loses nothing that has ever worked.
+pub fn is_new_and_failed(patch: &TalosConfigPatch) -> bool {
+    let mut conditions = patch.status.iter().flat_map(|status| &status.conditions);
+    patch.metadata.generation == Some(1)
+        && patch.spec.secret_ref.is_none()
+        && conditions.any(|one| one.type_ == READY && one.reason == CHANGE_FAILED)
+}
+
 /// Whether only the objects of Flux or Argo CD count.
 pub fn is_from_git(cluster: &TalosCluster) -> bool {
     record(cluster).is_some_and(|record| {
@@ -96,7 +106,7 @@ pub fn report(
             reason::OWNED_BY_GIT,
             "Flux or Argo CD owns patches or TalosStorages",
         )
-    } else if count.all >= 2 || may_be_going {
+    } else if (count.all >= 2 && count.failed < count.all) || may_be_going {
         (reason::DECLARED, "the cluster has patches or TalosStorages")
     } else {
         return status.conditions.retain(|one| one.type_ != PRUNED);

@@ -80,6 +80,7 @@ fn each_loss_of_a_folder_needs_its_own_acceptance() {
         let owned = Count {
             from_git,
             all: from_git + 2,
+            failed: 0,
         };
         assert_eq!(
             Folder::of(&cluster, owned) != Folder::Intact,
@@ -128,7 +129,11 @@ fn without_a_tool_only_the_loss_of_all_objects_at_once_is_held() {
         let mut cluster = cluster();
         for (all, edits) in history.iter().copied().chain([(0, Ongoing)]) {
             let mut status = cluster.status.clone().unwrap_or_default();
-            let count = Count { from_git: 0, all };
+            let count = Count {
+                from_git: 0,
+                all,
+                failed: 0,
+            };
             pruned::report(&mut status, &cluster, count, edits, Timestamp::UNIX_EPOCH);
             assert_eq!(
                 pruned::ends_with_edits(&status, count),
@@ -141,6 +146,45 @@ fn without_a_tool_only_the_loss_of_all_objects_at_once_is_held() {
             matches!(Folder::of(&cluster, Count::default()), Folder::Pruned(_)),
             is_held,
             "{what}"
+        );
+    }
+}
+
+#[test]
+fn the_revert_of_the_first_patches_is_no_loss_of_a_folder() {
+    for (generations, is_held) in [([1, 1], false), ([1, 2], true)] {
+        let failed = json!({"type": "Ready", "status": "False", "reason": "ChangeFailed", "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let patches = generations.map(|generation| {
+            let patch = json!({"metadata": {"generation": generation}, "spec": {"clusterRef": {"name": "prod"}, "patch": "{}"}, "status": {"conditions": [failed]}});
+            serde_json::from_value(patch).expect("a patch")
+        });
+        let mut cluster = cluster();
+        for failed in [
+            0,
+            patches
+                .into_iter()
+                .filter(pruned::is_new_and_failed)
+                .count(),
+        ] {
+            let mut status = cluster.status.clone().unwrap_or_default();
+            let count = Count {
+                from_git: 0,
+                all: 2,
+                failed,
+            };
+            pruned::report(
+                &mut status,
+                &cluster,
+                count,
+                Edits::Stopped,
+                Timestamp::UNIX_EPOCH,
+            );
+            cluster.status = Some(status);
+        }
+        assert_eq!(
+            Folder::of(&cluster, Count::default()) != Folder::Intact,
+            is_held,
+            "{generations:?}"
         );
     }
 }

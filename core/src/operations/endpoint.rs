@@ -4,13 +4,19 @@
 //! the preflight also reads which endpoint they run.
 
 use crate::cluster::vip;
-use crate::machines::change::ChangeState;
+use crate::machines::change::{ChangeState, Failure};
 use crate::node::address::is_host_of;
 use crate::node::membership::{is_running, ready};
 use ichor_crds::conditions::machine::REBOOTING;
 use ichor_crds::{MachineRole, TalosCluster, TalosMachine};
+use ichor_machineconfig::Part;
 use kube::ResourceExt as _;
 
+/// The places of the endpoint in the two formats of a configuration.
+const PATHS: [&str; 2] = [
+    "cluster.controlPlane.endpoint",
+    "KubeClusterConfig: endpoint",
+];
 const GUIDE: &str = "docs/guides/accept-changes.md#change-the-endpoint";
 
 /// A machine that an operation wipes, removes or switches off.
@@ -95,14 +101,36 @@ fn is_last(cluster: &TalosCluster, departure: Departure<'_>) -> bool {
         && control_planes == Some(1)
 }
 
-/// Whether a machine is known not to run. The change of the endpoint itself restarts each API server, and that must not lift the guard.
+/// Whether a machine is known not to run. The change of the endpoint itself restarts each API server, and fails if the new one does
+/// not work. Neither may lift the guard of the only endpoint that works.
 pub(super) fn is_down(machine: &TalosMachine) -> bool {
     let has_fault = ready(machine).is_some_and(|ready| ready.reason != REBOOTING);
-    has_fault && !is_running(machine) && !awaits_verdict(machine)
+    has_fault && !is_running(machine) && !awaits_verdict(machine) && !has_failed_endpoint(machine)
+}
+
+/// Whether a machine has a new endpoint that may still be undone or reverted.
+pub(super) fn may_go_back(machine: &TalosMachine) -> bool {
+    (has_new_endpoint(machine) && awaits_verdict(machine)) || has_failed_endpoint(machine)
+}
+
+/// Whether a machine responds, but has not stayed healthy with a new endpoint.
+pub(super) fn has_failed_endpoint(machine: &TalosMachine) -> bool {
+    has_new_endpoint(machine) && ChangeState::of(machine) == ChangeState::Failed(Failure::Unhealthy)
+}
+
+fn has_new_endpoint(machine: &TalosMachine) -> bool {
+    let records = machine
+        .status
+        .iter()
+        .flat_map(|status| &status.unproven_change);
+    let mut parts = records
+        .flat_map(|record| &record.parts)
+        .filter_map(|text| Part::parse(text));
+    parts.any(|part| PATHS.contains(&part.path.as_str()))
 }
 
 /// Whether a machine that was healthy has got a change, which may still fail or be undone.
-pub(super) fn awaits_verdict(machine: &TalosMachine) -> bool {
+fn awaits_verdict(machine: &TalosMachine) -> bool {
     let trial = machine
         .status
         .as_ref()

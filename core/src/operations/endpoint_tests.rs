@@ -128,9 +128,22 @@ fn grown(request: TalosOperationSpec, endpoint: &str) -> OperationFacts {
     facts
 }
 
+fn set(machine: &mut TalosMachine, kind: &str, is_true: bool, reason: &str) {
+    let status = machine.status.get_or_insert_default();
+    status.stage = Some("running".to_owned());
+    condition(
+        &mut status.conditions,
+        kind,
+        is_true,
+        reason,
+        "",
+        None,
+        at(0),
+    );
+}
+
 fn stop(machine: &mut TalosMachine) {
-    let conditions = &mut machine.status.get_or_insert_default().conditions;
-    condition(conditions, "Ready", false, "NotRunning", "", None, at(0));
+    set(machine, "Ready", false, "NotRunning");
 }
 
 /// Lets a healthy machine restart with another endpoint.
@@ -194,7 +207,7 @@ type Edit = fn(&mut OperationFacts);
 #[rustfmt::skip]
 fn one_rule_protects_an_own_address_from_each_wipe() {
     let nothing: Edit = |_| {};
-    let rows: [(&str, &str, RunningEndpoint, Edit, &str); 17] = [
+    let rows: [(&str, &str, RunningEndpoint, Edit, &str); 20] = [
         ("the spec names it", OLD, runs(OLD), nothing, "refuses"),
         ("by its host name", "https://A:6443", runs(OLD), nothing, "refuses"),
         ("in another spelling", "https://[FD00::0:1]:6443", runs(OLD), |facts| facts.machines[0].spec.endpoint = Some("fd00::1".to_owned()), "refuses"),
@@ -208,6 +221,12 @@ fn one_rule_protects_an_own_address_from_each_wipe() {
         ("the same in the old format", NEW, runs(NEW), |facts| put_on_trial(&mut facts.machines[2], "v1.13"), "waits"),
         ("a configuration is not read", NEW, RunningEndpoint::Unread, nothing, "waits"),
         ("a silent machine", NEW, RunningEndpoint::Silent, nothing, "warns"),
+        ("one that only misses a dial", NEW, RunningEndpoint::Silent, |facts| set(&mut facts.machines[2], "Ready", false, "ClusterTransitioning"), "waits"),
+        ("the new endpoint has failed on it", NEW, runs(OLD), |facts| {
+            put_on_trial(&mut facts.machines[0], "v1.14");
+            set(&mut facts.machines[0], "ChangeFailed", true, "Unhealthy");
+        }, "waits"),
+        ("a machine runs a VIP that only it can hold", NEW, runs("https://10.5.0.9:6443"), |facts| facts.machines[0].status.get_or_insert_default().virtual_addresses.push("10.5.0.9".to_owned()), "waits"),
         ("a paused one", NEW, runs(OLD), |facts| facts.machines[2].spec.paused = Some(true), "warns"),
         ("one with warnOnly", NEW, runs(OLD), |facts| facts.machines[2].spec.drift_policy = Some(DriftPolicy::WarnOnly), "warns"),
         ("one that has a third endpoint", NEW, runs("https://api.example"), nothing, "passes"),

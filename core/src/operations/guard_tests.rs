@@ -306,6 +306,7 @@ fn the_first_advice_for_a_wipe_that_has_not_begun_is_to_cancel() {
     for (kind, stage, machines, first, wipes) in [
         (Reset, None, json!([]), "cancel", true),
         (Remove, None, entry("draining", None), "cancel", true),
+        (Remove, None, json!([{"name": "a", "phase": "InProgress", "step": "resetting", "etcdMemberID": "a1"}]), "resume", true),
         (Remove, None, entry("resetting", Some("Reset")), "resume", true),
         (Remove, None, entry("deleting the Node", Some("Reset")), "resume", false),
         (ReplaceControlPlane, Some("leave"), json!([{"name": "b", "phase": "Completed"}]), "cancel", true),
@@ -321,6 +322,8 @@ fn the_first_advice_for_a_wipe_that_has_not_begun_is_to_cancel() {
         let lines: Vec<&str> = advice.lines().collect();
         assert!(lines[0].contains(&format!("operation {first}")), "{kind:?} {machines}: {advice}");
         assert_eq!(lines[lines.len() - 1].contains("wipe "), wipes, "{kind:?} {machines}: {advice}");
+        operation.spec.paused = Some(true);
+        assert_eq!(State::of(&operation).next(&operation), advice);
         // Flux would create a cancelled operation again, and so start it.
         operation.labels_mut().insert("kustomize.toolkit.fluxcd.io/name".to_owned(), "lab".to_owned());
         assert!(!State::of(&operation).next(&operation).contains("operation cancel"));

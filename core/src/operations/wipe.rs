@@ -24,8 +24,12 @@ pub fn is_ahead(operation: &TalosOperation) -> bool {
     if !guards_resume(&operation.spec, stage) {
         return false;
     }
-    let has_call = entries(operation)
-        .any(|entry| entry.recorded_request.is_some() || is_finished(operation, entry));
+    // A refused reset takes its record back, but the member has left etcd by then.
+    let has_call = entries(operation).any(|entry| {
+        entry.recorded_request.is_some()
+            || entry.etcd_member_id.is_some()
+            || is_finished(operation, entry)
+    });
     match kind
         .destructive_stages
         .iter()

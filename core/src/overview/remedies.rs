@@ -585,6 +585,7 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
                 step("If a machine never stops or never returns", "cancel"),
             ];
         }
+        State::Paused if operation::failure(object).is_some() => return after_failure,
         State::Paused => match &destroys {
             Some(effect) => step(&format!("To continue, and {effect}"), "resume"),
             None => step("To continue", "resume"),

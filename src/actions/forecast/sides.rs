@@ -106,6 +106,7 @@ fn side(
         sealed: BTreeMap::new(),
         unlisted: BTreeSet::new(),
         declared: Count {
+            failed: 0,
             all: declared.clone().count(),
             from_git: declared.filter(|object| is_from_git(object)).count(),
         },

@@ -59,7 +59,7 @@ pub async fn export(command: &ExportArgs) -> anyhow::Result<Outcome> {
         );
         lines.push(Line::step(Label::Warning, "the folder secrets is NOT ENCRYPTED, and Git ignores it. Encrypt its file, and delete the folder"));
         lines.push(Line::Plain(format!(
-            "\nWithout Flux or Argo CD, apply the files once before you edit them, so that kubectl owns their fields:\n  kubectl apply --server-side -f {}",
+            "\nWithout Flux or Argo CD, apply the files once before you edit them, so that kubectl owns their fields:\n  kubectl apply --server-side -f {}\nIf you edit them first, add --force-conflicts.",
             folder.display()
         )));
         Screen::new(false).print(&lines)?;

@@ -98,7 +98,11 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
     manager.wake_on::<TalosOperation>(&waker, has_advanced, |it| {
         vec![it.spec.cluster_ref.name.clone()]
     });
-    manager.wake_on::<TalosConfigPatch>(&waker, tool_changed, |patch| {
+    let count_changed = |before: &TalosConfigPatch, now: &TalosConfigPatch| {
+        tool_changed(before, now)
+            || pruned::is_new_and_failed(before) != pruned::is_new_and_failed(now)
+    };
+    manager.wake_on::<TalosConfigPatch>(&waker, count_changed, |patch| {
         vec![patch.spec.cluster_ref.name.clone()]
     });
     manager.wake_on::<TalosStorage>(&waker, tool_changed, |storage| {

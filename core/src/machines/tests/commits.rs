@@ -23,7 +23,14 @@ fn first() -> Facts {
 
 fn after_prune(mut facts: Facts, from_git: usize) -> Facts {
     let cluster = facts.cluster.as_mut().expect("a cluster");
-    for count in [pruned::Count { from_git, all: 2 }, pruned::Count::default()] {
+    for count in [
+        pruned::Count {
+            from_git,
+            all: 2,
+            failed: 0,
+        },
+        pruned::Count::default(),
+    ] {
         let mut status = cluster.status.clone().unwrap_or_default();
         pruned::report(&mut status, cluster, count, pruned::Edits::Stopped, now());
         cluster.status = Some(status);

@@ -1,21 +1,17 @@
 //! Checks that neither the spec nor another machine needs a departing machine as the endpoint [endpoint-survives].
 
 use super::{Facts, Finding, Hold, Readings, judge};
-use crate::node::address::is_host_of;
-use crate::node::membership::{has_joined, is_in_maintenance};
-use crate::operations::endpoint::{self, Departure, Manner, awaits_verdict};
+use crate::cluster::vip::can_hold;
+use crate::node::address::{has_host, is_host_of};
+use crate::node::membership::{has_joined, is_in_maintenance, is_ready};
+use crate::operations::endpoint::{
+    self, Departure, Manner, has_failed_endpoint, is_down, may_go_back,
+};
 use crate::operations::kinds::{is_control_plane, is_member};
 use crate::support::text::listed;
 use ichor_crds::{DriftPolicy, MachineOperationPhase, TalosMachine};
-use ichor_machineconfig::Part;
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
-
-/// The places of the endpoint in the two formats of a configuration.
-const PATHS: [&str; 2] = [
-    "cluster.controlPlane.endpoint",
-    "KubeClusterConfig: endpoint",
-];
 
 /// What a machine says about the endpoint in its configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -100,19 +96,21 @@ fn of_users(
     users: &[&TalosMachine],
     read: &BTreeMap<String, RunningEndpoint>,
 ) -> Vec<Finding> {
+    let endpoint = &facts.cluster.spec.endpoint;
     let mut awaited = Vec::new();
     let mut left = Vec::new();
     let mut silent = Vec::new();
     for user in users {
         let may_need_it = match read.get(&user.name_any()) {
             Some(RunningEndpoint::Url(url)) => {
-                is_host_of(departure.machine, url) || may_go_back(user)
+                (url != endpoint && ends_with(departure.machine, users, url)) || may_go_back(user)
             }
-            Some(RunningEndpoint::Unread) | None => true,
-            Some(RunningEndpoint::Silent) => {
+            Some(RunningEndpoint::Silent) if is_down(user) || is_ready(user) => {
                 silent.push(user.label());
                 continue;
             }
+            // The wait ends for good, so one failed dial must not end it for a machine that has a change to get.
+            Some(RunningEndpoint::Silent | RunningEndpoint::Unread) | None => true,
         };
         if may_need_it && departure.is_guarded() && !is_left_alone(facts, user) {
             awaited.push(user.label());
@@ -121,10 +119,11 @@ fn of_users(
         }
     }
     let name = departure.machine.label();
-    let endpoint = &facts.cluster.spec.endpoint;
     let mut findings = Vec::new();
     if !awaited.is_empty() {
-        let remedy = if facts.cluster.is_managed() {
+        let remedy = if has_failed_endpoint(departure.machine) {
+            "That change has failed. Cancel this operation, because it holds the revert on its machine"
+        } else if facts.cluster.is_managed() {
             "If they do not get it, ichor status shows why"
         } else {
             "Ichor only watches this cluster, so change them with talosctl"
@@ -150,16 +149,14 @@ fn of_users(
     findings
 }
 
-/// Whether a machine has a new endpoint that may still be undone or reverted.
-fn may_go_back(machine: &TalosMachine) -> bool {
-    let records = machine
+/// Whether a URL ends with a machine: it has its own address, or a VIP that none of the `others` can hold.
+fn ends_with(machine: &TalosMachine, others: &[&TalosMachine], url: &str) -> bool {
+    let mut vips = machine
         .status
         .iter()
-        .flat_map(|status| &status.unproven_change);
-    let mut parts = records
-        .flat_map(|record| &record.parts)
-        .filter_map(|text| Part::parse(text));
-    awaits_verdict(machine) && parts.any(|part| PATHS.contains(&part.path.as_str()))
+        .flat_map(|status| &status.virtual_addresses);
+    is_host_of(machine, url)
+        || vips.any(|vip| has_host(url, vip) && !others.iter().any(|other| can_hold(other, vip)))
 }
 
 /// Whether a person has told Ichor not to change a machine.
