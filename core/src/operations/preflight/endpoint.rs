@@ -1,6 +1,6 @@
 //! Checks that neither the spec nor another machine needs a departing machine as the endpoint [endpoint-survives].
 
-use super::{Facts, Finding, Hold, Readings, judge};
+use super::{Facts, Finding, Hold, Readings, RunningEndpoint, judge};
 use crate::cluster::vip::can_hold;
 use crate::node::address::{has_host, is_host_of};
 use crate::node::membership::{has_joined, is_in_maintenance, is_ready};
@@ -12,17 +12,6 @@ use crate::support::text::listed;
 use ichor_crds::{DriftPolicy, MachineOperationPhase, TalosMachine};
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
-
-/// What a machine says about the endpoint in its configuration.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum RunningEndpoint {
-    /// It runs this URL.
-    Url(String),
-    /// It responds, but its configuration was not read.
-    Unread,
-    /// It does not respond.
-    Silent,
-}
 
 impl<'a> Facts<'a> {
     /// Returns the machines whose endpoint must be read. Once the entry of the departing machine has begun, no other control plane gets a

@@ -1,6 +1,6 @@
 //! What the checks are given, and which readings a plan needs.
 
-use super::{Components, RunningEndpoint};
+use super::Components;
 use crate::cluster::drain::Obstacle;
 use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::Guard;
@@ -61,6 +61,17 @@ pub struct Readings {
     pub next_boots: Reading<BTreeMap<String, Reading<NextBoot>>>,
     /// The endpoints of [`Facts::endpoint_users`], by the name of the machine.
     pub endpoints: Reading<BTreeMap<String, RunningEndpoint>>,
+}
+
+/// What a machine says about the endpoint in its configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum RunningEndpoint {
+    /// It runs this URL.
+    Url(String),
+    /// It responds, but its configuration was not read.
+    Unread,
+    /// It does not respond.
+    Silent,
 }
 
 impl Default for Readings {

@@ -21,8 +21,7 @@ mod tests;
 
 pub use components::Components;
 pub use data::{as_recorded, losses, of_impact};
-pub use endpoint::RunningEndpoint;
-pub use facts::{Facts, Reading, Readings};
+pub use facts::{Facts, Reading, Readings, RunningEndpoint};
 pub use held::{accepted, hold, is_held, needs_preflight, unaccepted, unconfirmed_claims};
 pub(crate) use images::of_exchange;
 pub use images::overlay_change;
