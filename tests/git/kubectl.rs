@@ -67,6 +67,19 @@ async fn kubectl_takes_over_fields_and_a_deleted_folder_changes_no_machine() -> 
         .map(|text| status.out.rfind(text));
     ensure!(advice[0].is_some() && advice.is_sorted(), "{status:?}");
 
+    let line = [
+        "config",
+        "diff",
+        "--allow-local-addresses",
+        "--objects",
+        &folder,
+    ];
+    let diff = run(&kubectl, &line, "").await?;
+    ensure!(
+        diff.out.contains("are the deleted ones") && !diff.out.contains("2 of 2 machines"),
+        "{diff:?}"
+    );
+
     let out = format!("--out={}", without.path().join("export").display());
     let unanswered = run(&kubectl, &["cluster", "leave", "plain", &out], "").await?;
     check_output(&unanswered, 3, &["its objects differ"])?;

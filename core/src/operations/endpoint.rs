@@ -76,7 +76,7 @@ pub(super) fn loss(cluster: &TalosCluster, departure: Departure<'_>) -> Option<S
             format!("{cause}, so kubectl would stop working. {remedy}")
         }
         Manner::Wiped | Manner::Forced | Manner::Gone => format!(
-            "{cause}, which is not running. {remedy}. Do not wait for that change, because the other control planes get it only when {name} has left"
+            "{cause}. {remedy}. Do not wait for that change: while {name} is down, the other control planes get it only after this operation"
         ),
     })
 }

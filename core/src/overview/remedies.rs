@@ -250,7 +250,14 @@ impl Inventory {
             Some(_) => Step::say("To keep the settings, restore the deleted objects in Git"),
             None => Step::say("To keep the settings, apply the deleted objects again"),
         });
-        restore.into_iter().chain([accept(name)]).collect()
+        let diff = Step::ichor(
+            "To see what the machines would lose",
+            format!("config diff --cluster {name}"),
+        );
+        match restore {
+            Some(restore) => vec![restore, diff, accept(name)],
+            None => vec![accept(name)],
+        }
     }
 
     fn unreachable_row(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<Step> {

@@ -7,7 +7,7 @@ use crate::actions::bundle::merge_string_data;
 use crate::actions::object::of_kind;
 use anyhow::{Context as _, Result, ensure};
 use ichor_core::forecast::{Side, forecast, running_status};
-use ichor_core::git::pruned::Count;
+use ichor_core::git::pruned::{Count, Folder};
 use ichor_core::support::text::{hash, listed};
 use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosMachine};
 use k8s_openapi::api::core::v1::Secret;
@@ -60,7 +60,11 @@ pub(super) fn compare(
                 .collect();
         }
         unread.extend(read_secrets([old, new], [&mut before, &mut after])?);
+        let is_restored = old.is_stored && assume_restored(&mut before, &after);
         let mut cluster = forecast(&before, &after);
+        if is_restored {
+            cluster.unknown.push("whether these patches and TalosStorages are the deleted ones, which the machines still run. Apply all of them at once, because the first one ends the hold".to_owned());
+        }
         let bundle = &last.spec.secrets_bundle_ref.name;
         let is_compared =
             !old.is_stored && old.objects.contains_key(&place) && new.objects.contains_key(&place);
@@ -111,6 +115,19 @@ fn side(
             from_git: declared.filter(|object| is_from_git(object)).count(),
         },
     })
+}
+
+/// Assumes that new objects are those of a deleted folder, whose settings the machines have kept [pruning-changes-nothing]. Returns whether
+/// there are any. Otherwise, the diff would predict reboots, and advise to apply the folder in parts.
+fn assume_restored(before: &mut Side, after: &Side) -> bool {
+    let is_pruned = Folder::of(&before.cluster, before.declared) != Folder::Intact;
+    if !is_pruned || after.declared.all <= before.declared.all {
+        return false;
+    }
+    before.patches.clone_from(&after.patches);
+    before.storages.clone_from(&after.storages);
+    before.sealed.clone_from(&after.sealed);
+    true
 }
 
 fn assume_running(before: &mut Side, after: &mut Side) {

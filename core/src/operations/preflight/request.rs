@@ -5,7 +5,7 @@ use super::{Facts, Finding, Hold, Readings, by_machine, judge};
 use crate::cluster::downgrade::Downgrade;
 use crate::cluster::versions;
 use crate::config::breaking;
-use crate::node::membership::health;
+use crate::node::membership::{health, is_running};
 use crate::operations::kinds::{Request, Scope, is_control_plane};
 use crate::support::text::listed;
 use crate::support::version::is_older;
@@ -134,7 +134,7 @@ fn not_gone(facts: &Facts<'_>) -> Option<String> {
         Scope::Cluster(_) => None,
     };
     let machine = named(facts, facts.kind().machine()?)?;
-    (unreachable == Some(true) && ready(machine)?.status == "True").then(|| {
+    (unreachable == Some(true) && is_running(machine)).then(|| {
         format!(
             "{} was ready at its last check; the operation pauses unless it is gone",
             machine.label()
