@@ -59,7 +59,7 @@ pub use joining::record::{
 pub use joining::versions::{install_image, kubernetes_version};
 pub use plan::{Connection, Plan, decide};
 pub(crate) use power::{is_left_off, staged_warning};
-pub use rules::{is_unwell, needs_edit};
+pub use rules::{needs_edit, responds_unhealthy};
 pub use status::report::{LONG_WAITS, Report};
 pub use status::{ONLY_WATCHED, first_status, notices};
 pub(crate) use upkeep::expected;

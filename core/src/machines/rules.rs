@@ -87,7 +87,7 @@ pub(super) fn outage(facts: &Facts, settings: &Settings) -> Option<Hold> {
 }
 
 /// Whether the machine answers, but is not healthy.
-pub fn is_unwell(facts: &Facts, settings: &Settings) -> bool {
+pub fn responds_unhealthy(facts: &Facts, settings: &Settings) -> bool {
     let is_unhealthy = readiness::unhealthy(facts, settings).is_some();
     facts.running().is_some() && (is_unhealthy || health(facts, settings).is_some())
 }

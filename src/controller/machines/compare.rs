@@ -10,8 +10,8 @@ use ichor_core::config::configuration::hash;
 use ichor_core::machines::change::ChangeState;
 use ichor_core::machines::patches::{Verified, secret_version};
 use ichor_core::machines::{
-    Comparison, Facts, Rank, Reading, Upkeep, converged, holds_endpoint, is_trying, is_unwell,
-    may_miss_try, needs_addresses, needs_dry_run, needs_staged, reboot_since,
+    Comparison, Facts, Rank, Reading, Upkeep, converged, holds_endpoint, is_trying, may_miss_try,
+    needs_addresses, needs_dry_run, needs_staged, reboot_since, responds_unhealthy,
 };
 use ichor_core::node::calls::Cause;
 use ichor_crds::{ALLOW_UNKNOWN, LocalReference, TalosConfigPatch, TalosMachine};
@@ -130,7 +130,7 @@ fn known(context: &Context, facts: &Facts, state: &str) -> Option<Comparison> {
     }
     let may_wait = facts.request.is_none()
         && reboot_since(machine).is_none()
-        && !is_unwell(facts, &context.settings);
+        && !responds_unhealthy(facts, &context.settings);
     // The VIP may have moved to another machine. This one must then go first.
     let waits =
         waits.filter(|waits| may_wait && waits.state == state && waits.turn.rank != Rank::Last)?;

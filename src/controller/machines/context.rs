@@ -10,7 +10,7 @@ use crate::kit::memory::Memory;
 use crate::kit::{Key, Manager, Store};
 use crate::runtime::clock;
 use ichor_core::Parsed;
-use ichor_core::machines::{Facts, Rollout, Settings, Stored, is_unwell, try_record};
+use ichor_core::machines::{Facts, Rollout, Settings, Stored, responds_unhealthy, try_record};
 use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use kube::Api;
@@ -104,7 +104,7 @@ impl Context {
         }
         let (now, settings) = (clock::monotonic(), &self.settings);
         facts.trial = self.rollout(&facts.machine, |it| it.observe(facts, now, settings));
-        facts.stopped_for = if is_unwell(facts, settings) {
+        facts.stopped_for = if responds_unhealthy(facts, settings) {
             self.age(&facts.machine, Timer::Unwell, None)
         } else {
             self.stop(&facts.machine, Timer::Unwell);

@@ -7,7 +7,8 @@ use super::state::{
 };
 use super::tries::{risks_only_api_server, risks_only_kubelet};
 use super::verdict::{
-    Arrival, arrival, has_stayed_healthy, has_verdict, is_broken, is_unwell, judge, revision,
+    Arrival, arrival, has_stayed_healthy, has_verdict, is_broken, is_silent_or_unhealthy, judge,
+    revision,
 };
 use crate::config::configuration::Update;
 use crate::config::content::Content;
@@ -57,7 +58,7 @@ impl Edit {
             Some(Failure::Undone) if !earlier.is_in(&update.rendered) => Self::New,
             // A record is either staged or on trial, so a staged update gets one when the verdict has ended.
             Some(Failure::Lost | Failure::Unhealthy)
-                if !is_unwell(facts) && state != ChangeState::Staged =>
+                if !is_silent_or_unhealthy(facts) && state != ChangeState::Staged =>
             {
                 Self::InRecovery
             }
@@ -177,7 +178,9 @@ pub(crate) fn show(status: &mut TalosMachineStatus, facts: &Facts, state: Change
         ChangeState::Unanswered
         | ChangeState::Trying
         | ChangeState::Staged
-        | ChangeState::Settling => (has_verdict(facts) && is_unwell(facts)).then_some(RETRYING),
+        | ChangeState::Settling => {
+            (has_verdict(facts) && is_silent_or_unhealthy(facts)).then_some(RETRYING)
+        }
         ChangeState::Failed(failure) => return show_failure(status, facts, failure),
         ChangeState::Released(Release::Corrected)
             if was_corrected_in_part(&facts.machine) && status.unproven_change.is_some() =>

@@ -95,7 +95,7 @@ fn failure(
         return Some(Failure::Undone);
     }
     let is_compared = facts.update().is_some() && arrival(facts) == Arrival::Arrived;
-    if !is_unwell(facts) || (earlier == Some(Failure::Undone) && !is_compared) {
+    if !is_silent_or_unhealthy(facts) || (earlier == Some(Failure::Undone) && !is_compared) {
         return earlier;
     }
     let sent = record.recorded_at.as_ref().map_or(facts.now, |at| at.0);
@@ -180,13 +180,17 @@ fn is_proven(facts: &Facts, settings: &Settings) -> bool {
         Arrival::Unknown => false,
     };
     let serves = own_reading(facts).is_some_and(|seen| seen.health.endpoint_problem().is_none());
-    is_as_declared && has_settled && serves && !is_unwell(facts) && facts.trial == Trial::Passed
+    is_as_declared
+        && has_settled
+        && serves
+        && !is_silent_or_unhealthy(facts)
+        && facts.trial == Trial::Passed
 }
 
 /// Whether the machine has stayed healthy with what it runs.
 pub(super) fn has_stayed_healthy(facts: &Facts, settings: &Settings) -> bool {
     facts.trial == Trial::Passed
-        && !is_unwell(facts)
+        && !is_silent_or_unhealthy(facts)
         && elapsed(since(facts, "True"), facts.now) >= settings.settle
 }
 
@@ -224,11 +228,11 @@ pub(crate) fn is_broken(facts: &Facts) -> bool {
     let is_suspect = (was_staged || !matches!(facts.trial, Trial::Watched(_)))
         && arrival(facts) != Arrival::Pending
         && is_blamed(facts);
-    is_unwell(facts) && !was_undone && (has_verdict(facts) || is_suspect)
+    is_silent_or_unhealthy(facts) && !was_undone && (has_verdict(facts) || is_suspect)
 }
 
 /// Whether the machine itself does not work. The endpoint counts only in a trial, because it may depend on another machine.
-pub(crate) fn is_unwell(facts: &Facts) -> bool {
+pub(crate) fn is_silent_or_unhealthy(facts: &Facts) -> bool {
     let works =
         |seen: &Running| is_up(seen) && (seen.health.is_good() || awaits_pod_network(facts));
     facts.trial == Trial::Failed || !own_reading(facts).is_some_and(works)

@@ -1,6 +1,7 @@
 //! Asks the rules what they would do with a configuration, for a forecast. The reconciler reports only the first hold, and a forecast all.
 
-use super::{reboot, rules::RULES};
+use super::reboot;
+use super::rules::{RULES_AFTER_DRY_RUN, RULES_BEFORE_DRY_RUN};
 use crate::config::configuration::{Rendered, Update};
 use crate::machines::change::{acceptance, commit};
 use crate::machines::{Comparison, Facts, Hold, Settings, Upkeep};
@@ -17,8 +18,9 @@ pub(crate) fn of_update(mut facts: Facts, update: Update) -> (Vec<Hold>, bool) {
         dry_run: None,
     };
     facts.upkeep = Some(upkeep.clone());
-    let holds = RULES
+    let holds = RULES_BEFORE_DRY_RUN
         .iter()
+        .chain(&RULES_AFTER_DRY_RUN)
         .filter_map(|rule| rule(&facts, &upkeep, &Settings::default()));
     (holds.collect(), reboot::is_automatic(&facts))
 }

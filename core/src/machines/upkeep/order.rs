@@ -5,7 +5,7 @@ use super::rules::needs_repair;
 use crate::config::configuration::Update;
 use crate::machines::change::ChangeState;
 use crate::machines::change::record::content;
-use crate::machines::change::verdict::is_unwell;
+use crate::machines::change::verdict::is_silent_or_unhealthy;
 use crate::machines::{Facts, Running, Settings, Trial};
 use crate::node::health::Etcd;
 use crate::node::readyz::Answer;
@@ -85,7 +85,10 @@ fn rank(facts: &Facts, update: &Update) -> Rank {
         .is_some_and(|upkeep| upkeep.holds_endpoint);
     // A control plane that restarts in the trial of another change would otherwise look like the one that the cluster misses least.
     let may_restart = facts.is_control_plane() && matches!(facts.trial, Trial::Watched(_));
-    match (facts.is_control_plane(), is_unwell(facts) && !may_restart) {
+    match (
+        facts.is_control_plane(),
+        is_silent_or_unhealthy(facts) && !may_restart,
+    ) {
         _ if is_correction || facts.restore_awaits_endpoint => Rank::First,
         (false, false) | (true, true) => Rank::First,
         (true, false) if holds_endpoint => Rank::Last,

@@ -87,7 +87,9 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
             Step::Nothing
         };
     }
-    if let Some(hold) = obstacle(&RULES, facts, upkeep, settings) {
+    let hold = obstacle(&RULES_BEFORE_DRY_RUN, facts, upkeep, settings)
+        .or_else(|| obstacle(&RULES_AFTER_DRY_RUN, facts, upkeep, settings));
+    if let Some(hold) = hold {
         let drops = gate::has_staged_too_much(facts, update)
             && may_replace_staged(facts, upkeep, settings)
             && facts.edits_end_in.is_none();
@@ -126,7 +128,8 @@ fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Up
 /// Returns the hold for a machine whose configuration differs; `None` if the rule does not apply.
 type Rule = fn(&Facts, &Upkeep, &Settings) -> Option<Hold>;
 
-pub(super) const RULES: [Rule; 16] = [
+/// While one of these rules holds a change, Talos is not asked about it.
+pub(super) const RULES_BEFORE_DRY_RUN: [Rule; 11] = [
     drift_policy,
     paused,
     one_actor,
@@ -138,14 +141,14 @@ pub(super) const RULES: [Rule; 16] = [
     acceptance::acceptance,
     |facts, _, settings| gate::of_update(facts, settings),
     repair_by_hand,
+];
+pub(super) const RULES_AFTER_DRY_RUN: [Rule; 5] = [
     dry_run,
     unread_boot,
     own_trial,
     operation_beside,
     control_planes,
 ];
-/// Number of rules before [`dry_run`].
-const BEFORE_DRY_RUN: usize = 11;
 
 fn obstacle(rules: &[Rule], facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     rules.iter().find_map(|rule| rule(facts, upkeep, settings))
@@ -183,10 +186,9 @@ pub fn needs_dry_run(facts: &Facts, settings: &Settings) -> bool {
     else {
         return false;
     };
-    let rules = &RULES[..BEFORE_DRY_RUN];
     !update.differences.is_empty()
         && !is_staged(facts, upkeep, update)
-        && obstacle(rules, facts, upkeep, settings).is_none()
+        && obstacle(&RULES_BEFORE_DRY_RUN, facts, upkeep, settings).is_none()
 }
 
 /// Whether the machine uses the rendered configuration at its next boot. Talos 1.9 does not return that configuration.

@@ -14,7 +14,7 @@ pub use turn::{Intent, Rank, Turn};
 
 use crate::machines::change::defects::may_not_boot;
 use crate::machines::change::tries::try_record;
-use crate::machines::change::verdict::is_unwell;
+use crate::machines::change::verdict::is_silent_or_unhealthy;
 use crate::machines::change::{ChangeState, Failure};
 use crate::machines::{Facts, Outcome, Settings, Trial};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
@@ -200,7 +200,7 @@ impl Rollout {
         {
             // A machine that was sick before, or that has lost the change again, proves nothing.
             let is_undone = ChangeState::of(&facts.machine).failure() == Some(Failure::Undone);
-            let is_sick = is_unwell(facts) || may_not_boot(facts);
+            let is_sick = is_silent_or_unhealthy(facts) || may_not_boot(facts);
             self.learn(current, !is_undone && !is_sick);
         }
         trial
