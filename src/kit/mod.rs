@@ -4,7 +4,6 @@
 //! A reconciler is a folder beside this one. It implements [`Reconciler`] and adds itself to the [`Manager`]. One line in
 //! `controller/reconcilers.rs` registers it. Reconcilers do not import each other.
 
-pub mod digest;
 pub mod events;
 pub mod first_seen;
 mod history;
@@ -12,7 +11,6 @@ mod index;
 pub mod keys;
 pub mod live;
 mod manager;
-pub mod memory;
 mod overwritten;
 mod reflector;
 mod signs;
@@ -24,6 +22,8 @@ mod workers;
 
 pub use history::History;
 pub use ichor_core::Next;
+pub use ichor_core::support::status::spec_changed;
+pub use ichor_core::support::{digest, memory};
 pub use index::Stored;
 pub use keys::{Key, Kind};
 pub use manager::{Manager, Waker};
@@ -54,13 +54,6 @@ fn trim(object: &mut impl Resource) {
             .get_or_insert_default()
             .insert(tool.marks[0].to_owned(), String::new());
     }
-}
-
-/// Whether the spec of an object changed, or its deletion began.
-pub fn spec_changed<K: Resource>(before: &K, now: &K) -> bool {
-    let (before, now) = (before.meta(), now.meta());
-    before.generation != now.generation
-        || before.deletion_timestamp.is_some() != now.deletion_timestamp.is_some()
 }
 
 /// Whether the cause of an error is a write over a stale version of an object. A store lags behind each write, so this is expected.

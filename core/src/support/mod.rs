@@ -2,8 +2,10 @@
 
 pub(crate) mod applied;
 pub(crate) mod automatic;
+pub mod digest;
 pub(crate) mod earlier;
 pub(crate) mod expression;
+pub mod memory;
 pub(crate) mod next;
 pub(crate) mod notice;
 pub(crate) mod parsed;

@@ -4,6 +4,7 @@ use ichor_crds::condition;
 use ichor_crds::conditions::{COMPLETE, FAILED, READY, RECONCILING, STALLED};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
+use kube::Resource;
 use serde::Serialize;
 use serde_json::Value;
 
@@ -40,6 +41,13 @@ pub fn set_progress(conditions: &mut Vec<Condition>, needs_person: bool, now: Ti
 /// Whether two statuses are equal except for the times of their conditions and inspections [steady-state-writes-nothing].
 pub fn same<S: Serialize>(one: &S, other: &S) -> bool {
     timeless(one) == timeless(other)
+}
+
+/// Whether the spec of an object changed, or its deletion began.
+pub fn spec_changed<K: Resource>(before: &K, now: &K) -> bool {
+    let (before, now) = (before.meta(), now.meta());
+    before.generation != now.generation
+        || before.deletion_timestamp.is_some() != now.deletion_timestamp.is_some()
 }
 
 fn timeless<S: Serialize>(status: &S) -> Option<Value> {

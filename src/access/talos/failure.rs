@@ -2,6 +2,7 @@
 
 use crate::access::clusters::CredentialUnavailable;
 use crate::access::kubernetes::AccessRefused;
+use ichor_core::machine_reconciler::Unread;
 use ichor_core::node::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
 use ichor_core::operations::steps::{Contact, StepError};
 use ichor_core::support::text::remote;
@@ -68,6 +69,15 @@ impl From<ReadError> for StepError {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::Machine(failure) => failure.into(),
+            ReadError::Transient(error) => Self::Retry(error),
+        }
+    }
+}
+
+impl From<ReadError> for Unread {
+    fn from(error: ReadError) -> Self {
+        match error {
+            ReadError::Machine(failure) => Self::Failed(failure),
             ReadError::Transient(error) => Self::Retry(error),
         }
     }

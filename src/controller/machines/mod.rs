@@ -2,20 +2,19 @@
 //! objects say: it gets changed configurations, at once or for its next boot.
 //!
 //! The reconciler is woken by a change of the spec of a TalosMachine, by what discovery has seen, and by changes of other objects that a machine
-//! may wait for. It reads the objects and the machine ([`gather`]), decides once (`ichor_core::machines`), and carries out the plan
-//! ([`execute`]).
+//! may wait for. `ichor_core::machine_reconciler` has the order of its steps. This module serves their reads ([`reader`]), and their writes
+//! and calls ([`writer`]).
 
-mod apply;
 mod args;
 mod compare;
 mod context;
-mod execute;
-mod gather;
-mod memory;
 mod metrics;
 mod node;
+mod process;
+mod reader;
 mod report;
-mod turns;
+mod visit;
+mod writer;
 
 pub use args::MachineArgs as Args;
 pub use metrics::MachineMetrics as Metrics;
@@ -23,11 +22,12 @@ pub use metrics::MachineMetrics as Metrics;
 use crate::controller::services::Services;
 use crate::kit::status::Reported;
 use crate::kit::{Key, Kind, Manager, Next, Reconciler, Store, spec_changed};
-use context::{Context, uid};
+use context::Context;
 use ichor_core::Notice;
+use ichor_core::machine_reconciler::{self, SharedMemory, uid};
 use ichor_core::machines::change::ChangeState;
 use ichor_core::machines::patches::secret_version;
-use ichor_core::machines::{Stored, affects_others, decide, is_waiting, notices};
+use ichor_core::machines::{Stored, affects_others, is_waiting, notices};
 use ichor_core::operations::reboot_policy::is_policy_reboot;
 use ichor_core::operations::{Holds, Request};
 use ichor_core::operations::{is_over, machines_of, worked_on};
@@ -39,7 +39,6 @@ use ichor_crds::{
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, Ordering};
 use tracing::Instrument as _;
 
 /// Name of the controller in metrics.
@@ -68,7 +67,7 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
         .get_or_init(|| Box::new(move |name| next.wake(name)));
     let machines = Audience {
         machines,
-        epoch: Arc::clone(&context.epoch),
+        memory: Arc::clone(&context.memory),
     };
     let has_new_verdict =
         |before: &TalosMachine, now: &TalosMachine| ChangeState::of(before) != ChangeState::of(now);
@@ -126,13 +125,13 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
 #[derive(Clone)]
 struct Audience {
     machines: Store<TalosMachine>,
-    epoch: Arc<AtomicU32>,
+    memory: Arc<SharedMemory>,
 }
 
 impl Audience {
     /// Begins a new epoch, because the last decisions of these machines are outdated.
     fn after_event(&self, cluster: &LocalReference) -> Vec<Stored> {
-        self.epoch.fetch_add(1, Ordering::SeqCst);
+        self.memory.begin_epoch();
         self.machines.find(&Key::Cluster(cluster.name.clone()))
     }
 }
@@ -185,7 +184,7 @@ impl Reconciler for Machines {
     }
 
     async fn reconcile(&self, name: &str) -> anyhow::Result<Next> {
-        let context = &self.0;
+        let context = &*self.0;
         let stored = context.machines.get(name);
         let Some(machine) = stored.filter(|machine| machine.is_complete()) else {
             // It was deleted, or cannot be decoded.
@@ -196,30 +195,15 @@ impl Reconciler for Machines {
         }
         let request_id = machine.request_id();
         let span = tracing::info_span!("machine", request_id, machine = name);
-        let began = context.epoch.load(Ordering::SeqCst);
-        // A worker whose facts were not read, or that still waits for edits, has not decided. Otherwise, a control plane would pass it.
-        let mut epoch = 0;
-        let mut wants_turn = false;
-        let next = async {
-            let (mut facts, connection) = Box::pin(gather::facts(context, &machine)).await?;
-            let plan = decide(&facts, connection, &context.settings);
-            if facts.edits_end_in.is_none() {
-                epoch = began;
-            }
-            wants_turn = plan.wants_turn(&facts);
-            Box::pin(execute::carry_out(context, &mut facts, plan)).await
-        }
-        .instrument(span)
-        .await;
-        turns::finish(context, &machine, epoch, wants_turn);
-        next
+        machine_reconciler::reconcile(context, &machine)
+            .instrument(span)
+            .await
     }
 
     async fn deleted(&self, machine: &TalosMachine) {
-        let context = &self.0;
-        context.memory.forget(uid(machine));
+        let context = &*self.0;
+        machine_reconciler::forget(context, machine);
         context.services.verified.forget(uid(machine));
-        context.rollout(machine, |it| it.forget(&machine.name_any()));
         node::uncordon_deleted(context, machine).await;
     }
 }

@@ -1,10 +1,10 @@
 //! Access to the Kubernetes Node of a machine that runs.
 
-use super::context::{Context, cluster_of, uid};
-use super::memory::Look;
+use super::context::Context;
 use crate::access::{AccessRefused, Nodes, OwnNode, node_of};
 use crate::kit::digest::digest;
 use crate::runtime::clock;
+use ichor_core::machine_reconciler::{Look, cluster_of, uid};
 use ichor_core::machines::{
     Facts, Reading, Report, may_uncordon, node_settings, report_node_failure,
 };
@@ -32,7 +32,7 @@ async fn set_node(context: &Context, facts: &Facts) -> Result<(), AccessRefused>
         _ => None,
     };
     let state = digest((facts.machine.metadata.generation, boot));
-    let last = context.memory.known(uid, |it| it.node).flatten();
+    let last = context.memory.machines.known(uid, |it| it.node).flatten();
     if last.is_some_and(|last| !last.is_due(state, wanted.is_some(), now)) {
         return Ok(());
     }
@@ -58,7 +58,7 @@ async fn set_node(context: &Context, facts: &Facts) -> Result<(), AccessRefused>
         at: now,
         is_clean,
     };
-    context.memory.note(uid, |it| it.node = Some(look));
+    context.memory.machines.note(uid, |it| it.node = Some(look));
     Ok(())
 }
 

@@ -3,7 +3,7 @@
 use super::context::Context;
 use crate::kit::{Next, status};
 use ichor_core::machines::{Facts, Report};
-use ichor_crds::{RETRY, TalosCluster, TalosMachineStatus};
+use ichor_crds::{RETRY, TalosCluster};
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams};
 use serde_json::json;
@@ -17,8 +17,7 @@ pub async fn report(context: &Context, facts: &Facts, report: Report) -> anyhow:
     } else {
         report.next
     };
-    let changed = with_trial(context, facts, report.status);
-    status::write(&context.statuses, events, machine, changed, progress).await?;
+    status::write(&context.statuses, events, machine, report.status, progress).await?;
     let Ok(cluster) = &facts.cluster else {
         return Ok(report.next);
     };
@@ -32,19 +31,6 @@ pub async fn report(context: &Context, facts: &Facts, report: Report) -> anyhow:
         remove_retry(context, &cluster).await?;
     }
     Ok(report.next)
-}
-
-/// Adds to a status what the next leader must know about the last change of the machine.
-pub fn with_trial(
-    context: &Context,
-    facts: &Facts,
-    mut status: TalosMachineStatus,
-) -> TalosMachineStatus {
-    let name = facts.machine.name_any();
-    context.rollout(&facts.machine, |it| {
-        it.record(&name, &mut status, facts.now);
-    });
-    status
 }
 
 /// Removes the request for another Bootstrap, unless the cluster has changed.

@@ -1,64 +1,83 @@
-//! Carries out plans: writes statuses, and sends the first configuration or the Bootstrap after its record was stored. What follows from the
-//! answers is decided in core.
+//! Serves the writes and calls of the reconcile of a machine.
 
-use super::context::{Context, cluster_of};
-use super::report::{remove_retry, report};
-use super::{apply, node};
-use crate::access::{Machine, Maintenance};
-use crate::kit::{Next, spec_changed, status};
+use super::context::Context;
+use super::node;
+use super::report::remove_retry;
+use crate::access::{Applied, Machine, Maintenance};
+use crate::kit::{Next, status};
 use crate::runtime::clock;
-use ichor_core::Parsed;
-use ichor_core::machines::change::gate;
+use async_trait::async_trait;
+use ichor_core::machine_reconciler::{Response, Writer};
 use ichor_core::machines::{
-    BootstrapPlan, ConfigurationPlan, Facts, Plan, bootstrapped, configured,
+    ApplyPlan, BootstrapPlan, ConfigurationPlan, Facts, Report, bootstrapped, configured,
 };
 use ichor_core::node::calls::Answer;
-use ichor_core::operations::holds_configurations;
-use ichor_crds::{TalosCluster, TalosMachine};
-use kube::ResourceExt;
+use ichor_core::{Notice, Parsed};
+use ichor_crds::conditions::machine::TALOS_WARNING;
+use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus};
+use kube::{Resource as _, ResourceExt};
 
-/// Carries out a plan. Returns when the machine is reconciled again.
-pub async fn carry_out(
-    context: &Context,
-    facts: &mut Facts,
-    plan: Plan<Maintenance, Machine>,
-) -> anyhow::Result<Next> {
-    if matches!(plan, Plan::Apply(_) | Plan::Configure(_)) && is_outdated(context, facts) {
-        return Ok(Next::After(context.settings.watch));
+#[async_trait]
+impl Writer for Context {
+    async fn store_record(
+        &self,
+        machine: &TalosMachine,
+        record: TalosMachineStatus,
+    ) -> anyhow::Result<TalosMachine> {
+        Ok(status::put(&self.statuses, machine, record).await?)
     }
-    match plan {
-        Plan::Report(plan) if plan.is_settled => {
-            let settled = Box::pin(node::settle(context, facts, *plan)).await;
-            report(context, facts, settled).await
+
+    async fn store_report(&self, facts: &Facts, report: Report) -> anyhow::Result<Next> {
+        super::report::report(self, facts, report).await
+    }
+
+    async fn publish_warnings(&self, machine: &TalosMachine, warnings: Vec<String>) {
+        for warning in warnings {
+            let notice = Notice {
+                warning: true,
+                reason: TALOS_WARNING.to_owned(),
+                note: format!("Talos warns about the configuration: {warning}"),
+            };
+            let regarding = machine.object_ref(&());
+            Box::pin(self.events.publish(&regarding, &notice)).await;
         }
-        Plan::Report(plan) => report(context, facts, *plan).await,
-        Plan::Configure(plan) => Box::pin(configure(context, facts, *plan)).await,
-        Plan::Bootstrap(plan) => Box::pin(bootstrap(context, facts, *plan)).await,
-        Plan::Apply(_) if is_upgrading(context, facts) => Ok(Next::After(context.settings.watch)),
-        Plan::Apply(plan) => Box::pin(apply::apply(context, facts, *plan)).await,
-        Plan::Confirm(plan) => Box::pin(apply::confirm(context, facts, *plan)).await,
     }
-}
 
-/// Whether the machine or its cluster was edited or deleted while the machine was read. For example, a person may have paused it. So is
-/// the decision if its change has failed elsewhere meanwhile.
-fn is_outdated(context: &Context, facts: &mut Facts) -> bool {
-    facts.unsettled = context.unsettled(&facts.machine);
-    let machine = context.machines.get(&facts.machine.name_any());
-    let cluster = context.services.clusters.named(cluster_of(&facts.machine));
-    let clusters = facts.cluster.as_ref().ok().zip(cluster);
-    machine.is_none_or(|now| spec_changed(&facts.machine, &**now))
-        || clusters.is_none_or(|(before, now)| spec_changed(before, &**now))
-        || gate::is_held(facts, &context.settings)
-}
+    async fn settle_node(&self, facts: &Facts, report: Report) -> Report {
+        Box::pin(node::settle(self, facts, report)).await
+    }
 
-/// Whether an upgrade has begun since the machine was read. The configuration would undo its step.
-fn is_upgrading(context: &Context, facts: &Facts) -> bool {
-    let cluster = cluster_of(&facts.machine);
-    let all = context.operations.all();
-    all.iter().any(|operation| {
-        operation.spec.cluster_ref.name == cluster && holds_configurations(operation)
-    })
+    async fn configure(
+        &self,
+        facts: &Facts,
+        plan: ConfigurationPlan<Maintenance>,
+    ) -> anyhow::Result<Next> {
+        Box::pin(configure(self, facts, plan)).await
+    }
+
+    async fn bootstrap(&self, facts: &Facts, plan: BootstrapPlan<Machine>) -> anyhow::Result<Next> {
+        Box::pin(bootstrap(self, facts, plan)).await
+    }
+
+    async fn send(&self, plan: &ApplyPlan<Machine>) -> Response {
+        let Applied { answer, warnings } = match plan.timeout {
+            Some(timeout) => plan.connection.try_out(&plan.configuration, timeout).await,
+            None => {
+                plan.connection
+                    .apply(&plan.configuration, plan.staged)
+                    .await
+            }
+        };
+        Response { answer, warnings }
+    }
+
+    async fn confirm(&self, connection: &Machine, hash: &str) -> Answer {
+        connection.confirm(hash).await
+    }
+
+    async fn lease_renewed(&self) -> anyhow::Result<()> {
+        self.services.machines.lease_renewed().await
+    }
 }
 
 /// Writes the record of the first configuration, then sends it at most once [at-most-once].
@@ -84,7 +103,11 @@ async fn configure(
         return Ok(Next::After(settings.watch));
     };
     let send = |order| async {
-        apply::show_warnings(context, facts, Maintenance::install(order).await).await
+        let applied = Maintenance::install(order).await;
+        context
+            .publish_warnings(&facts.machine, applied.warnings)
+            .await;
+        applied.answer
     };
     let answered = |latest: &TalosMachine, recorded: &TalosMachine, answer: &Answer| {
         configured(latest, recorded, live.status.as_ref(), answer, clock::now())

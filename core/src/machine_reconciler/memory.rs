@@ -1,9 +1,13 @@
 //! What this process remembers about a machine between two reconciles. There may be 10,000 machines, so rare parts are boxed.
 
-use crate::kit::digest::{Digest, digest};
-use ichor_core::machines::{RunningConfiguration, Turn};
+use crate::machines::{Rollout, RunningConfiguration, Turn};
+use crate::support::digest::{Digest, digest};
+use crate::support::memory::Memory;
 use ichor_crds::TalosMachineStatus;
 use k8s_openapi::jiff::Timestamp;
+use std::collections::HashMap;
+use std::sync::Mutex;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
 /// Time between two readings of a Node if nothing has changed.
@@ -11,6 +15,38 @@ const RARELY: Duration = Duration::from_mins(30);
 
 /// A time in the status, and when this process first saw it.
 type Seen = (Option<Timestamp>, Instant);
+
+/// What all reconciles of one process share.
+#[derive(Debug)]
+pub struct SharedMemory {
+    /// What it remembers about each machine. The box keeps the free slots of the map small.
+    pub machines: Memory<Box<Remembered>>,
+    /// The changes of machines, by cluster.
+    pub(super) rollouts: Mutex<HashMap<String, Rollout>>,
+    /// Counts the events after which any machine may need a change.
+    epoch: AtomicU32,
+}
+
+impl Default for SharedMemory {
+    fn default() -> Self {
+        Self {
+            machines: Memory::default(),
+            rollouts: Mutex::default(),
+            epoch: AtomicU32::new(1),
+        }
+    }
+}
+
+impl SharedMemory {
+    /// Notes an event after which the last decisions of the machines are outdated.
+    pub fn begin_epoch(&self) {
+        self.epoch.fetch_add(1, Ordering::SeqCst);
+    }
+
+    pub(super) fn epoch(&self) -> u32 {
+        self.epoch.load(Ordering::SeqCst)
+    }
+}
 
 /// What this process remembers about one machine.
 #[derive(Clone, Debug, Default)]

@@ -1,0 +1,56 @@
+//! Carries out the plan for a machine, unless the stores show that it is outdated.
+
+use super::process::{Process, cluster_of};
+use super::report::report;
+use super::writer::Writer;
+use super::{apply, stored};
+use crate::Next;
+use crate::machines::change::gate;
+use crate::machines::{Facts, Plan};
+use crate::operations::holds_configurations;
+use crate::support::status::spec_changed;
+use kube::ResourceExt as _;
+
+/// Carries out a plan. Returns when the machine is reconciled again.
+pub async fn carry_out<W: Writer>(
+    process: &W,
+    facts: &mut Facts,
+    plan: Plan<W::Maintenance, W::Running>,
+) -> anyhow::Result<Next> {
+    if matches!(plan, Plan::Apply(_) | Plan::Configure(_)) && is_outdated(process, facts) {
+        return Ok(Next::After(process.settings().watch));
+    }
+    match plan {
+        Plan::Report(plan) if plan.is_settled => {
+            let settled = process.settle_node(facts, *plan).await;
+            report(process, facts, settled).await
+        }
+        Plan::Report(plan) => report(process, facts, *plan).await,
+        Plan::Configure(plan) => process.configure(facts, *plan).await,
+        Plan::Bootstrap(plan) => process.bootstrap(facts, *plan).await,
+        Plan::Apply(_) if is_upgrading(process, facts) => Ok(Next::After(process.settings().watch)),
+        Plan::Apply(plan) => Box::pin(apply::apply(process, facts, *plan)).await,
+        Plan::Confirm(plan) => Box::pin(apply::confirm(process, facts, *plan)).await,
+    }
+}
+
+/// Whether the machine or its cluster was edited or deleted while the machine was read. For example, a person may have paused it. So is
+/// the decision if its change has failed elsewhere meanwhile.
+fn is_outdated(process: &impl Process, facts: &mut Facts) -> bool {
+    facts.unsettled = stored::unsettled(process, &facts.machine);
+    let machine = process.machine(&facts.machine.name_any());
+    let cluster = process.cluster(cluster_of(&facts.machine));
+    let clusters = facts.cluster.as_ref().ok().zip(cluster);
+    machine.is_none_or(|now| spec_changed(&facts.machine, &**now))
+        || clusters.is_none_or(|(before, now)| spec_changed(before, &**now))
+        || gate::is_held(facts, process.settings())
+}
+
+/// Whether an upgrade has begun since the machine was read. The configuration would undo its step.
+fn is_upgrading(process: &impl Process, facts: &Facts) -> bool {
+    let cluster = cluster_of(&facts.machine);
+    let all = process.operations();
+    all.iter().any(|operation| {
+        operation.spec.cluster_ref.name == cluster && holds_configurations(operation)
+    })
+}

@@ -1,0 +1,182 @@
+//! Reads everything that the decision about a machine needs: related objects, the machine, and before a Bootstrap the other control planes.
+
+use super::compare::add_upkeep;
+use super::memory::Timer;
+use super::process::{Process, cluster_of, uid};
+use super::reader::{ReadOn, Reader};
+use super::turns::with_rollout;
+use super::{stored, timers};
+use crate::machines::{
+    Connection, Facts, NameServers, Reading, Servers, add_defects, is_trying, lacks_configuration,
+    may_have_moved, needs_comparison, needs_controller_log, needs_evidence, needs_failed_patches,
+    needs_links, needs_name_servers, needs_name_servers_first, needs_node, needs_render,
+    needs_servers, responds_unhealthy, tried_address,
+};
+use ichor_crds::TalosMachine;
+use std::time::Duration;
+
+/// Reads the facts about a machine. Nothing is dialled before it is approved.
+pub async fn facts<R: Reader>(
+    process: &R,
+    machine: &TalosMachine,
+) -> anyhow::Result<(Facts, ReadOn<R>)> {
+    let read_at = process.instant();
+    let mut facts = stored::facts(process, machine);
+    if machine.spec.cluster_ref.is_none() || !machine.is_approved() {
+        return Ok((facts, Connection::Nothing));
+    }
+    let cluster_name = cluster_of(machine);
+    let mut cluster = match process.open_cluster(cluster_name).await {
+        Ok(cluster) => cluster,
+        Err(error) => {
+            facts.cluster = Err(error.into_fact()?);
+            return Ok((facts, Connection::Nothing));
+        }
+    };
+    facts.cluster = Ok(R::cluster_object(&cluster).clone());
+    facts.leader = process.leader_in(&cluster).unwrap_or_default();
+    facts.declared = process.declared(cluster_name);
+    facts.bootstrap_for = process.bootstrap_age(R::cluster_object(&cluster));
+    let connection = add_reading(process, &mut facts, &mut cluster).await?;
+    if let Connection::Running(read) = &connection {
+        add_health(process, &mut facts, &cluster, read).await;
+    }
+    // Without the lease, no machine answers.
+    if let Err(error) = process.require_lease() {
+        error.into_fact()?;
+    }
+    observe(process, &mut facts);
+    if lacks_configuration(machine, &facts.reading) {
+        match process.render_first(&cluster, &facts).await {
+            Ok(first) => {
+                facts.keys = Some(first.keys);
+                facts.configuration = first.rendered;
+            }
+            Err(error) => facts.cluster = Err(error.into_fact()?),
+        }
+        if let Err(why) = process.register_schematic(&facts).await {
+            facts.configuration = Some(Err(why));
+        }
+    }
+    if let Connection::Running(read) = &connection
+        && needs_comparison(&facts, process.settings())
+    {
+        let compared = Box::pin(add_upkeep(process, &mut facts, &cluster, read)).await;
+        if let Err(error) = compared {
+            facts.reading = Reading::Failed(error.into_fact()?);
+        }
+    }
+    add_change(process, &mut facts, &cluster, &connection).await;
+    match &connection {
+        Connection::Running(read) if needs_evidence(&facts, process.settings()) => {
+            facts.evidence = process.evidence(&cluster, machine, read).await?;
+        }
+        _ => timers::stop(process, machine, Timer::Discovery),
+    }
+    // The folder may have been pruned before the render.
+    facts.declared = process.declared(cluster_name);
+    let edits_end_in = process.edits_end_in(cluster_name, read_at);
+    // The comparison may have waited, and then has made no dry run.
+    facts.edits_end_in = edits_end_in.or(facts.edits_end_in);
+    facts.now = process.now();
+    Ok((facts, connection))
+}
+
+/// Reads the machine at its address, or where it has moved.
+async fn add_reading<R: Reader>(
+    process: &R,
+    facts: &mut Facts,
+    cluster: &mut R::Cluster,
+) -> anyhow::Result<ReadOn<R>> {
+    let tried = tried_address(&facts.machine);
+    // A change that moves the machine is confirmed only at the new address [try-network-changes].
+    if is_trying(&facts.machine) {
+        facts.moved_to = tried;
+    }
+    let mut connection = Connection::Nothing;
+    match process.visit(cluster, &facts.machine, facts.moved_to).await {
+        Ok(read) => (facts.reading, connection) = read,
+        Err(error) => facts.reading = Reading::Failed(error.into_fact()?),
+    }
+    if facts.moved_to.is_none()
+        && may_have_moved(facts)
+        && let Some((address, read)) = process.search(cluster, &facts.machine, tried).await
+    {
+        facts.moved_to = Some(address);
+        (facts.reading, connection) = read;
+    }
+    Ok(connection)
+}
+
+/// Reads the Node, and what the last change of a machine may have broken although Talos stays ready.
+async fn add_health<R: Reader>(
+    process: &R,
+    facts: &mut Facts,
+    cluster: &R::Cluster,
+    read: &R::Running,
+) {
+    if needs_node(facts)
+        && let Reading::Running(seen) = &mut facts.reading
+    {
+        process.add_node(cluster, read, &mut seen.health).await;
+    }
+    if needs_controller_log(facts) {
+        facts.controller_log = process.controller_log(read).await;
+    }
+    if needs_name_servers(facts) {
+        facts.name_servers = process.name_servers(read).await;
+    }
+    add_defects(facts);
+}
+
+/// Adds what this process has seen of a machine over time.
+fn observe(process: &impl Process, facts: &mut Facts) {
+    if facts.request.is_some() {
+        // The request may be deleted, and leave its cordon.
+        process
+            .memory()
+            .machines
+            .known(uid(&facts.machine), |known| known.node = None);
+    }
+    let now = process.instant();
+    let settings = process.settings();
+    facts.trial = with_rollout(process, &facts.machine, |rollout| {
+        rollout.observe(facts, now, settings)
+    });
+    facts.stopped_for = if responds_unhealthy(facts, settings) {
+        timers::age(process, &facts.machine, Timer::Unwell, None)
+    } else {
+        timers::stop(process, &facts.machine, Timer::Unwell);
+        Duration::ZERO
+    };
+}
+
+/// Adds what the verdict on the last change of a machine, and its warnings, need.
+async fn add_change<R: Reader>(
+    process: &R,
+    facts: &mut Facts,
+    cluster: &R::Cluster,
+    connection: &ReadOn<R>,
+) {
+    if needs_render(facts) {
+        // Without a render, the change does not count as corrected.
+        facts.uncompared = process.render_declared(cluster, &facts.machine).await;
+    }
+    if needs_failed_patches(facts, process.settings()) {
+        facts.failed_patches = process
+            .patches_of_last_change(cluster, &facts.machine)
+            .await;
+    }
+    let Connection::Running(read) = connection else {
+        return;
+    };
+    if facts.name_servers == NameServers::NotNeeded && needs_name_servers_first(facts) {
+        facts.name_servers = process.name_servers(read).await;
+    }
+    if needs_links(facts) {
+        facts.links = process.links(read).await.ok().flatten();
+    }
+    if needs_servers(facts) {
+        facts.servers = Some(process.servers(read).await.unwrap_or(Servers::NotChecked));
+    }
+}

@@ -1,0 +1,191 @@
+//! What the reconcile of a machine can read. No read changes a machine or an object.
+
+use super::process::Process;
+use crate::Parsed;
+use crate::config::configuration::Rendered;
+use crate::machines::{
+    Comparison, Connection, ControllerLog, Evidence, Facts, Leader, NameServers, Reading, Servers,
+    Stored,
+};
+use crate::node::calls::ReadFailure;
+use crate::node::health::Health;
+use crate::node::links::Links;
+use async_trait::async_trait;
+use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
+use std::net::IpAddr;
+
+/// The connection on which a machine was read.
+pub type ReadOn<R> = Connection<<R as Reader>::Maintenance, <R as Reader>::Running>;
+
+/// Serves the reads of machines, secrets and the API server.
+#[async_trait]
+pub trait Reader: Process {
+    /// A cluster with its secrets.
+    type Cluster: Send + Sync;
+    /// The connection to a machine in maintenance mode.
+    type Maintenance: Send + Sync;
+    /// The connection to a machine that runs.
+    type Running: Send + Sync;
+
+    /// Reads the secrets of a cluster.
+    async fn open_cluster(&self, name: &str) -> Result<Self::Cluster, Unread>;
+
+    /// Returns the object for which the secrets were read.
+    fn cluster_object(cluster: &Self::Cluster) -> &TalosCluster;
+
+    /// Returns the leader, if it runs in this cluster.
+    fn leader_in(&self, cluster: &Self::Cluster) -> Option<Leader>;
+
+    /// Fails if the process has lost its lease.
+    fn require_lease(&self) -> Result<(), Unread>;
+
+    /// Dials and reads a machine, `at` another address than its own if there is one. This may replace outdated secrets.
+    async fn visit(
+        &self,
+        cluster: &mut Self::Cluster,
+        machine: &TalosMachine,
+        at: Option<NodeAddress>,
+    ) -> Result<(Reading, ReadOn<Self>), Unread>;
+
+    /// Reads a machine at another address than its own, if it has moved there. It may have kept the address that it has `tried`.
+    async fn search(
+        &self,
+        cluster: &Self::Cluster,
+        machine: &TalosMachine,
+        tried: Option<NodeAddress>,
+    ) -> Option<(NodeAddress, (Reading, ReadOn<Self>))>;
+
+    /// Adds the state of the Kubernetes Node to the health of a machine.
+    async fn add_node(
+        &self,
+        cluster: &Self::Cluster,
+        connection: &Self::Running,
+        health: &mut Health,
+    );
+
+    /// Reads the log of Talos's controllers.
+    async fn controller_log(&self, connection: &Self::Running) -> ControllerLog;
+
+    /// Lets a machine ask its name servers.
+    async fn name_servers(&self, connection: &Self::Running) -> NameServers;
+
+    /// Lets a machine ask its name servers and time servers.
+    async fn servers(&self, connection: &Self::Running) -> Result<Servers, Unread>;
+
+    /// Compares the links of a machine with those in its configuration.
+    async fn links(&self, connection: &Self::Running) -> Result<Option<Links>, Unread>;
+
+    /// Reads the addresses that a machine has now, including virtual ones.
+    async fn addresses(&self, connection: &Self::Running) -> Result<Vec<IpAddr>, Unread>;
+
+    /// Reads the hash of the configuration for the next boot; `None` if Talos does not return it.
+    async fn next_configuration(
+        &self,
+        connection: &Self::Running,
+    ) -> Result<Option<String>, Unread>;
+
+    /// Asks whether Talos would reboot the machine for a configuration, or why it rejects it.
+    async fn dry_run(
+        &self,
+        connection: &Self::Running,
+        rendered: &Rendered,
+    ) -> Result<Result<bool, String>, Unread>;
+
+    /// Reads what shows whether the cluster has etcd; `None` if the machine does not respond.
+    async fn evidence(
+        &self,
+        cluster: &Self::Cluster,
+        machine: &TalosMachine,
+        connection: &Self::Running,
+    ) -> anyhow::Result<Option<Evidence>>;
+
+    /// Identifies the state of the objects that determine the configurations. A Secret has the version in the status of its patch.
+    fn objects_state(&self, cluster: &Self::Cluster) -> String;
+
+    /// Reads the configuration of a machine, and compares it with the rendered one.
+    async fn compare(
+        &self,
+        cluster: &Self::Cluster,
+        facts: &Facts,
+        connection: &Self::Running,
+    ) -> Result<Compared, Unread>;
+
+    /// Returns the hash of the keys in the secrets bundle.
+    async fn keys(&self, cluster: &Self::Cluster) -> Result<String, Unread>;
+
+    /// Renders the first configuration of a machine.
+    async fn render_first(
+        &self,
+        cluster: &Self::Cluster,
+        facts: &Facts,
+    ) -> Result<FirstConfiguration, Unread>;
+
+    /// Sends the schematic of a new machine to its Image Factory. The machine could not pull its installer otherwise.
+    async fn register_schematic(&self, facts: &Facts) -> Result<(), String>;
+
+    /// Renders what the objects declare for a machine whose configuration was not read; `None` if that fails.
+    async fn render_declared(
+        &self,
+        cluster: &Self::Cluster,
+        machine: &TalosMachine,
+    ) -> Option<Rendered>;
+
+    /// Returns the patches that have parts of a machine's last change; `None` if they cannot be rendered.
+    async fn patches_of_last_change(
+        &self,
+        cluster: &Self::Cluster,
+        machine: &TalosMachine,
+    ) -> Option<Vec<String>>;
+
+    /// Reads a machine from the API server.
+    async fn live_machine(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>>;
+
+    /// Reads a cluster from the API server.
+    async fn live_cluster(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosCluster>>>;
+
+    /// Asks the API server for the operation that has one of these control planes in progress.
+    async fn live_operation_on(
+        &self,
+        cluster: &str,
+        control_planes: &[Stored],
+    ) -> anyhow::Result<Option<String>>;
+
+    /// Whether the stores have the patches and storages that the API server has, and Ichor's namespace is not being deleted.
+    async fn are_sources_current(&self, cluster: &str) -> anyhow::Result<bool>;
+}
+
+/// Why a read has failed.
+#[derive(Debug)]
+pub enum Unread {
+    /// The API server has failed, or the process is no longer the leader. The reconcile is retried.
+    Retry(anyhow::Error),
+    /// The machine or its secrets cannot be read. This is part of the decision.
+    Failed(ReadFailure),
+}
+
+impl Unread {
+    pub(super) fn into_fact(self) -> anyhow::Result<ReadFailure> {
+        match self {
+            Self::Failed(failure) => Ok(failure),
+            Self::Retry(error) => Err(error),
+        }
+    }
+}
+
+/// The result of a comparison.
+#[derive(Debug)]
+pub struct Compared {
+    /// How the configuration differs.
+    pub comparison: Comparison,
+    /// The state of the objects with the Secrets that the render has read. `None` if it has read none.
+    pub objects: Option<String>,
+}
+
+/// The first configuration of a machine.
+#[derive(Debug)]
+pub struct FirstConfiguration {
+    /// Hash of the keys in the secrets bundle.
+    pub keys: String,
+    /// The configuration, or why it cannot be rendered. `None` if its Kubernetes version is not known yet.
+    pub rendered: Option<Result<Rendered, String>>,
+}

@@ -1,0 +1,32 @@
+//! Writes the status of a machine together with its place in the rollout.
+
+use super::process::Process;
+use super::turns::with_rollout;
+use super::writer::Writer;
+use crate::Next;
+use crate::machines::{Facts, Report};
+use ichor_crds::TalosMachineStatus;
+use kube::ResourceExt as _;
+
+/// Writes a report, and returns when the machine is reconciled again.
+pub async fn report(
+    process: &impl Writer,
+    facts: &Facts,
+    mut report: Report,
+) -> anyhow::Result<Next> {
+    report.status = with_trial(process, facts, report.status);
+    process.store_report(facts, report).await
+}
+
+/// Adds to a status what the next leader must know about the last change of the machine.
+pub fn with_trial(
+    process: &impl Process,
+    facts: &Facts,
+    mut status: TalosMachineStatus,
+) -> TalosMachineStatus {
+    let name = facts.machine.name_any();
+    with_rollout(process, &facts.machine, |rollout| {
+        rollout.record(&name, &mut status, facts.now);
+    });
+    status
+}

@@ -1,0 +1,112 @@
+//! Gives the reconcile of a machine the clock, the queue and the stores of the controller.
+
+use ichor_core::git::pruned::Count;
+use super::context::Context;
+use crate::controller::commits::count_declared;
+use crate::kit::{Key, Kind};
+use crate::runtime::clock;
+use ichor_core::Parsed;
+use ichor_core::machine_reconciler::{Process, SharedMemory};
+use ichor_core::machines::{Settings, Stored};
+use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine, TalosOperation, node_name};
+use ichor_webhook::{Cache, Selector};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt as _;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+impl Process for Context {
+    fn settings(&self) -> &Settings {
+        &self.settings
+    }
+
+    fn memory(&self) -> &SharedMemory {
+        &self.memory
+    }
+
+    fn now(&self) -> Timestamp {
+        clock::now()
+    }
+
+    fn instant(&self) -> Instant {
+        clock::monotonic()
+    }
+
+    fn wake(&self, machine: String) {
+        if let Some(wake) = self.wake.get() {
+            wake(machine);
+        }
+    }
+
+    fn cluster(&self, name: &str) -> Option<Arc<Parsed<TalosCluster>>> {
+        self.services.clusters.named(name)
+    }
+
+    fn machine(&self, name: &str) -> Option<Stored> {
+        self.machines.get(name)
+    }
+
+    fn machines(&self, cluster: &str) -> Vec<Stored> {
+        self.machines.find(&Key::Cluster(cluster.to_owned()))
+    }
+
+    fn control_planes(&self, cluster: &str) -> Vec<Stored> {
+        self.machines.find(&Key::ControlPlane(cluster.to_owned()))
+    }
+
+    fn unsettled(&self, cluster: &str) -> Vec<Stored> {
+        self.machines.find(&Key::Unsettled(cluster.to_owned()))
+    }
+
+    fn rivals(&self, machine: &TalosMachine) -> Vec<Stored> {
+        // The keys of a machine contain its host name, and a Kubernetes Node may have another one.
+        let named = machine.spec.hostname.as_deref().and_then(node_name);
+        let namesakes = named.and_then(|name| {
+            let by_node = Selector::Field("status.nodeName", name);
+            Cache::find(&self.machines, &by_node)
+        });
+        let keys = identifying_keys(machine);
+        let found = keys.iter().flat_map(|key| self.machines.find(key));
+        found.chain(namesakes.into_iter().flatten()).collect()
+    }
+
+    fn reclaims(&self, machine: &TalosMachine) -> Vec<Arc<Parsed<MachineReclaim>>> {
+        let keys = identifying_keys(machine);
+        keys.iter()
+            .flat_map(|key| self.reclaims.find(key))
+            .collect()
+    }
+
+    fn operations(&self) -> Vec<Arc<Parsed<TalosOperation>>> {
+        self.operations.all()
+    }
+
+    fn declared(&self, cluster: &str) -> Count {
+        count_declared(cluster, &self.sources.patches, &self.sources.storages)
+    }
+
+    fn edits_end_in(&self, cluster: &str, read_at: Instant) -> Option<Duration> {
+        self.services.commits.wait(cluster, read_at)
+    }
+
+    fn bootstrap_age(&self, cluster: &TalosCluster) -> Duration {
+        let uid = cluster.uid().unwrap_or_default();
+        let status = cluster.status.as_ref();
+        let record = status.and_then(|status| status.bootstrap.as_ref());
+        if let Some(record) = record.filter(|record| record.completed_at.is_none()) {
+            let recorded_at = record.recorded_at.as_ref().map(|at| at.0);
+            return self.bootstraps.age(&uid, recorded_at);
+        }
+        self.bootstraps.forget(&uid);
+        Duration::ZERO
+    }
+}
+
+fn identifying_keys(machine: &TalosMachine) -> Vec<Key> {
+    let mut keys = machine.keys();
+    keys.retain(|key| matches!(key, Key::Uuid(_) | Key::Address(_) | Key::Node(_)));
+    let status = machine.status.as_ref();
+    let registered = status.and_then(|status| status.node_name.clone());
+    keys.extend(registered.map(Key::Node));
+    keys
+}

@@ -1,0 +1,203 @@
+//! Serves the reads of the reconcile of a machine.
+
+use super::compare::{compare, state};
+use super::context::Context;
+use super::visit::{ReadOn, evidence, read_elsewhere, visit};
+use crate::access::{Factory, Machine, Maintenance, Managed};
+use crate::kit::live;
+use async_trait::async_trait;
+use ichor_core::Parsed;
+use ichor_core::config::configuration::Rendered;
+use ichor_core::machine_reconciler::{Compared, FirstConfiguration, Reader, Unread, uid};
+use ichor_core::machines::{
+    ControllerLog, Evidence, Facts, Leader, NameServers, Reading, Servers, Stored,
+};
+use ichor_core::node::health::Health;
+use ichor_core::node::links::Links;
+use ichor_core::operations::beside::operation_on;
+use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
+use std::net::IpAddr;
+
+#[async_trait]
+impl Reader for Context {
+    type Cluster = Managed;
+    type Maintenance = Maintenance;
+    type Running = Machine;
+
+    async fn open_cluster(&self, name: &str) -> Result<Managed, Unread> {
+        Ok(self.services.machines.visited(name).await?)
+    }
+
+    fn cluster_object(cluster: &Managed) -> &TalosCluster {
+        &cluster.object
+    }
+
+    fn leader_in(&self, cluster: &Managed) -> Option<Leader> {
+        let services = &self.services;
+        services.machines.runs_in(cluster).then(|| Leader {
+            node: services.own_node.clone(),
+            pod: services.own_pod.clone(),
+            spares_repairs_for: self
+                .repair_time
+                .saturating_sub(services.leader.steady_for()),
+        })
+    }
+
+    fn require_lease(&self) -> Result<(), Unread> {
+        Ok(self.services.machines.still_leads()?)
+    }
+
+    async fn visit(
+        &self,
+        cluster: &mut Managed,
+        machine: &TalosMachine,
+        at: Option<NodeAddress>,
+    ) -> Result<(Reading, ReadOn), Unread> {
+        Ok(visit(self, cluster, machine, at).await?)
+    }
+
+    async fn search(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+        tried: Option<NodeAddress>,
+    ) -> Option<(NodeAddress, (Reading, ReadOn))> {
+        read_elsewhere(self, cluster, machine, tried).await
+    }
+
+    async fn add_node(&self, cluster: &Managed, connection: &Machine, health: &mut Health) {
+        self.services
+            .machines
+            .add_node(cluster, connection, health)
+            .await;
+    }
+
+    async fn controller_log(&self, connection: &Machine) -> ControllerLog {
+        connection.controller_log().await
+    }
+
+    async fn name_servers(&self, connection: &Machine) -> NameServers {
+        connection.name_servers().await
+    }
+
+    async fn servers(&self, connection: &Machine) -> Result<Servers, Unread> {
+        Ok(connection.servers().await?)
+    }
+
+    async fn links(&self, connection: &Machine) -> Result<Option<Links>, Unread> {
+        Ok(connection.links().await?)
+    }
+
+    async fn addresses(&self, connection: &Machine) -> Result<Vec<IpAddr>, Unread> {
+        Ok(connection.addresses().await?)
+    }
+
+    async fn next_configuration(&self, connection: &Machine) -> Result<Option<String>, Unread> {
+        Ok(connection.next_configuration().await?)
+    }
+
+    async fn dry_run(
+        &self,
+        connection: &Machine,
+        rendered: &Rendered,
+    ) -> Result<Result<bool, String>, Unread> {
+        Ok(connection.dry_run(rendered).await?)
+    }
+
+    async fn evidence(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+        connection: &Machine,
+    ) -> anyhow::Result<Option<Evidence>> {
+        evidence(self, cluster, machine, connection).await
+    }
+
+    fn objects_state(&self, cluster: &Managed) -> String {
+        state(self, cluster, &[])
+    }
+
+    async fn compare(
+        &self,
+        cluster: &Managed,
+        facts: &Facts,
+        connection: &Machine,
+    ) -> Result<Compared, Unread> {
+        Ok(compare(self, facts, cluster, connection).await?)
+    }
+
+    async fn keys(&self, cluster: &Managed) -> Result<String, Unread> {
+        Ok(self.sources.stored(cluster).await?.keys())
+    }
+
+    async fn render_first(
+        &self,
+        cluster: &Managed,
+        facts: &Facts,
+    ) -> Result<FirstConfiguration, Unread> {
+        let sources = self.sources.stored(cluster).await?;
+        Ok(FirstConfiguration {
+            keys: sources.keys(),
+            rendered: Box::pin(sources.first(&facts.machine, facts)).await,
+        })
+    }
+
+    async fn register_schematic(&self, facts: &Facts) -> Result<(), String> {
+        let Some((registration, version)) = facts.schematic_to_register() else {
+            return Ok(());
+        };
+        // A machine may wait for its turn for a long time.
+        let memory = &self.memory.machines;
+        let uid = uid(&facts.machine);
+        let key = format!(
+            "{} {} {version}",
+            registration.factory,
+            registration.schematic.id()
+        );
+        if memory.known(uid, |known| known.registered.as_ref() == Some(&key)) != Some(true) {
+            let allow_local = self.services.allow_local_addresses;
+            let prepared = Factory::prepare(&registration, &version, allow_local).await;
+            prepared.map_err(|error| error.to_string())?;
+            memory.note(uid, |known| known.registered = Some(key));
+        }
+        Ok(())
+    }
+
+    async fn render_declared(&self, cluster: &Managed, machine: &TalosMachine) -> Option<Rendered> {
+        let sources = self.sources.stored(cluster).await.ok()?;
+        Box::pin(sources.declared(machine)).await.ok()
+    }
+
+    async fn patches_of_last_change(
+        &self,
+        cluster: &Managed,
+        machine: &TalosMachine,
+    ) -> Option<Vec<String>> {
+        let sources = self.sources.stored(cluster).await.ok()?;
+        Box::pin(sources.patches_of_last_change(machine)).await
+    }
+
+    async fn live_machine(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>> {
+        Ok(self.machines_live.get_opt(name).await?)
+    }
+
+    async fn live_cluster(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosCluster>>> {
+        Ok(self.clusters_live.get_opt(name).await?)
+    }
+
+    async fn live_operation_on(
+        &self,
+        cluster: &str,
+        control_planes: &[Stored],
+    ) -> anyhow::Result<Option<String>> {
+        let selector = format!("spec.clusterRef.name={cluster}");
+        let found = live::list(&self.operations_live, Some(&selector), |operation| {
+            operation_on(control_planes, [&*operation])
+        });
+        Ok(found.await?.into_iter().min())
+    }
+
+    async fn are_sources_current(&self, cluster: &str) -> anyhow::Result<bool> {
+        Ok(self.sources.are_current(cluster).await? && !self.sources.is_being_removed().await?)
+    }
+}
