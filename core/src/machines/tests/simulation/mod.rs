@@ -1,17 +1,20 @@
 //! Runs the decisions about changes on a model of a cluster, with real renders [one-gate].
 //!
-//! `world` has the machines, and knows by itself which change has broken which one. `controller` and `operations` call the decisions as the
-//! reconcilers do. `ICHOR_SEEDS=0..10000` selects other schedules than the usual ones.
+//! `world` has the machines, and knows by itself which change has broken which one. `schedule` runs the real reconciler of machines on it,
+//! and `operations` calls the decisions of operations. `ICHOR_SEEDS=0..10000` selects other schedules than the usual ones.
 
+mod api_server;
+mod calls;
 mod controller;
 mod operations;
 mod patches;
+mod schedule;
 mod talos;
 mod world;
 
 pub(super) use operations::completed_power_off;
 use patches::{Setting, Value};
-use world::{Event, Model, World};
+use world::{Event, World};
 
 const SEEDS: std::ops::Range<u64> = 0..20;
 /// Rounds after which every time limit has passed.
@@ -23,23 +26,18 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
         let (first, end) = text.split_once("..").expect("a range");
         first.parse().expect("a number")..end.parse().expect("a number")
     });
-    let has_failed = |seed: &u64| std::panic::catch_unwind(|| play(*seed, Model::Whole)).is_err();
+    let has_failed = |seed: &u64| std::panic::catch_unwind(|| play(*seed)).is_err();
     assert_eq!(seeds.filter(has_failed).collect::<Vec<_>>(), [0; 0]);
 }
 
-fn play(seed: u64, model: Model) {
+fn play(seed: u64) {
     let mut world = World::new(seed);
-    world.model = model;
-    play_in(world);
-}
-
-fn play_in(mut world: World) {
     world.has_faults = true;
     world.happen(Event::Rolling(world.seed.is_multiple_of(2)));
     for _ in 0..10 {
         let event = world.any_event();
         world.happen(event);
-        let rounds = [0, 1, 1, 3, 5, LONG][world.random.below(6)];
+        let rounds = [0, 1, 1, 3, 5, LONG][world.script.below(6)];
         world.run(rounds);
     }
     world.has_faults = false;
@@ -127,38 +125,46 @@ fn the_reboot_policy_stays_with_its_failed_machine() {
 }
 
 #[test]
-fn rare_schedules_pass() {
-    // One consent for two failures, a lost call during a trial, a bad edit during a recovery, a revert without an answer, and a kill
-    // before the first verdict.
-    for seed in [425, 1615, 5210, 5447, 9283] {
-        play(seed, Model::Basic);
-    }
-    // A part that returns at once (live and staged), a stale status after a failed try, a staged record with parts that run already, an
-    // upgrade during a try, and an accepted try beside a dead control plane.
-    for seed in [557, 5900, 3350, 6778, 8648, 7790] {
-        play(seed, Model::WithoutRaces);
-    }
-    // The try of a good link ends unconfirmed on a machine that another setting has broken.
-    for seed in [3343, 7228] {
-        play(seed, Model::Whole);
+fn good_changes_keep_their_order_and_their_dry_runs_when_requests_fail() {
+    for seed in 0..60 {
+        let mut world = World::new(seed);
+        world.only_workers = false;
+        // Another worker would hide that this one has lost its place.
+        world.machines[4].exists = false;
+        world.has_faults = true;
+        for value in [Value::Good, Value::Absent] {
+            world.happen(Event::Edit(Setting::Sysctl, value));
+            world.run(LONG);
+        }
+        world.has_faults = false;
+        world.converge();
     }
 }
 
 #[test]
 fn two_control_planes_stop_at_once_if_changes_and_operations_ignore_each_other() {
-    for (seed, fault) in [
-        (8, "while another one has an unproven change"),
-        (29, "while an operation reboots another one"),
+    for fault in [
+        "while another one has an unproven change",
+        "while an operation reboots another one",
     ] {
-        play(seed, Model::Whole);
-        let careless = || {
-            let mut world = World::new(seed);
-            world.looks_beside = false;
-            play_in(world);
+        let finds_it = |seed| {
+            let careless = || {
+                let mut world = World::new(seed);
+                world.looks_beside = false;
+                world.only_workers = false;
+                world.has_faults = true;
+                world.happen(Event::Upgrade);
+                world.happen(Event::Edit(Setting::Sysctl, Value::Good));
+                world.run(LONG);
+            };
+            std::panic::catch_unwind(careless).is_err_and(|panic| {
+                panic
+                    .downcast_ref::<String>()
+                    .expect("a message")
+                    .contains(fault)
+            })
         };
-        let panic = std::panic::catch_unwind(careless).expect_err("a broken invariant");
-        let message = panic.downcast_ref::<String>().expect("a message");
-        assert!(message.contains(fault), "{message}");
+        assert!((0..200).any(finds_it), "{fault}");
     }
 }
 

@@ -1,5 +1,6 @@
 //! Runs the reboot policy and an upgrade in the simulation.
 
+use super::schedule::Work;
 use super::world::{Machine, World};
 use crate::Parsed;
 use crate::cluster::etcd::Etcd;
@@ -46,7 +47,7 @@ impl World {
         let has_faults = std::mem::take(&mut self.has_faults);
         self.machines[index].stale = None;
         self.machines[index].hides_boot = false;
-        self.reconcile(index);
+        self.work(vec![Work::Machine(index)]);
         self.has_faults = has_faults;
         let machine = &mut self.machines[index];
         machine.is_off = machine.is_installed && !machine.is_silent();
@@ -83,23 +84,6 @@ impl World {
                 && entry.phase == MachineOperationPhase::InProgress
                 && entry.recorded_request.is_some()
         })
-    }
-
-    /// Reconciles the operations in the middle of the reconcile of a machine, unless they work on that machine.
-    pub fn operate_beside(&mut self, index: usize) {
-        let name = self.machines[index].object.name_any();
-        let open = self
-            .operations
-            .iter()
-            .filter(|operation| !is_over(operation));
-        let next: Vec<_> = open.map(operations::worked_on).collect();
-        let is_elsewhere = |names: &Option<Vec<String>>| {
-            names.as_ref().is_some_and(|names| !names.contains(&name))
-        };
-        if next.len() == 1 && next.iter().all(is_elsewhere) {
-            self.log.push(format!("an operation overtakes {index}"));
-            self.operate();
-        }
     }
 
     /// Reconciles the cluster, and each operation unless another one has the lock.

@@ -1,9 +1,13 @@
 //! The machines of the simulation, what people do to them, and the requirements.
 
-use super::controller::{Controller, LIMITS};
+use super::api_server::OpenRecord;
+use super::controller::LIMITS;
 use super::operations::is_working;
 use super::patches::{Part, Patches, Setting, Value};
+use super::schedule::Work;
 use super::talos::KubeletController;
+use crate::git::pruned;
+use crate::machine_reconciler::SharedMemory;
 use crate::machines::change::{self, ChangeState};
 use crate::machines::tests::{cluster, configured, machine, now, ready};
 use crate::machines::{has_failed_try, is_powered_off};
@@ -14,7 +18,8 @@ use ichor_crds::{
 };
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 const ROUND: Duration = Duration::from_secs(35);
 /// Rounds after which Ichor must know that a change has failed.
@@ -44,16 +49,6 @@ pub enum Event {
     HideBoot(usize),
 }
 
-/// What can happen. The recorded schedules keep the model in which they were found.
-#[derive(Clone, Copy, PartialEq)]
-pub enum Model {
-    /// There are no commits, tries, power-offs and stale stores.
-    Basic,
-    /// Talos can use every setting, and one reconcile ends before the next one begins.
-    WithoutRaces,
-    Whole,
-}
-
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Machine {
     pub object: TalosMachine,
@@ -80,6 +75,11 @@ pub struct Machine {
     /// Whether somebody else than Ichor has changed or rebooted it, or a call was lost.
     pub is_disturbed: bool,
     pub has_lost_call: bool,
+    pub open_record: Option<OpenRecord>,
+    /// Whether Talos has checked its change on the current connection.
+    pub has_passed_dry_run: bool,
+    /// The last time at which a control plane could rightly pass it, because it was not at rest or a read failed.
+    pub passable_at: Option<Duration>,
     pub kubelet_controller: KubeletController,
     /// Whether it has booted with a setting that Talos cannot use, and still runs that.
     pub lacks_kubelet: bool,
@@ -120,20 +120,26 @@ struct Failure {
 pub struct World {
     pub seed: u64,
     pub random: Random,
+    pub start: Instant,
     pub elapsed: Duration,
     pub has_faults: bool,
     pub only_workers: bool,
-    pub model: Model,
     /// Whether changes and operations look at each other [one-control-plane-at-a-time].
     pub looks_beside: bool,
-    /// Decides about what only the whole model has.
-    races: Random,
+    /// Chooses the events, so that a seed keeps them when the reconciler makes other requests.
+    pub script: Random,
     pub cluster: TalosCluster,
     patches: Patches,
     pub machines: Vec<Machine>,
     pub operations: Vec<TalosOperation>,
     pub power_offs: Vec<TalosOperation>,
-    pub controller: Controller,
+    /// Counts the edits of the objects.
+    pub edits: usize,
+    /// The same as the stores show it. They learn of an edited Secret one round later.
+    pub reported_edits: usize,
+    /// The parts that any machine has been sent.
+    pub sent: Vec<Part>,
+    pub memory: Arc<SharedMemory>,
     pub log: Vec<String>,
 }
 
@@ -143,20 +149,29 @@ impl World {
         let mut world = Self {
             seed,
             random: Random::new(seed),
+            start: Instant::now(),
             elapsed: Duration::ZERO,
             has_faults: false,
-            model: Model::Whole,
             looks_beside: true,
-            races: Random::new(!seed),
+            script: Random::new(!seed),
             only_workers: seed % 3 == 1,
             cluster: cluster(),
             patches: Patches::default(),
             machines: Vec::new(),
             operations: Vec::new(),
             power_offs: Vec::new(),
-            controller: Controller::new(),
+            edits: 0,
+            reported_edits: 0,
+            sent: Vec::new(),
+            memory: Arc::default(),
             log: Vec::new(),
         };
+        pruned::report(
+            world.cluster.status.get_or_insert_default(),
+            &cluster(),
+            2,
+            now(),
+        );
         for index in 0..5 {
             world.add_machine(if index < 3 { CONTROL_PLANE } else { "worker" });
             world.machines[index].is_installed = true;
@@ -186,6 +201,9 @@ impl World {
             is_off: false,
             is_disturbed: false,
             has_lost_call: false,
+            open_record: None,
+            has_passed_dry_run: false,
+            passable_at: None,
             kubelet_controller: KubeletController::default(),
             lacks_kubelet: false,
             changed_at: None,
@@ -202,9 +220,16 @@ impl World {
         self.has_faults && self.random.below(times) == 0
     }
 
-    /// Whether a race happens, which it does once in so many times.
-    pub fn race(&mut self, times: usize) -> bool {
-        self.has_faults && self.model == Model::Whole && self.races.below(times) == 0
+    pub fn note(&mut self, text: &str) {
+        self.log.push(format!("{:?} {text}", self.elapsed));
+    }
+
+    /// Lets the stores show all edits, which wakes the machines.
+    fn report_edits(&mut self) {
+        if self.reported_edits != self.edits {
+            self.reported_edits = self.edits;
+            self.memory.begin_epoch();
+        }
     }
 
     pub fn wanted(&self, index: usize) -> Patches {
@@ -229,16 +254,15 @@ impl World {
 
     pub fn any_event(&mut self) -> Event {
         let value =
-            [Value::Absent, Value::Good, Value::Sickens, Value::Kills][self.random.below(4)];
+            [Value::Absent, Value::Good, Value::Sickens, Value::Kills][self.script.below(4)];
         let or_absent = |other| if value.is_bad() { other } else { Value::Absent };
-        let index = self.random.below(self.machines.len());
-        let is_basic = self.model == Model::Basic;
-        let live = if value.is_bad() && self.race(3) {
+        let index = self.script.below(self.machines.len());
+        let live = if value.is_bad() && self.script.below(3) == 0 {
             Value::Unusable
         } else {
             value
         };
-        match self.random.below(if is_basic { 26 } else { 34 }) {
+        match self.script.below(34) {
             0..3 => Event::Edit(Setting::Sysctl, live),
             3..7 => Event::Edit(Setting::Env, value),
             7 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
@@ -252,7 +276,7 @@ impl World {
             20 => Event::AddMachine,
             21..23 => Event::Upgrade,
             23 => Event::HideBoot(index),
-            24..26 if !is_basic => Event::Commit(Setting::Sysctl, live),
+            24..26 => Event::Commit(Setting::Sysctl, live),
             26..28 => Event::Commit(Setting::Env, value),
             28 => Event::Edit(Setting::Link, or_absent(Value::Kills)),
             29 => Event::Edit(Setting::Link, or_absent(Value::Good)),
@@ -284,7 +308,7 @@ impl World {
             Event::Remove => {
                 if let Some(index) = broken.filter(|index| *index >= 3) {
                     self.machines[index].exists = false;
-                    self.controller.forget(&self.machines[index].object);
+                    self.forget(index);
                 }
             }
             Event::Reboot(index) => {
@@ -302,6 +326,16 @@ impl World {
             Event::Restart => self.restart(),
             Event::HideBoot(index) => self.machines[index].hides_boot = true,
         }
+        if matches!(
+            event,
+            Event::Edit(..) | Event::Commit(..) | Event::Pause(_) | Event::Rolling(_)
+        ) {
+            self.edits += 1;
+            let is_in_secret = matches!(event, Event::Edit(..)) && self.fault(4);
+            if !is_in_secret {
+                self.report_edits();
+            }
+        }
         self.end_failures();
     }
 
@@ -312,7 +346,9 @@ impl World {
             .map(RiskyChange::acceptance)
             .filter(selects)
             .collect();
+        self.edits += entries.len();
         self.cluster.spec.accept.extend(entries);
+        self.report_edits();
     }
 
     fn repair(&mut self, index: usize) {
@@ -326,7 +362,7 @@ impl World {
     }
 
     /// A failure ends with the last fatal setting, with its machine, and when that is healthy with the setting.
-    fn end_failures(&mut self) {
+    pub fn end_failures(&mut self) {
         for machine in &mut self.machines {
             machine.failure.take_if(|failure| {
                 failure.is_edited |= machine.recent.iter().any(|part| !self.patches.have(*part));
@@ -358,14 +394,11 @@ impl World {
                     machine.is_disturbed = true;
                 }
             }
-            let mut turns: Vec<_> = self.existing().map(Some).chain([None; 3]).collect();
-            while !turns.is_empty() {
-                match turns.swap_remove(self.random.below(turns.len())) {
-                    Some(index) => self.reconcile(index),
-                    None => self.operate(),
-                }
-                self.end_failures();
-            }
+            self.note_passable(0..self.machines.len());
+            let machines = self.existing().map(Work::Machine);
+            let queue = machines.chain([Work::Operations; 3]).collect();
+            self.work(queue);
+            self.report_edits();
             for index in 0..self.machines.len() {
                 let machine = &self.machines[index];
                 let is_awaited = self.request(index).is_some()
@@ -403,6 +436,52 @@ impl World {
         machine.runs = next;
         machine.rollback = None;
         machine.configure(self.elapsed);
+    }
+
+    fn note_passable(&mut self, indexes: std::ops::Range<usize>) {
+        for index in indexes {
+            let machine = &self.machines[index];
+            let is_at_rest = machine.is_installed
+                && !(machine.is_silent() || machine.runs.harm())
+                && ChangeState::of(&machine.object) == ChangeState::Settled
+                && self.request(index).is_none();
+            if !is_at_rest {
+                self.machines[index].passable_at = Some(self.elapsed);
+            }
+        }
+    }
+
+    /// Requires that a control plane at rest is not the first to get a change that a worker at rest could take [order-by-harm].
+    pub fn check_order(&mut self, index: usize) {
+        // The control plane has just stored its record, so it counts as it was at the start of the round.
+        self.note_passable(3..self.machines.len());
+        let runs = self.machines[index].runs;
+        let wanted = self.wanted(index);
+        let is_unproven = |setting| {
+            self.machines
+                .iter()
+                .flat_map(|machine| &machine.recent)
+                .any(|part| part.0 == setting)
+        };
+        let is_new = wanted != runs
+            && wanted
+                .parts_since(runs)
+                .all(|part| !self.sent.contains(&part) && !is_unproven(part.0));
+        // The store may show its status two rounds late.
+        let could_take_it = |machine: &Machine| {
+            machine.exists
+                && machine.runs == runs
+                && machine
+                    .passable_at
+                    .is_none_or(|at| at + 3 * ROUND < self.elapsed)
+        };
+        let passes_worker = index < 3
+            && could_take_it(&self.machines[index])
+            && self.machines[3..].iter().any(could_take_it);
+        self.require(
+            !(is_new && passes_worker),
+            "a control plane gets a change before a healthy worker",
+        );
     }
 
     /// Requires that a control plane in service gets nothing new while an operation waits for the return of another one.
@@ -494,7 +573,7 @@ impl World {
             (Setting::Link, 2),
         ] {
             if self.patches.0[setting as usize].is_bad() {
-                let value = values[self.random.below(choices)];
+                let value = values[self.script.below(choices)];
                 self.happen(Event::Edit(setting, value));
             }
         }

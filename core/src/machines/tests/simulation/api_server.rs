@@ -1,0 +1,115 @@
+//! The API server of the simulation, and the stores that follow it.
+
+use super::world::World;
+use crate::machines::change::ChangeState;
+use crate::machines::tests::stored;
+use crate::machines::{Stored, is_trying};
+use ichor_crds::{TalosMachine, TalosMachineStatus, TalosOperation};
+
+/// The record of a call whose outcome is not stored yet.
+#[derive(Clone, Copy, PartialEq)]
+pub enum OpenRecord {
+    Unsent,
+    Sent,
+    /// A revert ends the record only with its answer. If the change returns at once, the revert looks like a repair by hand.
+    SentRevert,
+}
+
+impl World {
+    pub fn stored(&self, selects: impl Fn(&TalosMachine) -> bool) -> Vec<Stored> {
+        let cached = self.existing().map(|index| {
+            let machine = &self.machines[index];
+            machine.stale.as_ref().unwrap_or(&machine.object)
+        });
+        cached
+            .filter(|machine| selects(machine))
+            .cloned()
+            .map(stored)
+            .collect()
+    }
+
+    pub fn visible_operations(&self, index: usize) -> &[TalosOperation] {
+        if self.looks_beside || self.request(index).is_some() {
+            &self.operations
+        } else {
+            &[]
+        }
+    }
+
+    pub fn store_record(
+        &mut self,
+        index: usize,
+        read: &TalosMachine,
+        status: TalosMachineStatus,
+    ) -> anyhow::Result<TalosMachine> {
+        anyhow::ensure!(!self.fault(10), "the record is not stored");
+        self.write(index, read, status)?;
+        let wanted = self.wanted(index);
+        let machine = &mut self.machines[index];
+        machine.open_record = Some(OpenRecord::Unsent);
+        if is_trying(&machine.object) {
+            machine.tried = wanted;
+        }
+        Ok(machine.object.clone())
+    }
+
+    pub fn store_report(
+        &mut self,
+        index: usize,
+        read: &TalosMachine,
+        status: TalosMachineStatus,
+    ) -> anyhow::Result<()> {
+        anyhow::ensure!(!self.fault(60), "the status is not stored");
+        self.write(index, read, status)?;
+        self.machines[index].open_record = None;
+        Ok(())
+    }
+
+    /// Notes a record that the reconcile leaves without the outcome of its call.
+    pub fn end_reconcile(&mut self, index: usize) {
+        let wanted = self.wanted(index);
+        let machine = &mut self.machines[index];
+        if machine
+            .open_record
+            .take()
+            .is_some_and(|record| record != OpenRecord::Sent)
+        {
+            machine.recent.extend(wanted.parts_since(machine.runs));
+            self.sent.extend(wanted.parts_since(machine.runs));
+            machine.is_disturbed = true;
+            machine.has_lost_call = true;
+            self.note(&format!("the call to {index} or its answer is lost"));
+        }
+    }
+
+    fn write(
+        &mut self,
+        index: usize,
+        read: &TalosMachine,
+        status: TalosMachineStatus,
+    ) -> anyhow::Result<()> {
+        let is_late = self.fault(15);
+        let machine = &mut self.machines[index];
+        anyhow::ensure!(read.status == machine.object.status, "a conflict");
+        let record = status.unproven_change.as_ref();
+        let is_undone = record.is_some_and(|record| record.undone == Some(true));
+        if record.is_none() && machine.saved == machine.runs {
+            machine.recent.clear();
+        }
+        if is_late && machine.stale.is_none() && machine.object.status.as_ref() != Some(&status) {
+            self.log.push(format!("{:?} stale {index}", self.elapsed));
+            machine.stale = Some(machine.object.clone());
+        }
+        let was_staged = ChangeState::of(&machine.object) == ChangeState::Staged;
+        machine.object.status = Some(status);
+        let blames_power_off =
+            machine.is_off && was_staged && ChangeState::of(&machine.object) != ChangeState::Staged;
+        let is_explained = !is_undone || machine.is_disturbed;
+        self.require(!blames_power_off, "a power-off has judged a staged change");
+        self.require(
+            is_explained,
+            "a change counts as undone, but nothing has undone it",
+        );
+        Ok(())
+    }
+}

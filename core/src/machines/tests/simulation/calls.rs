@@ -1,0 +1,148 @@
+//! What the machines of the simulation respond to their reconciler.
+
+use super::api_server::OpenRecord;
+use super::world::World;
+use crate::config::configuration::Rendered;
+use crate::machine_reconciler::Unread;
+use crate::machines::tests::{failure, in_maintenance, runs};
+use crate::machines::{ApplyPlan, ConfigurationPlan, Connection, Reading};
+use crate::node::calls::{Answer, Cause};
+use crate::node::health::{Etcd, Node};
+use ichor_crds::TalosMachineStatus;
+
+impl World {
+    pub fn render(&self, index: usize) -> Rendered {
+        self.wanted(index).render(self.machines[index].role)
+    }
+
+    /// Whether a read for a machine fails, which it does once in so many times.
+    pub fn fails_read(&mut self, index: usize, times: usize) -> bool {
+        let fails = self.fault(times);
+        if fails {
+            self.note(&format!("a read for {index} fails"));
+            self.machines[index].passable_at = Some(self.elapsed);
+        }
+        fails
+    }
+
+    /// Makes a request on a connection to this boot.
+    pub fn reach(&mut self, index: usize, boot: u32) -> Result<(), Unread> {
+        let machine = &self.machines[index];
+        if machine.is_silent() || machine.boot != boot || self.fails_read(index, 60) {
+            return Err(Unread::Failed(failure(Cause::Unreachable)));
+        }
+        Ok(())
+    }
+
+    pub fn visit(&mut self, index: usize) -> Result<(Reading, Connection<(), u32>), Unread> {
+        self.reach(index, self.machines[index].boot)?;
+        let machine = &mut self.machines[index];
+        machine.has_passed_dry_run = false;
+        let number = u8::try_from(index + 1).expect("a small cluster");
+        if !machine.is_installed {
+            return Ok((in_maintenance(number), Connection::Maintenance(())));
+        }
+        let etcd = if index < 3 {
+            Etcd::Member
+        } else {
+            Etcd::NotRead
+        };
+        let mut reading = runs(number, etcd);
+        if let Reading::Running(seen) = &mut reading {
+            seen.boot_id =
+                (!std::mem::take(&mut machine.hides_boot)).then(|| machine.boot.to_string());
+            let configuration = seen.configuration.get_or_insert_default();
+            machine
+                .runs
+                .render(machine.role)
+                .hash()
+                .clone_into(&mut configuration.hash);
+            configuration.version = machine.version;
+            if machine.is_sick() {
+                seen.health.node = Node::NotReady(None);
+            }
+        }
+        Ok((reading, Connection::Running(machine.boot)))
+    }
+
+    pub fn dry_run(&mut self, index: usize, boot: u32) -> Result<bool, String> {
+        if self.reach(index, boot).is_err() || self.fails_read(index, 30) {
+            return Err("the machine is busy".to_owned());
+        }
+        self.require(
+            self.machines[index].rollback.is_none(),
+            "a dry run cancels a rollback",
+        );
+        self.machines[index].has_passed_dry_run = true;
+        Ok(false)
+    }
+
+    pub fn install(&mut self, index: usize, plan: &ConfigurationPlan<()>) {
+        let Some(status) = plan.status(&self.machines[index].object, &self.render(index)) else {
+            return;
+        };
+        let wanted = self.wanted(index);
+        self.check_spread(index, wanted, "first configuration");
+        let machine = &mut self.machines[index];
+        machine.object.status = Some(status);
+        machine.is_installed = true;
+        machine.saved = wanted;
+        self.boot(index, false);
+    }
+
+    pub fn confirm(&mut self, index: usize, boot: u32, hash: &str) -> Answer {
+        let is_reached = self.reach(index, boot).is_ok();
+        let machine = &mut self.machines[index];
+        if !is_reached || machine.runs.render(machine.role).hash() != hash {
+            return Answer::Unknown;
+        }
+        machine.saved = machine.runs;
+        machine.rollback = None;
+        self.note(&format!("confirm {index}"));
+        Answer::Accepted
+    }
+
+    pub fn apply(&mut self, index: usize, plan: &ApplyPlan<u32>) -> Answer {
+        if self.reach(index, plan.connection).is_err() {
+            return Answer::not_sent("the connection is closed");
+        }
+        let wanted = self.wanted(index);
+        let machine = &self.machines[index];
+        self.require(
+            machine.has_passed_dry_run || wanted == machine.runs,
+            "a change is sent without its dry run",
+        );
+        self.check_spread(index, wanted, if plan.staged { "stage" } else { "apply" });
+        if !plan.staged {
+            self.check_order(index);
+            self.check_change_beside_operation(index, wanted);
+        }
+        let machine = &mut self.machines[index];
+        machine.recent.extend(wanted.parts_since(machine.runs));
+        self.sent.extend(wanted.parts_since(machine.runs));
+        let parts =
+            |status: &TalosMachineStatus| Some(status.unproven_change.as_ref()?.parts.clone());
+        let is_revert =
+            parts(&plan.report.status) != machine.object.status.as_ref().and_then(parts);
+        machine.open_record = Some(if is_revert {
+            OpenRecord::SentRevert
+        } else {
+            OpenRecord::Sent
+        });
+        let rollback = plan
+            .timeout
+            .map(|timeout| (self.elapsed + timeout, machine.runs));
+        if rollback.is_none() {
+            machine.saved = wanted;
+        }
+        if !plan.staged {
+            self.activate(index, wanted, false);
+            self.machines[index].rollback = rollback;
+        }
+        if self.fault(60) {
+            self.note(&format!("no answer from {index}"));
+            return Answer::Unknown;
+        }
+        Answer::Accepted
+    }
+}
