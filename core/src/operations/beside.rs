@@ -6,6 +6,7 @@
 use super::conflicts::is_over;
 use super::kinds::Request;
 use super::preflight::is_held;
+use super::status::has_blocked_drain;
 use super::steps::{Task, Wait};
 use crate::machines::Stored;
 use crate::machines::change::ChangeState;
@@ -35,8 +36,11 @@ pub fn operation_on<'a>(
 }
 
 /// An operation that waits for a person holds nothing. The person's write precedes its next reading of the machines.
+///
+/// Nor does a blocked drain, whose Pod may need the change. The end of the drain is stored before the reconcile that makes the call reads
+/// the other control planes.
 fn in_progress(operation: &TalosOperation) -> impl Iterator<Item = &MachineOperationStatus> {
-    let is_stopped = is_over(operation) || is_held(operation);
+    let is_stopped = is_over(operation) || is_held(operation) || has_blocked_drain(operation);
     let is_paused = operation.spec.paused == Some(true);
     let statuses = operation.status.iter();
     let working = statuses.filter(move |status| !is_stopped && status.failure_reason.is_none());
@@ -53,6 +57,10 @@ fn in_progress(operation: &TalosOperation) -> impl Iterator<Item = &MachineOpera
 /// Its first step stores the result of the health check, so the entry is in progress before the reconcile that makes the call reads the
 /// other control planes.
 pub fn contender<'a>(operation: &TalosOperation, tasks: &'a [Task]) -> Option<&'a Task> {
+    // A wait for a change would give the drain its time again, and it would hold the next control plane for that long.
+    if has_blocked_drain(operation) {
+        return None;
+    }
     let upgrades_kubernetes = matches!(Request::of(&operation.spec), Request::KubernetesUpgrade(_));
     tasks.iter().find(|task| {
         let call = task.entry.recorded_request.as_deref();

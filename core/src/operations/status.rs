@@ -29,6 +29,15 @@ pub fn was_not_asked(entry: &MachineOperationStatus) -> bool {
     ) && (entry.recorded_at.is_none() || entry.boot_id.is_none())
 }
 
+/// Whether the operation waits because a drain has used its time. Only a reboot waits there. Upgrades and removals fail.
+pub(super) fn has_blocked_drain(operation: &TalosOperation) -> bool {
+    let mut conditions = operation
+        .status
+        .iter()
+        .flat_map(|status| &status.conditions);
+    conditions.any(|condition| condition.type_ == WAITING && condition.reason == DRAIN_BLOCKED)
+}
+
 /// Returns the host name of a machine, or else the name of its object.
 pub(super) fn called(entry: &MachineOperationStatus) -> String {
     entry.hostname.as_ref().unwrap_or(&entry.name).clone()

@@ -62,7 +62,13 @@ fn an_operation_that_waits_for_a_person_holds_no_change() {
     let called =
         json!([{"name": uuid(2), "phase": "InProgress", "recordedAt": "2027-01-01T00:00:00Z"}]);
     let finding = json!([{"setting": "a", "value": "b", "message": "c"}]);
+    let waiting = |reason: &str| {
+        let condition = json!({"type": "Waiting", "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2027-01-01T00:00:00Z"});
+        json!({"machines": entry("InProgress"), "conditions": [condition]})
+    };
     for (is_paused, status, want) in [
+        (false, waiting(reason::DRAIN_BLOCKED), false),
+        (false, waiting(reason::CLUSTER_TRANSITIONING), true),
         (false, json!({"machines": entry("InProgress")}), true),
         (false, json!({"machines": entry("Pending")}), false),
         (
