@@ -11,6 +11,9 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 /// Time in which a new configuration has reached the inputs of each controller. An earlier run may have failed with the old one.
 const PROPAGATION: SignedDuration = SignedDuration::from_secs(1);
 
+/// The controller that writes the files of the kubelet to `/etc/kubernetes`.
+pub(crate) const KUBELET_SERVICE: &str = "k8s.KubeletServiceController";
+
 /// What a controller works for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
@@ -38,7 +41,7 @@ const CONTROLLERS: [(Purpose, &[&str]); 7] = [
         Purpose::Start(Part::Kubelet),
         &[
             "k8s.KubeletConfigController",
-            "k8s.KubeletServiceController",
+            KUBELET_SERVICE,
             "k8s.KubeletSpecController",
             "k8s.NodeIPConfigController",
             "k8s.NodeIPController",
@@ -118,6 +121,16 @@ pub struct NextBoot {
     pub failed: Vec<Failed>,
     /// How the configuration of that boot differs from the running one. `None` if Talos does not return it, or if nothing fails.
     pub staged: Option<Vec<Difference>>,
+    /// Whether the service `cri` does not run. It is false if that was not read.
+    pub lacks_cri: bool,
+}
+
+impl NextBoot {
+    /// Whether a controller fails only because the current boot is stuck, for example at a user file. On Talos 1.10 to 1.13,
+    /// `/etc/kubernetes` is read-only until `cri` starts (`Volumes` in `services/cri.go`).
+    pub(crate) fn is_stuck_before(&self, controller: &Failed) -> bool {
+        self.lacks_cri && controller.name == KUBELET_SERVICE
+    }
 }
 
 /// Returns how the configuration of the next boot differs from the running one. Of the files, only containerd's customization is read by a controller.

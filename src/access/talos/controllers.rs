@@ -58,7 +58,7 @@ pub async fn next_boot(connection: &Connection) -> Result<NextBoot, String> {
     let read = async {
         let mut boot = NextBoot {
             failed: failed(connection).await?,
-            staged: None,
+            ..NextBoot::default()
         };
         if boot.failed.iter().any(Failed::breaks_boot) {
             let parse = |text: Option<String>| Config::parse(&text?).ok();
@@ -66,6 +66,11 @@ pub async fn next_boot(connection: &Connection) -> Result<NextBoot, String> {
             let next = parse(connection.next_configuration().await?);
             let both = running.zip(next);
             boot.staged = both.map(|(running, next)| controllers::staged(&running, &next));
+            boot.lacks_cri = connection.service_states().await.is_ok_and(|services| {
+                !services
+                    .iter()
+                    .any(|service| service.id == "cri" && service.state == "Running")
+            });
         }
         Ok::<_, TalosError>(boot)
     };

@@ -64,7 +64,7 @@ fn problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
             Some(differences) => controller.may_be_corrected_by(differences),
             None => has_staged_correction(machine),
         };
-        controller.breaks_boot() && !is_corrected
+        controller.breaks_boot() && !is_corrected && !boot.is_stuck_before(controller)
     });
     (!failed.is_empty()).then(|| controllers::describe(&failed, machine))
 }

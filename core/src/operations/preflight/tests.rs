@@ -596,6 +596,7 @@ fn a_failing_controller_holds_a_reboot_and_an_upgrade_unless_its_correction_is_s
         let boot = NextBoot {
             failed: controllers::failed(&[failure], at(0)),
             staged: Some(controllers::staged(&parse(typo), &parse(next))),
+            ..NextBoot::default()
         };
         case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
         let (accepted, _) = consent(&case.in_the_plan());
@@ -651,6 +652,7 @@ fn an_unread_log_does_not_end_the_hold_for_a_failing_controller() {
     let failing = NextBoot {
         failed: controllers::failed(&[failure], at(0)),
         staged: Some(Vec::new()),
+        ..NextBoot::default()
     };
     for (boot, want) in [
         (Ok(failing), true),
@@ -674,5 +676,30 @@ fn an_unread_log_holds_only_a_machine_that_is_known_not_to_boot() {
         let findings = case.in_the_plan();
         assert!(texts(&findings)[0].starts_with("not checked (why)"));
         assert_eq!(!consent(&findings).0.is_empty(), want, "{reason}");
+    }
+}
+
+#[test]
+fn a_controller_that_only_waits_for_cri_holds_no_reboot() {
+    for (controller, lacks_cri, want) in [
+        (controllers::KUBELET_SERVICE, true, false),
+        (controllers::KUBELET_SERVICE, false, true),
+        ("k8s.KubeletSpecController", true, true),
+        ("files.CRIConfigPartsController", true, true),
+    ] {
+        let mut case = Case::new(on_a("reboot"));
+        let failure = Event {
+            controller,
+            at: at(0),
+            is_failure: true,
+        };
+        let boot = NextBoot {
+            failed: controllers::failed(&[failure], at(0)),
+            lacks_cri,
+            ..NextBoot::default()
+        };
+        case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
+        case.reconcile();
+        assert_eq!(is_held(&case.facts.operation), want, "{controller}");
     }
 }

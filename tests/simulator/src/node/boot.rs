@@ -140,6 +140,7 @@ impl Node {
             return;
         }
         if !self.read(State::can_write_files) {
+            self.refuse_kubelet_files();
             // Meanwhile, the API accepts a better configuration.
             tokio::time::sleep(ms(self.shared.timings.boot_pause)).await;
             self.stop(Stage::Rebooting).await;

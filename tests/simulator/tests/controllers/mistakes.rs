@@ -138,6 +138,11 @@ async fn before_1_14_a_wrong_or_second_customization_file_fails_the_boot() {
             tokio::time::sleep(Duration::from_secs(1)).await;
             assert_eq!(machine.node.stage(), Stage::Booting, "{patch}");
         }
+        assert_eq!(
+            machine.has_failed("k8s.KubeletService").await,
+            !boots,
+            "{patch}"
+        );
         let has_failed = machine.has_failed("files.CRIConfig").await;
         assert_eq!(has_failed, contents == ["a: 1"], "{patch}");
     });

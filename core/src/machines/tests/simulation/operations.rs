@@ -245,6 +245,7 @@ fn next_boot(machine: &Machine) -> Result<NextBoot, String> {
     Ok(NextBoot {
         failed: machine.kubelet_controller.failed(),
         staged: Some(Vec::from_iter(is_corrected.then_some(correction))),
+        lacks_cri: false,
     })
 }
 

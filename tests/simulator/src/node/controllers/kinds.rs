@@ -7,6 +7,8 @@ use crate::node::State;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Controller {
     KubeletSpec,
+    /// Writes the files of the kubelet. Here, it fails only in a boot that is stuck before `cri`.
+    KubeletService,
     /// Writes the configuration of containerd. From 1.14 on, it also writes the files for mirrors.
     CriConfig,
     CriRegistry,
@@ -58,6 +60,7 @@ impl Controller {
                 return None;
             }
             (Self::KubeletSpec, _) => "k8s.KubeletSpecController",
+            (Self::KubeletService, _) => "k8s.KubeletServiceController",
             (Self::CriConfig, 14..) => "files.CRIConfigController",
             (Self::CriConfig, _) => "files.CRIConfigPartsController",
             (Self::CriRegistry, _) => "files.CRIRegistryConfigController",
@@ -105,7 +108,10 @@ impl Controller {
                 r#"APIServerConfigs.kubernetes.talos.dev("kube-apiserver")"#,
             )),
             Self::ExtraManifests => Some(Attempt::collecting(inputs.manifest_error.clone())),
-            Self::KubeletStaticPod | Self::NodeApply | Self::ManifestApply => None,
+            Self::KubeletService
+            | Self::KubeletStaticPod
+            | Self::NodeApply
+            | Self::ManifestApply => None,
         }
     }
 

@@ -20,6 +20,9 @@ use crate::spec::ms;
 /// The interval after the first failure. Each further failure makes it 1.5 times as long.
 const FIRST_INTERVAL: Duration = Duration::from_millis(500);
 
+const READ_ONLY: &str =
+    "error writing kubelet PKI: open /etc/kubernetes/bootstrap-kubeconfig: read-only file system";
+
 /// The controllers of one boot.
 #[derive(Default)]
 pub struct Controllers {
@@ -164,6 +167,17 @@ impl Node {
         }
     }
 
+    /// Lets the controller of the kubelet's service fail for the rest of a boot that never starts `cri`. On 1.10 to 1.13, that service
+    /// mounts the writable `/etc/kubernetes`, except in a container (read in `services/cri.go`).
+    pub(super) fn refuse_kubelet_files(self: &Arc<Self>) {
+        let is_read_only = (10..14).contains(&self.minor_version()) && !self.machine.spec.container;
+        self.change(|state| {
+            if is_read_only && state.kubelet_settings().is_some() {
+                self.fail(state, Controller::KubeletService, READ_ONLY);
+            }
+        });
+    }
+
     fn run_awake(self: &Arc<Self>, state: &mut State) {
         for controller in Controller::CONFIGURED {
             if state.controllers.is_asleep(controller) {
@@ -224,7 +238,9 @@ impl Node {
                 state.controllers.failures.remove(&controller);
             }
         });
-        if !is_client {
+        if controller == Controller::KubeletService {
+            self.refuse_kubelet_files();
+        } else if !is_client {
             self.run_controllers();
         }
     }
