@@ -58,6 +58,9 @@ impl World {
                 .hash()
                 .clone_into(&mut configuration.hash);
             configuration.version = machine.version;
+            if machine.runs.stall() {
+                seen.stage = Some("booting".to_owned());
+            }
             if machine.is_sick() {
                 seen.health.node = Node::NotReady(None);
             }

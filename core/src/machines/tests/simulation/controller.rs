@@ -196,9 +196,7 @@ impl Reader for Controller<'_, '_> {
 
     async fn controller_log(&self, connection: &Self::Running) -> ControllerLog {
         match self.read_talos(*connection).await {
-            Ok(world) => {
-                ControllerLog::Read(world.machines[self.index].kubelet_controller.failed())
-            }
+            Ok(world) => ControllerLog::Read(world.machines[self.index].failed_controllers()),
             Err(_) => ControllerLog::Unreadable,
         }
     }

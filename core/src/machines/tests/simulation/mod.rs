@@ -251,3 +251,36 @@ fn a_worker_that_is_off_holds_no_reboot_and_no_upgrade() {
     assert_eq!(upgraded, [true, true, true, false, true]);
     assert_eq!(world.cluster.spec.accept, []);
 }
+
+#[test]
+fn a_revert_passes_the_blocked_drain_of_another_control_plane() {
+    let mut world = World::new(0);
+    world.happen(Event::Edit(Setting::Sysctl, Value::Good));
+    world.converge();
+    for event in [
+        Event::BlockDrain(2),
+        Event::Edit(Setting::Env, Value::Good),
+        Event::Edit(Setting::Sysctl, Value::Absent),
+    ] {
+        world.happen(event);
+        world.run(2 * LONG);
+    }
+    let has_arrived = (0..2).all(|index| world.machines[index].runs == world.wanted(index));
+    world.require(has_arrived, "the revert waits");
+    world.correct_everything();
+}
+
+#[test]
+fn the_reboot_policy_boots_a_stuck_machine_into_its_revert() {
+    let mut world = World::new(1);
+    for event in [
+        Event::Edit(Setting::Env, Value::Stalls),
+        Event::Reboot(3),
+        Event::Edit(Setting::Env, Value::Absent),
+        Event::Rolling(true),
+    ] {
+        world.happen(event);
+        world.run(LONG);
+    }
+    world.require(world.broken().is_empty(), "the revert waits");
+}

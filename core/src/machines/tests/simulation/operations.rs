@@ -3,13 +3,14 @@
 use super::schedule::Work;
 use super::world::{Machine, World};
 use crate::Parsed;
+use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::{Answer, Cause, EtcdAnswer, Order};
+use crate::node::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
 use crate::node::controllers::NextBoot;
 use crate::operations::preflight::{self, Hold, Readings, needs_preflight};
 use crate::operations::reboot_policy::{self, is_policy_reboot};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
-use crate::operations::steps::{Halt, Progress, Task};
+use crate::operations::steps::{Action, Drained, Halt, Presence, Progress, Task};
 use crate::operations::{
     self, Entry, OperationFacts, Plan, Procedure, Report, RequestPlan, Settings, Turn, acting,
     beside, is_over,
@@ -25,6 +26,7 @@ const LIMITS: Settings = Settings {
     overdue: Duration::from_mins(3),
     ..operations::tests::SETTINGS
 };
+const DRAIN_LIMIT: Duration = Duration::from_mins(2);
 /// The versions of Talos before and after the upgrade. The first one installs and reboots in one call.
 const VERSIONS: [&str; 2] = ["v1.12.9", "v1.13.9"];
 
@@ -204,10 +206,35 @@ impl World {
         };
         fake.report.is_control_plane = index < 3;
         VERSIONS[usize::from(machine.is_upgraded)].clone_into(&mut fake.report.version);
+        if machine.runs.stall()
+            && let Presence::Running { stage, .. } = &mut fake.presence
+        {
+            *stage = Stage::Booting;
+            fake.report.stage = Some("booting".to_owned());
+        }
         if machine.is_silent() || !machine.is_installed {
             fake = fake.failing(Cause::Unreachable);
         }
-        succeeded(task, decided(task, &fake))
+        match decided(task, &fake) {
+            // An upgrade would fail, and nobody resumes an operation here.
+            Action::Drain { then, .. }
+                if self.blocked_drain == Some(index) && !task.fails_if_blocked() =>
+            {
+                let drain = if task.waited < DRAIN_LIMIT {
+                    Drain::Waiting("a Pod".to_owned())
+                } else {
+                    Drain::Blocked("a Pod".to_owned())
+                };
+                then(
+                    task,
+                    Ok(Drained {
+                        cordoned: Some(true),
+                        drain,
+                    }),
+                )
+            }
+            action => succeeded(task, action),
+        }
     }
 
     fn call(&mut self, at: usize, plan: RequestPlan<usize>) {
@@ -243,9 +270,9 @@ fn next_boot(machine: &Machine) -> Result<NextBoot, String> {
     };
     let is_corrected = machine.saved.are_usable() && !machine.runs.are_usable();
     Ok(NextBoot {
-        failed: machine.kubelet_controller.failed(),
+        failed: machine.failed_controllers(),
         staged: Some(Vec::from_iter(is_corrected.then_some(correction))),
-        lacks_cri: false,
+        lacks_cri: machine.runs.stall(),
     })
 }
 

@@ -32,6 +32,8 @@ pub enum Value {
     Kills,
     /// A controller of Talos fails. The Node is ready until the next boot.
     Unusable,
+    /// The boot stops before the service `cri`.
+    Stalls,
 }
 
 /// The value of each setting.
@@ -49,13 +51,20 @@ thread_local! {
 
 impl Value {
     pub fn is_bad(self) -> bool {
-        matches!(self, Self::Sickens | Self::Kills | Self::Unusable)
+        matches!(
+            self,
+            Self::Sickens | Self::Kills | Self::Unusable | Self::Stalls
+        )
     }
 }
 
 impl Patches {
     pub fn kill(self) -> bool {
         self.0.contains(&Value::Kills)
+    }
+
+    pub fn stall(self) -> bool {
+        self.0.contains(&Value::Stalls)
     }
 
     pub fn are_usable(self) -> bool {
@@ -68,7 +77,7 @@ impl Patches {
 
     pub fn harm_at_once(self) -> bool {
         let is_cured = self.0[Setting::Remedy as usize] == Value::Good;
-        self.kill() || (self.0.contains(&Value::Sickens) && !is_cured)
+        self.kill() || self.stall() || (self.0.contains(&Value::Sickens) && !is_cured)
     }
 
     /// Returns the settings that have other values than `before`.

@@ -11,6 +11,8 @@ use crate::machine_reconciler::SharedMemory;
 use crate::machines::change::{self, ChangeState};
 use crate::machines::tests::{cluster, configured, machine, now, ready};
 use crate::machines::{has_failed_try, is_powered_off};
+use crate::node::controllers::{self, Failed, KUBELET_SERVICE, Purpose};
+use crate::node::membership::has_joined;
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::support::seeded_tests::Random;
 use ichor_crds::{
@@ -24,6 +26,8 @@ use std::time::{Duration, Instant};
 const ROUND: Duration = Duration::from_secs(35);
 /// Rounds after which Ichor must know that a change has failed.
 const NOTICED: usize = 5;
+/// Rounds after which each revert and correction must have arrived.
+const ARRIVED: usize = 120;
 const CONTROL_PLANE: &str = "controlplane";
 
 #[derive(Clone, Copy, Debug)]
@@ -47,6 +51,8 @@ pub enum Event {
     Restart,
     /// The next reading of a machine lacks its boot ID.
     HideBoot(usize),
+    /// A Pod on this machine cannot be evicted any more.
+    BlockDrain(usize),
 }
 
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
@@ -97,6 +103,19 @@ impl Machine {
         self.runs.harm_at_once() || self.lacks_kubelet
     }
 
+    pub fn failed_controllers(&self) -> Vec<Failed> {
+        let mut failed = self.kubelet_controller.failed();
+        if self.runs.stall() {
+            failed.push(Failed {
+                name: KUBELET_SERVICE,
+                purpose: Purpose::Start(controllers::Part::Kubelet),
+                is_current: true,
+                is_older: false,
+            });
+        }
+        failed
+    }
+
     /// Notes that `runs` has changed.
     fn configure(&mut self, at: Duration) {
         self.version += 1;
@@ -124,6 +143,7 @@ pub struct World {
     pub elapsed: Duration,
     pub has_faults: bool,
     pub only_workers: bool,
+    pub blocked_drain: Option<usize>,
     /// Whether changes and operations look at each other [one-control-plane-at-a-time].
     pub looks_beside: bool,
     /// Chooses the events, so that a seed keeps them when the reconciler makes other requests.
@@ -153,6 +173,7 @@ impl World {
             elapsed: Duration::ZERO,
             has_faults: false,
             looks_beside: true,
+            blocked_drain: None,
             script: Random::new(!seed),
             only_workers: seed % 3 == 1,
             cluster: cluster(),
@@ -262,7 +283,7 @@ impl World {
         } else {
             value
         };
-        match self.script.below(34) {
+        match self.script.below(39) {
             0..3 => Event::Edit(Setting::Sysctl, live),
             3..7 => Event::Edit(Setting::Env, value),
             7 => Event::Edit(Setting::Name, or_absent(Value::Sickens)),
@@ -281,6 +302,8 @@ impl World {
             28 => Event::Edit(Setting::Link, or_absent(Value::Kills)),
             29 => Event::Edit(Setting::Link, or_absent(Value::Good)),
             30..32 => Event::PowerOff(index.max(3)),
+            32..34 => Event::Edit(Setting::Env, Value::Stalls),
+            34..37 => Event::BlockDrain(index),
             _ => Event::Restart,
         }
     }
@@ -324,6 +347,7 @@ impl World {
             Event::AddMachine => self.add_machine("worker"),
             Event::Upgrade => self.start_upgrade(),
             Event::Restart => self.restart(),
+            Event::BlockDrain(index) => self.blocked_drain = Some(index),
             Event::HideBoot(index) => self.machines[index].hides_boot = true,
         }
         if matches!(
@@ -578,15 +602,29 @@ impl World {
             }
         }
         self.converge();
+        if self.blocked_drain.is_some() {
+            self.run(2 * NOTICED);
+            // The Pod may need the revert of a change that is proven by now.
+            for setting in [Setting::Sysctl, Setting::Label] {
+                self.happen(Event::Edit(setting, Value::Absent));
+            }
+            self.converge();
+            self.blocked_drain = None;
+            self.converge();
+        }
     }
 
+    /// Requires that the objects arrive within a bound. A pause, an acceptance, a silent machine and a stopped control plane may hold them.
+    /// A blocked drain may hold only reboots.
     pub fn converge(&mut self) {
         self.happen(Event::Pause(false));
         self.happen(Event::Rolling(true));
-        for round in 1..120 {
+        for round in 1..ARRIVED {
             self.run(1);
             let dead = (0..3)
-                .filter(|index| self.machines[*index].runs.kill())
+                .filter(|index| {
+                    self.machines[*index].runs.kill() || self.machines[*index].runs.stall()
+                })
                 .count();
             // A change of the network cannot be tried together with one that needs a reboot.
             self.accept(|entry| entry.setting != Acceptance::TRY_AGAIN);
@@ -595,8 +633,15 @@ impl World {
             }
             let is_done = |index: usize| {
                 let machine = &self.machines[index];
-                let guards_quorum = (dead > 0 && machine.role == CONTROL_PLANE) || dead == 3;
-                let has_it = [machine.runs, machine.saved] == [self.wanted(index); 2];
+                let others_dead = dead - usize::from(index < 3 && machine.runs.stall());
+                let guards_quorum = (others_dead > 0 && machine.role == CONTROL_PLANE) || dead == 3;
+                let awaits_drain = self.blocked_drain.is_some()
+                    && machine
+                        .saved
+                        .changed(machine.runs)
+                        .any(|setting| setting == Setting::Env as usize);
+                let has_it = machine.saved == self.wanted(index)
+                    && (machine.runs == machine.saved || awaits_drain);
                 machine.is_silent() || guards_quorum || (has_it && machine.is_installed)
             };
             if self.existing().all(is_done) {
@@ -606,7 +651,7 @@ impl World {
         self.require(false, "a correction does not get through");
     }
 
-    /// Five cases need a person, as the reference says.
+    /// Six cases need a person, as the reference says.
     fn decide_for_ichor(&mut self, dead_control_planes: usize) {
         // After a reboot, a call that was recorded but never sent looks like a repair by hand.
         let is_undone = |machine: &Machine| {
@@ -642,7 +687,11 @@ impl World {
                 .status
                 .as_ref()
                 .expect("a status");
-            if ready(status).2.contains("another machine restarted") {
+            // No policy reboots a machine that has never joined its cluster.
+            let machine = &self.machines[index];
+            let is_stuck_in_first_boot =
+                machine.runs.stall() && !machine.saved.stall() && !has_joined(&machine.object);
+            if is_stuck_in_first_boot || ready(status).2.contains("another machine restarted") {
                 self.happen(Event::Reboot(index));
             }
         }
