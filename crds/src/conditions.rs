@@ -20,6 +20,8 @@ pub const REMOVAL: &str = "Removal";
 pub const SHUTDOWN: &str = "Shutdown";
 /// An adopted cluster, or that of a shutdown, has Nodes that no approved TalosMachine describes. Only present while it is true.
 pub const UNMANAGED_NODES: &str = "UnmanagedNodes";
+/// Whether a rolling reboot lets a worker boot a staged change before the only control plane.
+pub const WORKER_FIRST: &str = "WorkerFirst";
 /// The newest snapshot of a TalosEtcdBackup is older than twice the interval of the schedule.
 pub const STALE: &str = "Stale";
 /// The destination of a TalosEtcdBackup is in the cluster that it protects.

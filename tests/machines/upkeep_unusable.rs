@@ -4,7 +4,8 @@ use super::reasons::wait_for_readings;
 use super::{has, set_spec, sysctl};
 use crate::machines::{NewCluster, ground};
 use anyhow::{Context as _, Result, ensure};
-use ichor_crds::conditions::{CHANGE_FAILED, CONTROLLER_WARNING, LINK_MISSING};
+use ichor_crds::conditions::machine::{CONVERGED, REBOOT_REQUIRED};
+use ichor_crds::conditions::{CHANGE_FAILED, CONTROLLER_WARNING, LINK_MISSING, WORKER_FIRST};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{World, ensure_eq, eventually};
 use ichor_simulator::{Action, Fault, NodeHandle};
@@ -216,4 +217,37 @@ async fn a_patch_waits_while_an_operation_has_another_control_plane() -> Result<
     }
     rebooted.clear_faults();
     cluster.all_have("vm.beside").await
+}
+
+/// [order-by-harm]
+#[tokio::test]
+async fn a_staged_typo_stops_at_a_worker_before_the_only_control_plane() -> Result<()> {
+    let cluster = NewCluster::with_kubernetes("canary", &["canary-cp", "canary-worker"]).await?;
+    let worker = cluster.fleet.node("canary-worker")?;
+    cluster.settled().await?;
+    let typo = max_pods("many");
+    cluster
+        .patch(&format!("machine: {{env: {{CANARY: a}}}}\n---\n{typo}"))
+        .await?;
+    for node in cluster.fleet.nodes() {
+        cluster.has_reason(node, REBOOT_REQUIRED).await?;
+    }
+    let reboot = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation", "metadata": {"name": cluster.name, "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": cluster.name}, "kind": "reboot", "rollingReboot": {"onlyRequired": true}},
+    });
+    ground()
+        .await?
+        .plane
+        .kubectl()
+        .apply(&reboot.to_string())
+        .await?;
+    cluster.operation_says(WORKER_FIRST).await?;
+    cluster.wait_for_message(&worker, KUBELET).await?;
+    ensure_eq!(cluster.calls("Reboot"), [0, 1]);
+
+    cluster.delete_patch().await?;
+    cluster
+        .has_reason(&cluster.fleet.node("canary-cp")?, CONVERGED)
+        .await
 }

@@ -5,7 +5,7 @@ use super::kinds::{Kind, Planner, Procedure, Request, Scope, is_member, next_sta
 use super::reboot_policy::{self, is_policy_reboot};
 use super::rules::{missing_cluster, obstacle};
 use super::withdrawal::{WITHDRAWN, is_automatic, is_unwanted, is_withdrawn};
-use super::{Halt, OperationFacts, Report, Settings};
+use super::{Halt, OperationFacts, Report, Settings, worker_first};
 use crate::Next;
 use crate::cluster::drain;
 use crate::config::image::Registration;
@@ -100,11 +100,17 @@ fn turn(facts: &OperationFacts, settings: &Settings) -> Result<Turn, Halt> {
     if is_withdrawn(facts, &entries) {
         return Ok(withdrawn(facts).into());
     }
+    if let Some(draft) = worker_first::give_up(facts, settings) {
+        return Ok(reported(facts, draft, Next::After(Duration::ZERO)).into());
+    }
     if is_policy_reboot(&facts.operation) {
         let revised = reboot_policy::revised(facts);
         if revised.is_some() || (entries.is_empty() && status.storage_baseline.is_none()) {
             return Ok(stored(facts, None, revised.unwrap_or_default()));
         }
+        worker_first::await_workers(facts, settings).map_or(Ok(()), Err)?;
+    } else if let Some(draft) = worker_first::requeue(facts) {
+        return Ok(reported(facts, draft, Next::After(Duration::ZERO)).into());
     }
     if current(&entries).is_empty() && add_latecomers(facts, stage, &mut entries)? {
         return Ok(stored(facts, stage, entries));
@@ -173,7 +179,9 @@ fn turn(facts: &OperationFacts, settings: &Settings) -> Result<Turn, Halt> {
 }
 
 fn only_uncordons(facts: &OperationFacts, entry: &MachineOperationStatus) -> bool {
-    is_policy_reboot(&facts.operation) && reboot_policy::is_uncordoning(entry)
+    let skips_machines =
+        is_policy_reboot(&facts.operation) || worker_first::is_given_up(&facts.operation);
+    skips_machines && reboot_policy::is_uncordoning(entry)
 }
 
 /// Ends an automatic upgrade to a version that the spec of its cluster no longer has.
@@ -194,6 +202,9 @@ fn stored(
 ) -> Turn {
     let mut draft = facts.draft().at_stage(stage);
     *draft.machines() = entries;
+    if needed(&facts.operation).is_none() {
+        worker_first::record_order(&mut draft, facts);
+    }
     reported(facts, draft, Next::After(Duration::ZERO)).into()
 }
 
@@ -317,6 +328,7 @@ fn task(
     });
     let staged =
         is_policy_reboot(&facts.operation).then(|| reboot_policy::staged(&mut entry, machine));
+    let must_settle = worker_first::must_settle(&facts.operation, &entry, machine);
     Ok(Some(Task {
         machine: machine.clone(),
         steps,
@@ -329,6 +341,8 @@ fn task(
             skips_drain: drain::is_switched_off(cluster),
             confirmed_losses: facts.operation.spec.confirm_data_loss.clone(),
             attempt_id: attempt_id(&facts.operation),
+            must_settle,
+            can_give_way: worker_first::is_leading(&facts.operation),
             upgrade,
             staged,
             ..planner.terms()

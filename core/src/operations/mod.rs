@@ -43,6 +43,7 @@ mod transition;
 pub mod upcoming;
 pub mod wipe;
 mod withdrawal;
+mod worker_first;
 
 pub use crate::operations::steps::{Halt, Presence, Wait};
 pub use batch::{Turn, needed, next, replans, worked_on};

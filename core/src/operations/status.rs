@@ -364,13 +364,13 @@ impl Draft {
         self
     }
 
-    fn set(&mut self, kind: &str, status: bool, reason: &str, message: &str) {
+    pub(super) fn set(&mut self, kind: &str, status: bool, reason: &str, message: &str) {
         let (generation, now) = (self.generation, self.now);
         let conditions = &mut self.status.conditions;
         condition(conditions, kind, status, reason, message, generation, now);
     }
 
-    fn clear(&mut self, kind: &str) {
+    pub(super) fn clear(&mut self, kind: &str) {
         let conditions = &mut self.status.conditions;
         conditions.retain(|condition| condition.type_ != kind);
     }

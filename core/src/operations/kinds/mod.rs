@@ -1,6 +1,7 @@
 //! The kinds of operations. Each has one file with its declaration ([`Kind`]) and its planner, which turns a request into batches of machines with
 //! steps. [`Request`] lists them all.
 
+pub(super) mod canary;
 mod cilium;
 mod declaration;
 mod defragment;
@@ -51,6 +52,11 @@ pub(super) trait Planner {
 
     /// Whether the stage ends only after the machines that were approved since its start.
     fn includes_latecomers(&self) -> bool {
+        false
+    }
+
+    /// Whether a worker boots a staged change before the only control plane does.
+    fn has_canary(&self) -> bool {
         false
     }
 

@@ -2,7 +2,7 @@
 
 use super::request::Request;
 use super::rollout::is_control_plane;
-use super::{Cluster, Planner, is_member};
+use super::{Cluster, Planner, canary, is_member};
 use crate::cluster::drain::is_switched_off;
 use crate::cluster::volumes::Fate;
 use crate::config::image::Upgrade;
@@ -167,7 +167,18 @@ impl<'a> Procedure<'a> {
             .filter_map(|it| Some((it, planner.hold(it)?)))
             .collect();
         cluster.machines.retain(|it| planner.hold(it).is_none());
-        let (batches, steps) = (planner.batches(&cluster), planner.steps());
+        let mut batches = planner.batches(&cluster);
+        if planner.has_canary()
+            && control_planes == 1
+            && let Some(worker) = canary::select(&batches.concat(), own_node)
+        {
+            cluster
+                .machines
+                .retain(|machine| machine.metadata.name != worker.metadata.name);
+            batches = planner.batches(&cluster);
+            batches.insert(0, vec![worker]);
+        }
+        let steps = planner.steps();
         let mut upgrades = Vec::new();
         for machine in batches.iter().flatten() {
             upgrades.extend(planner.upgrade(object, machine)?.map(|it| (*machine, it)));

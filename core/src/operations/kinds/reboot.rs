@@ -20,6 +20,10 @@ impl Planner for &RollingReboot {
         })
     }
 
+    fn has_canary(&self) -> bool {
+        true
+    }
+
     fn steps(&self) -> Vec<Step> {
         drained(Step::Reboot, self.no_drain)
     }

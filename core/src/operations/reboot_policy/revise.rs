@@ -4,9 +4,9 @@
 use super::{due, is_rolling, record, staged_change};
 use crate::machines::change::{ChangeState, Release, gate};
 use crate::node::membership::{health, is_ready, is_running, is_silent};
-use crate::operations::kinds::{MACHINES_MAX, is_control_plane, one_at_a_time};
+use crate::operations::kinds::{MACHINES_MAX, canary, is_control_plane, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
-use crate::operations::{CONSENT, OperationFacts};
+use crate::operations::{CONSENT, OperationFacts, worker_first};
 use crate::support::time::elapsed;
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
 use ichor_crds::conditions::{WAITING, machine::CLUSTER_TRANSITIONING};
@@ -229,6 +229,11 @@ fn replan(
         .as_deref()
         .filter(|_| snapshot.is_own_cluster);
     let mut owed = one_at_a_time(cluster, owed, own_node);
+    if worker_first::guarded_control_plane(snapshot).is_some()
+        && let Some(worker) = canary::select(&owed, own_node)
+    {
+        owed.sort_by_key(|machine| machine.metadata.name != worker.metadata.name);
+    }
     // Workers go before a control plane that waits for etcd. It stays behind them while they wait themselves.
     let old = |machine: &TalosMachine| planned.get(&machine.name_any());
     let has_waited = |machine: &TalosMachine| {

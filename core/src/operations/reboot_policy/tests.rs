@@ -1,5 +1,7 @@
 //! Plays the operation of the reboot policy with the real decisions. The tests change the machines as their reconciler would.
 
+mod worker_first;
+
 use super::*;
 use crate::cluster::drain::Drain;
 use crate::node::calls::Stage;

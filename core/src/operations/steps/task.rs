@@ -49,6 +49,10 @@ pub struct Terms {
     pub may_go_back: bool,
     /// Other machines follow this one, or stop at the same time.
     pub is_rollout: bool,
+    /// The machine must stay healthy for the settle time after its reboot, as each one of the reboot policy must.
+    pub must_settle: bool,
+    /// Another machine goes first if this one cannot be drained.
+    pub can_give_way: bool,
     /// The machine reboots through its firmware.
     pub cycles_power: bool,
     /// The cluster has switched off the drains that are no part of a wipe.
@@ -134,7 +138,7 @@ impl Task {
 
     /// Whether a blocked drain pauses the operation. Nobody has asked for a reboot of the policy, so nobody would resume that.
     pub fn fails_if_blocked(&self) -> bool {
-        self.terms.staged.is_none()
+        self.terms.staged.is_none() && !self.terms.can_give_way
     }
 
     /// Whether the task waits while the endpoint or another API server is down [ask-the-api-server]. A machine that does not run may need the

@@ -237,7 +237,8 @@ fn may_lead_others(etcd: &Etcd) -> bool {
 /// After a change of its configuration, a machine must stay healthy for a while before others follow.
 fn settled<F>(task: &Task) -> Progress<F> {
     let since = task.entry.healthy_since.clone().unwrap_or(Time(task.now));
-    if task.terms.staged.is_none() || elapsed(since.0, task.now) >= task.limits.settle {
+    let must_settle = task.terms.must_settle || task.terms.staged.is_some();
+    if !must_settle || elapsed(since.0, task.now) >= task.limits.settle {
         return task.finished(None);
     }
     let mut progress =

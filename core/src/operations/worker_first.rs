@@ -1,0 +1,197 @@
+//! Follows the worker that a rolling reboot has put before the only control plane [order-by-harm].
+//!
+//! A step reads only its own machines, so the condition `WorkerFirst` records that order. If the worker cannot be drained, the condition
+//! becomes false, the worker is uncordoned, and the control plane goes first after all.
+
+use super::kinds::{Request, canary, is_control_plane, is_member};
+use super::status::{Draft, has_blocked_drain};
+use super::steps::Step;
+use super::{Halt, OperationFacts, Settings};
+use crate::support::time::elapsed;
+use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
+use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, DRAIN_BLOCKED};
+use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
+use ichor_crds::conditions::{WAITING, WORKER_FIRST};
+use ichor_crds::{Acceptance, MachineOperationStatus, TalosMachine, TalosOperation};
+
+/// The failed preflight checks that keep a Node from being drained.
+const DRAIN_FINDINGS: [&str; 4] = [
+    Acceptance::BLOCKING_POD,
+    Acceptance::CLOSED_BUDGET,
+    Acceptance::LAST_HEALTHY_NODE,
+    Acceptance::LAST_REPLICA,
+];
+
+/// Number of settle times for which the drain of the worker waits for the Kubernetes API.
+const API_SETTLES: u32 = 5;
+
+/// Returns the only control plane, while a worker may still be put before it. `facts` must have all machines.
+pub(super) fn guarded_control_plane(facts: &OperationFacts) -> Option<&TalosMachine> {
+    let operation = &facts.operation;
+    if !is_rolling_reboot(operation) || has_rebooted_any(operation) || is_given_up(operation) {
+        return None;
+    }
+    let mut control_planes = facts
+        .machines
+        .iter()
+        .filter(|machine| is_member(&operation.spec, machine) && is_control_plane(machine));
+    let first = control_planes.next()?;
+    control_planes.next().is_none().then_some(first)
+}
+
+/// Records whether a new plan has a worker in the usual place of the control plane. If Ichor runs there, that place is the last one.
+pub(super) fn record_order(draft: &mut Draft, facts: &OperationFacts) {
+    let Some(control_plane) = guarded_control_plane(facts) else {
+        return;
+    };
+    if place(draft.machines(), control_plane) == Some(1)
+        && !canary::runs_ichor(control_plane, own_node(facts))
+    {
+        let text = "a worker boots the staged change before the only control plane";
+        draft.set(WORKER_FIRST, true, WORKER_FIRST, text);
+    } else {
+        draft.clear(WORKER_FIRST);
+    }
+}
+
+/// Machines stage a change independently, and the reboot policy starts with the first one. If that is the only control plane, the workers
+/// get the settle time to stage it, too.
+pub(super) fn await_workers(facts: &OperationFacts, settings: &Settings) -> Option<Halt> {
+    let control_plane = guarded_control_plane(facts)?;
+    canary::new_staged_change(control_plane)?;
+    let record = control_plane.status.as_ref()?.unproven_change.as_ref()?;
+    let entries = &facts.operation.status.as_ref()?.machines;
+    let waits = elapsed(record.recorded_at.as_ref()?.0, facts.now) < settings.settle
+        && entries.iter().all(|entry| entry.phase != InProgress)
+        && place(entries, control_plane) == Some(0)
+        && facts
+            .machines
+            .iter()
+            .any(|machine| canary::is_candidate(machine, own_node(facts)));
+    let text =
+        "a worker may still stage the same change, and would boot it before the only control plane";
+    waits.then(|| Halt::wait(CLUSTER_TRANSITIONING, text))
+}
+
+/// Whether a machine must stay healthy for the settle time, because it is the first worker to boot a staged change.
+pub(super) fn must_settle(
+    operation: &TalosOperation,
+    entry: &MachineOperationStatus,
+    machine: &TalosMachine,
+) -> bool {
+    let mut records = machine
+        .status
+        .iter()
+        .flat_map(|status| &status.unproven_change);
+    is_rolling_reboot(operation)
+        && entry.batch == Some(1)
+        && !is_control_plane(machine)
+        && records.any(|record| record.staged_on.is_some())
+}
+
+/// Whether the current machine is a worker that has the place of the control plane, and has not rebooted yet.
+pub(super) fn is_leading(operation: &TalosOperation) -> bool {
+    has_condition(operation, "True") && !has_rebooted_any(operation)
+}
+
+/// Whether that worker could not be drained.
+pub(super) fn is_given_up(operation: &TalosOperation) -> bool {
+    has_condition(operation, "False")
+}
+
+/// Ends the turn of that worker if it cannot be drained.
+pub(super) fn give_up(facts: &OperationFacts, settings: &Settings) -> Option<Draft> {
+    let operation = &facts.operation;
+    let mut findings = operation.status.iter().flat_map(|status| &status.findings);
+    let is_held = findings.any(|finding| {
+        DRAIN_FINDINGS.contains(&finding.setting.as_str())
+            && !operation.spec.accept.contains(&finding.acceptance())
+    });
+    let is_blocked = is_held || has_blocked_drain(operation) || drain_lacks_api(facts, settings);
+    if !is_blocked || !is_leading(operation) {
+        return None;
+    }
+    let mut draft = facts.draft().with_findings(Vec::new());
+    let worker = draft.machines().iter_mut().find(|entry| is_open(entry))?;
+    if worker.phase == InProgress {
+        worker.step = Some(Step::Uncordon.id().to_owned());
+    } else {
+        worker.phase = Held;
+    }
+    let text = "the first worker cannot be drained, so the only control plane boots the staged change first";
+    draft.set(WORKER_FIRST, false, DRAIN_BLOCKED, text);
+    Some(draft)
+}
+
+/// The drain of the last Node that takes Pods needs the endpoint, which the reboot of the control plane may repair.
+fn drain_lacks_api(facts: &OperationFacts, settings: &Settings) -> bool {
+    facts.operation.status.as_ref().is_some_and(|status| {
+        let has_lasted = status.conditions.iter().any(|wait| {
+            wait.type_ == WAITING
+                && wait.reason == KUBERNETES_UNAVAILABLE
+                && elapsed(wait.last_transition_time.0, facts.now) >= API_SETTLES * settings.settle
+        });
+        has_lasted
+            && status
+                .machines
+                .iter()
+                .any(|entry| entry.phase == InProgress)
+    })
+}
+
+/// Puts the worker behind the control plane when its turn has ended. The reboot policy plans anew instead.
+pub(super) fn requeue(facts: &OperationFacts) -> Option<Draft> {
+    if !is_given_up(&facts.operation) {
+        return None;
+    }
+    let mut draft = facts.draft();
+    let [first, second] = draft.machines().first_chunk_mut()?;
+    if first.phase != Held {
+        return None;
+    }
+    let worker = MachineOperationStatus {
+        name: first.name.clone(),
+        hostname: first.hostname.clone(),
+        batch: second.batch,
+        ..MachineOperationStatus::default()
+    };
+    second.batch = first.batch;
+    *first = std::mem::replace(second, worker);
+    draft.clear(WORKER_FIRST);
+    Some(draft)
+}
+
+/// Returns the number of machines that are left before this one.
+fn place(entries: &[MachineOperationStatus], machine: &TalosMachine) -> Option<usize> {
+    let mut open = entries.iter().filter(|entry| is_open(entry));
+    open.position(|entry| machine.metadata.name.as_ref() == Some(&entry.name))
+}
+
+fn is_open(entry: &MachineOperationStatus) -> bool {
+    matches!(entry.phase, Pending | InProgress)
+}
+
+fn own_node(facts: &OperationFacts) -> Option<&str> {
+    if facts.is_own_cluster {
+        facts.own_node.as_deref()
+    } else {
+        None
+    }
+}
+
+fn is_rolling_reboot(operation: &TalosOperation) -> bool {
+    matches!(Request::of(&operation.spec), Request::RollingReboot(_))
+}
+
+fn has_rebooted_any(operation: &TalosOperation) -> bool {
+    let mut entries = operation.status.iter().flat_map(|status| &status.machines);
+    entries.any(|entry| entry.boot_id.is_some())
+}
+
+fn has_condition(operation: &TalosOperation, value: &str) -> bool {
+    let mut conditions = operation
+        .status
+        .iter()
+        .flat_map(|status| &status.conditions);
+    conditions.any(|condition| condition.type_ == WORKER_FIRST && condition.status == value)
+}
