@@ -35,6 +35,7 @@ mod rotation;
 mod rules;
 mod selectable;
 mod storage;
+mod subnets;
 mod target;
 pub mod text;
 mod upgrade;
@@ -89,6 +90,7 @@ pub use storage::{
     MachineVolume, MachineVolumes, TalosStorage, TalosStorageSpec, TalosStorageStatus, UserVolume,
     VolumeDiskSelector, VolumeEncryption, VolumeFilesystem, VolumeKey, VolumePhase,
 };
+pub use subnets::subnets_select;
 pub use target::{LabelOperator, LabelRequirement, MachineSelector, MachineTarget};
 pub use upgrade::{
     AutomaticReboot, AutomaticUpgrade, ManifestObject, ManifestState, UpcomingOperation,

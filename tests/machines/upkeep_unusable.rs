@@ -251,3 +251,34 @@ async fn a_staged_typo_stops_at_a_worker_before_the_only_control_plane() -> Resu
         .has_reason(&cluster.fleet.node("canary-cp")?, CONVERGED)
         .await
 }
+
+#[tokio::test]
+async fn subnets_without_an_address_hold_their_patch_and_then_the_reboot() -> Result<()> {
+    let cluster = NewCluster::joined_with("subnets", &["subnets-cp", "subnets-worker"]).await?;
+    let node = cluster.fleet.node("subnets-worker")?;
+    cluster.settled().await?;
+    let patch = |subnet: &str| {
+        format!(
+            "{{apiVersion: v1alpha1, kind: KubeNodeConfig, nodeIP: {{validSubnets: [{subnet}]}}}}"
+        )
+    };
+    let wrong = "198.51.100.0/24";
+    cluster.patch(&patch(wrong)).await?;
+    cluster.wait_for_message(&node, "outsideSubnets").await?;
+    ensure!(!has(&node, wrong)?, "the list was sent");
+
+    let accept = json!([{"setting": "outsideSubnets", "value": format!("validSubnets={wrong}")}]);
+    cluster.set(&json!({"accept": accept})).await?;
+    cluster.all_have(wrong).await?;
+    cluster.settled().await?;
+    let boot = node.boot_id();
+    cluster.request_reboot(&node).await?;
+    cluster.operation_says("validSubnets selects none").await?;
+    ensure_eq!(node.boot_id(), boot);
+
+    cluster.patch(&patch("127.0.0.0/8")).await?;
+    eventually("the reboot", async || {
+        Ok((node.boot_id() != boot).then_some(()))
+    })
+    .await
+}

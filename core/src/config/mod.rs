@@ -22,6 +22,7 @@ pub mod repeats;
 pub mod risks;
 pub mod rotation;
 pub mod sections;
+pub mod subnets;
 pub mod target;
 pub(crate) mod tested;
 pub mod untried;

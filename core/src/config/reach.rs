@@ -1,6 +1,6 @@
 //! Finds the changes of a network that a try would confirm, although they cut something off [accept-risky-changes].
 
-use ichor_crds::{Acceptance, AccessMode, TalosCluster};
+use ichor_crds::{Acceptance, AccessMode, TalosCluster, subnets_select};
 use ichor_machineconfig::{Config, firewall, network};
 use ipnet::IpNet;
 use std::net::IpAddr;
@@ -8,12 +8,12 @@ use std::net::IpAddr;
 /// The kind of a document, and a pointer into it.
 type Place = (&'static str, &'static str);
 
-const POD_SUBNETS: [Place; 2] = [
+pub(super) const POD_SUBNETS: [Place; 2] = [
     ("v1alpha1", "/cluster/network/podSubnets"),
     ("KubeNetworkConfig", "/podSubnets"),
 ];
 /// The subnets from which etcd and the kubelet take their addresses.
-const SERVICES: [(&str, [Place; 2]); 3] = [
+pub(super) const SERVICES: [(&str, [Place; 2]); 3] = [
     (
         "advertisedSubnets",
         [
@@ -75,41 +75,28 @@ pub(super) fn left_subnets(
             .flat_map(|link| &link.addresses)
             .map(IpNet::addr);
         let subnets = texts(config, places);
-        own.chain(dialled).any(|address| selects(&subnets, address))
+        own.chain(dialled)
+            .any(|address| subnets.is_empty() || subnets_select(subnets.iter().copied(), address))
     };
     let left = SERVICES.into_iter().filter(|(_, places)| {
-        // A list that is new may mean another link with DHCP, whose address no configuration shows.
+        // A list that is new may mean another link with DHCP, whose address no configuration shows. The live addresses decide that.
         let was_set = !texts(current, *places).is_empty();
         was_set
             && has_address(current, *places, dialled[0])
             && !has_address(rendered, *places, dialled[1])
     });
-    left.map(|(field, places)| {
-        Acceptance::new(
-            Acceptance::OUTSIDE_SUBNETS,
-            format!("{field}={}", texts(rendered, places).join(",")),
-        )
-    })
-    .collect()
+    left.map(|(field, places)| outside_subnets(field, &texts(rendered, places)))
+        .collect()
 }
 
-/// As in Talos, an entry with `!` takes addresses away again, and a list without another entry begins with all addresses.
-fn selects(subnets: &[&str], address: IpAddr) -> bool {
-    let contains = |text: &str| {
-        text.parse::<IpNet>()
-            .is_ok_and(|subnet| subnet.contains(&address))
-            || text.parse() == Ok(address)
-    };
-    let last = subnets
-        .iter()
-        .rfind(|text| contains(text.trim_start_matches('!')));
-    last.map_or_else(
-        || subnets.iter().all(|text| text.starts_with('!')),
-        |text| !text.starts_with('!'),
+pub(super) fn outside_subnets(field: &str, subnets: &[&str]) -> Acceptance {
+    Acceptance::new(
+        Acceptance::OUTSIDE_SUBNETS,
+        format!("{field}={}", subnets.join(",")),
     )
 }
 
-fn texts(config: &Config, places: [Place; 2]) -> Vec<&str> {
+pub(super) fn texts(config: &Config, places: [Place; 2]) -> Vec<&str> {
     let lists = config.documents().iter().filter_map(|document| {
         let (_, pointer) = places.iter().find(|(kind, _)| *kind == document.kind())?;
         document.value().pointer(pointer)?.as_array()

@@ -3,6 +3,7 @@
 use super::consequences::{node_warning, old_node, token_warning};
 use super::lookup::{MAIN, find};
 use super::reach::{closed_to_pods, left_subnets, runs_ichor};
+use super::subnets::SubnetList;
 use super::untried::Untried;
 use crate::support::text::hash;
 use ichor_crds::text::bounded;
@@ -66,6 +67,8 @@ const API_SERVER_PATHS: [&str; 10] = [
 pub struct Risks {
     /// The changes that always require an acceptance.
     guarded: Vec<RiskyChange>,
+    /// The new lists of subnets, each with the acceptance that it needs if it selects no address.
+    pub subnets: Vec<(SubnetList, RiskyChange)>,
     /// The fields of the secrets bundle that have other values on the machine.
     pub keys: Vec<&'static str>,
     /// A hash of the new links, routes and firewall, if they change.
@@ -100,8 +103,7 @@ impl Risks {
         if differences.is_empty() {
             return Self::default();
         }
-        let dialled = machine.dial_endpoint().map(str::parse::<NodeAddress>);
-        let dialled = dialled.and_then(Result::ok).map(NodeAddress::ip);
+        let dialled = dialled(machine);
         let moves_to = dialled.and_then(|dialled| successor(dialled, current, rendered));
         let old = cluster_settings(current);
         let replaced = cluster_settings(rendered).into_iter().filter_map(|new| {
@@ -133,13 +135,21 @@ impl Risks {
         let locks_out =
             locks_out.map(|pods| Acceptance::new(Acceptance::CLOSED_TO_PODS, pods.to_string()));
         let cut_off = left_subnets(current, rendered, [dialled, moves_to.or(dialled)]);
-        let guarded = guarded.chain(cut_off.into_iter().chain(locks_out).map(|entry| {
+        let masked = |entry: Acceptance| {
             let mut value = entry.value;
             if value.split(['=', ',']).any(|part| concealed.contains(part)) {
                 value = concealed.mask(&entry.setting, &value);
             }
             change(&entry.setting, &value, None)
-        }));
+        };
+        let mut subnets = Vec::new();
+        for list in subnet_lists(machine, current, rendered) {
+            let entry = list.acceptance();
+            if list.is_new && !cut_off.contains(&entry) {
+                subnets.push((list, masked(entry)));
+            }
+        }
+        let guarded = guarded.chain(cut_off.into_iter().chain(locks_out).map(masked));
         let network = network_hash(rendered);
         let mut network_changes = network_changes(rendered, differences, concealed);
         if differences.len() >= DIFFERENCES_MAX && network != network_hash(current) {
@@ -157,6 +167,7 @@ impl Risks {
             .filter(|difference| !is_of_api_server(difference));
         Self {
             guarded: guarded.chain(encryption(current, rendered)).collect(),
+            subnets,
             keys: replaced_keys(current, rendered),
             network: (!network_changes.is_empty()).then_some(network),
             untried_network: Untried::of(network_changes, of_network),
@@ -178,6 +189,28 @@ impl Risks {
         let untried = untried.filter(move |_| effect != Effect::Immediate);
         self.guarded.iter().chain(untried)
     }
+}
+
+/// Returns the lists of subnets that must select an address when a machine gets the `next` configuration.
+fn subnet_lists(machine: &TalosMachine, running: &Config, next: &Config) -> Vec<SubnetList> {
+    let replaced = dialled(machine).filter(|address| successor(*address, running, next).is_some());
+    SubnetList::all(running, next, replaced)
+}
+
+/// Does the same for its next boot. If Talos returns no `next` configuration, that is the running one, unless Ichor has staged another.
+pub fn subnet_lists_of_boot(
+    machine: &TalosMachine,
+    running: &Config,
+    next: Option<&Config>,
+) -> Vec<SubnetList> {
+    if next.is_none() && machine.status.iter().any(|status| status.reboot.is_some()) {
+        return Vec::new();
+    }
+    subnet_lists(machine, running, next.unwrap_or(running))
+}
+
+fn dialled(machine: &TalosMachine) -> Option<IpAddr> {
+    machine.dial_endpoint()?.parse().ok().map(NodeAddress::ip)
 }
 
 fn replaced_keys(current: &Config, rendered: &Config) -> Vec<&'static str> {

@@ -9,7 +9,8 @@ use crate::config::configuration::hash;
 use crate::machines::change::ChangeState;
 use crate::machines::{
     Comparison, Facts, Rank, Reading, Upkeep, converged, holds_endpoint, is_trying, may_miss_try,
-    needs_addresses, needs_dry_run, needs_staged, reboot_since, responds_unhealthy,
+    needs_addresses, needs_dry_run, needs_staged, needs_subnet_check, reboot_since,
+    responds_unhealthy,
 };
 use crate::node::calls::Cause;
 use ichor_crds::TalosMachine;
@@ -40,6 +41,7 @@ pub async fn add_upkeep<R: Reader>(
         state: state.clone(),
         objects,
         holds_endpoint: false,
+        addresses: None,
         outcome: None,
         staged: None,
         dry_run: None,
@@ -67,6 +69,11 @@ pub async fn add_upkeep<R: Reader>(
         (facts.machine, facts.upkeep, facts.moved_to) = (live, None, None);
         facts.tried_for = Duration::ZERO;
         return Ok(());
+    }
+    if needs_subnet_check(facts)
+        && let Some(upkeep) = &mut facts.upkeep
+    {
+        upkeep.addresses = Some(process.addresses(read).await?);
     }
     if let Some(rendered) = converged(facts) {
         process.memory().machines.note(uid(&facts.machine), |it| {

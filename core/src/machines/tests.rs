@@ -24,6 +24,7 @@ mod records;
 mod rollout;
 mod simulation;
 mod staged;
+mod subnets;
 mod tries;
 mod undone;
 mod upkeep;

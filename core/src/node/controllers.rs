@@ -119,10 +119,24 @@ pub struct Failed {
 pub struct NextBoot {
     /// The controllers that fail now.
     pub failed: Vec<Failed>,
-    /// How the configuration of that boot differs from the running one. `None` if Talos does not return it, or if nothing fails.
+    /// How the configuration of that boot differs from the running one. `None` if Talos does not return it.
     pub staged: Option<Vec<Difference>>,
     /// Whether the service `cri` does not run. It is false if that was not read.
     pub lacks_cri: bool,
+    /// What the subnets of the kubelet and of etcd select after that boot.
+    pub subnets: Subnets,
+}
+
+/// What the lists of subnets in a configuration select.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Subnets {
+    /// Each list that can be judged selects an address.
+    #[default]
+    NoProblemFound,
+    /// The list in this field selects none.
+    WithoutAddress(&'static str),
+    /// There are lists, but the addresses of the machine cannot be read.
+    Unread,
 }
 
 impl NextBoot {

@@ -1,9 +1,11 @@
-//! Reads which controllers of Talos fail [ask-talos-about-use].
+//! Reads which controllers of Talos fail, and what the next boot of a machine would bring [ask-talos-about-use].
 
 use super::machines::{Machine, Machines};
 use crate::access::clusters::Managed;
+use ichor_core::config::risks::subnet_lists_of_boot;
+use ichor_core::config::subnets::SubnetList;
 use ichor_core::machines::ControllerLog;
-use ichor_core::node::controllers::{self, Event, Failed, NextBoot};
+use ichor_core::node::controllers::{self, Event, Failed, NextBoot, Subnets};
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_talos::{Connection, TalosError};
@@ -15,7 +17,7 @@ const LIMIT: Duration = Duration::from_secs(10);
 /// Time in which a controller that has started fails again, if it cannot use the configuration.
 const FIRST_RUN: Duration = Duration::from_secs(1);
 /// Why a log was not read. Talos's own text is left out, like all that the log has.
-const UNREADABLE: &str = "Talos's log controller-runtime cannot be read";
+const UNREADABLE: &str = "Talos's log controller-runtime or the configuration cannot be read";
 
 impl Machine {
     /// Reads the log of the controllers.
@@ -38,7 +40,7 @@ impl Machines {
         cluster: &Managed,
         machine: &TalosMachine,
     ) -> Result<NextBoot, String> {
-        next_boot(&self.dial_stored(cluster, machine).await.ok_or(UNREADABLE)?).await
+        next_boot(&self.dial_stored(cluster, machine).await.ok_or(UNREADABLE)?, machine).await
     }
 
     /// Connects to the address of a machine, without a check of its identity.
@@ -54,18 +56,24 @@ impl Machines {
 }
 
 /// Does the same on any connection with the role os:admin.
-pub async fn next_boot(connection: &Connection) -> Result<NextBoot, String> {
+pub async fn next_boot(
+    connection: &Connection,
+    machine: &TalosMachine,
+) -> Result<NextBoot, String> {
     let read = async {
         let mut boot = NextBoot {
             failed: failed(connection).await?,
             ..NextBoot::default()
         };
+        let parse = |text: Option<String>| Config::parse(&text?).ok();
+        let running = parse(connection.configuration().await?);
+        let next = parse(connection.next_configuration().await?);
+        if let Some(running) = &running {
+            boot.staged = next.as_ref().map(|next| controllers::staged(running, next));
+            let lists = subnet_lists_of_boot(machine, running, next.as_ref());
+            boot.subnets = judge_subnets(connection, &lists).await;
+        }
         if boot.failed.iter().any(Failed::breaks_boot) {
-            let parse = |text: Option<String>| Config::parse(&text?).ok();
-            let running = parse(connection.configuration().await?);
-            let next = parse(connection.next_configuration().await?);
-            let both = running.zip(next);
-            boot.staged = both.map(|(running, next)| controllers::staged(&running, &next));
             boot.lacks_cri = connection.service_states().await.is_ok_and(|services| {
                 !services
                     .iter()
@@ -78,6 +86,21 @@ pub async fn next_boot(connection: &Connection) -> Result<NextBoot, String> {
         Ok(Ok(boot)) => Ok(boot),
         Ok(Err(_)) | Err(_) => Err(UNREADABLE.to_owned()),
     }
+}
+
+async fn judge_subnets(connection: &Connection, lists: &[SubnetList]) -> Subnets {
+    if lists.is_empty() {
+        return Subnets::NoProblemFound;
+    }
+    let Ok(addresses) = connection.addresses().await else {
+        return Subnets::Unread;
+    };
+    // Talos also uses an address that another program has added, such as that of a VPN.
+    let live = [addresses.own, addresses.floating].concat();
+    let outside = lists.iter().find(|list| !list.selects_any(&live));
+    outside.map_or(Subnets::NoProblemFound, |list| {
+        Subnets::WithoutAddress(list.field)
+    })
 }
 
 async fn failed(connection: &Connection) -> Result<Vec<Failed>, TalosError> {

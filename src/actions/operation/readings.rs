@@ -130,7 +130,7 @@ async fn next_boots(
     let reads = facts.rebooted().take(BOOTS_MAX).map(|machine| async move {
         let dial = tokio::time::timeout(DIAL, connect(machine, credential, dialer));
         let boot = match dial.await {
-            Ok(Ok(connection)) => next_boot(&connection).await,
+            Ok(Ok(connection)) => next_boot(&connection, machine).await,
             Ok(Err(_)) | Err(_) => Err("a machine does not respond to this computer".to_owned()),
         };
         (machine.name_any(), boot)

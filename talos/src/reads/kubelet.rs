@@ -10,7 +10,7 @@ use crate::meter::MESSAGE_LIMIT;
 use crate::proto::cosi::Resource;
 use crate::proto::specs;
 use crate::resource::{Type, decode};
-use ipnet::IpNet;
+use ichor_crds::subnets_select;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use std::net::IpAddr;
@@ -92,16 +92,7 @@ fn allows(filter: &Value, picked: &Value) -> bool {
     let addresses = picked["addresses"].as_array().into_iter().flatten();
     addresses
         .filter_map(|address| address.as_str()?.parse::<IpAddr>().ok())
-        .all(|address| {
-            let last_match = subnets().rfind(|entry| {
-                let subnet = entry.trim_start_matches('!');
-                subnet.parse() == Ok(address)
-                    || subnet
-                        .parse::<IpNet>()
-                        .is_ok_and(|net| net.contains(&address))
-            });
-            last_match.is_some_and(|entry| !entry.starts_with('!'))
-        })
+        .all(|address| subnets_select(subnets(), address))
 }
 
 /// Talos deletes the resource of a service whenever that stops, and updates it when its health changes.

@@ -1,5 +1,6 @@
 //! The rules that keep a risky change from a machine: until a person accepts it [accept-risky-changes], or for good [keys-never-change].
 
+use super::record::content;
 use super::state::{ChangeState, Failure, try_again};
 use super::{tries, verdict};
 use crate::cluster::vip;
@@ -229,6 +230,34 @@ pub(crate) fn accept_command(cluster: &TalosCluster) -> String {
     format!("ichor cluster accept {}{flag}", cluster.name_any())
 }
 
+/// Whether the addresses of the machine are read for a new list of subnets. A revert must not depend on them, and the preflight judges a
+/// list that is staged already.
+pub fn needs_subnet_check(facts: &Facts) -> bool {
+    let Some(update) = facts.update() else {
+        return false;
+    };
+    if update.risks.subnets.is_empty()
+        || recorded(facts) == Some(update.rendered.hash())
+        || is_drift(facts, update)
+    {
+        return false;
+    }
+    let others = facts.unsettled.iter().map(|other| &***other);
+    let unproven: Vec<_> = others.chain([&facts.machine]).filter_map(content).collect();
+    let mut new_parts = update
+        .parts
+        .iter()
+        .filter(|part| !unproven.iter().any(|change| change.is_reverted_by(part)));
+    unproven.is_empty()
+        || new_parts.any(|part| {
+            update
+                .risks
+                .subnets
+                .iter()
+                .any(|(list, _)| part.path.contains(list.field))
+        })
+}
+
 /// Returns the changes that require an acceptance.
 fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     // A configuration that Ichor has staged takes effect at the next boot anyway.
@@ -250,6 +279,14 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     let shared = shared.map(|it| change(Acceptance::SHARED_ADDRESS, &it.to_string(), None));
     let guarded = update.risks.to_accept(upkeep.effect()).cloned();
     changes.extend(guarded.chain(shared));
+    if let Some(addresses) = &upkeep.addresses {
+        let outside = update
+            .risks
+            .subnets
+            .iter()
+            .filter(|(list, _)| !list.selects_any(addresses));
+        changes.extend(outside.map(|(_, entry)| entry.clone()));
+    }
     // Talos cannot try a change that needs a reboot.
     if upkeep.effect() != Effect::Immediate && tries::risks_only_api_server(facts, update) {
         changes.extend(update.risks.api_server.iter().cloned());

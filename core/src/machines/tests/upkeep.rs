@@ -57,6 +57,7 @@ pub(super) fn member(machine: TalosMachine, runs: &str, wanted: &str) -> Facts {
         state: "state".to_owned(),
         objects: "objects".to_owned(),
         holds_endpoint: false,
+        addresses: None,
         outcome: None,
         staged: None,
         dry_run: Some(Ok(false)),

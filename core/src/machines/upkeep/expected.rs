@@ -13,6 +13,7 @@ pub(crate) fn of_update(mut facts: Facts, update: Update) -> (Vec<Hold>, bool) {
         state: String::new(),
         objects: String::new(),
         holds_endpoint: false,
+        addresses: None,
         outcome: None,
         staged: None,
         dry_run: None,

@@ -3,7 +3,7 @@
 use super::{Facts, Finding, Hold, Reading, Readings};
 use crate::machines::change::{ChangeState, Release};
 use crate::machines::is_known_not_to_boot;
-use crate::node::controllers::{self, NextBoot};
+use crate::node::controllers::{self, NextBoot, Subnets};
 use crate::node::membership::condition_of;
 use ichor_crds::conditions::CHANGE_FAILED;
 use ichor_crds::{Acceptance, TalosMachine};
@@ -13,18 +13,18 @@ use std::collections::BTreeMap;
 const QUESTION: &str = "whether Talos can use the configuration of each machine after its boot";
 const REMEDY: &str = "Correct the configuration before the reboot";
 
-/// Finds a failing controller, whoever has caused it. An unread log holds only a machine that is known to have one.
+/// Finds a failing controller or subnets without an address, whoever has caused that. An unread log holds only a machine that is known to have such a problem.
 pub(super) fn failing_controllers(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut unread = None;
     for machine in facts.rebooted() {
         let problem = match next_boot(&readings.next_boots, machine) {
-            Ok(boot) => problem(machine, boot),
+            Ok(boot) => problem(machine, boot).or_else(|| subnet_problem(machine, boot)),
             Err(why) => {
                 unread.get_or_insert(why);
                 let is_known = is_known_not_to_boot(machine) || was_found(facts, machine);
                 (is_known && !has_staged_correction(machine)).then(|| {
-                    "a controller of Talos has failed at the last reading, so it may not work after a boot".to_owned()
+                    "Talos could not use one of its settings at the last reading, so it may not work after a boot".to_owned()
                 })
             }
         };
@@ -67,6 +67,19 @@ fn problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
         controller.breaks_boot() && !is_corrected && !boot.is_stuck_before(controller)
     });
     (!failed.is_empty()).then(|| controllers::describe(&failed, machine))
+}
+
+/// The subnets are not quoted, because a Secret may have set them.
+fn subnet_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
+    // A broken machine may lack an address only until it has booted its revert, such as one from an extension.
+    if has_staged_correction(machine) {
+        return None;
+    }
+    match boot.subnets {
+        Subnets::NoProblemFound => None,
+        Subnets::WithoutAddress(field) => Some(format!("{field} selects none of its addresses, so the kubelet or etcd would not start")),
+        Subnets::Unread => Some("its addresses cannot be read, so the subnets of the kubelet or etcd may select none. Ichor reads them again".to_owned()),
+    }
 }
 
 /// Whether the status shows that the machine has staged what its objects declare, and that these no longer have its failed change.

@@ -5,7 +5,7 @@ use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::Impact;
 use crate::cluster::volumes::guards::{Guard, Guarded};
 use crate::config::image::Schematic;
-use crate::node::controllers::{self, Event, NextBoot};
+use crate::node::controllers::{self, Event, NextBoot, Subnets};
 use crate::operations::steps::Task;
 use crate::operations::tests::{SETTINGS, at, machine, snapshot};
 use crate::operations::{OperationFacts, Procedure, Turn, may_act_on, needs_lock, next, waits_for};
@@ -701,5 +701,36 @@ fn a_controller_that_only_waits_for_cri_holds_no_reboot() {
         case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
         case.reconcile();
         assert_eq!(is_held(&case.facts.operation), want, "{controller}");
+    }
+}
+
+#[test]
+fn subnets_without_an_address_hold_a_reboot_and_an_upgrade_but_no_revert() {
+    let outside = Subnets::WithoutAddress("validSubnets");
+    for (request, subnets, is_revert, want) in [
+        (on_a("reboot"), outside, false, true),
+        (upgrade(), outside, false, true),
+        (on_a("reboot"), Subnets::Unread, false, true),
+        (on_a("reboot"), Subnets::NoProblemFound, false, false),
+        (on_a("reboot"), outside, true, false),
+        (on_a("powerOff"), outside, false, false),
+    ] {
+        let mut case = Case::new(request.clone());
+        if is_revert {
+            case.status().config_hash = Some("revert".to_owned());
+            case.status().reboot = object(json!({"configHash": "revert"}));
+            let corrected = ichor_crds::conditions::change::CORRECTED;
+            case.status().conditions.push(object(json!({
+                "type": "ChangeFailed", "status": "False", "reason": corrected, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z",
+            })));
+        }
+        let boot = NextBoot {
+            subnets,
+            ..NextBoot::default()
+        };
+        case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());
+        let (accepted, _) = consent(&case.in_the_plan());
+        let entry = Acceptance::new(Acceptance::FAILING_CONTROLLER, "a");
+        assert_eq!(accepted.contains(&entry), want, "{request} {subnets:?}");
     }
 }

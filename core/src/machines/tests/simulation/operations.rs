@@ -273,6 +273,7 @@ fn next_boot(machine: &Machine) -> Result<NextBoot, String> {
         failed: machine.failed_controllers(),
         staged: Some(Vec::from_iter(is_corrected.then_some(correction))),
         lacks_cri: machine.runs.stall(),
+        ..NextBoot::default()
     })
 }
 
