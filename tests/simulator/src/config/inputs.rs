@@ -10,6 +10,7 @@ use super::documents::list;
 use super::network::{Gateway, distant_gateways};
 use super::registration::CONTROL_PLANE;
 use super::shapes;
+use super::subnets::Subnets;
 
 /// Flags of the kubelet that Talos reserves (`controllers/k8s/kubelet_spec.go`).
 const KUBELET_FLAGS: &str =
@@ -62,6 +63,10 @@ pub struct Inputs {
     pub manifest_error: Option<String>,
     /// The gateways outside the configured networks of their links.
     pub gateways: Vec<Gateway>,
+    /// The subnets of the kubelet, unless a flag has its address.
+    pub kubelet_subnets: Option<Subnets>,
+    /// The subnets that etcd advertises, and those in which it listens.
+    pub etcd_subnets: [Subnets; 2],
 }
 
 impl Inputs {
@@ -79,6 +84,7 @@ impl Inputs {
         let cluster = &main["cluster"];
         let kubelet = document("KubeletConfig").unwrap_or(&main["machine"]["kubelet"]);
         let taints = taints(main, document("KubeNodeConfig"), kubelet);
+        let node_ip = &document("KubeNodeConfig").unwrap_or(&main["machine"]["kubelet"])["nodeIP"];
         let parts = customizations(main, documents);
         let audit_policy = match document("KubeAuditPolicyConfig") {
             Some(document) => &document["configuration"],
@@ -102,6 +108,11 @@ impl Inputs {
             mirror_error: mirror_error(main),
             sysctl_error: sysctl_error(main, document("SysctlConfig")),
             manifest_error: manifest_error(cluster, documents),
+            kubelet_subnets: kubelet["extraArgs"]["node-ip"]
+                .is_null()
+                .then(|| Subnets::read(&node_ip["validSubnets"])),
+            etcd_subnets: ["advertisedSubnets", "listenSubnets"]
+                .map(|field| Subnets::read(&cluster["etcd"][field])),
             gateways: distant_gateways(main, documents),
         }
     }

@@ -12,6 +12,7 @@ mod kubernetes;
 mod network;
 mod registration;
 mod shapes;
+mod subnets;
 mod text;
 mod validate;
 mod values;

@@ -222,7 +222,7 @@ impl Node {
             (
                 state.member,
                 state.bootstrap,
-                state.etcd_held || state.etcd_failure.is_some(),
+                state.etcd_held || state.etcd_failure.is_some() || state.lacks_etcd_address(),
                 state.hostname(&self.machine),
                 state.address,
             )

@@ -360,6 +360,7 @@ pub fn services(node: &Node) -> Vec<Service> {
         services.push(match (etcd, etcd_unhealthy(node)) {
             (true, false) => Service::running("etcd"),
             (true, true) => Service::unhealthy("etcd"),
+            (false, _) if node.read(State::lacks_etcd_address) => Service::waiting("etcd"),
             (false, _) if etcd_crashes(node) => Service::crashing("etcd"),
             (false, _) => match node.read(|state| state.etcd_failure) {
                 Some(message) => Service::failed("etcd", message),

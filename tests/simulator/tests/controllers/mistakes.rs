@@ -163,3 +163,30 @@ async fn the_document_for_a_mirror_is_validated() {
         assert_eq!(outcome.is_ok(), is_valid, "{url}");
     }
 }
+
+#[tokio::test]
+async fn subnets_without_an_address_keep_a_service_only_from_starting() {
+    let boots = [
+        (
+            "kubelet",
+            "machine: {kubelet: {nodeIP: {validSubnets: ['!192.0.2.0/24']}}}",
+        ),
+        (
+            "etcd",
+            "cluster: {etcd: {advertisedSubnets: [192.0.2.0/24]}}",
+        ),
+    ];
+    let boots = boots.map(async |(service, patch)| {
+        let machine = Machine::start(NEW).await;
+        machine.apply(patch);
+        assert!(machine.is_ready().await, "{patch}");
+        machine.boot_with(patch).await;
+        eventually("cri", async || machine.service("cri").await.is_some()).await;
+        tokio::time::sleep(Duration::from_millis(500)).await;
+        assert_eq!(machine.service(service).await, None, "{patch}");
+        assert!(machine.node.failing_controllers().is_empty(), "{patch}");
+        machine.apply("");
+        eventually(patch, async || machine.service(service).await.is_some()).await;
+    });
+    join_all(boots).await;
+}

@@ -84,6 +84,7 @@ impl Controller {
         let inputs = &state.config.as_ref()?.inputs;
         self.name(minor)?;
         match self {
+            Self::KubeletSpec if state.lacks_node_address() => None,
             Self::KubeletSpec => Some(Attempt::new(
                 inputs.kubelet_digest(minor),
                 inputs.kubelet.error.clone(),

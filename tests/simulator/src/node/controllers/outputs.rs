@@ -28,6 +28,24 @@ impl State {
         })
     }
 
+    /// Returns whether Talos has found no address for the kubelet on this boot. Once it has one, it keeps that.
+    pub(super) fn lacks_node_address(&self) -> bool {
+        let mut lists = self
+            .config
+            .iter()
+            .flat_map(|config| &config.inputs.kubelet_subnets);
+        self.kubelet_settings().is_none() && lists.any(|subnets| !subnets.keep(self.address))
+    }
+
+    /// Returns whether an etcd that has not started yet waits for an address.
+    pub fn lacks_etcd_address(&self) -> bool {
+        let mut lists = self
+            .config
+            .iter()
+            .flat_map(|config| &config.inputs.etcd_subnets);
+        lists.any(|subnets| !subnets.keep(self.address))
+    }
+
     /// Returns whether the configuration of containerd exists. The service `cri` waits for it.
     pub(in crate::node) fn has_cri_config(&self) -> bool {
         self.controllers.digest(Controller::CriConfig).is_some()
