@@ -60,10 +60,22 @@ impl NewCluster {
 
     /// Does the same for a cluster with other properties.
     async fn start_as(name: &'static str, hosts: &[&str], spec: ClusterSpec) -> Result<Self> {
+        Self::start_with(name, hosts, spec, |_| {}).await
+    }
+
+    /// Does the same for machines with other properties.
+    async fn start_with(
+        name: &'static str,
+        hosts: &[&str],
+        spec: ClusterSpec,
+        edit: fn(&mut NodeSpec),
+    ) -> Result<Self> {
         let subnet = Subnet::claim()?;
         let nodes = (1_u8..).zip(hosts).map(|(number, host)| {
             let address = subnet.address(number).to_string();
-            NodeSpec::maintenance(host, &address)
+            let mut node = NodeSpec::maintenance(host, &address)?;
+            edit(&mut node);
+            Ok(node)
         });
         let fleet = Fleet::start(FleetSpec {
             clusters: vec![ClusterSpec {

@@ -8,7 +8,7 @@ use ichor_crds::conditions::machine::{CONVERGED, REBOOT_REQUIRED};
 use ichor_crds::conditions::{CHANGE_FAILED, CONTROLLER_WARNING, LINK_MISSING, WORKER_FIRST};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{World, ensure_eq, eventually};
-use ichor_simulator::{Action, Fault, NodeHandle};
+use ichor_simulator::{Action, ClusterSpec, Fault, NodeHandle, NodeSpec};
 use serde_json::json;
 
 const KUBELET: &str = "k8s.KubeletSpecController";
@@ -281,4 +281,33 @@ async fn subnets_without_an_address_hold_their_patch_and_then_the_reboot() -> Re
         Ok((node.boot_id() != boot).then_some(()))
     })
     .await
+}
+
+#[tokio::test]
+async fn a_boot_that_is_stuck_at_a_file_is_rebooted_into_its_revert() -> Result<()> {
+    let hosts = ["stuckfile-cp", "stuckfile-worker"];
+    let older = |node: &mut NodeSpec| "v1.13.9".clone_into(&mut node.talos_version);
+    let cluster =
+        NewCluster::start_with("stuckfile", &hosts, ClusterSpec::default(), older).await?;
+    cluster
+        .approve_in(
+            &json!({"bootstrap": true, "talosVersion": "v1.13.9", "kubernetesVersion": "v1.36.1"}),
+        )
+        .await?;
+    cluster.joined().await?;
+    let node = cluster.fleet.node(hosts[1])?;
+    cluster.patch_role("worker", "machine: {files: [{op: overwrite, path: /etc/no-such-file, content: a, permissions: 0o644}]}").await?;
+    cluster.has_reason(&node, REBOOT_REQUIRED).await?;
+    node.power_off();
+    node.power_on();
+    cluster
+        .condition_says(&node, CHANGE_FAILED, "k8s.KubeletServiceController")
+        .await?;
+
+    cluster.delete_patch().await?;
+    cluster.wait_for_message(&node, "requires a reboot").await?;
+    cluster.request_reboot(&node).await?;
+    cluster.has_reason(&node, CONVERGED).await?;
+    ensure_eq!(cluster.calls("Reboot"), [0, 1]);
+    Ok(())
 }

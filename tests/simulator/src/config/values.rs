@@ -138,7 +138,8 @@ pub fn can_write(files: &Value) -> bool {
     };
     list(files).all(|file| match file["op"].as_str() {
         Some("create") => file["path"].as_str().is_some_and(can_create),
-        Some("overwrite" | "append") => true,
+        // The file must exist. Only this one is missing here.
+        Some("overwrite" | "append") => file["path"] != "/etc/no-such-file",
         _ => false,
     })
 }
