@@ -35,11 +35,8 @@ async fn kubectl_takes_over_fields_and_a_deleted_folder_changes_no_machine() -> 
 
     let kubectl = git.world.plane.kubectl();
     let without = tempfile::tempdir()?;
-    let files = Vec::from_iter(
-        git.files
-            .iter()
-            .filter(|file| file["metadata"]["name"] != "plain-own"),
-    );
+    let mut files = git.files.clone();
+    files.retain(|file| file["metadata"]["name"] != "plain-own");
     std::fs::write(
         without.path().join("all.yaml"),
         json!({"kind": "List", "items": files}).to_string(),

@@ -1,8 +1,8 @@
 //! What a reconcile gets from its process without a request: the clock, the memory, the queue and the stores.
 
-use crate::git::pruned::Count;
 use super::memory::SharedMemory;
 use crate::Parsed;
+use crate::git::pruned::Count;
 use crate::machines::{Settings, Stored};
 use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;

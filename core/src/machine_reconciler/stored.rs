@@ -1,9 +1,9 @@
 //! Collects what the stores know about a machine.
 
-use crate::git::pruned::Count;
 use super::memory::Timer;
 use super::process::{Process, cluster_of};
 use super::timers::{age, tried_for};
+use crate::git::pruned::Count;
 use crate::machines::{
     ControllerLog, Facts, Leader, NameServers, Reading, Stored, Trial, reboot_since,
 };

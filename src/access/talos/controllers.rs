@@ -40,7 +40,11 @@ impl Machines {
         cluster: &Managed,
         machine: &TalosMachine,
     ) -> Result<NextBoot, String> {
-        next_boot(&self.dial_stored(cluster, machine).await.ok_or(UNREADABLE)?, machine).await
+        next_boot(
+            &self.dial_stored(cluster, machine).await.ok_or(UNREADABLE)?,
+            machine,
+        )
+        .await
     }
 
     /// Connects to the address of a machine, without a check of its identity.

@@ -1,11 +1,11 @@
 //! Gives the reconcile of a machine the clock, the queue and the stores of the controller.
 
-use ichor_core::git::pruned::Count;
 use super::context::Context;
 use crate::controller::commits::count_declared;
 use crate::kit::{Key, Kind};
 use crate::runtime::clock;
 use ichor_core::Parsed;
+use ichor_core::git::pruned::Count;
 use ichor_core::machine_reconciler::{Process, SharedMemory};
 use ichor_core::machines::{Settings, Stored};
 use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine, TalosOperation, node_name};

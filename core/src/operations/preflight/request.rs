@@ -136,7 +136,7 @@ fn not_gone(facts: &Facts<'_>) -> Option<String> {
     let machine = named(facts, facts.kind().machine()?)?;
     (unreachable == Some(true) && is_running(machine)).then(|| {
         format!(
-            "{} was ready at its last check; the operation pauses unless it is gone",
+            "{} was running at its last check; the operation pauses unless it is gone",
             machine.label()
         )
     })

@@ -303,7 +303,7 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         (with(Case::new(on_a("remove")), |case| {
             case.facts.operation.spec.node.as_mut().expect("a node").unreachable = Some(true);
             case.readings.impact = Err("down".to_owned());
-        }), "", "a was ready at its last check"),
+        }), "", "a was running at its last check"),
         (kubernetes("v1.36.0"), "", "a downgrade from v1.36.1"),
         (kubernetes("v1.36.1"), "", "already run v1.36.1"),
         (with(kubernetes("v1.37.0"), |case| case.readings.removed_apis = Ok(names("old"))), "", "APIs that are in use: old"),

@@ -1,7 +1,9 @@
 //! Connects the reconciler of machines to the world of the simulation. Before each request, other reconciles may run.
 
+use super::world::FROM_GIT;
 use super::world::World;
 use crate::config::configuration::Rendered;
+use crate::git::pruned::Count;
 use crate::machine_reconciler::{
     Compared, FirstConfiguration, Process, ReadOn, Reader, Response, SharedMemory, Unread, Writer,
 };
@@ -131,12 +133,12 @@ impl Process for Controller<'_, '_> {
             .collect()
     }
 
-    fn owned_by_git(&self, _: &str) -> usize {
+    fn declared(&self, _: &str) -> Count {
         // A tool may delete its patches, and create them again.
         if self.world().fails_read(self.index, 60) {
-            0
+            Count::default()
         } else {
-            2
+            FROM_GIT
         }
     }
 

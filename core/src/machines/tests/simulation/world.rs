@@ -23,6 +23,13 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+/// The patches of the cluster, all of which a tool owns.
+pub(super) const FROM_GIT: pruned::Count = pruned::Count {
+    from_git: 2,
+    all: 2,
+    failed: 0,
+};
+
 const ROUND: Duration = Duration::from_secs(35);
 /// Rounds after which Ichor must know that a change has failed.
 const NOTICED: usize = 5;
@@ -190,7 +197,8 @@ impl World {
         pruned::report(
             world.cluster.status.get_or_insert_default(),
             &cluster(),
-            2,
+            FROM_GIT,
+            pruned::Edits::Stopped,
             now(),
         );
         for index in 0..5 {
