@@ -137,6 +137,7 @@ generate: ## Write the generated files: CRDs, JSON schemas, files of the chart, 
 	@scripts/tools linux cargo go cc
 	@$(GO) scripts/go-build oracle
 	@target/go/oracle schema >machineconfig/data/talos.json
+	@target/go/oracle kubelet-schema >machineconfig/data/kubelet.json
 	@cargo run --quiet --locked -p ichor-crds --example generate
 	@ICHOR_GENERATE=1 cargo test --quiet $(ALL) --lib -- the_webhook_configurations the_alert_tests_use_the_series the_committed_reference the_committed_schemas
 	@scripts/chart-files

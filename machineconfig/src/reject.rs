@@ -11,6 +11,7 @@ mod authentication;
 mod containerd;
 mod exemptions;
 mod files;
+mod kubelet;
 mod labels;
 mod machine;
 mod reach;
@@ -30,6 +31,9 @@ use std::cell::OnceCell;
 use std::collections::BTreeSet;
 use std::fmt;
 
+/// The start of a variable, which Flux replaces after a file was validated. If one stays, Talos's log shows that.
+const VARIABLE: &str = "${";
+
 /// A problem of a whole configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
@@ -43,7 +47,7 @@ pub struct Finding {
 /// How certain a problem is, in ascending order. Objects arrive in any order, so a later one may solve it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Weight {
-    /// Probably a mistake, but Talos can use the configuration.
+    /// Probably a mistake, but Talos may be able to use the configuration.
     Advice,
     /// The setting requires another one that each machine usually gets separately, such as its address. Or it requires the deletion
     /// of a renamed patch.
@@ -84,6 +88,7 @@ pub fn findings_allowing(config: &Config, allowed: &Allowed) -> Vec<Finding> {
         authentication::check(document, &mut found);
         containerd::check(document, &mut found);
         exemptions::check(document, &mut found);
+        kubelet::check(document, allowed, &mut found);
         labels::check(document, &mut found);
         machine::check(document, is_worker, &mut found);
         subnets::check(document, &mut found);

@@ -1,4 +1,4 @@
-//! The types of Talos's documents, loaded once from `data/talos.json`.
+//! The types of Talos's documents, loaded once from `data/talos.json`, and those of the kubelet from `data/kubelet.json`.
 
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap};
@@ -6,6 +6,8 @@ use std::sync::LazyLock;
 
 /// The name for the main document, which has no kind.
 pub(crate) const MAIN: &str = "v1alpha1";
+/// The struct with the settings of the kubelet.
+pub(crate) const KUBELET: &str = "kubelet.KubeletConfiguration";
 /// The fields of `machine.features` that protect the Talos API when they are true. A patch may only switch them on.
 pub(crate) const SAFEGUARDS: [&str; 2] = ["rbac", "apidCheckExtKeyUsage"];
 
@@ -142,6 +144,12 @@ static SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
     schema
 });
 
+/// A separate table, because no document refers to these types, and their fields are none of Talos.
+static KUBELET_SCHEMA: LazyLock<Schema> = LazyLock::new(|| {
+    let table = serde_json::from_str(include_str!("../data/kubelet.json"));
+    table.map(|table| Schema::read(&table)).unwrap_or_default()
+});
+
 /// The minor version of the oldest supported contract.
 pub(crate) const OLDEST_MINOR: usize = 9;
 
@@ -178,7 +186,10 @@ pub(crate) fn kinds() -> impl Iterator<Item = &'static String> {
 /// The fields of a struct; none if it is unknown.
 pub(crate) fn fields(name: &str) -> &'static BTreeMap<String, Field> {
     static NONE: BTreeMap<String, Field> = BTreeMap::new();
-    SCHEMA.structs.get(name).unwrap_or(&NONE)
+    let of_talos = SCHEMA.structs.get(name);
+    of_talos
+        .or_else(|| KUBELET_SCHEMA.structs.get(name))
+        .unwrap_or(&NONE)
 }
 
 /// Whether any struct has a field with this name.
@@ -327,7 +338,9 @@ mod tests {
         fn known(ty: &Type) -> bool {
             match ty {
                 Type::Pointer(inner) | Type::List(inner) | Type::Map(inner) => known(inner),
-                Type::Struct(name) => SCHEMA.structs.contains_key(name),
+                Type::Struct(name) => {
+                    SCHEMA.structs.contains_key(name) || KUBELET_SCHEMA.structs.contains_key(name)
+                }
                 Type::Keyed(name) => keyed(name).is_some_and(|it| known(&it.of)),
                 _ => true,
             }
@@ -337,7 +350,7 @@ mod tests {
         for (name, entry) in &SCHEMA.kinds {
             assert!(known(&entry.ty), "{name}");
         }
-        for (name, fields) in &SCHEMA.structs {
+        for (name, fields) in SCHEMA.structs.iter().chain(&KUBELET_SCHEMA.structs) {
             for (field, entry) in fields {
                 assert!(known(&entry.ty), "{name}.{field}: {:?}", entry.ty);
             }

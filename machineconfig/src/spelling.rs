@@ -17,6 +17,11 @@ pub(crate) fn of_field(path: &str) -> String {
     remark(kind.and_then(|kind| below(&kind.ty, field)))
 }
 
+/// Returns the remark for an unknown key of the struct with this name.
+pub(crate) fn of_key(parent: &str, key: &str) -> String {
+    remark(closest(key, schema::fields(parent).keys()))
+}
+
 fn below(ty: &'static Type, path: &str) -> Option<&'static String> {
     let path = path.trim_start_matches('.');
     match ty {

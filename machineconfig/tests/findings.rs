@@ -333,3 +333,38 @@ fn a_skipped_deletion_cannot_reach_a_protected_field() {
         assert_eq!(protected, want, "{path}");
     }
 }
+
+#[test]
+fn the_settings_of_the_kubelet_must_fit_its_type() {
+    #[rustfmt::skip]
+    let cases = [
+        ("maxPods: 200, failSwapOn: false, syncFrequency: 90s, memoryThrottlingFactor: 1, podsPerCore: null", ""),
+        ("featureGates: {Any: true}, systemReserved: {cpu: '1'}, logging: {flushFrequency: 5}", ""),
+        ("reservedMemory: [{numaNode: 0, limits: {memory: 1Gi, hugepages-2Mi: 0}}]", ""),
+        ("maxPods: '${PODS}', clusterDNS: '${DNS}', '${FIELD}': 1", ""),
+        ("maxPod: hunter2", "onfig.maxPod is not a field of the kubelet that Ichor knows (did you mean \"maxPods\"?)"),
+        ("serverTlsBootstrap: true", "did you mean \"serverTLSBootstrap\""),
+        ("registerWithTaints: [{key: a, efect: hunter2}]", "registerWithTaints[0].efect is not a field"),
+        ("'password:hunter2': 1", "onfig.(hidden) is not a field"),
+        ("maxPods: '200'", "2147483647, without quotes"),
+        ("maxPods: 1.5", "maxPods must be a whole number"),
+        ("featureGates: {Any: yes}", "featureGates.Any must be true or false"),
+        ("systemReserved: {cpu: 1}", "systemReserved.cpu must be text; put it in quotes"),
+        ("shutdownGracePeriod: 0", "must be a duration"),
+        ("imageMaximumGCAge: 7d", "must be a duration"),
+        ("clusterDNS: hunter2", "must be a list"),
+        ("memorySwap: [hunter2]", "must be a map"),
+    ];
+    for (fields, want) in cases {
+        let field = format!("machine: {{kubelet: {{extraConfig: {{{fields}}}}}}}");
+        let document = format!("KubeletConfig config: {{{fields}}}");
+        for (contract, text) in [("v1.13", field), ("v1.14", document)] {
+            let config = patched(contract, false, &text);
+            check(&config, want, &text);
+            for finding in findings(&config) {
+                assert_eq!(finding.weight, Weight::Advice, "{text}");
+                assert!(!finding.text.contains("hunter2"), "{finding:?}");
+            }
+        }
+    }
+}

@@ -158,6 +158,15 @@ fn differences_show_nothing_that_talos_hides() {
     assert!(secrets.len() > 25, "{secrets:#?}");
 }
 
+#[test]
+fn the_table_of_the_kubelet_matches_the_type_of_kubernetes() {
+    let committed: Value = serde_json::from_str(include_str!("../data/kubelet.json")).unwrap();
+    assert!(
+        oracle(&["kubelet-schema"], b"") == committed,
+        "stale: run make generate"
+    );
+}
+
 /// The committed data is the current output of the oracle.
 #[test]
 fn the_table_matches_talos_own_types() {

@@ -34,6 +34,7 @@ var commands = map[string]command{
 	"check-client-cert": checkClientCert,
 	"dial":              dial,
 	"schema":            schema,
+	"kubelet-schema":    kubeletSchema,
 	"corpus":            corpus,
 	"normalise":         normalise,
 	"redact":            redact,
@@ -51,6 +52,7 @@ const usage = `usage: oracle COMMAND [flags]; "oracle COMMAND -h" lists the flag
   check-client-cert  checks a client certificate like a Talos node
   dial               one call to a node through Talos's own client
   schema             the fields of all documents and how they merge, as data for Ichor's own patcher
+  kubelet-schema     the fields of the kubelet's configuration, from the type of Kubernetes
   corpus             patches made up by a seed, each with its base and what Talos's own patcher makes of it
   check-selectors    validates disk selectors of volumes (a JSON list) like a Talos node
   normalise          configurations (a JSON list on stdin), each as Talos's own types write it

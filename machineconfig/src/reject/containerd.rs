@@ -1,7 +1,7 @@
 //! Settings of containerd that Talos accepts, and cannot use (`controllers/files` in `internal/app/machined/pkg`). The texts are the same in
 //! both formats, so that a migration does not see a new problem.
 
-use super::{Finding, Weight, shown};
+use super::{Finding, VARIABLE, Weight, shown};
 use crate::config::Document;
 use crate::effects::CRI_FILE;
 use crate::network::items;
@@ -56,9 +56,6 @@ pub(super) fn repeated_file(files: &[&Value]) -> Option<Finding> {
     let text = format!("machine.files has {CRI_FILE} twice, so {remedy}");
     Some(Finding { text, weight })
 }
-
-/// The start of a variable, which Flux replaces after a file was validated. If one stays, Talos's log shows that.
-const VARIABLE: &str = "${";
 
 /// The parser's own message is left out, because it quotes the text. In other messages, a "line" is one of the patch.
 fn invalid_toml(file: &Value) -> Option<Finding> {

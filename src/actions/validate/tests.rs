@@ -556,3 +556,19 @@ async fn two_patches_may_delete_the_same_default_as_after_keep_old() {
         &[],
     );
 }
+
+#[tokio::test]
+async fn an_unknown_field_of_the_kubelet_warns_unless_the_annotation_names_it() {
+    let typo = PATCH
+        .replace("time:", "kubelet:")
+        .replace("servers: [time.example.com]", "extraConfig: {maxPod: 200}");
+    let found = findings(&files(CLUSTER, MACHINE, &typo)).await;
+    assert!(
+        matches!(found.as_slice(), [one] if one.contains("Warning") && one.contains("did you mean \"maxPods\"")),
+        "{found:?}"
+    );
+
+    let named = "{name: time, annotations: {ichor.maesh.dev/allow-unknown: machine.kubelet.extraConfig.maxPod}}";
+    let allowed = typo.replace("{name: time}", named);
+    assert_found(&findings(&files(CLUSTER, MACHINE, &allowed)).await, &[]);
+}

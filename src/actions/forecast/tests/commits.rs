@@ -168,6 +168,7 @@ fn the_diff_says_when_a_change_takes_effect() {
         ("behind a staged change", staged, |files| _ = files.patch("b", MODULE), 1, &["because patch motd needs a reboot"]),
         ("a kernel argument", plain_lab, |files| _ = files.patch("b", "machine: {install: {grubUseUKICmdline: false, extraKernelArgs: [quiet]}}"), 1, &["when: only the next upgrade"]),
         ("a taint", plain_lab, |files| _ = files.patch("b", "machine: {kubelet: {extraConfig: {registerWithTaints: [{key: a, effect: NoSchedule}]}}}"), 1, &["existing Nodes stay"]),
+        ("a typo for the kubelet", plain_lab, |files| _ = files.patch("b", "machine: {kubelet: {extraConfig: {maxPod: 200}}}"), 1, &["\"maxPods\"?"]),
         ("no CoreDNS", plain_lab, |files| _ = files.patch("b", "cluster: {coreDNS: {disabled: true}}"), 1, &["existing objects stay"]),
         ("a machine leaves with its patch", own_patch, |files| { files.remove("worker-2"); files.remove("a"); }, 1, &["in a later commit, after ichor machine remove"]),
     ]);

@@ -96,7 +96,10 @@ fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Op
         cluster.move_to(contract);
     }
     let object = |spec: &TalosConfigPatchSpec| TalosConfigPatch::new(name, spec.clone());
-    let (stored, patch) = (findings.source.old(facts).map(object), object(spec));
+    let stored = findings.source.old(facts).map(object);
+    let mut patch = object(spec);
+    // They name the unknown settings that need no warning.
+    patch.metadata.annotations = Some(facts.annotations.clone());
     let fleet = findings.sources.fleet(&cluster.object);
     let old = fleet.clone().with_patch(name, stored.as_ref());
     let new = fleet.with_patch(name, Some(&patch));

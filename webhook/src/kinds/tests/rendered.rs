@@ -80,6 +80,7 @@ async fn a_patch_is_judged_with_and_without_machines() {
         ("machine: {files: [{op: create, path: /var/a}]}".to_owned(), "", ""),
         (document("KubeNodeConfig", "labels: {'rack row': b}"), "is not a valid key", "is not a valid key"),
         (document("VolumeConfig", "name: STATE, encryption: {keys: [{tpm: {}}]}"), "provider is required", "provider is required"),
+        (document("KubeletConfig", "config: {maxPod: 200}"), "~did you mean \"maxPods\"", "~did you mean \"maxPods\""),
         (document("NetworkDefaultActionConfig", "ingress: block"), firewall, firewall),
         (link("eth0", "addresses: [{address: 10.5.0.40/24}]"), "spec.patch: Forbidden: machines cp-1 and cp-2 both have address 10.5.0.40", ""),
         (link("eth1", "addresses: [{address: 10.7.0.40/24}]"), "~to spec.accept of the TalosCluster", ""),

@@ -1,0 +1,110 @@
+//! Settings of the kubelet that Talos's validator accepts, and that its controller cannot decode (`prepareExtraConfig` in
+//! `internal/app/machined/pkg/controllers/k8s/kubelet_spec.go`). They are only advice, because a newer Talos knows more fields.
+
+use super::{Finding, VARIABLE, Weight};
+use crate::config::Document;
+use crate::decode::{below, decode};
+use crate::schema::{self, KUBELET, MAIN, Type};
+use crate::yaml::Node;
+use crate::{Allowed, leaf, spelling};
+use serde_json::Value;
+
+/// Maximum number of findings in one document. Each suggestion compares a name with all fields.
+const PROBLEMS_MAX: usize = 16;
+
+pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Finding>) {
+    let (pointer, path) = match document.kind() {
+        MAIN => (
+            "/machine/kubelet/extraConfig",
+            "machine.kubelet.extraConfig",
+        ),
+        "KubeletConfig" => ("/config", "KubeletConfig: config"),
+        _ => return,
+    };
+    let Some(settings) = document.value().pointer(pointer) else {
+        return;
+    };
+    let mut search = Search {
+        allowed,
+        problems: Vec::new(),
+    };
+    search.visit(settings, &Type::Struct(KUBELET.to_owned()), path);
+    found.extend(search.problems.into_iter().map(|text| Finding {
+        text,
+        weight: Weight::Advice,
+    }));
+}
+
+/// Unlike the decoder, it goes on after a problem, so that an old one hides no new one.
+struct Search<'a> {
+    allowed: &'a Allowed,
+    problems: Vec<String>,
+}
+
+impl Search<'_> {
+    fn visit(&mut self, value: &Value, ty: &Type, path: &str) {
+        match (ty, value) {
+            (Type::Any, _) | (_, Value::Null) => {}
+            (_, Value::String(text)) if text.contains(VARIABLE) => {}
+            (Type::Struct(name), Value::Object(fields)) => {
+                for (key, inner) in fields {
+                    let path = below(path, printable(key));
+                    match schema::fields(name).get(key) {
+                        Some(field) => self.visit(inner, &field.ty, &path),
+                        None if key.contains(VARIABLE) => {}
+                        None => self.note(&path, || {
+                            let remark = spelling::of_key(name, key);
+                            format!("is not a field of the kubelet that Ichor knows{remark}; check its spelling")
+                        }),
+                    }
+                }
+            }
+            (Type::Map(of), Value::Object(entries)) => {
+                for (key, inner) in entries {
+                    self.visit(inner, of, &below(path, printable(key)));
+                }
+            }
+            (Type::List(of), Value::Array(items)) => {
+                for (index, item) in items.iter().enumerate() {
+                    self.visit(item, of, &format!("{path}[{index}]"));
+                }
+            }
+            (Type::Text, Value::Number(_) | Value::Bool(_)) => {
+                self.note(path, || "must be text; put it in quotes".to_owned());
+            }
+            _ if is_scalar_of(value, ty) => {}
+            (Type::Int { .. } | Type::Float | Type::Bool, Value::String(_)) => {
+                self.note(path, || {
+                    format!("must be {}, without quotes", leaf::expected(ty))
+                });
+            }
+            _ => self.note(path, || format!("must be {}", leaf::expected(ty))),
+        }
+    }
+
+    fn note(&mut self, path: &str, problem: impl FnOnce() -> String) {
+        if self.problems.len() < PROBLEMS_MAX && !self.allowed.has(path) {
+            self.problems.push(format!(
+                "{path} {}, or the next boot may have no kubelet",
+                problem()
+            ));
+        }
+    }
+}
+
+/// Kubernetes converts nothing from or to a text, unlike Talos's own decoder.
+fn is_scalar_of(value: &Value, ty: &Type) -> bool {
+    !(value.is_array() || value.is_object())
+        && value.is_string() == matches!(ty, Type::Text | Type::Leaf(_))
+        && decode(&Node::from_value(value), ty, "", &Allowed::default()).is_ok()
+}
+
+/// After a typing error, such as a missing space, a key may contain a password.
+fn printable(key: &str) -> &str {
+    let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./".contains(&byte);
+    if key.len() <= 64 && key.bytes().all(is_plain) {
+        key
+    } else {
+        "(hidden)"
+    }
+}
