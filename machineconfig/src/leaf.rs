@@ -4,14 +4,13 @@ mod quantity;
 mod url;
 
 pub(crate) use quantity::{bytes, comparison, is_percentage};
-pub(crate) use url::{host, merge_urls};
+pub(crate) use url::{host, is_url, merge_urls};
 
 use crate::schema::{self, Leaf, Type};
 use crate::yaml::Resolved;
 use quantity::{disk_matcher, disk_size, duration, write_duration};
 use serde_json::Value;
 use std::net::{IpAddr, SocketAddr};
-use url::is_url;
 
 /// Normalizes a scalar; `None` if it is invalid, `Null` if Talos treats it as missing.
 pub(crate) fn read(leaf: Leaf, resolved: &Resolved, text: &str) -> Option<Value> {

@@ -14,6 +14,7 @@ mod files;
 mod kubelet;
 mod labels;
 mod machine;
+mod mirrors;
 mod reach;
 mod subnets;
 mod volumes;
@@ -95,6 +96,7 @@ pub fn findings_allowing(config: &Config, allowed: &Allowed) -> Vec<Finding> {
         volumes::check(document, allowed, &mut found);
         addresses::check(document, is_worker, &mut found);
     }
+    mirrors::check(config, &mut found);
     reach::check(config, is_worker, &mut found);
     found
 }

@@ -141,7 +141,11 @@ fn the_node_document_has_the_same_rules() {
 fn files_are_created_only_where_talos_boots_with_them() {
     for (op, path, want) in [
         ("create", "/var/lib/site/owner", ""),
-        ("create", "/etc/kubernetes/manifests/pod.yaml", ""),
+        (
+            "create",
+            "/etc/kubernetes/manifests/pod.yaml",
+            "1.10 to 1.13 would not boot",
+        ),
         ("create", "/etc/cri/conf.d/20-customization.part", ""),
         ("overwrite", "/etc/nfsmount.conf", ""),
         ("append", "/etc/hosts", ""),
@@ -150,7 +154,7 @@ fn files_are_created_only_where_talos_boots_with_them() {
             "/opt/site/owner.txt",
             "\"/opt/site/owner.txt\" is outside /var",
         ),
-        ("create", "/variable/a", "is outside /var"),
+        ("create", "/variable/a", "or machine.pods"),
         (
             "create",
             "/etc/kubernetes/manifests/more/pod.yaml",
@@ -367,4 +371,44 @@ fn the_settings_of_the_kubelet_must_fit_its_type() {
             }
         }
     }
+}
+
+#[test]
+fn a_mirror_is_refused_only_if_containerd_cannot_get_it() {
+    let advice = Some(Weight::Advice);
+    let invalid = Some(Weight::Invalid);
+    // Only `secure:5000` has TLS settings.
+    for (url, in_field, in_document) in [
+        ("https://secure:5000", None, None),
+        ("http://secure", None, None),
+        ("http://secure:5000", advice, advice),
+        ("http://user:pass@secure:5000/v2", advice, advice),
+        ("mirror.example", advice, invalid),
+        ("mirror.example:5000/v2", advice, invalid),
+        ("htps://mirror.example", invalid, invalid),
+        ("https//mirror.example", invalid, invalid),
+    ] {
+        let document = format!(
+            "RegistryMirrorConfig name: a.io, endpoints: [{{url: '{url}'}}] --- RegistryTLSConfig name: 'secure:5000', insecureSkipVerify: true"
+        );
+        assert_eq!(weights(&mirror(url)), Vec::from_iter(in_field), "{url}");
+        assert_eq!(weights(&document), Vec::from_iter(in_document), "{url}");
+    }
+    assert_eq!(weights(&mirror("192.0.2.9:5000")), [Weight::Invalid]);
+}
+
+#[test]
+fn a_file_with_a_static_pod_is_not_refused() {
+    let file = "machine: {files: [{op: create, path: /etc/kubernetes/manifests/a.yaml}]}";
+    assert_eq!(weights(file), [Weight::Advice]);
+}
+
+fn mirror(url: &str) -> String {
+    let config = json!({"secure:5000": {"tls": {"insecureSkipVerify": true}}});
+    json!({"machine": {"registries": {"mirrors": {"a.io": {"endpoints": [url]}}, "config": config}}}).to_string()
+}
+
+fn weights(patch: &str) -> Vec<Weight> {
+    let found = findings(&patched("v1.13", false, patch));
+    found.iter().map(|finding| finding.weight).collect()
 }

@@ -1,7 +1,7 @@
 //! Validates and merges URLs.
 
 /// Go's URL parser rejects only control characters, incomplete escapes, invalid schemes and invalid ports.
-pub(super) fn is_url(text: &str) -> bool {
+pub(crate) fn is_url(text: &str) -> bool {
     let escapes = || {
         text.match_indices('%').all(|(at, _)| {
             let digits = text.as_bytes().get(at + 1..at + 3);

@@ -1,7 +1,7 @@
 //! Settings of containerd that Talos accepts, and cannot use (`controllers/files` in `internal/app/machined/pkg`). The texts are the same in
 //! both formats, so that a migration does not see a new problem.
 
-use super::{Finding, VARIABLE, Weight, shown};
+use super::{Finding, VARIABLE, Weight};
 use crate::config::Document;
 use crate::effects::CRI_FILE;
 use crate::network::items;
@@ -15,16 +15,8 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
             let files = customizations(document);
             found.extend(repeated_file(&files));
             found.extend(files.into_iter().filter_map(invalid_toml));
-            let mirrors = value["machine"]["registries"]["mirrors"].as_object();
-            for (registry, mirror) in mirrors.into_iter().flatten() {
-                found.extend(missing_scheme(registry, items(&mirror["endpoints"])));
-            }
         }
         "CRICustomizationConfig" => found.extend(invalid_toml(value)),
-        "RegistryMirrorConfig" => {
-            let urls = items(&value["endpoints"]).iter().map(|entry| &entry["url"]);
-            found.extend(missing_scheme(document.name().unwrap_or_default(), urls));
-        }
         _ => {}
     }
 }
@@ -68,24 +60,4 @@ fn invalid_toml(file: &Value) -> Option<Finding> {
     Some(Finding::invalid(format!(
         "the customization of containerd is not valid TOML in row {row} of its content, so containerd would not start; write each setting once, as key = value"
     )))
-}
-
-/// The URL is left out, because it may have a password.
-fn missing_scheme<'a>(
-    registry: &str,
-    urls: impl IntoIterator<Item = &'a Value>,
-) -> Option<Finding> {
-    let has_scheme = |url: &str| {
-        let scheme = url.split_once("://").unwrap_or_default().0;
-        url.starts_with(VARIABLE)
-            || scheme.eq_ignore_ascii_case("http")
-            || scheme.eq_ignore_ascii_case("https")
-    };
-    let mut urls = urls.into_iter().filter_map(Value::as_str);
-    (!urls.all(has_scheme)).then(|| {
-        Finding::invalid(format!(
-            "an endpoint of the mirror for {} has no valid scheme, so pulls could fail; begin it with http:// or https://",
-            shown(registry)
-        ))
-    })
 }

@@ -1,7 +1,7 @@
 //! Files that Talos's validator accepts, although the machine then fails every boot (`WriteUserFiles` in
 //! `internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_sequencer_tasks.go`).
 
-use super::{Finding, shown};
+use super::{Finding, Weight, shown};
 use crate::config::Document;
 use crate::effects::CRI_FILE;
 use crate::network::items;
@@ -12,11 +12,15 @@ pub(super) fn check(main: &Document, found: &mut Vec<Finding>) {
     for file in items(&main.value()["machine"]["files"]) {
         let path = file["path"].as_str().unwrap_or_default();
         let problem = match file["op"].as_str() {
-            Some("create") if !may_create(path) => format!(
-                "is outside /var; create it below /var or in {MANIFESTS}, or use op: overwrite for an existing file"
-            ),
+            Some("create") if is_manifest(path) => {
+                found.push(early_manifest(path));
+                continue;
+            }
+            Some("create") if !may_create(path) => {
+                "is outside /var; create it below /var, use op: overwrite for an existing file, or machine.pods for a static Pod"
+            }
             Some("create" | "overwrite" | "append") => continue,
-            _ => "has no valid op; use create, overwrite or append".to_owned(),
+            _ => "has no valid op; use create, overwrite or append",
         };
         found.push(Finding::invalid(format!(
             "machine.files: Talos would not boot, because {} {problem}",
@@ -25,8 +29,24 @@ pub(super) fn check(main: &Document, found: &mut Vec<Finding>) {
     }
 }
 
+fn is_manifest(path: &str) -> bool {
+    path.rsplit_once('/')
+        .is_some_and(|(directory, _)| directory == MANIFESTS)
+}
+
+/// These releases write the files before `/etc/kubernetes` is writable. A configuration does not say which release runs it.
+fn early_manifest(path: &str) -> Finding {
+    let text = format!(
+        "machine.files: Talos 1.10 to 1.13 would not boot with {}; declare a static Pod in machine.pods",
+        shown(path)
+    );
+    Finding {
+        text,
+        weight: Weight::Advice,
+    }
+}
+
 fn may_create(path: &str) -> bool {
-    let directory = path.rsplit_once('/').map(|(directory, _)| directory);
     let first = path.trim_start_matches('/').split('/').next();
-    first == Some("var") || directory == Some(MANIFESTS) || path == CRI_FILE
+    first == Some("var") || path == CRI_FILE
 }
