@@ -21,6 +21,14 @@ pub fn machine(name: &str) -> Result<String, String> {
     }
 }
 
+/// Parses the name of a machine, or an IP address.
+pub fn machine_or_address(text: &str) -> Result<String, String> {
+    if text.parse::<std::net::IpAddr>().is_ok() {
+        return Ok(text.to_owned());
+    }
+    machine(text)
+}
+
 /// Parses the name of a namespace.
 pub fn namespace(name: &str) -> Result<String, String> {
     if is_namespace_name(name) {

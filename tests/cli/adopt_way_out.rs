@@ -99,6 +99,7 @@ async fn files_from_git_give_the_bytes_of_the_controller_without_an_api_server()
         );
     }
     look_at_a_machine(&cluster, offline).await?;
+    render_by_address(&cluster, offline).await?;
 
     let secrets = git.join("secrets/secrets.yaml");
     let plain = fs::read_to_string(&secrets)?;
@@ -367,4 +368,16 @@ async fn leave(cluster: &ExistingCluster) -> Result<()> {
     let left = kubectl("get talosclusters,talosmachines,talosconfigpatches -o yaml").await?;
     ensure!(!left.contains("name: leaving"), "{left}");
     Ok(())
+}
+
+async fn render_by_address(cluster: &ExistingCluster, offline: &str) -> Result<()> {
+    let address = cluster.fleet.node("offline-cp")?.address();
+    let unknown = ichor(cluster, &format!("config render 2001:db8::7 {offline}"), "").await?;
+    check_output(
+        &unknown,
+        1,
+        &[&format!("(controlplane, {address})"), "(worker, "],
+    )?;
+    let rendered = ichor(cluster, &format!("config render {address} {offline}"), "").await?;
+    check_output(&rendered, 0, &["type: controlplane"])
 }

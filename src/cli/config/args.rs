@@ -220,8 +220,8 @@ pub struct RenderArgs {
     /// Write this file, which only you can read, instead of printing. It replaces only a machine configuration.
     #[arg(long, value_name = "FILE", requires = "show_secrets")]
     pub file: Option<PathBuf>,
-    /// Name or hostname of a TalosMachine.
-    #[arg(value_name = "MACHINE", value_parser = names::machine)]
+    /// Name or hostname of a TalosMachine. With --objects or --from, also its address.
+    #[arg(value_name = "MACHINE", value_parser = names::machine_or_address)]
     pub name: String,
     /// Cluster of the machine, if several clusters have a machine with this name, or if --objects has several clusters.
     #[arg(long, value_name = "NAME", value_parser = names::object)]

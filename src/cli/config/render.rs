@@ -4,6 +4,7 @@ use super::args::{Format, RenderArgs};
 use super::{add_patches, print, read, read_current};
 use crate::actions::config;
 use crate::actions::credentials::write_private;
+use crate::actions::inspection::role_name;
 use crate::actions::offline::Offline;
 use crate::cli::connect::dialer;
 use crate::cli::objects::remark;
@@ -11,6 +12,7 @@ use crate::runtime::file;
 use anyhow::{Context as _, Result, ensure};
 use ichor_core::config::configuration::Objects;
 use ichor_core::support::text::listed;
+use ichor_crds::TalosMachine;
 use ichor_crds::text::escape_lines;
 use ichor_machineconfig::{Config, Secrets};
 use std::path::Path;
@@ -53,11 +55,11 @@ async fn from_files(args: &RenderArgs, mut offline: Offline) -> Result<()> {
     let selected = offline.objects.select(std::slice::from_ref(&args.name));
     let Ok([machine]) = selected.as_deref() else {
         let machines = offline.objects.machines.iter();
-        let names: Vec<_> = machines.map(ichor_crds::TalosMachine::label).collect();
+        let lines: Vec<_> = machines.map(describe).collect();
         anyhow::bail!(
-            "{} does not name exactly one approved TalosMachine of the objects. They have: {}",
+            "{} does not name exactly one approved TalosMachine of the objects. Pass one of these names or addresses:\n{}",
             args.name,
-            listed(&names)
+            escape_lines(&lines.join("\n"))
         );
     };
     let machine = machine.clone();
@@ -90,6 +92,13 @@ async fn from_files(args: &RenderArgs, mut offline: Offline) -> Result<()> {
         remark(&escape_lines(&note));
     }
     Ok(())
+}
+
+/// Without a host name in its spec, the name of a machine is a UUID, which nobody recognises.
+fn describe(machine: &TalosMachine) -> String {
+    let role = machine.spec.role.map_or("no role", role_name);
+    let address = machine.dial_endpoint().unwrap_or("no address");
+    format!("  {} ({role}, {address})", machine.label())
 }
 
 /// Renders for a machine that runs `current`, or was not read for this reason. Prints or writes the result.

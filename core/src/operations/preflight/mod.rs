@@ -32,7 +32,7 @@ use ichor_crds::Acceptance;
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order of a plan. The data comes last, next to the question.
-const CHECKS: [Check; 25] = [
+const CHECKS: [Check; 26] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -53,6 +53,7 @@ const CHECKS: [Check; 25] = [
     boot::failing_controllers,
     staged::failed_changes,
     staged::installed_versions,
+    staged::only_etcd,
     staged::power_offs,
     drain::last_healthy_node,
     drain::closed_budgets,

@@ -1,13 +1,16 @@
 //! Checks what machines boot into: a change that has failed on another one [one-gate], or a Talos that a cancelled upgrade has installed.
 
 use super::{Facts, Finding, Hold, Readings, by_machine};
+use crate::config::content::Content;
 use crate::config::image::Installer;
-use crate::machines::change::gate;
+use crate::config::sections;
+use crate::machines::change::{ChangeState, gate};
 use crate::machines::staged_warning;
 use crate::node::calls::installation_on;
 use crate::operations::Kind;
+use crate::operations::kinds::is_control_plane;
 use crate::operations::steps::Step;
-use ichor_crds::Acceptance;
+use ichor_crds::{Acceptance, TalosMachine};
 
 /// Only the step `Reboot` counts. A shutdown and a restore have none, and must never wait for a patch.
 pub(super) fn failed_changes(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
@@ -43,6 +46,38 @@ pub(super) fn installed_versions(facts: &Facts<'_>, _: &Readings) -> Vec<Finding
             format!("the reboot starts Talos {version}, which an earlier upgrade has installed");
         (Some(version) != own).then(|| (machine.label(), Finding::warning(text)))
     }))
+}
+
+/// etcd takes its settings only at a boot, so Talos cannot try them, and no worker can prove them.
+pub(super) fn only_etcd(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let approved = facts
+        .machines
+        .iter()
+        .filter(|machine| machine.is_approved());
+    if approved.filter(|machine| is_control_plane(machine)).count() > 1 {
+        return Vec::new();
+    }
+    let text = "the only control plane boots new settings of etcd, and nothing undoes them. If etcd does not start, Kubernetes is down until you \
+                correct them and reboot again (docs/guides/own-cluster-down.md)";
+    let affected = facts
+        .rebooted()
+        .filter(|machine| is_control_plane(machine) && has_staged_etcd(machine));
+    by_machine(affected.map(|machine| (machine.label(), Finding::warning(text))))
+}
+
+fn has_staged_etcd(machine: &TalosMachine) -> bool {
+    let is_of_etcd = |path: &String| {
+        matches!(
+            sections::of(path).as_str(),
+            "cluster.etcd" | "EtcdMemberConfig"
+        )
+    };
+    let record = machine
+        .status
+        .as_ref()
+        .and_then(|status| status.unproven_change.as_deref());
+    ChangeState::of(machine) == ChangeState::Staged
+        && record.is_some_and(|record| Content::of_record(record).paths().iter().any(is_of_etcd))
 }
 
 /// No revert reaches a machine that is off.

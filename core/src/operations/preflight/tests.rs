@@ -314,6 +314,33 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
 }
 
 #[test]
+fn the_plan_warns_about_staged_settings_of_the_only_etcd() {
+    for (control_planes, section, staged_on, want) in [
+        (1, "cluster.etcd", Some("boot-1"), true),
+        (1, "EtcdMemberConfig", Some("boot-1"), true),
+        (1, "cluster.etcd", None, false),
+        (1, "machine.env", Some("boot-1"), false),
+        (2, "cluster.etcd", Some("boot-1"), false),
+        (0, "cluster.etcd", Some("boot-1"), false),
+    ] {
+        let mut case = Case::new(on_a("reboot"));
+        for machine in &mut case.facts.machines[..control_planes] {
+            machine.spec.role = Some(ichor_crds::MachineRole::ControlPlane);
+        }
+        case.status().boot_id = Some("boot-1".to_owned());
+        case.status().unproven_change = object(json!({"parts": [section], "stagedOn": staged_on}));
+        let warns = |finding: &Finding| {
+            finding.text.contains("nothing undoes them") && finding.hold == Hold::Warning
+        };
+        assert_eq!(
+            case.in_the_plan().iter().any(warns),
+            want,
+            "{control_planes} {section} {staged_on:?}"
+        );
+    }
+}
+
+#[test]
 fn each_check_names_its_objects_and_what_confirms_it() {
     for (row, (case, want, words)) in cases().into_iter().enumerate() {
         let found = case.in_the_plan();
