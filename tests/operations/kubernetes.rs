@@ -8,6 +8,7 @@ use ichor_crds::conditions::{MANIFESTS_DIFFER, READY, VERSIONS_DIFFER};
 use ichor_crds::{OperationPhase, RETRY, TalosCluster, TalosMachine, TalosOperation};
 use ichor_ground::controller::{NAMESPACE, signal};
 use ichor_ground::kubectl::CommandOutput;
+use ichor_ground::scheduler::bind_daemons;
 use ichor_ground::wait::within;
 use ichor_ground::{Controller, ExistingCluster, ExistingMachine, World, ensure_eq, eventually};
 use ichor_simulator::NodeHandle;
@@ -434,6 +435,77 @@ async fn manifests_are_applied_and_pruned_on_request(home: &Home) -> Result<()> 
         .await?;
     ensure!(!left.contains("dropped"), "{}", one_line(&pruned));
     home.reports(MANIFESTS_DIFFER, None).await
+}
+
+/// No scheduler runs, so a new Pod stays unready until the test binds it.
+#[tokio::test]
+async fn a_workload_that_stays_unready_fails_the_manifests_and_the_advice_repairs_it() -> Result<()>
+{
+    let home = Home::start(&["cp-1"]).await?;
+    let node = home.cluster.fleet.node("cp-1")?;
+    // The simulated kube-proxy tolerates no taint.
+    home.kubectl(r#"patch node cp-1 -p {"spec":{"taints":null}}"#)
+        .await?;
+    let proxy = async |field: &str| {
+        home.kubectl(&format!(
+            "get daemonset kube-proxy -n kube-system -o jsonpath={{{field}}}"
+        ))
+        .await
+    };
+    eventually("kube-proxy to be ready", async || {
+        bind_daemons(&home.world.plane).await?;
+        Ok((proxy(".status.numberReady").await? == "1").then_some(()))
+    })
+    .await?;
+    let runs = async |is_patched: bool| {
+        eventually("the configuration", async || {
+            let config = node.config().context("a configuration")?;
+            Ok((config.contains("missing/kube-proxy") == is_patched).then_some(()))
+        })
+        .await
+    };
+    let text = "cluster: {proxy: {image: 'missing/kube-proxy:v1.32.3'}}";
+    let patch = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": "proxy", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "home"}, "target": {"role": "controlplane"}, "patch": text},
+    });
+    home.world.plane.kubectl().apply(&patch.to_string()).await?;
+    runs(true).await?;
+
+    let failed = one_line(&home.ichor("upgrade manifests --watch").await?);
+    let name = home.operations().await?.remove(0).name_any();
+    let resume = format!("operation resume {name}");
+    for text in [
+        "DaemonSet.apps kube-system/kube-proxy are not ready",
+        "revert or correct it",
+        &resume,
+    ] {
+        ensure!(failed.contains(text), "{failed}");
+    }
+
+    home.kubectl(&format!("delete talosconfigpatch proxy -n {NAMESPACE}"))
+        .await?;
+    runs(false).await?;
+    eventually("the operation to be completed", async || {
+        bind_daemons(&home.world.plane).await?;
+        let operation = home.operations().await?.remove(0);
+        // On a busy computer, the short limit of this world may pass a second time.
+        if failure(&operation).is_some() && !operation.annotations().contains_key(RETRY) {
+            check_output(&home.ichor(&resume).await?, 0, &[])?;
+        }
+        ensure!(
+            phase(&operation) == OperationPhase::Completed,
+            "{:?}",
+            operation.status
+        );
+        Ok(Some(()))
+    })
+    .await?;
+    ensure_eq!(
+        proxy("..image").await?,
+        "registry.k8s.io/kube-proxy:v1.32.3"
+    );
+    home.world.stop().await
 }
 
 /// Ichor only watches this cluster.

@@ -21,6 +21,7 @@ mod versions;
 pub mod vip;
 pub mod volumes;
 pub mod warnings;
+pub mod workloads;
 
 pub use health::{add_health, affects_health};
 pub use versions::{add_versions, declares_versions, versions};

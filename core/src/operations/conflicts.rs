@@ -21,7 +21,10 @@ fn acts_on(operation: &TalosOperation, name: &str) -> bool {
     let (kind, status) = (Kind::of(&operation.spec), operation.status.as_ref());
     // A rollout or a restore that has failed lets a person repair its machine, also by a new installation. So does any operation that is held.
     let has_failed = status.is_some_and(|it| it.failure_reason.is_some());
-    if is_over(operation) || is_held(operation) || (has_failed && kind.has_batches()) {
+    // The corrected manifests come from the configuration of the control plane.
+    let allows_repair =
+        kind.has_batches() || matches!(Request::of(&operation.spec), Request::ApplyManifests(_));
+    if is_over(operation) || is_held(operation) || (has_failed && allows_repair) {
         return false;
     }
     let mut entries = status.into_iter().flat_map(|it| &it.machines);
@@ -174,6 +177,28 @@ mod tests {
             let mut operation = TalosOperation::new("other", spec(other));
             operation.status = serde_json::from_value(status.clone()).expect("a status");
             assert_eq!(waits_for(&spec(new), &operation), want, "{new} {other} {status}");
+        }
+    }
+
+    #[test]
+    fn failed_manifests_hold_neither_a_revert_nor_their_correction() {
+        let correction = TalosOperationSpec::new("prod", ichor_crds::OperationKind::ApplyManifests);
+        let upgrade = json!({"clusterRef": {"name": "prod"}, "kind": "kubernetesUpgrade", "kubernetesUpgrade": {"version": "v1.36.1"}});
+        for spec in [
+            correction.clone(),
+            serde_json::from_value(upgrade).expect("a spec"),
+        ] {
+            let mut operation = TalosOperation::new("other", spec);
+            for (phase, failure) in [("InProgress", None), ("Paused", Some("why"))] {
+                let status = json!({"phase": phase, "failureReason": failure, "machines": [{"name": "a", "phase": "InProgress"}]});
+                operation.status = serde_json::from_value(status).expect("a status");
+                let holds_revert = acts_on(&operation, "a") || holds_configurations(&operation);
+                assert_eq!(
+                    [holds_revert, waits_for(&correction, &operation)],
+                    [failure.is_none(); 2],
+                    "{operation:?}"
+                );
+            }
         }
     }
 

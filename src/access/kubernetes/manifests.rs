@@ -16,15 +16,18 @@ use serde_json::{Value, json};
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
 
-/// What to do with the objects that differ.
+/// What to do with the objects that differ. `operation` is the ID with which changed workloads are marked.
 #[derive(Clone, Copy, Debug)]
 pub enum Mode<'a> {
     /// Nothing.
     Compare,
     /// Update the outdated ones. A missing one was deleted on purpose, because Talos creates it otherwise.
-    Update,
+    Update { operation: &'a str },
     /// Also create the missing ones, and delete these obsolete ones.
-    Apply(&'a [String]),
+    Apply {
+        operation: &'a str,
+        prune: &'a [String],
+    },
 }
 
 /// The objects that differed, and the names of those that the API server did not change.
@@ -143,18 +146,25 @@ impl Nodes {
                 return Err(self.unavailable("an object has changed since it was read"));
             }
         }
-        let state = match live {
+        let state = match &live {
             Some(live) => match self
                 .send(apply(PatchParams::apply(MANAGER).dry_run()))
                 .await?
             {
-                (StatusCode::OK, body) if !differs(live, self.parse(&body)?) => return Ok(()),
+                (StatusCode::OK, body) if !differs(live.clone(), self.parse(&body)?) => {
+                    return Ok(());
+                }
                 _ => Outdated,
             },
             None => Missing,
         };
+        if let Mode::Update { operation } | Mode::Apply { operation, .. } = mode
+            && let Some((path, live)) = path.as_ref().zip(live.as_ref())
+        {
+            Box::pin(self.mark_if_available(path, live, operation)).await?;
+        }
         match (mode, state) {
-            (Mode::Update, Missing) => return Ok(()),
+            (Mode::Update { .. }, Missing) => return Ok(()),
             (Mode::Compare, _) => {}
             _ if path.is_none() => outcome.note(&id, StatusCode::NOT_FOUND),
             _ => outcome.note(&id, self.write(apply(PatchParams::apply(MANAGER))).await?.0),
@@ -191,7 +201,7 @@ impl Nodes {
         }
         match mode {
             Mode::Compare => outcome.add(Obsolete, &id),
-            Mode::Apply(prune) if prune.contains(&id.to_string()) => {
+            Mode::Apply { prune, .. } if prune.contains(&id.to_string()) => {
                 let text = |field: &str| live["metadata"][field].as_str().map(str::to_owned);
                 let how = DeleteParams::background().preconditions(Preconditions {
                     uid: text("uid"),

@@ -20,6 +20,7 @@ mod settings;
 mod taints;
 mod twins;
 mod volumes;
+mod workloads;
 
 pub use manifests::Mode as ManifestMode;
 pub use own::OwnNode;

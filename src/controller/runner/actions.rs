@@ -71,10 +71,15 @@ impl Runner<'_> {
                 manifests,
                 prune,
                 then,
-            } => then(
-                task,
-                Box::pin(self.apply_manifests(manifests, prune.as_deref(), lock)).await,
-            ),
+            } => {
+                let operation = task.terms.operation_id();
+                let mode = match &prune {
+                    Some(prune) => ManifestMode::Apply { operation, prune },
+                    None => ManifestMode::Update { operation },
+                };
+                let applied = Box::pin(self.apply_manifests(manifests, mode, lock)).await;
+                later(task, then, applied)
+            }
             Action::Helm(action, then) => then(
                 task,
                 Box::pin(self.kubernetes(lock).await?.helm(action)).await?,
@@ -137,10 +142,9 @@ impl Runner<'_> {
     async fn apply_manifests(
         &self,
         manifests: Vec<Value>,
-        prune: Option<&[String]>,
+        mode: ManifestMode<'_>,
         lock: Option<&Fence>,
     ) -> Result<Option<String>, Halt> {
-        let mode = prune.map_or(ManifestMode::Update, ManifestMode::Apply);
         let access = self.services.machines.administrator(self.cluster, lock);
         let outcome = async { access.await?.manifests(manifests, mode).await }.await;
         let outcome =

@@ -112,12 +112,15 @@ impl Planner for Stage<'_> {
 
     fn steps(&self) -> Vec<Step> {
         let version = self.0.version.clone();
-        vec![match self.1 {
-            Work::CheckApis => Step::CheckApis(CheckApis { version }),
-            Work::Prepare => Step::Prepare(Prepare { version }),
-            Work::Update(component) => Step::Update(Update { component, version }),
-            Work::ApplyManifests => Step::ApplyManifests(ApplyManifests { prune: None }),
-        }]
+        match self.1 {
+            Work::CheckApis => vec![Step::CheckApis(CheckApis { version })],
+            Work::Prepare => vec![Step::Prepare(Prepare { version })],
+            Work::Update(component) => vec![Step::Update(Update { component, version })],
+            Work::ApplyManifests => vec![
+                Step::ApplyManifests(ApplyManifests { prune: None }),
+                Step::AwaitWorkloads,
+            ],
+        }
     }
 
     fn hold(&self, machine: &TalosMachine) -> Option<String> {

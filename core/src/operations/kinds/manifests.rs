@@ -1,12 +1,16 @@
 //! Declares and plans the update of the objects from the bootstrap manifests.
 
-use super::declaration::{Kind, Verb};
+use super::declaration::{Class, Kind, Verb};
 use super::{Cluster, Planner, rollout};
 use crate::operations::steps::{self, Step};
 use ichor_crds::{ApplyManifests, MachineOperationStatus, TalosMachine};
 
+/// After a failure, another operation may apply the corrected manifests.
 pub(super) fn kind() -> Kind<'static> {
-    Kind::direct("applyManifests", Verb::Create)
+    Kind {
+        passed_by: &[Class::Direct, Class::Restore],
+        ..Kind::direct("applyManifests", Verb::Create)
+    }
 }
 
 impl Planner for ApplyManifests {
@@ -22,7 +26,10 @@ impl Planner for ApplyManifests {
 
     fn steps(&self) -> Vec<Step> {
         let prune = Some(self.prune.clone());
-        vec![Step::ApplyManifests(steps::ApplyManifests { prune })]
+        vec![
+            Step::ApplyManifests(steps::ApplyManifests { prune }),
+            Step::AwaitWorkloads,
+        ]
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

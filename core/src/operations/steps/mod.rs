@@ -75,6 +75,7 @@ pub enum Step {
     Prepare(Prepare),
     Update(Update),
     ApplyManifests(ApplyManifests),
+    AwaitWorkloads,
 
     Defragment,
     DisarmAlarms,
@@ -134,6 +135,7 @@ impl Step {
             Self::Prepare(step) => plain(step),
             Self::Update(step) => calling(step),
             Self::ApplyManifests(step) => plain(step),
+            Self::AwaitWorkloads => plain(&kubernetes::AwaitWorkloads),
             Self::Defragment => calling(&etcd::Defragment),
             Self::DisarmAlarms => calling(&etcd::DisarmAlarms),
             Self::StartHelm(step) => plain(step),

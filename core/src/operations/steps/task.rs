@@ -69,6 +69,13 @@ pub struct Terms {
     pub staged: Option<StagedConfiguration>,
 }
 
+impl Terms {
+    /// Returns the part of `attempt_id` that all attempts of the operation share.
+    pub fn operation_id(&self) -> &str {
+        self.attempt_id.split('-').next().unwrap_or_default()
+    }
+}
+
 /// The goal of an upgrade of Talos.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UpgradeGoal {

@@ -17,6 +17,7 @@ use ichor_core::cilium::{BeforeHelm, Found, HelmRun};
 use ichor_core::cluster::etcd::Etcd;
 use ichor_core::cluster::volumes::objects::LonghornNode;
 use ichor_core::cluster::volumes::{Impact, Wipe};
+use ichor_core::cluster::workloads::Rollout;
 use ichor_core::node::calls::Cause;
 use ichor_core::operations::steps::{
     Absence, ClusterReader, Connection, Contact, Keychain, LastSnapshot, Pods, Reader,
@@ -157,6 +158,10 @@ impl ClusterReader<Fresh> for StepReader<'_> {
 
     async fn removed_apis(&self, release: Minor) -> Result<Vec<String>, StepError> {
         Ok(self.kubernetes().await?.removed_apis(release).await?)
+    }
+
+    async fn rollouts(&self, operation: &str) -> Result<Vec<Rollout>, StepError> {
+        Ok(self.kubernetes().await?.rollouts(operation).await?)
     }
 
     async fn before_helm(&self) -> Result<BeforeHelm, StepError> {

@@ -9,7 +9,10 @@ use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::APPLYING_MANIFESTS;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
+
+pub(super) const ID: &str = "applying the manifests";
 
 /// Applies the bootstrap manifests of a control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -23,11 +26,7 @@ impl PlainStep for ApplyManifests {
     type Facts<F: Proof> = Read<Vec<Value>>;
 
     fn declaration(&self) -> Declaration {
-        Declaration::new(
-            "applying the manifests",
-            APPLYING_MANIFESTS,
-            Purpose::Change,
-        )
+        Declaration::new(ID, APPLYING_MANIFESTS, Purpose::Change)
     }
 
     async fn read<F: Proof>(
@@ -53,7 +52,12 @@ impl PlainStep for ApplyManifests {
 
 fn applied<F>(task: &Task, result: Result<Option<String>, Halt>) -> Progress<F> {
     match result {
-        Ok(changes) => task.finished(changes.as_deref()),
+        Ok(changes) => {
+            let mut progress = task.finished(changes.as_deref());
+            // The time for the rollouts begins now, however long this step has waited.
+            progress.entry.started_at = Some(Time(task.now));
+            progress
+        }
         Err(halt) => task.in_progress(State::Halted(halt)),
     }
 }

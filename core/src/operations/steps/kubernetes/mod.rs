@@ -4,6 +4,7 @@
 //! drift correction undoes no step.
 
 mod apply_manifests;
+mod await_workloads;
 mod check_apis;
 mod images;
 mod prepare;
@@ -12,6 +13,7 @@ mod tests;
 mod update;
 
 pub use apply_manifests::ApplyManifests;
+pub(super) use await_workloads::AwaitWorkloads;
 pub use check_apis::CheckApis;
 pub use prepare::Prepare;
 pub use update::Update;

@@ -1,8 +1,10 @@
 //! Tests the steps of an upgrade of Kubernetes.
 
-use super::{CheckApis, Prepare, Update};
+use super::{AwaitWorkloads, CheckApis, Prepare, Update, apply_manifests};
+use crate::cluster::workloads::tests::rollout;
 use crate::config::configuration::Rendered;
 use crate::node::calls::Order;
+use crate::operations::steps::rules::PlainStep as _;
 use crate::operations::steps::tests::{Fake, decided, made, succeeded, task};
 use crate::operations::steps::{Action, Halt, Kubelet, State, Step, Task, record};
 use crate::operations::tests::{LIMITS, at};
@@ -268,4 +270,36 @@ fn an_api_server_without_a_status_does_not_return_to_an_older_release() {
     unreported.components.lacks_statuses = true;
     let found = outcome(&task(update(Component::ApiServer)), &unreported);
     assert!(found.contains("an older release is not safe"), "{found}");
+}
+
+#[test]
+fn changed_workloads_have_five_minutes() {
+    let read = |updated, pods| Ok(vec![rollout("DaemonSet", updated, pods)]);
+    let unread = || Err(Halt::wait(KUBERNETES_UNAVAILABLE, "no response"));
+    #[rustfmt::skip]
+    let cases = [
+        (Ok(Vec::new()), 0, "done: updated", ""),
+        (read(2, "ready ready"), 0, "done: updated", ""),
+        (read(0, "ready down"), 0, "done: updated; ", "keeps old Pods"),
+        (read(1, "ready crashed"), 299, "watches: updated", ""),
+        (read(1, "ready crashed"), 300, "fails", "DaemonSet.apps kube-system/dns are not ready"),
+        (read(1, "recent deleted"), 299, "watches: updated", ""),
+        (read(1, "recent deleted"), 300, "done: updated; ", "still replacing"),
+        (unread(), 299, "watches: updated", ""),
+        (unread(), 300, "fails", "cannot be read: no response"),
+    ];
+    for (rollouts, waited, start, detail) in cases {
+        let mut task = task(Step::AwaitWorkloads);
+        task.entry.message = Some("updated".to_owned());
+        task.now = at(1000);
+        task.waited = Duration::from_secs(waited);
+        let action = AwaitWorkloads
+            .decide::<()>(&task, rollouts)
+            .expect("an action");
+        let progress = succeeded(&task, action);
+        let text = crate::operations::steps::tests::outcome(&progress);
+        assert!(text.starts_with(start) && text.contains(detail), "{text}");
+        let applies_again = progress.entry.step.as_deref() == Some(apply_manifests::ID);
+        assert_eq!(applies_again, start == "fails", "{text}");
+    }
 }

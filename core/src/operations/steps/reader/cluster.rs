@@ -6,6 +6,7 @@ use crate::cilium::{BeforeHelm, Found, HelmRun};
 use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::objects::LonghornNode;
 use crate::cluster::volumes::{Impact, Wipe};
+use crate::cluster::workloads::Rollout;
 use crate::node::presence::Presence;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::task::Task;
@@ -54,6 +55,9 @@ pub trait ClusterReader<F>: Sync {
 
     /// Lists the APIs that are in use, and that this release of Kubernetes removes.
     async fn removed_apis(&self, release: Minor) -> Result<Vec<String>, StepError>;
+
+    /// Reads the workloads for which the operation with this ID waits, with their Pods.
+    async fn rollouts(&self, operation: &str) -> Result<Vec<Rollout>, StepError>;
 
     /// Reads what decides whether Helm may run.
     async fn before_helm(&self) -> Result<BeforeHelm, StepError>;

@@ -5,6 +5,7 @@ use crate::cluster::defragment::Members;
 use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::objects::LonghornNode;
 use crate::cluster::volumes::{Impact, Wipe};
+use crate::cluster::workloads::Rollout;
 use crate::config::configuration::Rendered;
 use crate::config::install_settings::InstallSettings;
 use crate::config::rotation::in_use;
@@ -263,6 +264,10 @@ impl<F: Proof + Sync + Clone> ClusterReader<F> for Fake<F> {
 
     async fn removed_apis(&self, _: Minor) -> Result<Vec<String>, StepError> {
         Ok(self.removed_apis.clone()?)
+    }
+
+    async fn rollouts(&self, _: &str) -> Result<Vec<Rollout>, StepError> {
+        Ok(Vec::new())
     }
 
     async fn before_helm(&self) -> Result<BeforeHelm, StepError> {

@@ -1,0 +1,271 @@
+//! Judges the rollout of a Deployment or a DaemonSet from the bootstrap manifests. Its status is not enough, because that counts the Pods
+//! of Nodes that are down.
+
+use super::manifests::Id;
+use crate::support::time::elapsed;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
+use k8s_openapi::jiff::Timestamp;
+use kube::core::Selector;
+use serde::Deserialize as _;
+use serde_json::Value;
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+/// The label with the operation that waits for a workload. It is set before the change, because a restarted controller could not find out
+/// afterwards what has changed, or whether it was available.
+pub const AWAITED_BY: &str = "ichor.maesh.dev/awaited-by";
+/// The kinds in the group `apps` that are judged, with their resources.
+pub const KINDS: [(&str, &str); 2] = [(DAEMON_SET, "daemonsets"), ("Deployment", "deployments")];
+
+const DAEMON_SET: &str = "DaemonSet";
+/// Time for which a Pod must be ready. Without a probe, it is ready for a moment before each crash.
+const STEADY: Duration = Duration::from_secs(10);
+/// Maximum age of a working Pod that shows that a rollout advances.
+const RECENT: Duration = Duration::from_mins(2);
+
+/// A Deployment or a DaemonSet whose Pods Kubernetes replaces after a change.
+#[derive(Clone, Debug)]
+pub struct Rollout {
+    /// The workload.
+    pub id: Id,
+    /// The label selector of its Pods.
+    pub selector: String,
+    /// Its Pods. They must be read after the workload, so that they include those in its status.
+    pub pods: Vec<Pod>,
+    is_observed: bool,
+    wanted: usize,
+    updated: usize,
+    min_ready: Duration,
+}
+
+/// A Pod of a workload.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Pod {
+    /// It is ready.
+    Ready {
+        /// The time of its creation.
+        created: Timestamp,
+        /// The time at which it last became ready.
+        since: Timestamp,
+    },
+    /// It is not ready, or has no Node yet.
+    Unready,
+    /// Its Node is not ready, so it says nothing about the workload.
+    OnUnreadyNode,
+}
+
+/// How far a rollout is.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RolloutState {
+    /// All Pods are new, and those on ready Nodes work.
+    Complete,
+    /// The Pods on ready Nodes work. Kubernetes replaces no more of them, because the other Nodes use up `maxUnavailable`.
+    AwaitsNodes,
+    /// It is unfinished, but a recent Pod works.
+    Advancing,
+    /// It is unfinished, and no recent Pod works.
+    Unready,
+}
+
+impl Rollout {
+    /// Reads an object without its Pods. The items of a list have no kind. `None` if a change of the object replaces no Pod.
+    pub fn of(kind: &str, object: &Value) -> Option<Self> {
+        let spec = &object["spec"];
+        let status = &object["status"];
+        let (wanted, updated) = match kind {
+            DAEMON_SET if spec["updateStrategy"]["type"] != "OnDelete" => (
+                &status["desiredNumberScheduled"],
+                &status["updatedNumberScheduled"],
+            ),
+            "Deployment" if spec["paused"] != true => {
+                (&spec["replicas"], &status["updatedReplicas"])
+            }
+            _ => return None,
+        };
+        let selector = LabelSelector::deserialize(&spec["selector"]).ok()?;
+        Some(Self {
+            id: Id {
+                group: "apps".to_owned(),
+                kind: kind.to_owned(),
+                ..Id::of(object)
+            },
+            selector: Selector::try_from(selector).ok()?.to_string(),
+            pods: Vec::new(),
+            is_observed: status["observedGeneration"] == object["metadata"]["generation"],
+            // Kubernetes omits a zero.
+            wanted: usize::deserialize(wanted).unwrap_or(0),
+            updated: usize::deserialize(updated).unwrap_or(0),
+            min_ready: Duration::from_secs(spec["minReadySeconds"].as_u64().unwrap_or(0)),
+        })
+    }
+
+    /// Reads a Pod that the selector matches; `None` if it has another owner, or has ended.
+    pub fn pod(&self, object: &Value, ready_nodes: &BTreeSet<String>) -> Option<Pod> {
+        let metadata = &object["metadata"];
+        let status = &object["status"];
+        // The name of a ReplicaSet begins with that of its Deployment.
+        let is_own = metadata["ownerReferences"][0]["name"]
+            .as_str()?
+            .starts_with(&self.id.name);
+        if !is_own {
+            return None;
+        }
+        if object["spec"]["nodeName"]
+            .as_str()
+            .is_some_and(|node| !ready_nodes.contains(node))
+        {
+            return Some(Pod::OnUnreadyNode);
+        }
+        if matches!(status["phase"].as_str(), Some("Succeeded" | "Failed"))
+            || !metadata["deletionTimestamp"].is_null()
+        {
+            // Only a DaemonSet waits until the old Pod is gone.
+            return (self.id.kind == DAEMON_SET).then_some(Pod::Unready);
+        }
+        let time = |value: &Value| value.as_str()?.parse::<Timestamp>().ok();
+        let mut conditions = status["conditions"].as_array().into_iter().flatten();
+        let ready = conditions
+            .find(|condition| condition["type"] == "Ready" && condition["status"] == "True");
+        Some(match ready.zip(time(&metadata["creationTimestamp"])) {
+            Some((ready, created)) => Pod::Ready {
+                created,
+                since: time(&ready["lastTransitionTime"]).unwrap_or(created),
+            },
+            None => Pod::Unready,
+        })
+    }
+
+    /// Whether the workload works now, so that it must work after a change.
+    pub fn is_available(&self) -> bool {
+        self.pods.len() >= self.wanted
+            && !self.pods.contains(&Pod::Unready)
+            && self.pods.iter().any(|pod| matches!(pod, Pod::Ready { .. }))
+    }
+
+    /// Returns how far the rollout is.
+    pub fn state(&self, now: Timestamp) -> RolloutState {
+        let steady = STEADY.saturating_add(self.min_ready);
+        let mut is_at_rest = self.is_observed && self.pods.len() >= self.wanted;
+        let mut is_advancing = false;
+        for pod in &self.pods {
+            match *pod {
+                Pod::Ready { created, since } if elapsed(since, now) >= steady => {
+                    is_advancing |= elapsed(created, now) < RECENT
+                }
+                Pod::Ready { .. } | Pod::Unready => is_at_rest = false,
+                Pod::OnUnreadyNode => {}
+            }
+        }
+        if is_at_rest && self.updated >= self.wanted {
+            RolloutState::Complete
+        } else if is_at_rest
+            && self.id.kind == DAEMON_SET
+            && self.pods.contains(&Pod::OnUnreadyNode)
+        {
+            RolloutState::AwaitsNodes
+        } else if is_advancing {
+            RolloutState::Advancing
+        } else {
+            RolloutState::Unready
+        }
+    }
+}
+
+#[cfg(test)]
+pub(crate) mod tests {
+    use super::RolloutState::{Advancing, AwaitsNodes, Complete, Unready};
+    use super::*;
+    use crate::operations::tests::at;
+    use serde_json::json;
+
+    fn object(updated: usize) -> Value {
+        json!({
+            "metadata": {"namespace": "kube-system", "name": "dns", "generation": 2},
+            "spec": {"replicas": 2, "selector": {"matchLabels": {"app": "dns"}}},
+            "status": {"observedGeneration": 2, "desiredNumberScheduled": 2, "updatedNumberScheduled": updated, "updatedReplicas": updated},
+        })
+    }
+
+    fn pod(word: &str) -> Value {
+        let ready = json!({"type": "Ready", "status": "True", "lastTransitionTime": at(980)});
+        let mut pod = json!({
+            "metadata": {"creationTimestamp": at(0), "ownerReferences": [{"name": "dns-1"}]},
+            "spec": {"nodeName": "up"}, "status": {"conditions": [ready]},
+        });
+        match word {
+            "ready" => {}
+            "recent" => pod["metadata"]["creationTimestamp"] = json!(at(970)),
+            "restarted" => pod["status"]["conditions"][0]["lastTransitionTime"] = json!(at(999)),
+            "crashed" => pod["status"]["conditions"][0]["status"] = json!("False"),
+            "unscheduled" => pod = json!({"metadata": pod["metadata"]}),
+            "down" => pod = json!({"metadata": pod["metadata"], "spec": {"nodeName": "down"}}),
+            "evicted" => pod["status"] = json!({"phase": "Failed"}),
+            "deleted" => pod["metadata"]["deletionTimestamp"] = json!(at(999)),
+            "foreign" => pod = json!({"metadata": {"ownerReferences": [{"name": "other"}]}}),
+            _ => panic!("{word}"),
+        }
+        pod
+    }
+
+    /// Returns a workload that wants two Pods, at second 1000.
+    pub(crate) fn rollout(kind: &str, updated: usize, pods: &str) -> Rollout {
+        let mut rollout = Rollout::of(kind, &object(updated)).expect("a rollout");
+        let nodes = BTreeSet::from(["up".to_owned()]);
+        rollout.pods = pods
+            .split(' ')
+            .filter_map(|word| rollout.pod(&pod(word), &nodes))
+            .collect();
+        rollout
+    }
+
+    #[test]
+    fn a_rollout_is_judged_by_the_pods_of_ready_nodes() {
+        for (kind, updated, pods, is_available, want) in [
+            ("DaemonSet", 2, "ready ready foreign", true, Complete),
+            ("DaemonSet", 2, "ready down", true, Complete),
+            ("DaemonSet", 0, "ready down", true, AwaitsNodes),
+            ("DaemonSet", 0, "deleted down", false, Unready),
+            ("DaemonSet", 1, "crashed down", false, Unready),
+            ("DaemonSet", 0, "ready ready", true, Unready),
+            ("DaemonSet", 2, "ready restarted", true, Unready),
+            ("DaemonSet", 2, "ready", false, Unready),
+            ("DaemonSet", 1, "recent deleted", false, Advancing),
+            (
+                "Deployment",
+                2,
+                "ready ready evicted deleted",
+                true,
+                Complete,
+            ),
+            ("Deployment", 2, "ready down", true, Complete),
+            ("Deployment", 0, "ready down", true, Unready),
+            ("Deployment", 2, "ready ready unscheduled", false, Unready),
+        ] {
+            let rollout = rollout(kind, updated, pods);
+            assert_eq!(
+                (rollout.is_available(), rollout.state(at(1000))),
+                (is_available, want),
+                "{kind} {updated} {pods}"
+            );
+        }
+    }
+
+    #[test]
+    fn a_status_from_before_the_change_proves_nothing() {
+        let mut changed = object(2);
+        changed["metadata"]["generation"] = json!(3);
+        let mut stale = Rollout::of(DAEMON_SET, &changed).expect("a rollout");
+        stale.pods = rollout(DAEMON_SET, 2, "ready ready").pods;
+        assert_eq!(stale.state(at(1000)), Unready);
+    }
+
+    #[test]
+    fn a_workload_that_keeps_its_pods_has_no_rollout() {
+        let mut kept = object(0);
+        kept["spec"]["paused"] = json!(true);
+        kept["spec"]["updateStrategy"] = json!({"type": "OnDelete"});
+        for (kind, _) in KINDS {
+            assert!(Rollout::of(kind, &kept).is_none(), "{kind}");
+        }
+    }
+}

@@ -1,0 +1,67 @@
+//! Marks and reads the Deployments and DaemonSets for whose rollouts an operation waits.
+
+use super::list::NODES_MAX;
+use super::restore::OBJECTS_MAX;
+use super::{AccessRefused, NODES, Nodes};
+use ichor_core::cluster::manifests::Id;
+use ichor_core::cluster::nodes::KubernetesNode;
+use ichor_core::cluster::workloads::{AWAITED_BY, KINDS, Rollout};
+use ichor_crds::is_object_name;
+use ichor_crds::text::bounded;
+use kube::api::{ListParams, Patch, PatchParams};
+use kube::core::Request;
+use serde_json::{Value, json};
+use std::collections::BTreeSet;
+
+impl Nodes {
+    /// Reads the workloads that have the mark of an operation.
+    pub async fn rollouts(&self, operation: &str) -> Result<Vec<Rollout>, AccessRefused> {
+        let mut rollouts = Vec::new();
+        for (kind, resource) in KINDS {
+            let path = format!("/apis/apps/v1/{resource}");
+            let marked = ListParams::default().labels(&format!("{AWAITED_BY}={operation}"));
+            let read = |object: Value| Rollout::of(kind, &object);
+            rollouts.extend(self.list_all(&path, marked, OBJECTS_MAX, read).await?);
+        }
+        self.with_pods(rollouts).await
+    }
+
+    /// Marks an object that is about to change, if it is an available workload. `collection` is the path of its kind.
+    pub(super) async fn mark_if_available(
+        &self,
+        collection: &str,
+        live: &Value,
+        operation: &str,
+    ) -> Result<(), AccessRefused> {
+        let id = Id::of(live);
+        let workload = Rollout::of(&id.kind, live).filter(|rollout| rollout.id == id);
+        let read = self.with_pods(Vec::from_iter(workload)).await?;
+        if !read.iter().any(Rollout::is_available) {
+            return Ok(());
+        }
+        let mark = Patch::Merge(json!({"metadata": {"labels": {AWAITED_BY: operation}}}));
+        self.change(Request::new(collection).patch(&id.name, &PatchParams::default(), &mark))
+            .await
+    }
+
+    async fn with_pods(&self, mut rollouts: Vec<Rollout>) -> Result<Vec<Rollout>, AccessRefused> {
+        if rollouts.is_empty() {
+            return Ok(rollouts);
+        }
+        let ready = |node: KubernetesNode| node.is_ready().then(|| bounded(node.name(), 253));
+        let nodes = BTreeSet::from_iter(
+            self.list_all(NODES, ListParams::default(), NODES_MAX, ready)
+                .await?,
+        );
+        for rollout in &mut rollouts {
+            if !is_object_name(&rollout.id.namespace) {
+                return Err(self.unavailable("a name is not valid"));
+            }
+            let path = format!("/api/v1/namespaces/{}/pods", rollout.id.namespace);
+            let own = ListParams::default().labels(&rollout.selector);
+            let read = |pod: Value| rollout.pod(&pod, &nodes);
+            rollout.pods = self.list_all(&path, own, NODES_MAX, read).await?;
+        }
+        Ok(rollouts)
+    }
+}
