@@ -78,7 +78,10 @@ async fn the_reason_of_talos_for_a_refusal_is_shown() -> Result<()> {
     kubectl.apply(&patch.to_string()).await?;
     let reason = "v1alpha1.Config: kubelet configuration field \"port\" can't be overridden";
     let node = cluster.fleet.node("reason-cp")?;
-    cluster.wait_for_message(&node, reason).await
+    cluster.wait_for_message(&node, reason).await?;
+    cluster
+        .wait_for_message(&node, "the configuration in patch reason:")
+        .await
 }
 
 async fn check_outputs(cluster: &NewCluster, machine: &str) -> Result<()> {

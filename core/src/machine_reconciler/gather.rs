@@ -167,6 +167,9 @@ async fn add_change<R: Reader>(
             .patches_of_last_change(cluster, &facts.machine)
             .await;
     }
+    if let Some(machine) = facts.with_refused_change() {
+        facts.refused_patches = process.patches_of_last_change(cluster, &machine).await;
+    }
     let Connection::Running(read) = connection else {
         return;
     };

@@ -57,6 +57,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         unsettled: unsettled(process, machine),
         uncompared: None,
         failed_patches: None,
+        refused_patches: None,
         servers: None,
         controller_log: ControllerLog::NotNeeded,
         name_servers: NameServers::NotNeeded,

@@ -8,6 +8,7 @@ pub(super) mod pod_network;
 
 use crate::Parsed;
 use crate::config::configuration::{Rendered, Update};
+use crate::config::content::Content;
 use crate::config::install_settings::InstallSettings;
 use crate::git::pruned::Count;
 use crate::machines::facts::comparison::Upkeep;
@@ -85,6 +86,8 @@ pub struct Facts {
     pub uncompared: Option<Rendered>,
     /// The patches that have parts of its change, if that has failed and they were rendered.
     pub failed_patches: Option<Vec<String>>,
+    /// The patches that have parts of the change whose dry run Talos has refused, if they were rendered.
+    pub refused_patches: Option<Vec<String>>,
     /// What its name servers and time servers do, if they were checked.
     pub servers: Option<Servers>,
     /// What the log of Talos's controllers says.
@@ -345,6 +348,21 @@ impl Running {
 }
 
 impl Facts {
+    /// If Talos has refused the dry run, returns a copy of the machine that has this change as its last one. It is never stored, and only
+    /// serves to find the patches of the change, which costs a render for each patch.
+    pub fn with_refused_change(&self) -> Option<Box<TalosMachine>> {
+        let upkeep = self.upkeep.as_ref()?;
+        if !matches!(upkeep.dry_run, Some(Err(_))) {
+            return None;
+        }
+        let record = Content::Parts(Vec::new())
+            .followed_by(upkeep.update()?)
+            .to_record()?;
+        let mut machine = Box::new(self.machine.clone());
+        machine.status.get_or_insert_default().unproven_change = Some(Box::new(record));
+        Some(machine)
+    }
+
     /// Returns the facts of a machine with which nothing else happens.
     pub(crate) fn calm(machine: TalosMachine, cluster: TalosCluster, reading: Reading) -> Self {
         Self {
@@ -373,6 +391,7 @@ impl Facts {
             declared: Count::default(),
             uncompared: None,
             failed_patches: None,
+            refused_patches: None,
             servers: None,
             controller_log: ControllerLog::NotNeeded,
             name_servers: NameServers::NotNeeded,

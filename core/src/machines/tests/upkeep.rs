@@ -227,6 +227,26 @@ fn record_0060_a_change_waits_for_the_first_reason() {
 }
 
 #[test]
+fn only_a_refused_dry_run_looks_for_the_patches_of_its_change() {
+    for (runs, wanted, dry_run, want) in [
+        ("", SYSCTL, Err("no"), Some("p")),
+        (SYSCTL, "", Err("no"), Some("")),
+        ("", SYSCTL, Ok(false), None),
+    ] {
+        let mut facts = member(joined("worker"), runs, wanted);
+        upkeep(&mut facts).dry_run = Some(dry_run.map_err(str::to_owned));
+        let names = facts.with_refused_change().map(|machine| {
+            let found = crate::config::content::patches_of_last_change(
+                &objects(&machine, wanted),
+                &secrets(),
+            );
+            String::from_iter(found.expect("rendered"))
+        });
+        assert_eq!(names.as_deref(), want, "{runs} {wanted}");
+    }
+}
+
+#[test]
 fn a_machine_reboots_only_if_the_change_needs_it_and_the_policy_allows_it() {
     let rolling: Change = |it| spec(it).reboot_policy = Some(RebootPolicy::Rolling);
     let rows: [(&str, &str, Change, &str); 7] = [

@@ -5,7 +5,7 @@ use crate::config::assessment::{Basis, is_install_disk};
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
 use crate::machines::change::reboot::{is_rebooting, next_hash, record, recorded, was_requested};
-use crate::machines::change::record::{content, may_have_staged_repair};
+use crate::machines::change::record::{content, in_patches, may_have_staged_repair};
 use crate::machines::change::verdict::{self, Arrival};
 use crate::machines::change::{ChangeState, acceptance, commit, gate, tries};
 use crate::machines::hold::Hold;
@@ -317,9 +317,10 @@ fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold>
 }
 
 /// `DryRunFailed`: "node API error; dry run has no side effect" (record 0060).
-fn dry_run(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+fn dry_run(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let why = upkeep.dry_run.as_ref()?.as_ref().err()?;
-    let text = format!("Talos does not accept the configuration: {why}");
+    let patches = in_patches(facts.refused_patches.as_deref().unwrap_or_default());
+    let text = format!("Talos does not accept the configuration{patches}: {why}");
     Some(Hold::time(reason::DRY_RUN_FAILED, text, settings.recheck))
 }
 
