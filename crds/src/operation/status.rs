@@ -155,7 +155,7 @@ pub struct MachineOperationStatus {
     /// Whether the machine has passed the health check since its steps began. Then a reboot or change ends only when it is healthy again.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub was_healthy: Option<bool>,
-    /// For the reboot policy: since when the machine has been healthy after its reboot.
+    /// For a reboot into a staged change: since when the machine has been healthy after it.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub healthy_since: Option<Time>,
     /// For the reboot policy: ID of the change for which the machine reboots, as in status.reboot.change of its TalosMachine.

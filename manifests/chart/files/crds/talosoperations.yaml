@@ -869,7 +869,7 @@ spec:
                       description: "In a rollout: whether the step failed. The operation pauses when the other machines of the batch are done."
                       type: boolean
                     healthySince:
-                      description: "For the reboot policy: since when the machine has been healthy after its reboot."
+                      description: "For a reboot into a staged change: since when the machine has been healthy after it."
                       format: date-time
                       type: string
                     hostname:
