@@ -20,7 +20,9 @@ pub const KINDS: [(&str, &str); 2] = [(DAEMON_SET, "daemonsets"), ("Deployment",
 const DAEMON_SET: &str = "DaemonSet";
 /// Time for which a Pod must be ready. Without a probe, it is ready for a moment before each crash.
 const STEADY: Duration = Duration::from_secs(10);
-/// Maximum age of a working Pod that shows that a rollout advances.
+/// Maximum age of a new Pod. It includes the pull of its image.
+const NEW: Duration = Duration::from_mins(5);
+/// Time for which a new Pod that has begun to work shows that a rollout advances.
 const RECENT: Duration = Duration::from_mins(2);
 
 /// A Deployment or a DaemonSet whose Pods Kubernetes replaces after a change.
@@ -135,10 +137,11 @@ impl Rollout {
         })
     }
 
-    /// Whether the workload works now, so that it must work after a change.
+    /// Whether the workload works now, so that it must work after a change. The old Pods of a stuck rollout still serve, so its correction is
+    /// checked, too.
     pub fn is_available(&self) -> bool {
         self.pods.len() >= self.wanted
-            && !self.pods.contains(&Pod::Unready)
+            && (!self.pods.contains(&Pod::Unready) || self.updated < self.pods.len())
             && self.pods.iter().any(|pod| matches!(pod, Pod::Ready { .. }))
     }
 
@@ -150,7 +153,8 @@ impl Rollout {
         for pod in &self.pods {
             match *pod {
                 Pod::Ready { created, since } if elapsed(since, now) >= steady => {
-                    is_advancing |= elapsed(created, now) < RECENT
+                    is_advancing |= elapsed(since, now) < RECENT.saturating_add(steady)
+                        && elapsed(created, now) < NEW.saturating_add(steady);
                 }
                 Pod::Ready { .. } | Pod::Unready => is_at_rest = false,
                 Pod::OnUnreadyNode => {}
@@ -195,6 +199,7 @@ pub(crate) mod tests {
         match word {
             "ready" => {}
             "recent" => pod["metadata"]["creationTimestamp"] = json!(at(970)),
+            "slow" => pod["metadata"]["creationTimestamp"] = json!(at(800)),
             "restarted" => pod["status"]["conditions"][0]["lastTransitionTime"] = json!(at(999)),
             "crashed" => pod["status"]["conditions"][0]["status"] = json!("False"),
             "unscheduled" => pod = json!({"metadata": pod["metadata"]}),
@@ -229,7 +234,9 @@ pub(crate) mod tests {
             ("DaemonSet", 0, "ready ready", true, Unready),
             ("DaemonSet", 2, "ready restarted", true, Unready),
             ("DaemonSet", 2, "ready", false, Unready),
-            ("DaemonSet", 1, "recent deleted", false, Advancing),
+            ("DaemonSet", 1, "recent deleted", true, Advancing),
+            ("DaemonSet", 1, "slow deleted", true, Advancing),
+            ("DaemonSet", 2, "ready crashed", false, Unready),
             (
                 "Deployment",
                 2,
@@ -239,7 +246,7 @@ pub(crate) mod tests {
             ),
             ("Deployment", 2, "ready down", true, Complete),
             ("Deployment", 0, "ready down", true, Unready),
-            ("Deployment", 2, "ready ready unscheduled", false, Unready),
+            ("Deployment", 2, "ready ready unscheduled", true, Unready),
         ] {
             let rollout = rollout(kind, updated, pods);
             assert_eq!(

@@ -1,6 +1,6 @@
 //! The rules that hold before an operation makes a step. They need no reading of a machine.
 
-use super::kinds::{Kind, is_member};
+use super::kinds::{Kind, Request, is_member};
 use super::reboot_policy::is_policy_reboot;
 use super::{Halt, OperationFacts, in_progress};
 use ichor_crds::MachineOperationPhase;
@@ -10,10 +10,11 @@ use kube::ResourceExt;
 /// Returns why the operation cannot make its next step; `None` if the rule does not apply.
 type Rule = fn(&OperationFacts) -> Option<Halt>;
 
-const RULES: [Rule; 5] = [
+const RULES: [Rule; 6] = [
     cluster_exists,
     machine_exists,
     both_exist,
+    source_exists,
     wipe_is_confirmed,
     is_paused,
 ];
@@ -65,6 +66,21 @@ fn both_exist(snapshot: &OperationFacts) -> Option<Halt> {
     Some(Halt::Fail(format!(
         "TalosMachine {name} is no longer an approved machine of cluster {cluster}. Cancel this operation"
     )))
+}
+
+/// A removal may pass a failed update of the manifests, and take away the control plane from which that reads them.
+fn source_exists(snapshot: &OperationFacts) -> Option<Halt> {
+    let spec = &snapshot.operation.spec;
+    let Request::ApplyManifests(_) = Request::of(spec) else {
+        return None;
+    };
+    let entry = in_progress(snapshot.operation.status.as_ref()?).next()?;
+    let exists = snapshot
+        .machines
+        .iter()
+        .any(|machine| is_member(spec, machine) && machine.name_any() == entry.name);
+    let text = "its control plane has left the cluster. Cancel this operation, and create it again";
+    (!exists).then(|| Halt::Fail(text.to_owned()))
 }
 
 /// "the reset and remove confirmations accept the machine's own name or the name the caller used" (record 0095). The API server checks this as
@@ -156,6 +172,16 @@ mod tests {
             let waits = after(change).map(|halt| matches!(halt, Halt::Wait(_)));
             assert_eq!(waits, want, "{what}");
         }
+    }
+
+    #[test]
+    fn an_update_of_the_manifests_fails_when_its_control_plane_has_left() {
+        let mut snapshot = snapshot(OperationKind::ApplyManifests);
+        snapshot.operation.status.get_or_insert_default().machines =
+            vec![begun("applying the manifests")];
+        assert_eq!(obstacle(&snapshot), None);
+        snapshot.machines.clear();
+        assert!(matches!(obstacle(&snapshot), Some(Halt::Fail(_))));
     }
 
     #[test]

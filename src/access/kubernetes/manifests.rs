@@ -161,7 +161,11 @@ impl Nodes {
         if let Mode::Update { operation } | Mode::Apply { operation, .. } = mode
             && let Some((path, live)) = path.as_ref().zip(live.as_ref())
         {
-            Box::pin(self.mark_if_available(path, live, operation)).await?;
+            let status = Box::pin(self.mark_if_available(path, live, operation)).await?;
+            if !status.is_success() {
+                outcome.note(&id, status);
+                return Ok(());
+            }
         }
         match (mode, state) {
             (Mode::Update { .. }, Missing) => return Ok(()),

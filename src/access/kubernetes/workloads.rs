@@ -3,6 +3,7 @@
 use super::list::NODES_MAX;
 use super::restore::OBJECTS_MAX;
 use super::{AccessRefused, NODES, Nodes};
+use http::StatusCode;
 use ichor_core::cluster::manifests::Id;
 use ichor_core::cluster::nodes::KubernetesNode;
 use ichor_core::cluster::workloads::{AWAITED_BY, KINDS, Rollout};
@@ -32,16 +33,16 @@ impl Nodes {
         collection: &str,
         live: &Value,
         operation: &str,
-    ) -> Result<(), AccessRefused> {
+    ) -> Result<StatusCode, AccessRefused> {
         let id = Id::of(live);
         let workload = Rollout::of(&id.kind, live).filter(|rollout| rollout.id == id);
         let read = self.with_pods(Vec::from_iter(workload)).await?;
         if !read.iter().any(Rollout::is_available) {
-            return Ok(());
+            return Ok(StatusCode::OK);
         }
         let mark = Patch::Merge(json!({"metadata": {"labels": {AWAITED_BY: operation}}}));
-        self.change(Request::new(collection).patch(&id.name, &PatchParams::default(), &mark))
-            .await
+        let request = Request::new(collection).patch(&id.name, &PatchParams::default(), &mark);
+        Ok(self.write(request).await?.0)
     }
 
     async fn with_pods(&self, mut rollouts: Vec<Rollout>) -> Result<Vec<Rollout>, AccessRefused> {

@@ -63,7 +63,7 @@ fn judge<F>(task: &Task, rollouts: &[Rollout]) -> Progress<F> {
         match rollout.state(task.now) {
             RolloutState::Complete => {}
             RolloutState::AwaitsNodes => {
-                notes.push(format!("{id} keeps old Pods until all its Nodes are ready"))
+                notes.push(format!("{id} keeps old Pods until all its Nodes are ready"));
             }
             RolloutState::Advancing | RolloutState::Unready if task.waited < limit(task) => {
                 return watch(task);
