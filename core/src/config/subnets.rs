@@ -35,7 +35,11 @@ impl SubnetList {
         }
         let old_links = network::links(running);
         let links = network::links(next);
-        if adds_dynamic_link(&old_links, &links) {
+        let has_ipv6 = lists
+            .iter()
+            .flat_map(|(_, subnets)| subnets)
+            .any(|subnet| subnet.contains(':'));
+        if adds_dhcp(&old_links, &links) || (has_ipv6 && adds_bare_link(&old_links, &links)) {
             return Vec::new();
         }
         let assigned: Vec<IpAddr> = static_addresses(&links).collect();
@@ -96,13 +100,22 @@ fn used_lists(config: &Config) -> Vec<(&'static str, Vec<&str>)> {
     lists.collect()
 }
 
-/// A new link without an address may get one from a router. Without any link in its configuration, Talos uses DHCP.
-fn adds_dynamic_link(old_links: &[Link], links: &[Link]) -> bool {
-    let becomes_dynamic = |link: &Link| match old_links.iter().find(|old| old.name == link.name) {
-        Some(old) => link.dhcp && !old.dhcp,
-        None => link.dhcp || link.addresses.is_empty(),
+/// Without any link in its configuration, Talos uses DHCP.
+fn adds_dhcp(old_links: &[Link], links: &[Link]) -> bool {
+    let is_new = |link: &Link| {
+        link.dhcp
+            && !old_links
+                .iter()
+                .any(|old| old.name == link.name && old.dhcp)
     };
-    links.iter().any(becomes_dynamic) || (links.is_empty() && !old_links.is_empty())
+    links.iter().any(is_new) || (links.is_empty() && !old_links.is_empty())
+}
+
+/// A new link without an address may get an IPv6 address from a router.
+fn adds_bare_link(old_links: &[Link], links: &[Link]) -> bool {
+    links
+        .iter()
+        .any(|link| link.addresses.is_empty() && old_links.iter().all(|old| old.name != link.name))
 }
 
 fn static_addresses(links: &[Link]) -> impl Iterator<Item = IpAddr> {

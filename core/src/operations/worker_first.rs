@@ -6,6 +6,7 @@
 use super::kinds::{Request, canary, is_control_plane, is_member};
 use super::status::{Draft, has_blocked_drain};
 use super::steps::Step;
+use super::withdrawal::is_automatic;
 use super::{Halt, OperationFacts, Settings};
 use crate::support::time::elapsed;
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
@@ -108,7 +109,7 @@ pub(super) fn give_up(facts: &OperationFacts, settings: &Settings) -> Option<Dra
             && !operation.spec.accept.contains(&finding.acceptance())
     });
     let is_blocked = is_held || has_blocked_drain(operation) || drain_lacks_api(facts, settings);
-    if !is_blocked || !is_leading(operation) {
+    if !(is_blocked || has_become_unfit(facts)) || !is_leading(operation) {
         return None;
     }
     let mut draft = facts.draft().with_findings(Vec::new());
@@ -121,6 +122,23 @@ pub(super) fn give_up(facts: &OperationFacts, settings: &Settings) -> Option<Dra
     let text = "the first worker cannot be drained, so the only control plane boots the staged change first";
     draft.set(WORKER_FIRST, false, DRAIN_BLOCKED, text);
     Some(draft)
+}
+
+/// A command stores its plan before the maintenance window opens. By then, the worker may be sick, or run Ichor. The policy plans anew instead.
+fn has_become_unfit(facts: &OperationFacts) -> bool {
+    let operation = &facts.operation;
+    let first = operation
+        .status
+        .as_ref()
+        .and_then(|status| status.machines.first());
+    let Some(entry) = first.filter(|entry| entry.phase == Pending) else {
+        return false;
+    };
+    !is_automatic(operation)
+        && facts.machines.iter().any(|machine| {
+            machine.metadata.name.as_ref() == Some(&entry.name)
+                && !canary::is_candidate(machine, own_node(facts))
+        })
 }
 
 /// The drain of the last Node that takes Pods needs the endpoint, which the reboot of the control plane may repair.

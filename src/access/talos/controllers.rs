@@ -96,7 +96,8 @@ async fn judge_subnets(connection: &Connection, lists: &[SubnetList]) -> Subnets
     if lists.is_empty() {
         return Subnets::NoProblemFound;
     }
-    let Ok(addresses) = connection.addresses().await else {
+    // The limit of all readings would end a hanging call without a hold.
+    let Ok(Ok(addresses)) = timeout(LIMIT / 3, connection.addresses()).await else {
         return Subnets::Unread;
     };
     // Talos also uses an address that another program has added, such as that of a VPN.

@@ -56,6 +56,7 @@ fn the_addresses_of_the_same_change_count() {
         |fields: &str| format!("{{apiVersion: v1alpha1, kind: LinkConfig, name: eth1, {fields}}}");
     let address = |text: &str| link(&format!("addresses: [{{address: {text}/24}}]"));
     let vip = "{apiVersion: v1alpha1, kind: Layer2VIPConfig, name: 10.8.0.100, link: eth0}";
+    let bare = "{apiVersion: v1alpha1, kind: LinkConfig, name: eth1, mtu: 9000}";
     let dhcp = "{apiVersion: v1alpha1, kind: DHCPv4Config, name: eth1}";
     for (before, after, subnets, want) in [
         ("", address("10.9.0.1").as_str(), "10.9.0.0/24", false),
@@ -68,6 +69,8 @@ fn the_addresses_of_the_same_change_count() {
         ("", &address("10.5.0.9"), "10.5.0.1", true),
         (vip, vip, "10.8.0.0/24", true),
         ("", dhcp, "10.9.0.0/24", false),
+        ("", bare, "10.9.0.0/24", true),
+        ("", bare, "fd00::/64", false),
         (dhcp, dhcp, "10.9.0.0/24", true),
     ] {
         let patch = format!("{}\n---\n{after}", kubelet(subnets));
