@@ -102,6 +102,7 @@ fn waits(request: &Value, first: &TalosMachine) -> bool {
     let facts = OperationFacts {
         now: now(),
         operation: operation(request, &json!(null)),
+        cluster: Some(cluster()),
         machines: vec![second],
         ..operations::tests::snapshot(OperationKind::Reboot)
     };
