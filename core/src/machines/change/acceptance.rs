@@ -5,6 +5,7 @@ use super::state::{ChangeState, Failure, try_again};
 use super::{tries, verdict};
 use crate::cluster::vip;
 use crate::config::configuration::{Update, hash};
+use crate::config::content::Content;
 use crate::config::encryption::COMPLETE_BUNDLE;
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
 use crate::config::untried::{ADVICE, Untried};
@@ -17,7 +18,7 @@ use crate::support::text::{LINE_MAX, lines, listed, namespace_flag, shorten};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
 use ichor_machineconfig::network::virtual_addresses;
-use ichor_machineconfig::{Config, Effect, Keys};
+use ichor_machineconfig::{Config, Effect, Keys, Part};
 use kube::ResourceExt;
 
 /// Maximum number of changes in a status.
@@ -242,20 +243,22 @@ pub fn needs_subnet_check(facts: &Facts) -> bool {
     {
         return false;
     }
+    let Some(new_parts) = beyond_reverts(facts, update) else {
+        return true;
+    };
+    let mut lists = update.risks.subnets.iter();
+    lists.any(|(list, _)| new_parts.iter().any(|part| part.path.contains(list.field)))
+}
+
+/// Returns the parts of an update that revert no unproven change, if any part reverts one.
+fn beyond_reverts<'a>(facts: &Facts, update: &'a Update) -> Option<Vec<&'a Part>> {
     let others = facts.unsettled.iter().map(|other| &***other);
-    let unproven: Vec<_> = others.chain([&facts.machine]).filter_map(content).collect();
-    let mut new_parts = update
-        .parts
-        .iter()
-        .filter(|part| !unproven.iter().any(|change| change.is_reverted_by(part)));
-    unproven.is_empty()
-        || new_parts.any(|part| {
-            update
-                .risks
-                .subnets
-                .iter()
-                .any(|(list, _)| part.path.contains(list.field))
-        })
+    let mut unproven: Vec<_> = others.chain([&facts.machine]).filter_map(content).collect();
+    // A record without values would pass each edit of its sections as a revert.
+    unproven.retain(|change| matches!(change, Content::Parts(_)));
+    let is_new = |part: &&Part| !unproven.iter().any(|change| change.is_reverted_by(part));
+    let new_parts: Vec<_> = update.parts.iter().filter(is_new).collect();
+    (new_parts.len() < update.parts.len()).then_some(new_parts)
 }
 
 /// Returns the changes that require an acceptance.
@@ -279,6 +282,9 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     let shared = shared.map(|it| change(Acceptance::SHARED_ADDRESS, &it.to_string(), None));
     let guarded = update.risks.to_accept(upkeep.effect()).cloned();
     changes.extend(guarded.chain(shared));
+    if beyond_reverts(facts, update).is_some_and(|new_parts| new_parts.is_empty()) {
+        changes.retain(|change| change.setting != Acceptance::OUTSIDE_SUBNETS);
+    }
     if let Some(addresses) = &upkeep.addresses {
         let outside = update
             .risks

@@ -115,6 +115,21 @@ fn an_acceptance_a_revert_and_another_setting_pass() {
 }
 
 #[test]
+fn a_revert_to_the_subnet_of_another_link_passes() {
+    let other = kubelet("10.7.0.0/24");
+    let dialled = kubelet("10.5.0.0/24");
+    let mut changed = joined("worker");
+    changed.status = Some(
+        sent(&member(changed.clone(), &other, &dialled))
+            .report
+            .status,
+    );
+    assert!(!is_held(&mut member(changed.clone(), &dialled, &other)));
+    let wrong = kubelet("10.5.2.0/24");
+    assert!(is_held(&mut member(changed, &dialled, &wrong)));
+}
+
+#[test]
 fn a_boot_is_judged_by_the_lists_that_talos_uses() {
     let lists =
         "nodeIP: {validSubnets: [10.5.1.0/24]}}}\ncluster: {etcd: {listenSubnets: [10.5.1.0/24]}}";
