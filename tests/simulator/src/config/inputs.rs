@@ -67,6 +67,8 @@ pub struct Inputs {
     pub kubelet_subnets: Option<Subnets>,
     /// The subnets that etcd advertises, and those in which it listens.
     pub etcd_subnets: [Subnets; 2],
+    /// Whether etcd gets a flag that it does not know. Only `no-such-flag` is such a flag here.
+    pub has_unknown_etcd_flag: bool,
 }
 
 impl Inputs {
@@ -113,6 +115,7 @@ impl Inputs {
                 .then(|| Subnets::read(&node_ip["validSubnets"])),
             etcd_subnets: ["advertisedSubnets", "listenSubnets"]
                 .map(|field| Subnets::read(&cluster["etcd"][field])),
+            has_unknown_etcd_flag: !cluster["etcd"]["extraArgs"]["no-such-flag"].is_null(),
             gateways: distant_gateways(main, documents),
         }
     }

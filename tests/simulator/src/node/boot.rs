@@ -80,6 +80,7 @@ impl Node {
             state.cri_restart = None;
             state.flaps_until = None;
             state.logs = super::logs::Logs::default();
+            state.etcd_exits = false;
             // The files of a failed recovery keep etcd from starting.
             state.etcd_failure = state.etcd_failure.filter(|_| state.etcd_files);
         });
@@ -200,6 +201,15 @@ impl Node {
 
     /// Starts etcd when possible: with its data, by joining a healthy cluster, or after Bootstrap.
     fn start_etcd_when_possible(self: &Arc<Self>) {
+        if self.read(|state| {
+            state
+                .config
+                .iter()
+                .any(|config| config.inputs.has_unknown_etcd_flag)
+        }) {
+            self.change(|state| state.etcd_exits = true);
+            return;
+        }
         let node = Arc::clone(self);
         self.spawn(async move {
             while !node.start_etcd().await {

@@ -175,6 +175,8 @@ pub struct State {
     pub upload: Option<Arc<Upload>>,
     /// The last event of the service etcd if a recovery has failed.
     pub etcd_failure: Option<&'static str>,
+    /// Whether etcd has got an unknown flag on this boot. Talos restarts it with the same flags.
+    pub etcd_exits: bool,
     /// The time of the last restart of the kubelet on this boot.
     pub kubelet_restart: Option<Timestamp>,
     /// The time of the last change of its settings on this boot.
@@ -294,6 +296,7 @@ impl State {
             former_etcd: None,
             upload: None,
             etcd_failure: None,
+            etcd_exits: false,
             kubelet_restart: None,
             kubelet_configured: Timestamp::default(),
             kubelet_specified: Timestamp::default(),

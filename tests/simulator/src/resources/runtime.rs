@@ -251,7 +251,7 @@ fn platform(node: &Node) -> Draft {
 pub struct Service {
     /// Its ID.
     pub id: &'static str,
-    /// `Running`, `Preparing`, `Waiting` or `Failed`.
+    /// `Running`, `Initialized`, `Preparing`, `Waiting` or `Failed`.
     pub state: &'static str,
     /// Last event.
     pub message: &'static str,
@@ -387,6 +387,12 @@ pub fn services(node: &Node) -> Vec<Service> {
         } else {
             Service::preparing("kubelet")
         });
+    } else if node.read(State::lacks_node_address) {
+        services.push(Service {
+            state: "Initialized",
+            message: "",
+            ..Service::preparing("kubelet")
+        });
     }
     services.push(Service::running("machined"));
     if control_plane {
@@ -401,10 +407,12 @@ pub fn services(node: &Node) -> Vec<Service> {
     services
 }
 
-/// Returns whether its data belongs to a removed member.
+/// Returns whether it has an unknown flag, or its data belongs to a removed member.
 fn etcd_crashes(node: &Node) -> bool {
-    node.read(|state| state.member)
-        .is_some_and(|id| node.with_etcd(|etcd| etcd.member(id).is_none()))
+    node.read(|state| state.etcd_exits)
+        || node
+            .read(|state| state.member)
+            .is_some_and(|id| node.with_etcd(|etcd| etcd.member(id).is_none()))
 }
 
 /// Returns whether quorum has been lost for so long that the health check of a running etcd fails.

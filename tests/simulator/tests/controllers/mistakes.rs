@@ -190,3 +190,20 @@ async fn subnets_without_an_address_keep_a_service_only_from_starting() {
     });
     join_all(boots).await;
 }
+
+#[tokio::test]
+async fn an_etcd_with_an_unknown_flag_takes_its_correction_only_at_a_boot() {
+    let machine = Machine::start(NEW).await;
+    machine
+        .boot_with("cluster: {etcd: {extraArgs: {no-such-flag: a}}}")
+        .await;
+    eventually("the kubelet", async || {
+        machine.service("kubelet").await.is_some()
+    })
+    .await;
+    machine.apply("");
+    tokio::time::sleep(Duration::from_millis(500)).await;
+    assert_eq!(machine.service("etcd").await, None);
+    machine.boot_with("").await;
+    eventually("etcd", async || machine.service("etcd").await.is_some()).await;
+}

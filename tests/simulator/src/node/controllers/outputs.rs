@@ -29,7 +29,7 @@ impl State {
     }
 
     /// Returns whether Talos has found no address for the kubelet on this boot. Once it has one, it keeps that.
-    pub(super) fn lacks_node_address(&self) -> bool {
+    pub fn lacks_node_address(&self) -> bool {
         let mut lists = self
             .config
             .iter()
