@@ -23,7 +23,7 @@ async fn refusals_exit_with_code_1_and_name_a_remedy() -> Result<()> {
     let output = reclaim(&alice, &worker, "refusing", &[], "").await?;
     let words = [
         &format!(
-            "refused {} is the approved machine {} (refusing-worker-1) of cluster refusing.",
+            "refused {} is the approved machine {} (refusing-worker-1) of cluster refusing, so check the address.",
             worker.address(),
             worker.uuid()
         ),

@@ -28,7 +28,7 @@ pub async fn apply<W: Writer>(
         return report(process, facts, report_turn(facts, waited, settings)).await;
     }
     with_rollout(process, &facts.machine, |rollout| {
-        plan.adapt(rollout, settings)
+        plan.adapt(rollout, settings);
     });
     let before = facts.machine.status.clone();
     let sent = Box::pin(send(process, facts, &mut plan)).await;
@@ -130,7 +130,7 @@ pub async fn confirm<W: Writer>(
     match process.confirm(&plan.connection, &plan.hash).await {
         Answer::Accepted => {
             with_rollout(process, &facts.machine, |rollout| {
-                rollout.mark_sent(&name, process.instant())
+                rollout.mark_sent(&name, process.instant());
             });
             return report(process, facts, plan.report).await;
         }
@@ -168,7 +168,7 @@ fn remember_replaced(process: &impl Process, facts: &Facts) {
             .memory()
             .machines
             .note(uid(&facts.machine), |known| {
-                known.converged = Some(converged)
+                known.converged = Some(converged);
             });
     }
 }

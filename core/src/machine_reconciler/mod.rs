@@ -50,6 +50,6 @@ pub async fn reconcile(process: &impl Writer, machine: &TalosMachine) -> anyhow:
 pub fn forget(process: &impl Process, machine: &TalosMachine) {
     process.memory().machines.forget(uid(machine));
     turns::with_rollout(process, machine, |rollout| {
-        rollout.forget(&machine.name_any())
+        rollout.forget(&machine.name_any());
     });
 }
