@@ -74,7 +74,9 @@ pub enum Error {
         line: usize,
     },
     /// The text contains a YAML tag.
-    #[error("line {line}: YAML tags (such as !!binary) are not supported; write the plain value")]
+    #[error(
+        "line {line}: YAML tags (such as !!binary) are not supported; write the plain value, in quotes if it begins with !"
+    )]
     Tag {
         /// Line of the tag.
         line: usize,

@@ -124,7 +124,7 @@ pub fn describe(change: &RiskyChange) -> String {
             "{setting}: the firewall closes port 50000 to Pods, so Ichor cannot reach the machine on which it runs. Add {value} to the rule instead"
         ),
         Acceptance::OUTSIDE_SUBNETS => format!(
-            "{setting}: the machine has no address in {value}, so etcd or the kubelet may not start. Change the subnets together with the addresses"
+            "{setting}: the machine has no address in {value}, so etcd or the kubelet may not start. Compare the list with the machine's addresses. A VIP does not count, and an entry with ! needs another before it, such as 0.0.0.0/0"
         ),
         Acceptance::WITHOUT_VIP => format!(
             "{setting}: new control planes cannot hold {value}, so the endpoint is down when the others are"

@@ -168,10 +168,10 @@ impl<'a> Procedure<'a> {
             .collect();
         cluster.machines.retain(|it| planner.hold(it).is_none());
         let mut batches = planner.batches(&cluster);
-        if planner.has_canary()
-            && control_planes == 1
-            && let Some(worker) = canary::select(&batches.concat(), own_node)
-        {
+        let canary = (planner.has_canary() && control_planes == 1)
+            .then(|| canary::select(&batches.concat(), own_node))
+            .flatten();
+        if let Some(worker) = canary {
             cluster
                 .machines
                 .retain(|machine| machine.metadata.name != worker.metadata.name);
@@ -184,8 +184,13 @@ impl<'a> Procedure<'a> {
             upgrades.extend(planner.upgrade(object, machine)?.map(|it| (*machine, it)));
         }
         let stops_one = batches.iter().flatten().any(|it| is_control_plane(it));
-        let etcd =
-            without_spare(&steps, &planner.terms()).filter(|_| stops_one && control_planes <= 2);
+        let etcd = if canary.is_some() {
+            Some(
+                "the Kubernetes API is down while the only control plane reboots. So a worker boots the staged change first, and must stay healthy",
+            )
+        } else {
+            without_spare(&steps, &planner.terms()).filter(|_| stops_one && control_planes <= 2)
+        };
         let batch = |machines| Batch::new(object, machines, &steps);
         Ok(Self {
             batches: batches.into_iter().map(batch).collect(),

@@ -179,3 +179,16 @@ fn an_upgrade_keeps_its_order() {
     let plan = Procedure::of(&spec, cluster, &site.snapshot.machines, None).expect("a plan");
     assert_eq!(plan.batches[0].machines[0].name_any(), "a");
 }
+
+#[test]
+fn the_plan_says_why_a_worker_goes_first() {
+    for (section, want) in [("machine.env", true), ("cluster.etcd", false)] {
+        let [_, mut site] = Site::with_one_control_plane();
+        site.record_change("a", section);
+        let facts = &site.snapshot;
+        let cluster = facts.cluster.as_ref().expect("a cluster");
+        let plan = Procedure::of(&facts.operation.spec, cluster, &facts.machines, None);
+        let note = plan.expect("a plan").etcd.expect("a note");
+        assert_eq!(note.contains("a worker boots"), want, "{note}");
+    }
+}
