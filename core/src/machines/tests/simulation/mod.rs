@@ -30,6 +30,23 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
     assert_eq!(seeds.filter(has_failed).collect::<Vec<_>>(), [0; 0]);
 }
 
+#[test]
+fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
+    let mut world = World::new(0);
+    for event in [
+        Event::Rolling(true),
+        Event::Edit(Setting::Env, Value::Stalls),
+        Event::Reboot(1),
+        Event::Edit(Setting::Env, Value::Good),
+    ] {
+        world.happen(event);
+        world.run(LONG);
+    }
+    assert_eq!(world.broken(), [0, 1]);
+    world.converge();
+    assert_eq!(world.broken(), [0; 0]);
+}
+
 fn play(seed: u64) {
     let mut world = World::new(seed);
     world.has_faults = true;

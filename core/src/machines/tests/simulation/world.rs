@@ -659,7 +659,7 @@ impl World {
         self.require(false, "a correction does not get through");
     }
 
-    /// Six cases need a person, as the reference says.
+    /// Seven cases need a person, as the reference says.
     fn decide_for_ichor(&mut self, dead_control_planes: usize) {
         // After a reboot, a call that was recorded but never sent looks like a repair by hand.
         let is_undone = |machine: &Machine| {
@@ -699,7 +699,17 @@ impl World {
             let machine = &self.machines[index];
             let is_stuck_in_first_boot =
                 machine.runs.stall() && !machine.saved.stall() && !has_joined(&machine.object);
-            if is_stuck_in_first_boot || ready(status).2.contains("another machine restarted") {
+            // Nor does it reboot a control plane while another one is stopped. The status asks for that reboot.
+            let is_stuck_without_quorum = machine.runs.stall()
+                && !machine.saved.stall()
+                && dead_control_planes > 1
+                && ready(status)
+                    .2
+                    .contains("etcd has no quorum. Reboot the machine");
+            if is_stuck_in_first_boot
+                || is_stuck_without_quorum
+                || ready(status).2.contains("another machine restarted")
+            {
                 self.happen(Event::Reboot(index));
             }
         }
