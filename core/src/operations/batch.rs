@@ -39,7 +39,10 @@ impl From<Report> for Turn {
 
 /// Returns the names of the machines that the next step must read; `None` for all machines of the cluster.
 pub fn needed(operation: &TalosOperation) -> Option<Vec<String>> {
-    worked_on(operation).filter(|_| !looks_ahead(operation) && !replans(operation))
+    if looks_ahead(operation) || replans(operation) || worker_first::is_only_planned(operation) {
+        return None;
+    }
+    worked_on(operation)
 }
 
 /// Whether the reboot policy selects the next machines of its operation, or looks whether they still depend on one that has failed.

@@ -119,26 +119,34 @@ pub(super) fn give_up(facts: &OperationFacts, settings: &Settings) -> Option<Dra
     } else {
         worker.phase = Held;
     }
-    let text = "the first worker cannot be drained, so the only control plane boots the staged change first";
+    let text =
+        "the worker cannot go first, so the only control plane boots the staged change first";
     draft.set(WORKER_FIRST, false, DRAIN_BLOCKED, text);
     Some(draft)
 }
 
-/// A command stores its plan before the maintenance window opens. By then, the worker may be sick, or run Ichor. The policy plans anew instead.
-fn has_become_unfit(facts: &OperationFacts) -> bool {
-    let operation = &facts.operation;
-    let first = operation
-        .status
-        .as_ref()
-        .and_then(|status| status.machines.first());
-    let Some(entry) = first.filter(|entry| entry.phase == Pending) else {
-        return false;
-    };
+/// Whether a command has put a worker first, which has not begun. The policy plans anew instead.
+pub(super) fn is_only_planned(operation: &TalosOperation) -> bool {
+    let mut entries = operation.status.iter().flat_map(|status| &status.machines);
     !is_automatic(operation)
-        && facts.machines.iter().any(|machine| {
-            machine.metadata.name.as_ref() == Some(&entry.name)
-                && !canary::is_candidate(machine, own_node(facts))
-        })
+        && is_leading(operation)
+        && entries.next().is_some_and(|first| first.phase == Pending)
+}
+
+/// A command stores its plan before the maintenance window opens. By then, the worker may be sick or run Ichor, or the control plane may
+/// need its reboot.
+fn has_become_unfit(facts: &OperationFacts) -> bool {
+    let machine_at = |place: usize| {
+        let entry = facts.operation.status.as_ref()?.machines.get(place)?;
+        facts
+            .machines
+            .iter()
+            .find(|machine| machine.metadata.name.as_ref() == Some(&entry.name))
+    };
+    is_only_planned(&facts.operation)
+        && (machine_at(0).is_some_and(|worker| !canary::is_candidate(worker, own_node(facts)))
+            || machine_at(1)
+                .is_some_and(|control_plane| canary::new_staged_change(control_plane).is_none()))
 }
 
 /// The drain of the last Node that takes Pods needs the endpoint, which the reboot of the control plane may repair.
@@ -189,7 +197,8 @@ fn is_open(entry: &MachineOperationStatus) -> bool {
     matches!(entry.phase, Pending | InProgress)
 }
 
-fn own_node(facts: &OperationFacts) -> Option<&str> {
+/// Returns the Node on which Ichor runs, if that is in the cluster of the operation.
+pub(super) fn own_node(facts: &OperationFacts) -> Option<&str> {
     if facts.is_own_cluster {
         facts.own_node.as_deref()
     } else {

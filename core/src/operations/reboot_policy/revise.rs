@@ -224,10 +224,7 @@ fn replan(
             .is_some_and(|it| requested.get(&machine.name_any()) != Some(&it.boot_id))
     };
     let owed = snapshot.machines.iter().filter(is_owed).collect();
-    let own_node = snapshot
-        .own_node
-        .as_deref()
-        .filter(|_| snapshot.is_own_cluster);
+    let own_node = worker_first::own_node(snapshot);
     let mut owed = one_at_a_time(cluster, owed, own_node);
     if worker_first::guarded_control_plane(snapshot).is_some()
         && let Some(worker) = canary::select(&owed, own_node)
