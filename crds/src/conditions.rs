@@ -67,6 +67,8 @@ pub const HAD_NO_NAME_SERVER: &str = "HadNoNameServer";
 pub const CONTROLLER_WARNING: &str = "ControllerWarning";
 /// The configuration of a TalosMachine has an address on a link that the machine lacks. Only present while it is true.
 pub const LINK_MISSING: &str = "LinkMissing";
+/// The subnets of the kubelet or of etcd select no address of a TalosMachine. Only present while it is true.
+pub const OUTSIDE_SUBNETS: &str = "OutsideSubnets";
 /// Ichor has powered off this worker, and has not seen it since. Only present while it is true.
 pub const POWERED_OFF: &str = "PoweredOff";
 /// The reason of a machine, patch or storage that waits only for a worker that is off on purpose. Flux and Argo CD need not wait for it.

@@ -10,7 +10,7 @@ use crate::machines::{
     Connection, Facts, NameServers, Reading, Servers, add_defects, is_trying, lacks_configuration,
     may_have_moved, needs_comparison, needs_controller_log, needs_evidence, needs_failed_patches,
     needs_links, needs_name_servers, needs_name_servers_first, needs_node, needs_render,
-    needs_servers, responds_unhealthy, tried_address,
+    needs_servers, needs_subnets, responds_unhealthy, tried_address,
 };
 use ichor_crds::TalosMachine;
 use std::time::Duration;
@@ -178,6 +178,9 @@ async fn add_change<R: Reader>(
     }
     if needs_links(facts) {
         facts.links = process.links(read).await.ok().flatten();
+    }
+    if needs_subnets(facts) {
+        facts.subnets = Some(process.subnets(read, &facts.machine).await);
     }
     if needs_servers(facts) {
         facts.servers = Some(process.servers(read).await.unwrap_or(Servers::NotChecked));

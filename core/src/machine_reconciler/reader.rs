@@ -8,6 +8,7 @@ use crate::machines::{
     Stored,
 };
 use crate::node::calls::ReadFailure;
+use crate::node::controllers::Subnets;
 use crate::node::health::Health;
 use crate::node::links::Links;
 use async_trait::async_trait;
@@ -74,6 +75,9 @@ pub trait Reader: Process {
 
     /// Compares the links of a machine with those in its configuration.
     async fn links(&self, connection: &Self::Running) -> Result<Option<Links>, Unread>;
+
+    /// Compares the subnets that a machine runs with its addresses.
+    async fn subnets(&self, connection: &Self::Running, machine: &TalosMachine) -> Subnets;
 
     /// Reads the addresses that a machine has now, including virtual ones.
     async fn addresses(&self, connection: &Self::Running) -> Result<Vec<IpAddr>, Unread>;

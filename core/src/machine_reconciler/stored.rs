@@ -62,6 +62,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         controller_log: ControllerLog::NotNeeded,
         name_servers: NameServers::NotNeeded,
         links: None,
+        subnets: None,
         was_powered_off: has_powered_off(machine, operations().map(|operation| &**operation)),
         edits_end_in: None,
         declared: Count::default(),

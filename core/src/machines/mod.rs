@@ -49,6 +49,7 @@ pub use health::api_server::record_answers;
 pub use health::links::needs_links;
 pub use health::readiness::{NO_POD_NETWORK, needs_node};
 pub use health::servers::needs_servers;
+pub use health::subnets::needs_subnets;
 pub(crate) use hold::Hold;
 pub use joining::bootstrap::needs_evidence;
 pub use joining::installation::{INSTALLER_HAS_RUN, describe_failed_installation};

@@ -128,13 +128,13 @@ pub struct NextBoot {
 }
 
 /// What the lists of subnets in a configuration select.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Subnets {
     /// Each list that can be judged selects an address.
     #[default]
     NoProblemFound,
-    /// The list in this field selects none.
-    WithoutAddress(&'static str),
+    /// The lists in these fields select none.
+    WithoutAddress(Vec<&'static str>),
     /// There are lists, but the addresses of the machine cannot be read.
     Unread,
 }
@@ -145,6 +145,19 @@ impl NextBoot {
     pub(crate) fn is_stuck_before(&self, controller: &Failed) -> bool {
         self.lacks_cri && controller.name == KUBELET_SERVICE
     }
+}
+
+/// Names the lists that select no address. The subnets are not quoted, because a Secret may have set them.
+pub(crate) fn describe_subnets(fields: &[&str]) -> String {
+    let verb = if fields.len() == 1 {
+        "selects"
+    } else {
+        "select"
+    };
+    format!(
+        "{} {verb} none of its addresses, so the kubelet or etcd would not start",
+        fields.join(" and ")
+    )
 }
 
 /// Returns how the configuration of the next boot differs from the running one. Of the files, only containerd's customization is read by a controller.

@@ -20,6 +20,18 @@ const FIRST_RUN: Duration = Duration::from_secs(1);
 const UNREADABLE: &str = "Talos's log controller-runtime or the configuration cannot be read";
 
 impl Machine {
+    /// Compares the subnets in the running configuration with the addresses of the machine.
+    pub async fn subnets(&self, machine: &TalosMachine) -> Subnets {
+        let Ok(Some((_, running))) = self.current_configuration().await else {
+            return Subnets::Unread;
+        };
+        judge_subnets(
+            &self.connection,
+            &subnet_lists_of_boot(machine, &running, Some(&running)),
+        )
+        .await
+    }
+
     /// Reads the log of the controllers.
     pub async fn controller_log(&self) -> ControllerLog {
         match timeout(LIMIT, failed(&self.connection)).await {
@@ -65,10 +77,7 @@ pub async fn next_boot(
     machine: &TalosMachine,
 ) -> Result<NextBoot, String> {
     let read = async {
-        let mut boot = NextBoot {
-            failed: failed(connection).await?,
-            ..NextBoot::default()
-        };
+        let mut boot = NextBoot::default();
         let parse = |text: Option<String>| Config::parse(&text?).ok();
         let running = parse(connection.configuration().await?);
         let next = parse(connection.next_configuration().await?);
@@ -76,6 +85,12 @@ pub async fn next_boot(
             boot.staged = next.as_ref().map(|next| controllers::staged(running, next));
             let lists = subnet_lists_of_boot(machine, running, next.as_ref());
             boot.subnets = judge_subnets(connection, &lists).await;
+        }
+        match failed(connection).await {
+            Ok(failed) => boot.failed = failed,
+            // An unread log only warns, and must not hide a reason to hold the reboot.
+            Err(_) if matches!(boot.subnets, Subnets::WithoutAddress(_)) => {}
+            Err(error) => return Err(error),
         }
         if boot.failed.iter().any(Failed::breaks_boot) {
             boot.lacks_cri = connection.service_states().await.is_ok_and(|services| {
@@ -102,10 +117,13 @@ async fn judge_subnets(connection: &Connection, lists: &[SubnetList]) -> Subnets
     };
     // Talos also uses an address that another program has added, such as that of a VPN.
     let live = [addresses.own, addresses.floating].concat();
-    let outside = lists.iter().find(|list| !list.selects_any(&live));
-    outside.map_or(Subnets::NoProblemFound, |list| {
-        Subnets::WithoutAddress(list.field)
-    })
+    let outside = lists.iter().filter(|list| !list.selects_any(&live));
+    let fields: Vec<_> = outside.map(|list| list.field).collect();
+    if fields.is_empty() {
+        Subnets::NoProblemFound
+    } else {
+        Subnets::WithoutAddress(fields)
+    }
 }
 
 async fn failed(connection: &Connection) -> Result<Vec<Failed>, TalosError> {

@@ -12,6 +12,7 @@ use ichor_core::machine_reconciler::{Compared, FirstConfiguration, Reader, Unrea
 use ichor_core::machines::{
     ControllerLog, Evidence, Facts, Leader, NameServers, Reading, Servers, Stored,
 };
+use ichor_core::node::controllers::Subnets;
 use ichor_core::node::health::Health;
 use ichor_core::node::links::Links;
 use ichor_core::operations::beside::operation_on;
@@ -86,6 +87,10 @@ impl Reader for Context {
 
     async fn links(&self, connection: &Machine) -> Result<Option<Links>, Unread> {
         Ok(connection.links().await?)
+    }
+
+    async fn subnets(&self, connection: &Machine, machine: &TalosMachine) -> Subnets {
+        connection.subnets(machine).await
     }
 
     async fn addresses(&self, connection: &Machine) -> Result<Vec<IpAddr>, Unread> {

@@ -282,9 +282,8 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     let shared = shared.map(|it| change(Acceptance::SHARED_ADDRESS, &it.to_string(), None));
     let guarded = update.risks.to_accept(upkeep.effect()).cloned();
     changes.extend(guarded.chain(shared));
-    if beyond_reverts(facts, update).is_some_and(|new_parts| new_parts.is_empty()) {
-        changes.retain(|change| change.setting != Acceptance::OUTSIDE_SUBNETS);
-    }
+    let is_revert = || beyond_reverts(facts, update).is_some_and(|new_parts| new_parts.is_empty());
+    changes.retain(|change| change.setting != Acceptance::OUTSIDE_SUBNETS || !is_revert());
     if let Some(addresses) = &upkeep.addresses {
         let outside = update
             .risks

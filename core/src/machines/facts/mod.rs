@@ -13,7 +13,7 @@ use crate::config::install_settings::InstallSettings;
 use crate::git::pruned::Count;
 use crate::machines::facts::comparison::Upkeep;
 use crate::node::calls::ReadFailure;
-use crate::node::controllers::Failed;
+use crate::node::controllers::{Failed, Subnets};
 use crate::node::disks::Disk;
 use crate::node::halt::Wait;
 use crate::node::health::Health;
@@ -96,6 +96,8 @@ pub struct Facts {
     pub name_servers: NameServers,
     /// Whether it has the links of its configuration, if they were read.
     pub links: Option<Links>,
+    /// What the subnets in its configuration select, if they were read.
+    pub subnets: Option<Subnets>,
     /// The operation that has another control plane in progress.
     pub operation_beside: Option<String>,
     /// Hash of the keys in the secrets bundle. `None` unless the machine would get other keys than it has.
@@ -396,6 +398,7 @@ impl Facts {
             controller_log: ControllerLog::NotNeeded,
             name_servers: NameServers::NotNeeded,
             links: None,
+            subnets: None,
             operation_beside: None,
             was_powered_off: false,
             keys: None,

@@ -4,3 +4,4 @@ pub(super) mod api_server;
 pub(super) mod links;
 pub(super) mod readiness;
 pub(super) mod servers;
+pub(super) mod subnets;

@@ -17,6 +17,7 @@ use crate::machines::health::api_server::{record_answers, with_unchecked};
 use crate::machines::health::links::show_links;
 use crate::machines::health::readiness::{NO_POD_NETWORK, show_health, show_leader};
 use crate::machines::health::servers::show_servers;
+use crate::machines::health::subnets::show_subnets;
 use crate::machines::hold::{Hold, set_condition, set_ready};
 use crate::machines::inside::show_lockout;
 use crate::machines::joining::installation::show_failure;
@@ -102,6 +103,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     show_health(&mut status, facts);
     show_servers(&mut status, facts);
     show_links(&mut status, facts);
+    show_subnets(&mut status, facts);
     show_pause(&mut status, facts);
     show_lockout(&mut status, facts);
     let cause = facts

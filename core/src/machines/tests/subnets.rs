@@ -4,7 +4,9 @@ use super::undone::sent;
 use super::upkeep::{SYSCTL, joined, member, outcome, spec, upkeep};
 use super::*;
 use crate::config::risks::subnet_lists_of_boot;
+use crate::node::controllers::Subnets;
 use ichor_crds::Acceptance;
+use ichor_crds::conditions::OUTSIDE_SUBNETS;
 use ichor_machineconfig::Config;
 
 /// The dialled address, that of another link, a VIP, and one in the pod network.
@@ -147,4 +149,31 @@ fn a_boot_is_judged_by_the_lists_that_talos_uses() {
         let fields: Vec<_> = judged.iter().map(|list| list.field).collect();
         assert_eq!(fields.join(" "), want, "{text}");
     }
+}
+
+#[test]
+fn an_accepted_list_without_an_address_stays_a_warning() {
+    let wrong = kubelet("10.5.1.0/24");
+    let accepted = |machine, runs| {
+        let mut facts = member(machine, runs, &wrong);
+        spec(&mut facts).accept = vec![Acceptance::new(
+            Acceptance::OUTSIDE_SUBNETS,
+            "validSubnets=10.5.1.0/24",
+        )];
+        facts
+    };
+    let mut machine = joined("worker");
+    machine.status = Some(sent(&accepted(machine.clone(), "")).report.status);
+    for (read, is_warned) in [
+        (Subnets::WithoutAddress(vec!["validSubnets"]), true),
+        (Subnets::Unread, true),
+        (Subnets::NoProblemFound, false),
+    ] {
+        let mut facts = accepted(machine.clone(), &wrong);
+        assert!(needs_subnets(&facts), "{read:?}");
+        facts.subnets = Some(read);
+        machine.status = Some(reported(&facts).status);
+        assert_eq!(condition_of(&machine, OUTSIDE_SUBNETS).is_some(), is_warned);
+    }
+    assert!(!needs_subnets(&accepted(joined("worker"), &wrong)));
 }

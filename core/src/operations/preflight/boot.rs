@@ -69,15 +69,14 @@ fn problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
     (!failed.is_empty()).then(|| controllers::describe(&failed, machine))
 }
 
-/// The subnets are not quoted, because a Secret may have set them.
 fn subnet_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
     // A broken machine may lack an address only until it has booted its revert, such as one from an extension.
     if has_staged_correction(machine) {
         return None;
     }
-    match boot.subnets {
+    match &boot.subnets {
         Subnets::NoProblemFound => None,
-        Subnets::WithoutAddress(field) => Some(format!("{field} selects none of its addresses, so the kubelet or etcd would not start")),
+        Subnets::WithoutAddress(fields) => Some(controllers::describe_subnets(fields)),
         Subnets::Unread => Some("its addresses cannot be read, so the subnets of the kubelet or etcd may select none. Ichor reads them again".to_owned()),
     }
 }

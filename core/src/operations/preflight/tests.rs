@@ -733,14 +733,14 @@ fn a_controller_that_only_waits_for_cri_holds_no_reboot() {
 
 #[test]
 fn subnets_without_an_address_hold_a_reboot_and_an_upgrade_but_no_revert() {
-    let outside = Subnets::WithoutAddress("validSubnets");
+    let outside = || Subnets::WithoutAddress(vec!["validSubnets"]);
     for (request, subnets, is_revert, want) in [
-        (on_a("reboot"), outside, false, true),
-        (upgrade(), outside, false, true),
+        (on_a("reboot"), outside(), false, true),
+        (upgrade(), outside(), false, true),
         (on_a("reboot"), Subnets::Unread, false, true),
         (on_a("reboot"), Subnets::NoProblemFound, false, false),
-        (on_a("reboot"), outside, true, false),
-        (on_a("powerOff"), outside, false, false),
+        (on_a("reboot"), outside(), true, false),
+        (on_a("powerOff"), outside(), false, false),
     ] {
         let mut case = Case::new(request.clone());
         if is_revert {
@@ -752,7 +752,7 @@ fn subnets_without_an_address_hold_a_reboot_and_an_upgrade_but_no_revert() {
             })));
         }
         let boot = NextBoot {
-            subnets,
+            subnets: subnets.clone(),
             ..NextBoot::default()
         };
         case.readings.next_boots = Ok([("a".to_owned(), Ok(boot))].into());

@@ -10,6 +10,7 @@ use crate::machine_reconciler::{
 use crate::machines::tests::SETTINGS;
 use crate::machines::*;
 use crate::node::calls::Answer;
+use crate::node::controllers::Subnets;
 use crate::node::health::Health;
 use crate::node::links::Links;
 use crate::operations::beside::operation_on;
@@ -215,6 +216,10 @@ impl Reader for Controller<'_, '_> {
         self.read_talos(*connection)
             .await
             .map(|_| Some(Links::Complete))
+    }
+
+    async fn subnets(&self, _: &Self::Running, _: &TalosMachine) -> Subnets {
+        panic!("no patch has subnets")
     }
 
     async fn addresses(&self, connection: &Self::Running) -> Result<Vec<IpAddr>, Unread> {
