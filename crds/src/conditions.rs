@@ -69,6 +69,12 @@ pub const CONTROLLER_WARNING: &str = "ControllerWarning";
 pub const LINK_MISSING: &str = "LinkMissing";
 /// The subnets of the kubelet or of etcd select no address of a TalosMachine. Only present while it is true.
 pub const OUTSIDE_SUBNETS: &str = "OutsideSubnets";
+/// A volume in the configuration of a TalosMachine has failed or is missing. It holds nothing. Only present while it is true.
+pub const VOLUME_FAILED: &str = "VolumeFailed";
+/// The message lists the Nodes of a TalosCluster that are short of disk space, separated by commas. Only present while it is true.
+pub const DISK_PRESSURE: &str = "DiskPressure";
+/// A TalosOperation has failed to pull an image for five minutes, and keeps trying. Only present while it is true.
+pub const PULL_KEEPS_FAILING: &str = "PullKeepsFailing";
 /// Ichor has powered off this worker, and has not seen it since. Only present while it is true.
 pub const POWERED_OFF: &str = "PoweredOff";
 /// The reason of a machine, patch or storage that waits only for a worker that is off on purpose. Flux and Argo CD need not wait for it.
@@ -112,6 +118,14 @@ pub mod controller {
     pub const SETTING_NOT_APPLIED: &str = "SettingNotApplied";
     /// The log cannot be read, so a change is judged by the health of the machine alone.
     pub const LOG_NOT_READ: &str = "LogNotRead";
+}
+
+/// Reasons of the condition `VolumeFailed`.
+pub mod volume {
+    /// Talos reports a volume that does not work, or its disk is gone.
+    pub const VOLUME_FAILED: &str = "VolumeFailed";
+    /// The volumes cannot be read.
+    pub const VOLUMES_NOT_READ: &str = "VolumesNotRead";
 }
 
 /// Reasons of the conditions of a MachineReclaim.

@@ -166,6 +166,10 @@ var cases = map[string]struct{ fires, quiet []string }{
 		fires: []string{unhealthy("3000+60x60")},
 		quiet: []string{unhealthy("0+60x50 0x60"), waits("RebootRequired", true, "9000x60")},
 	},
+	"IchorVolumeFailed": {
+		fires: []string{`ichor_machines_with_failed_volumes{job="ichor", reason="VolumeFailed"} 1x60`},
+		quiet: []string{`ichor_machines_with_failed_volumes{job="ichor", reason="VolumeFailed"} 1x3 0x60`},
+	},
 	"IchorMachineDrifted": {
 		fires: []string{waits("NodeDrifted", true, "3000+60x60"), waits("KubernetesUnavailable", true, "3000+60x60")},
 		quiet: []string{waits("NodeDrifted", true, "0+60x50 0x60"), waits("RenderFailed", false, "9000x60")},

@@ -13,6 +13,7 @@ mod health;
 pub mod lease;
 pub mod manifests;
 pub mod nodes;
+pub mod pressure;
 pub mod quorum;
 pub mod skew;
 pub mod unmanaged;

@@ -2,6 +2,7 @@
 
 use crate::node::membership::{is_powered_off, node_of};
 use ichor_crds::TalosMachine;
+use ichor_crds::conditions::DISK_PRESSURE;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -81,6 +82,11 @@ impl KubernetesNode {
         is_true(Some(&self.status.conditions), "Ready")
     }
 
+    /// Whether its kubelet is short of disk space, and admits no new Pods.
+    pub fn has_disk_pressure(&self) -> bool {
+        is_true(Some(&self.status.conditions), DISK_PRESSURE)
+    }
+
     /// Whether Pods without tolerations may run on it when it is well.
     pub fn is_schedulable(&self) -> bool {
         let repels = |taint: &Taint| {
@@ -96,13 +102,24 @@ impl KubernetesNode {
     }
 }
 
-/// The schedulable Nodes of a cluster. If there are more healthy ones than are drained at once, both lists may be incomplete.
+/// What the status of a cluster needs of all its Nodes.
+#[derive(Debug, Default)]
+pub struct NodeList {
+    /// Their names and system UUIDs.
+    pub identities: Vec<(String, String)>,
+    /// The names of those that have `DiskPressure`.
+    pub full: Vec<String>,
+}
+
+/// The schedulable Nodes of a cluster. If there are more healthy ones than are drained at once, the lists may be incomplete.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Capacity {
     /// The names of those that are ready.
     pub healthy: Vec<String>,
     /// The names of the others.
     pub sick: Vec<String>,
+    /// The names of the ready ones that have `DiskPressure`.
+    pub full: Vec<String>,
 }
 
 impl Capacity {
@@ -118,6 +135,13 @@ impl Capacity {
     }
 
     /// Whether another Node could take the Pods of these now.
+    pub fn has_room_beside(&self, nodes: &[String]) -> bool {
+        self.healthy
+            .iter()
+            .any(|node| !nodes.contains(node) && !self.full.contains(node))
+    }
+
+    /// Whether another Node is ready.
     pub fn has_healthy_beside(&self, nodes: &[String]) -> bool {
         self.healthy.iter().any(|node| !nodes.contains(node))
     }

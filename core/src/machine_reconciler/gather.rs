@@ -7,10 +7,10 @@ use super::reader::{ReadOn, Reader};
 use super::turns::with_rollout;
 use super::{stored, timers};
 use crate::machines::{
-    Connection, Facts, NameServers, Reading, Servers, add_defects, is_trying, lacks_configuration,
-    may_have_moved, needs_comparison, needs_controller_log, needs_evidence, needs_failed_patches,
-    needs_links, needs_name_servers, needs_name_servers_first, needs_node, needs_render,
-    needs_servers, needs_subnets, responds_unhealthy, tried_address,
+    Connection, Facts, NameServers, Reading, Servers, add_defects, has_unready_volumes, is_trying,
+    lacks_configuration, may_have_moved, needs_comparison, needs_controller_log, needs_evidence,
+    needs_failed_patches, needs_links, needs_name_servers, needs_name_servers_first, needs_node,
+    needs_render, needs_servers, needs_subnets, needs_volumes, responds_unhealthy, tried_address,
 };
 use ichor_crds::TalosMachine;
 use std::time::Duration;
@@ -108,7 +108,7 @@ async fn add_reading<R: Reader>(
     Ok(connection)
 }
 
-/// Reads the Node, and what the last change of a machine may have broken although Talos stays ready.
+/// Reads the Node, the volumes, and what the last change of a machine may have broken although Talos stays ready.
 async fn add_health<R: Reader>(
     process: &R,
     facts: &mut Facts,
@@ -125,6 +125,9 @@ async fn add_health<R: Reader>(
     }
     if needs_name_servers(facts) {
         facts.name_servers = process.name_servers(read).await;
+    }
+    if needs_volumes(facts) {
+        facts.volumes = Some(process.volumes(read).await);
     }
     add_defects(facts);
 }
@@ -149,6 +152,21 @@ fn observe(process: &impl Process, facts: &mut Facts) {
         timers::stop(process, &facts.machine, Timer::Unwell);
         Duration::ZERO
     };
+    if has_unready_volumes(facts) {
+        let applied_at = facts
+            .machine
+            .status
+            .as_ref()
+            .and_then(|status| status.applied_at.as_ref());
+        facts.volumes_unready_for = timers::age(
+            process,
+            &facts.machine,
+            Timer::Volumes,
+            applied_at.map(|time| time.0),
+        );
+    } else {
+        timers::stop(process, &facts.machine, Timer::Volumes);
+    }
 }
 
 /// Adds what the verdict on the last change of a machine, and its warnings, need.

@@ -62,7 +62,7 @@ pub struct Remembered {
     /// When its Kubernetes Node was read last.
     pub node: Option<Look>,
     /// The schematic that was registered for its first installation, with the factory and the version.
-    pub registered: Option<String>,
+    pub registered: Option<Box<str>>,
     /// The timers that run, by [`Timer`].
     pub timers: [Option<Box<Seen>>; Timer::Unwell as usize + 1],
 }
@@ -78,6 +78,8 @@ pub enum Timer {
     Try,
     /// What it discovers while it has no etcd.
     Discovery,
+    /// That a declared volume does not work.
+    Volumes,
     /// That it answers without being healthy. This is the last timer.
     Unwell,
 }

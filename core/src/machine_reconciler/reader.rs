@@ -11,6 +11,7 @@ use crate::node::calls::ReadFailure;
 use crate::node::controllers::Subnets;
 use crate::node::health::Health;
 use crate::node::links::Links;
+use crate::node::volumes::Volumes;
 use async_trait::async_trait;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
 use std::net::IpAddr;
@@ -78,6 +79,9 @@ pub trait Reader: Process {
 
     /// Compares the subnets that a machine runs with its addresses.
     async fn subnets(&self, connection: &Self::Running, machine: &TalosMachine) -> Subnets;
+
+    /// Reads the declared volumes of a machine.
+    async fn volumes(&self, connection: &Self::Running) -> Volumes;
 
     /// Reads the addresses that a machine has now, including virtual ones.
     async fn addresses(&self, connection: &Self::Running) -> Result<Vec<IpAddr>, Unread>;

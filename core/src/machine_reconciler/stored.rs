@@ -63,6 +63,8 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
         name_servers: NameServers::NotNeeded,
         links: None,
         subnets: None,
+        volumes: None,
+        volumes_unready_for: Duration::ZERO,
         was_powered_off: has_powered_off(machine, operations().map(|operation| &**operation)),
         edits_end_in: None,
         declared: Count::default(),

@@ -50,6 +50,7 @@ pub use health::links::needs_links;
 pub use health::readiness::{NO_POD_NETWORK, needs_node};
 pub use health::servers::needs_servers;
 pub use health::subnets::needs_subnets;
+pub use health::volumes::{has_unready_volumes, needs_volumes};
 pub(crate) use hold::Hold;
 pub use joining::bootstrap::needs_evidence;
 pub use joining::installation::{INSTALLER_HAS_RUN, describe_failed_installation};

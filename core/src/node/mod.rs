@@ -16,3 +16,4 @@ pub mod outcome;
 pub mod presence;
 pub mod readyz;
 pub mod settings;
+pub mod volumes;

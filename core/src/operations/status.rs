@@ -7,6 +7,7 @@ use crate::Next;
 use crate::operations::steps::{Purpose, Step, pull};
 use crate::support::earlier;
 use crate::support::text::{LINE_MAX, listed, shorten};
+use ichor_crds::conditions::PULL_KEEPS_FAILING;
 use ichor_crds::conditions::machine::DRAIN_BLOCKED;
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, UNMANAGED_NODES, WAITING};
@@ -102,7 +103,10 @@ impl Draft {
     }
 
     /// Returns the status to write.
-    pub(super) fn finish(self) -> TalosOperationStatus {
+    pub(super) fn finish(mut self) -> TalosOperationStatus {
+        if !self.status.machines.iter().any(pull::is_repeated) {
+            self.clear(PULL_KEEPS_FAILING);
+        }
         self.status
     }
 
@@ -160,6 +164,14 @@ impl Draft {
         self.clear(FAILED);
         self.drain_again();
         pull::note_wait(&mut self.status, wait.reason);
+        if self
+            .status
+            .machines
+            .iter()
+            .any(|entry| pull::has_lasted(entry, self.now))
+        {
+            self.set(PULL_KEEPS_FAILING, true, wait.reason, &wait.message);
+        }
         // A wait for a window or a shutdown has no limit, and does not count towards that of a step.
         for machine in &mut self.status.machines {
             let restarts = self.is_rollout || machine.step.as_deref() == Some(Step::Join.id());

@@ -4,6 +4,7 @@ use super::SCHEDULED;
 use crate::operations::preflight::{losses, unaccepted, unconfirmed_claims};
 use crate::operations::queue::{is_scheduled, waiting_reason};
 use crate::operations::shutdown::is_incomplete;
+use crate::operations::steps::pull;
 use crate::operations::{Request, was_withdrawn};
 use ichor_crds::conditions::operation::COMPLETED;
 use ichor_crds::conditions::{COMPLETE, SHUTDOWN, WAITING};
@@ -50,7 +51,9 @@ impl<'a> State<'a> {
 /// Returns the word for the state of an operation. Its phase says less: `Paused` and `Completed` each stand for several states.
 pub fn word(operation: &TalosOperation) -> &'static str {
     match State::of(operation) {
-        State::Working if is_scheduled(operation) => SCHEDULED,
+        State::Working if is_scheduled(operation) && pull::lasting_failure(operation).is_none() => {
+            SCHEDULED
+        }
         State::Working if waiting_reason(operation).is_some() => "Delayed",
         State::Working if phase(operation) == OperationPhase::Pending => "Pending",
         State::Working => "InProgress",

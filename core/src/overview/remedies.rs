@@ -16,7 +16,7 @@ use super::{
 use crate::git::tools::Tool;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::waiting_reason;
-use crate::operations::steps::IF_IT_HANGS;
+use crate::operations::steps::{IF_IT_HANGS, pull};
 use crate::operations::{Class, wipe};
 use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::operation::STEP_FAILED;
@@ -576,6 +576,9 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
     let mut after_failure = Vec::from_iter(wipe::is_ahead(object).then(|| cancel(object)));
     after_failure.push(resume);
     vec![match state {
+        State::Working if pull::lasting_failure(object).is_some() => Step::say(
+            "Check the registry, the image and the free disk space of the machine. Ichor keeps trying, so the operation needs no resume",
+        ),
         State::Working => match waiting_reason(object) {
             Some(UNREACHABLE) => step(
                 "The machine is unreachable, so check its power and its console. To cancel",

@@ -24,6 +24,12 @@ impl Node {
         conditions.any(|it| it.kind == "Ready" && it.status == status)
     }
 
+    /// Whether its kubelet is short of disk space.
+    pub fn has_disk_pressure(&self) -> bool {
+        let mut conditions = self.status.conditions.iter();
+        conditions.any(|condition| condition.kind == "DiskPressure" && condition.status == "True")
+    }
+
     /// Returns the message of the condition `Ready`, unless that is true or missing.
     pub fn not_ready(&self) -> Option<&str> {
         let mut conditions = self.status.conditions.iter();

@@ -80,25 +80,33 @@ impl Nodes {
         }))
     }
 
-    /// Lists the schedulable Nodes, until more than `drained` healthy ones are known. So the cost does not grow with the cluster.
+    /// Lists the schedulable Nodes, until more than `drained` are known that take Pods. So the cost does not grow with the cluster.
     pub async fn capacity(&self, drained: usize) -> Result<Capacity, AccessRefused> {
         let page = u32::try_from(drained).map_or(PAGE, |nodes| PAGE.min(nodes + SPARE_NODES));
         let which = ListParams::default()
             .fields("spec.unschedulable=false")
             .limit(page);
         let mut sick = Vec::new();
-        let healthy = |node: KubernetesNode| {
+        let mut full = Vec::new();
+        let with_room = |node: KubernetesNode| {
             let name = node
                 .is_schedulable()
                 .then(|| bounded(node.name(), NAME_MAX))?;
-            if node.is_ready() {
-                return Some(name);
-            }
-            sick.extend((sick.len() < SICK_MAX).then_some(name));
+            let others = match (node.is_ready(), node.has_disk_pressure()) {
+                (true, false) => return Some(name),
+                (true, true) => &mut full,
+                (false, _) => &mut sick,
+            };
+            others.extend((others.len() < SICK_MAX).then_some(name));
             None
         };
-        let healthy = self.list(NODES, which, drained + 1, healthy).await?;
-        Ok(Capacity { healthy, sick })
+        let mut healthy = self.list(NODES, which, drained + 1, with_room).await?;
+        healthy.extend_from_slice(&full);
+        Ok(Capacity {
+            healthy,
+            sick,
+            full,
+        })
     }
 
     /// `drains` has the Nodes of each batch. The Pods of a single batch are read by Node, so that the cost does not grow with the cluster.

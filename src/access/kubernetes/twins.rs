@@ -8,6 +8,7 @@ use super::list::NODES_MAX;
 use super::object::{NAME_MAX, Node};
 use super::{AccessRefused, NODES, Nodes};
 use crate::runtime::clock;
+use ichor_core::cluster::nodes::NodeList;
 use ichor_core::node::identity::has_uuid_of;
 use ichor_crds::SystemUuid;
 use ichor_crds::text::{bounded, quoted};
@@ -48,14 +49,20 @@ impl Census {
 }
 
 impl Nodes {
-    /// Lists the names and system UUIDs of the Nodes.
-    pub async fn identities(&self) -> Result<Vec<(String, String)>, AccessRefused> {
+    /// Lists all Nodes.
+    pub async fn all(&self) -> Result<NodeList, AccessRefused> {
+        let mut full = Vec::new();
         let keep = |node: Node| {
-            let uuid = bounded(&node.status.node_info.system_uuid, 64);
-            Some((bounded(&node.metadata.name, NAME_MAX), uuid))
+            let name = bounded(&node.metadata.name, NAME_MAX);
+            if node.has_disk_pressure() {
+                full.push(name.clone());
+            }
+            Some((name, bounded(&node.status.node_info.system_uuid, 64)))
         };
-        self.list(NODES, ListParams::default(), NODES_MAX, keep)
-            .await
+        let identities = self
+            .list(NODES, ListParams::default(), NODES_MAX, keep)
+            .await?;
+        Ok(NodeList { identities, full })
     }
 
     /// Returns the quoted name of another Node than `node` that has the system UUID of a machine.
@@ -86,7 +93,7 @@ impl Nodes {
                 return Ok(None);
             }
         }
-        let nodes = self.identities().await?;
+        let nodes = self.all().await?.identities;
         let census = last.insert(Census {
             listed_at: now,
             counted_at: now,

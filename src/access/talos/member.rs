@@ -20,6 +20,7 @@ use ichor_core::machines::{
 };
 use ichor_core::node::calls::Answer;
 use ichor_core::node::health::Etcd;
+use ichor_core::node::volumes::declares_volumes;
 use ichor_core::support::text::field;
 use ichor_crds::{EtcdDatabase, NodeAddress, TalosMachine};
 use ichor_machineconfig::{Config, network};
@@ -145,6 +146,7 @@ pub(super) fn configuration(
             .as_ref()
             .map(|it| Box::new(first_settings_record(it))),
         lacks_rbac: config.as_ref().is_some_and(lacks_rbac),
+        has_volumes: config.as_ref().is_some_and(declares_volumes),
         keys,
     }
 }

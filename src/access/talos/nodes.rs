@@ -6,6 +6,7 @@ use crate::access::clusters::Managed;
 use crate::access::kubernetes::{AccessRefused, Nodes, OwnNode, SeenNode};
 use crate::kit::{Key, Stored};
 use crate::runtime::fence::Fence;
+use ichor_core::cluster::nodes::NodeList;
 use ichor_core::cluster::volumes::{Impact, Wipe};
 use ichor_core::machines::node_of;
 use ichor_core::operations::steps::Wait;
@@ -140,12 +141,9 @@ impl Machines {
         self.kubernetes.nodes(cluster)?.names().await
     }
 
-    /// Lists the names and system UUIDs of the Nodes.
-    pub async fn node_identities(
-        &self,
-        cluster: &Managed,
-    ) -> Result<Vec<(String, String)>, AccessRefused> {
-        self.kubernetes.nodes(cluster)?.identities().await
+    /// Lists the Nodes of a cluster.
+    pub async fn all_nodes(&self, cluster: &Managed) -> Result<NodeList, AccessRefused> {
+        self.kubernetes.nodes(cluster)?.all().await
     }
 
     /// Reads the Node with this name.

@@ -3,12 +3,13 @@
 use super::description::machine_identity;
 use super::etcd::address;
 use super::failure::ReadError;
-use super::machines::Machines;
+use super::machines::{Machine, Machines};
 use crate::access::clusters::Managed;
 use ichor_certs::Role;
 use ichor_core::machines::is_same;
 use ichor_core::machines::storages::Volume;
 use ichor_core::node::calls::Cause;
+use ichor_core::node::volumes::{VolumeStatus, Volumes};
 use ichor_core::support::text::remote;
 use ichor_crds::TalosMachine;
 use ichor_talos::Connection;
@@ -16,6 +17,30 @@ use std::collections::HashMap;
 
 /// The start of the name that Talos gives to a user volume.
 const PREFIX: &str = "u-";
+
+impl Machine {
+    /// Reads which of the declared volumes do not work.
+    pub async fn declared_volumes(&self) -> Volumes {
+        let connection = &self.connection;
+        let Ok((volumes, discovered)) =
+            tokio::try_join!(connection.volumes(), connection.discovered_volumes())
+        else {
+            return Volumes::Unreadable;
+        };
+        let devices: Vec<String> = discovered.into_iter().map(|found| found.device).collect();
+        let statuses = volumes.iter().map(|volume| VolumeStatus {
+            id: &volume.name,
+            phase: volume.phase,
+            failure: volume.failure,
+            disk: if volume.parent.is_empty() {
+                &volume.location
+            } else {
+                &volume.parent
+            },
+        });
+        Volumes::of(statuses, &devices)
+    }
+}
 
 impl Machines {
     /// Connects to a machine in a cluster, with a certificate that permits only reading.

@@ -2,12 +2,13 @@
 
 use crate::actions::conditions::{find, if_true};
 use crate::actions::{operation, reclaim};
+use ichor_core::operations::steps::pull;
 use ichor_core::overview::{
     Activities, Agenda, Assessment, ClusterDigest, Digest, Item, Level, MachineDigest, SCHEDULED,
     operation_steps, revert,
 };
 use ichor_core::{InPart, cluster::access};
-use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF};
+use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF, PULL_KEEPS_FAILING};
 use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
 use ichor_crds::{
     MachineReclaim, OperationPhase, ReclaimPhase, TalosAccessRequest, TalosCluster,
@@ -188,6 +189,9 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
     );
     let word = operation::word(object);
     let assessment = match State::of(object) {
+        State::Working if let Some(why) = pull::lasting_failure(object) => {
+            Assessment::new(Level::Waiting, PULL_KEEPS_FAILING, why)
+        }
         State::Working if phase == OperationPhase::Paused => {
             Assessment::new(Level::InProgress, "Waiting", message)
         }

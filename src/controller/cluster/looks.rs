@@ -8,6 +8,7 @@ use crate::kit::digest::{Digest, digest};
 use crate::kit::memory::Memory;
 use crate::runtime::clock;
 use ichor_core::cilium::{ControlPlane, Found};
+use ichor_core::cluster::nodes::NodeList;
 use ichor_core::machines::is_running;
 use ichor_crds::{ManifestObject, TalosMachine};
 use std::sync::{Arc, OnceLock};
@@ -158,11 +159,8 @@ pub async fn cilium(
     Ok((found.await.map_err(|it| it.to_string())?, control_plane))
 }
 
-/// Returns the names and system UUIDs of the cluster's Nodes.
-pub async fn nodes(
-    services: Arc<Services>,
-    cluster: String,
-) -> Result<Vec<(String, String)>, String> {
+/// Lists the cluster's Nodes.
+pub async fn nodes(services: Arc<Services>, cluster: String) -> Result<NodeList, String> {
     let cluster = services
         .machines
         .visited(&cluster)
@@ -170,7 +168,7 @@ pub async fn nodes(
         .map_err(ReadError::message)?;
     services
         .machines
-        .node_identities(&cluster)
+        .all_nodes(&cluster)
         .await
         .map_err(|error| error.to_string())
 }

@@ -21,7 +21,7 @@ use ichor_core::cilium::{self, ControlPlane, Found};
 use ichor_core::cluster::{
     Secrets, add_health, affects_health, notices, report, unmanaged, unmanaged_nodes, versions,
 };
-use ichor_core::cluster::{database, vip};
+use ichor_core::cluster::{database, nodes::NodeList, pressure, vip};
 use ichor_core::config::rotation;
 use ichor_core::git::{pruned, quiet, tools::Tool};
 use ichor_core::machines::is_powered_off;
@@ -44,7 +44,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 use tracing::Instrument as _;
 
-/// Time between two reads of a valid bundle. Secrets are not watched, because that would require the right to list them. If a reclaim finds
+/// Maximum time between two reads of a valid bundle. Secrets are not watched, because that would require the right to list them. If a reclaim finds
 /// a changed bundle, it wakes this reconciler immediately.
 const REREAD: Duration = Duration::from_mins(10);
 /// Number of clusters that are reconciled at the same time. With more than one, two clusters with the same secrets could both be recorded as
@@ -57,7 +57,11 @@ const WORKERS: u16 = 1;
 pub struct Args {}
 
 /// Time between two readings of the Nodes, while some have no machine.
-const NODES_AGAIN: Duration = Duration::from_mins(1);
+const STRAYS_AGAIN: Duration = Duration::from_mins(1);
+/// The same in a small cluster. Kubernetes cannot select the Nodes that have `DiskPressure`, so a large one is read rarely.
+const NODES_AGAIN: Duration = Duration::from_mins(2);
+/// Maximum number of machines in a small cluster.
+const SMALL: usize = 100;
 
 /// Name of the controller in metrics.
 pub const NAME: &str = TalosCluster::NAME;
@@ -179,7 +183,7 @@ struct ClusterReconciler {
     new_operations: Api<TalosOperation>,
     manifests: Arc<Looks<Vec<ManifestObject>>>,
     cilium: Arc<Looks<(Found, ControlPlane)>>,
-    nodes: Arc<Looks<Vec<(String, String)>>>,
+    nodes: Arc<Looks<NodeList>>,
     /// The clusters that this process has seen without an automatic handover, and when it began.
     known: Memory<()>,
     since: Timestamp,
@@ -244,7 +248,8 @@ impl ClusterReconciler {
         let source = ichor_core::cluster::manifests::source(approved.iter().copied())
             .filter(|it| is_usable && cluster.is_managed() && is_running(it));
         let seen = source.and_then(|it| self.read_objects(&mut status, &cluster, it, &operations));
-        if source.is_some() && !cluster.spec.bootstrap {
+        let reads_nodes = is_usable && approved.iter().copied().any(is_running);
+        if reads_nodes {
             self.read_nodes(&mut status, &cluster, &machines);
         }
         let latest = match reboot_policy::unconfirmed(&cluster, &operations) {
@@ -286,8 +291,8 @@ impl ClusterReconciler {
         {
             again = again.min(self.services.recheck);
         }
-        if unmanaged_nodes(&status).is_some() {
-            again = again.min(NODES_AGAIN);
+        if reads_nodes {
+            again = again.min(Self::nodes_interval(&status, &machines));
         }
         let next = Next::After(again);
         status::write(&self.api, &self.events, &**cluster, status, next).await?;
@@ -356,7 +361,7 @@ impl ClusterReconciler {
         self.cilium.look(name.clone(), (state, again), read)
     }
 
-    /// Reports the Nodes that an adoption has left out, or that have joined without Ichor.
+    /// Reports the Nodes that are short of disk space, and those that an adoption has left out, or that have joined without Ichor.
     fn read_nodes(
         &self,
         status: &mut TalosClusterStatus,
@@ -364,28 +369,33 @@ impl ClusterReconciler {
         machines: &[&TalosMachine],
     ) {
         // The Node of a removed machine may be gone, too.
-        let state = digest((&cluster.metadata.uid, machines.len()));
+        let state = digest((
+            &cluster.metadata.uid,
+            cluster.metadata.generation,
+            machines.len(),
+        ));
         let read = || looks::nodes(Arc::clone(&self.services), cluster.name_any());
-        if let Some(Ok(nodes)) = self
-            .nodes
-            .look(
-                cluster.name_any(),
-                (state, Self::nodes_interval(status)),
-                read,
-            )
-            .as_deref()
-        {
-            let strays = unmanaged::strays(nodes, machines);
+        // The next reconcile may come a little early.
+        let again = Self::nodes_interval(status, machines) * 3 / 4;
+        let seen = self.nodes.look(cluster.name_any(), (state, again), read);
+        let Some(Ok(nodes)) = seen.as_deref() else {
+            return;
+        };
+        pressure::report(status, cluster, &nodes.full, clock::now());
+        if cluster.is_managed() && !cluster.spec.bootstrap {
+            let strays = unmanaged::strays(&nodes.identities, machines);
             unmanaged::report(status, cluster, &strays, clock::now());
         }
     }
 
     /// Nodes are not watched, and the report must end soon after a person has deleted or reclaimed one.
-    fn nodes_interval(status: &TalosClusterStatus) -> Duration {
+    fn nodes_interval(status: &TalosClusterStatus, machines: &[&TalosMachine]) -> Duration {
         if unmanaged_nodes(status).is_some() {
+            STRAYS_AGAIN
+        } else if machines.len() <= SMALL {
             NODES_AGAIN
         } else {
-            AGAIN
+            REREAD
         }
     }
 

@@ -2,10 +2,10 @@
 
 use crate::kit::{Store, Stored};
 use crate::runtime::clock;
-use ichor_core::machines::{health, reboot_since};
+use ichor_core::machines::{condition_of, health, reboot_since};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::machine::{AWAITING_APPROVAL, UNHEALTHY};
-use ichor_crds::conditions::{READY, RECONCILING, STALLED};
+use ichor_crds::conditions::{READY, RECONCILING, STALLED, VOLUME_FAILED};
 use k8s_openapi::jiff::Timestamp;
 use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::family::Family;
@@ -32,6 +32,7 @@ pub struct MachineMetrics {
     stored: Family<ReasonLabels, Gauge>,
     waits: Family<WaitLabels, Gauge>,
     unhealthy: Family<ReasonLabels, Gauge>,
+    failed_volumes: Family<ReasonLabels, Gauge>,
 }
 
 impl MachineMetrics {
@@ -53,6 +54,11 @@ impl MachineMetrics {
             "Longest time for which a member of a cluster has not been healthy, in seconds, by reason; reported by the leader",
             metrics.unhealthy.clone(),
         );
+        registry.register(
+            "ichor_machines_with_failed_volumes",
+            "TalosMachines with a declared volume that does not work, by the reason of their condition VolumeFailed; reported by the leader",
+            metrics.failed_volumes.clone(),
+        );
         metrics
     }
 
@@ -72,7 +78,13 @@ impl MachineMetrics {
         let mut waits = HashMap::from([(none_pending, 0)]);
         let reason = UNHEALTHY.to_owned();
         let mut unhealthy = HashMap::from([(ReasonLabels { reason }, 0)]);
+        let reason = VOLUME_FAILED.to_owned();
+        let mut failed_volumes = HashMap::from([(ReasonLabels { reason }, 0)]);
         for machine in machines {
+            if let Some(failure) = condition_of(machine, VOLUME_FAILED) {
+                let reason = failure.reason.clone();
+                *failed_volumes.entry(ReasonLabels { reason }).or_default() += 1;
+            }
             if let Some((labels, seconds)) = sickness(machine, now) {
                 let longest = unhealthy.entry(labels).or_default();
                 *longest = seconds.max(*longest);
@@ -86,6 +98,7 @@ impl MachineMetrics {
         replace(&self.stored, numbers);
         replace(&self.waits, waits);
         replace(&self.unhealthy, unhealthy);
+        replace(&self.failed_volumes, failed_volumes);
     }
 }
 

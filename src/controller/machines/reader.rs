@@ -15,6 +15,7 @@ use ichor_core::machines::{
 use ichor_core::node::controllers::Subnets;
 use ichor_core::node::health::Health;
 use ichor_core::node::links::Links;
+use ichor_core::node::volumes::Volumes;
 use ichor_core::operations::beside::operation_on;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
 use std::net::IpAddr;
@@ -93,6 +94,10 @@ impl Reader for Context {
         connection.subnets(machine).await
     }
 
+    async fn volumes(&self, connection: &Machine) -> Volumes {
+        connection.declared_volumes().await
+    }
+
     async fn addresses(&self, connection: &Machine) -> Result<Vec<IpAddr>, Unread> {
         Ok(connection.addresses().await?)
     }
@@ -159,11 +164,11 @@ impl Reader for Context {
             registration.factory,
             registration.schematic.id()
         );
-        if memory.known(uid, |known| known.registered.as_ref() == Some(&key)) != Some(true) {
+        if memory.known(uid, |known| known.registered.as_deref() == Some(&key)) != Some(true) {
             let allow_local = self.services.allow_local_addresses;
             let prepared = Factory::prepare(&registration, &version, allow_local).await;
             prepared.map_err(|error| error.to_string())?;
-            memory.note(uid, |known| known.registered = Some(key));
+            memory.note(uid, |known| known.registered = Some(key.into()));
         }
         Ok(())
     }

@@ -55,7 +55,7 @@ impl Runner<'_> {
             let drain = nodes.drain_step(&node, &settings, task.waited).await?;
             // The evicted Pods must run somewhere until a person comes. A resume cordons the Node again.
             let has_failed = matches!(drain, Drain::Blocked(_)) && task.fails_if_blocked();
-            if has_failed && is_last {
+            if has_failed && !capacity.has_room_beside(&own) && settings.only_claims.is_none() {
                 cordoned &= Box::pin(self.uncordon(&task.machine)).await != Change::Done;
             }
             let cordoned = Some(cordoned);
@@ -95,7 +95,7 @@ impl Runner<'_> {
             return false;
         };
         let capacity = Box::pin(nodes.capacity(1)).await;
-        capacity.is_ok_and(|capacity| !capacity.has_healthy_beside(&[name]))
+        capacity.is_ok_and(|capacity| !capacity.has_room_beside(&[name]))
             && nodes.uncordon(&node).await.is_ok()
     }
 

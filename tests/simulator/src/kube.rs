@@ -228,6 +228,7 @@ struct Kubelet {
     internal_ip: String,
     ready: bool,
     lacks_pod_network: bool,
+    has_disk_pressure: bool,
     registration: Registration,
     talos_version: String,
     version: String,
@@ -268,6 +269,7 @@ impl Kubelet {
                     && !state.lacks_pod_network
                     && state.node_ready_from <= std::time::Instant::now(),
                 lacks_pod_network: state.lacks_pod_network,
+                has_disk_pressure: state.has_disk_pressure,
                 hostname,
             })
         })
@@ -308,6 +310,11 @@ impl Kubelet {
         let condition = |kind: &str, status: &str, reason: &str| json!({ "type": kind, "status": status, "reason": reason, "message": "", "lastHeartbeatTime": now });
         let mut ready = condition("Ready", ready, reason);
         ready["message"] = message.into();
+        let disk = if self.has_disk_pressure {
+            condition("DiskPressure", "True", "KubeletHasDiskPressure")
+        } else {
+            condition("DiskPressure", "False", "KubeletHasNoDiskPressure")
+        };
         json!({
             "addresses": [
                 { "type": "InternalIP", "address": self.internal_ip },
@@ -315,7 +322,7 @@ impl Kubelet {
             ],
             "conditions": [
                 condition("MemoryPressure", "False", "KubeletHasSufficientMemory"),
-                condition("DiskPressure", "False", "KubeletHasNoDiskPressure"),
+                disk,
                 condition("PIDPressure", "False", "KubeletHasSufficientPID"),
                 ready,
             ],

@@ -18,6 +18,7 @@ use crate::node::disks::Disk;
 use crate::node::halt::Wait;
 use crate::node::health::Health;
 use crate::node::links::Links;
+use crate::node::volumes::Volumes;
 use ichor_crds::{
     Acceptance, Hardware, MachineIdentity, MachineOperationStatus, MachineRole, NodeAddress,
     RebootPolicy, TalosCluster, TalosMachine, node_name,
@@ -98,6 +99,10 @@ pub struct Facts {
     pub links: Option<Links>,
     /// What the subnets in its configuration select, if they were read.
     pub subnets: Option<Subnets>,
+    /// How its declared volumes are, if they were needed.
+    pub volumes: Option<Volumes>,
+    /// How long this process has seen that they do not all work, since its last boot or change.
+    pub volumes_unready_for: Duration,
     /// The operation that has another control plane in progress.
     pub operation_beside: Option<String>,
     /// Hash of the keys in the secrets bundle. `None` unless the machine would get other keys than it has.
@@ -325,6 +330,8 @@ pub struct RunningConfiguration {
     pub settings: Option<Box<ichor_crds::SettingsRecord>>,
     /// Whether `machine.features.rbac` is not true in it.
     pub lacks_rbac: bool,
+    /// Whether it declares volumes besides those of Talos.
+    pub has_volumes: bool,
     /// Its settings for a control plane. They are on the heap, because the controller remembers this for thousands of workers.
     pub control_plane: Option<Box<ControlPlaneSettings>>,
 }
@@ -399,6 +406,8 @@ impl Facts {
             name_servers: NameServers::NotNeeded,
             links: None,
             subnets: None,
+            volumes: None,
+            volumes_unready_for: Duration::ZERO,
             operation_beside: None,
             was_powered_off: false,
             keys: None,

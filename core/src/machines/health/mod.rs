@@ -5,3 +5,4 @@ pub(super) mod links;
 pub(super) mod readiness;
 pub(super) mod servers;
 pub(super) mod subnets;
+pub(super) mod volumes;

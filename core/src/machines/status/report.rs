@@ -4,7 +4,7 @@ use crate::Next;
 use crate::machines::change::{ChangeState, defects, gate, reboot, record, verdict};
 use crate::machines::facts::Facts;
 use crate::machines::facts::Trial;
-use crate::machines::health::{api_server, readiness};
+use crate::machines::health::{api_server, readiness, volumes};
 use crate::machines::hold::Hold;
 use crate::machines::joining::bootstrap;
 use crate::machines::{Settings, status};
@@ -83,6 +83,7 @@ pub(crate) fn report(
     let state = verdict::judge(facts, settings);
     record::show(&mut status, facts, state);
     defects::show_defects(&mut status, facts);
+    volumes::show_volumes(&mut status, facts, settings);
     gate::show_boot(&mut status, facts, state);
     // A converged machine is read again, "so an unreachable node ends up Ready=False" (record 0086).
     let again = match facts.trial {
@@ -94,12 +95,13 @@ pub(crate) fn report(
     };
     // A verdict and the change of a sick machine have waited for the edits, too.
     let is_open = hold.is_some() || state != ChangeState::Settled || status.network_try.is_some();
-    let next = match (
-        hold.map_or(Next::After(again), |hold| hold.next),
-        facts.edits_end_in,
-    ) {
-        (Next::After(later), Some(end)) if is_open => Next::After(later.min(end)),
-        (next, _) => next,
+    let edits_end_in = if is_open { facts.edits_end_in } else { None };
+    let sooner = [edits_end_in, volumes::time_left(facts, settings)]
+        .into_iter()
+        .flatten();
+    let next = match hold.map_or(Next::After(again), |hold| hold.next) {
+        Next::After(later) => Next::After(sooner.fold(later, Duration::min)),
+        Next::OnEvent => Next::OnEvent,
     };
     let cluster = facts.cluster.as_ref().ok();
     let known = cluster.and_then(|cluster| cluster.status.as_ref());

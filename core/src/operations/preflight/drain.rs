@@ -2,13 +2,14 @@
 
 use super::{Facts, Finding, Hold, Readings, Verdict, by_machine, judge};
 use crate::cluster::drain::{self, DrainSettings, Obstacle};
+use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::{Database, Guard, Guarded};
 use crate::node::membership::is_running;
 use crate::operations::kinds::{Batch, Request};
 use crate::operations::steps::always_drains;
 use crate::operations::withdrawal::is_automatic;
 use crate::support::text::listed;
-use ichor_crds::Acceptance;
+use ichor_crds::{Acceptance, OperationKind};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Pods that the drain settings protect stop the drain, which then names them. Nobody would resume the operation of a policy, so it is held.
@@ -79,7 +80,7 @@ pub(super) fn without_evictions(facts: &Facts<'_>, readings: &Readings) -> Vec<F
     by_machine(found)
 }
 
-/// If the other Nodes are sick, the evicted Pods run nowhere.
+/// If the other Nodes are sick or full, the evicted Pods run nowhere.
 pub(super) fn last_healthy_node(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let drains = facts.drains();
     if drains.is_empty() {
@@ -87,10 +88,13 @@ pub(super) fn last_healthy_node(facts: &Facts<'_>, readings: &Readings) -> Vec<F
     }
     let question = "whether a healthy Node is left";
     let found = judge(&readings.capacity, question, |capacity| {
-        let last = drains.iter().filter_map(|(_, nodes)| {
+        let last = drains.iter().filter_map(|(batch, nodes)| {
             let sick = capacity.sick_beside(nodes);
             let is_last = !capacity.healthy.is_empty() && !capacity.has_healthy_beside(nodes);
-            (is_last && !sick.is_empty()).then(|| without_healthy(&capacity.healthy, &sick))
+            if is_last && !sick.is_empty() {
+                return Some(without_healthy(&capacity.healthy, &sick));
+            }
+            without_room(facts, batch, nodes, capacity)
         });
         last.collect()
     });
@@ -107,6 +111,43 @@ fn without_healthy(healthy: &[String], sick: &[String]) -> Finding {
         .iter()
         .map(|node| Acceptance::new(Acceptance::LAST_HEALTHY_NODE, node));
     Finding::warning(text).holding(Hold::UntilAccepted(entries.collect()))
+}
+
+/// Finds a drain beside Nodes that are ready, but all have `DiskPressure`. A staged change may give them more space, or be a revert, so its
+/// reboot only gets a warning.
+fn without_room(
+    facts: &Facts<'_>,
+    batch: &Batch<'_>,
+    nodes: &[String],
+    capacity: &Capacity,
+) -> Option<Finding> {
+    let (drained, full): (Vec<String>, Vec<String>) = capacity
+        .healthy
+        .iter()
+        .cloned()
+        .partition(|node| nodes.contains(node));
+    if drained.is_empty() || full.is_empty() || capacity.has_room_beside(nodes) {
+        return None;
+    }
+    let finding = Finding::warning(format!(
+        "the drain of {} leaves no Node for its Pods, because these have DiskPressure: {}. Free disk space there first",
+        listed(&drained),
+        listed(&full)
+    ));
+    let mut statuses = batch.machines.iter().flat_map(|machine| &machine.status);
+    let has_staged = statuses.any(|status| {
+        status
+            .reboot
+            .as_ref()
+            .is_some_and(|staged| staged.config_hash.is_some())
+    });
+    if has_staged && facts.operation.spec.kind == OperationKind::Reboot {
+        return Some(finding);
+    }
+    let entries = drained
+        .iter()
+        .map(|node| Acceptance::new(Acceptance::LAST_HEALTHY_NODE, node));
+    Some(finding.holding(Hold::UntilAccepted(entries.collect())))
 }
 
 /// Such a budget never lets the drain end, which has evicted all other Pods by then.

@@ -71,7 +71,7 @@ impl Case {
         let readings = Readings {
             capacity: Ok(Capacity {
                 healthy: names("a b"),
-                sick: Vec::new(),
+                ..Capacity::default()
             }),
             obstacles: Ok(Vec::new()),
             guards: Ok(Vec::new()),
@@ -131,7 +131,18 @@ impl Case {
         self.readings.capacity = Ok(Capacity {
             healthy: names(healthy),
             sick: names(sick),
+            full: Vec::new(),
         });
+        self
+    }
+
+    fn with_pressure(mut self, nodes: &str) -> Self {
+        self.readings.capacity.as_mut().expect("the Nodes").full = names(nodes);
+        self
+    }
+
+    fn with_staged_change(mut self) -> Self {
+        self.status().reboot = object(json!({"configHash": "staged"}));
         self
     }
 
@@ -256,6 +267,13 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         (reboot(), "", ""),
         (reboot().nodes("a", "b"), "lastHealthyNode=a", "because these are not ready: b"),
         (reboot().nodes("a c", "b"), "", ""),
+        (reboot().with_pressure("b"), "lastHealthyNode=a", "these have DiskPressure: b"),
+        (by_policy().with_pressure("b").with_staged_change(), "lastHealthyNode=a", "these have DiskPressure: b"),
+        (reboot().with_pressure("b").with_staged_change(), "", "these have DiskPressure: b"),
+        (reboot().with_pressure("a"), "", ""),
+        (reboot().nodes("a b c", "").with_pressure("b"), "", ""),
+        (reboot().nodes("b", "a").with_pressure("b"), "", ""),
+        (reboot().nodes("a", "b").with_pressure("a").with_staged_change(), "lastHealthyNode=a", "not ready: b"),
         (reboot().nodes("b", "a"), "", ""),
         (reboot().nodes("", "a b"), "", ""),
         (reboot().nodes("a", ""), "", ""),

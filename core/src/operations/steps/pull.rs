@@ -7,13 +7,14 @@ use super::declaration::Lock;
 use super::task::{Progress, State, Task};
 use crate::node::halt::Halt;
 use crate::support::time::elapsed;
-use ichor_crds::conditions::{operation::PULL_FAILED, reclaim::NOT_READY};
+use ichor_crds::conditions::{PULL_KEEPS_FAILING, operation::PULL_FAILED, reclaim::NOT_READY};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosOperation, TalosOperationStatus,
 };
+use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
-/// Time after which the operation of a person starts no attempt [consent-expires].
+/// Time after which the operation of a person starts no attempt [consent-expires]. That of a policy goes on, and asks for a person.
 const PATIENCE: Duration = Duration::from_mins(5);
 
 /// Whether a machine waits for another attempt.
@@ -26,6 +27,22 @@ pub fn is_awaited(operation: &TalosOperation) -> bool {
     let entries = || operation.status.iter().flat_map(|status| &status.machines);
     entries().any(is_repeated)
         && entries().all(|entry| entry.phase != MachineOperationPhase::InProgress)
+}
+
+/// Returns the error of a pull that has failed for so long that a person must look, also while its next attempt waits for a window.
+pub fn lasting_failure(operation: &TalosOperation) -> Option<&str> {
+    let mut conditions = operation.status.as_ref()?.conditions.iter();
+    let failure = conditions.find(|condition| condition.type_ == PULL_KEEPS_FAILING)?;
+    Some(&failure.message)
+}
+
+/// Whether the attempts of a machine have failed for that long.
+pub(in crate::operations) fn has_lasted(entry: &MachineOperationStatus, now: Timestamp) -> bool {
+    is_repeated(entry)
+        && entry
+            .started_at
+            .as_ref()
+            .is_some_and(|first| elapsed(first.0, now) >= PATIENCE)
 }
 
 /// Returns the time limit of an attempt that holds the lock, and what follows it. Up to v1.13, Talos itself repeats a failed pull for 20 minutes
@@ -72,14 +89,12 @@ pub(super) fn lock(task: &Task) -> Lock {
 
 /// Returns the failure that takes the place of the next attempt.
 pub(in crate::operations) fn given_up<F>(task: &Task) -> Option<Progress<F>> {
-    let first = task
-        .entry
-        .started_at
-        .as_ref()
-        .filter(|_| is_repeated(&task.entry) && !task.terms.is_unasked)?;
+    if task.terms.is_unasked || !has_lasted(&task.entry, task.now) {
+        return None;
+    }
     let why = task.entry.message.as_deref().unwrap_or_default();
     let halt = Halt::Fail(format!("Ichor has tried for five minutes, but {why}"));
-    (elapsed(first.0, task.now) >= PATIENCE).then(|| task.in_progress(State::Halted(halt)))
+    Some(task.in_progress(State::Halted(halt)))
 }
 
 /// Decides what follows a failed attempt.

@@ -186,6 +186,13 @@ spec:
       annotations:
         summary: A machine of a cluster is not healthy, with reason {{ $labels.reason }}
         description: It has not been healthy for more than an hour. ichor machine list -n ichor-system shows which machine it is, and ichor machine show NAME -n ichor-system explains the reason.
+    - alert: IchorVolumeFailed
+      expr: max by (reason) (ichor_machines_with_failed_volumes{job="ichor"}) > 0
+      for: 10m
+      labels: {severity: warning}
+      annotations:
+        summary: A declared volume of a machine does not work, with reason {{ $labels.reason }}
+        description: Its disk may have failed, although the machine is ready. ichor status -n ichor-system names the machine and the volume.
     # For each reason, a healthy member of a cluster has only one of the following alerts.
     - alert: IchorMachineDrifted
       expr: >-

@@ -87,6 +87,18 @@ impl NodeHandle {
         });
     }
 
+    /// Unplugs a disk. Its volumes stay ready until the next boot, and keep their partitions.
+    pub fn detach_disk(&self, name: &str) {
+        self.node
+            .change(|state| state.disks.retain(|disk| disk.name != name));
+    }
+
+    /// Sets the condition `DiskPressure` of its Node, which stays ready.
+    pub fn set_disk_pressure(&self, has_pressure: bool) {
+        self.node
+            .change(|state| state.has_disk_pressure = has_pressure);
+    }
+
     /// Lets the health checks of containerd, the CRI and the kubelet fail for this time, as under load. A reboot ends that.
     pub fn flap(&self, duration: Duration) {
         let end = Instant::now() + duration;

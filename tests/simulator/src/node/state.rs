@@ -193,6 +193,8 @@ pub struct State {
     pub logs: Logs,
     /// Whether EPHEMERAL has no space left, so that the kubelet fails.
     pub disk_full: bool,
+    /// Whether the kubelet reports `DiskPressure`.
+    pub has_disk_pressure: bool,
     /// Whether its name servers do not respond.
     pub lacks_name_server: bool,
     /// Whether its time servers do not respond.
@@ -305,6 +307,7 @@ impl State {
             controller_pause: None,
             logs: Logs::default(),
             disk_full: false,
+            has_disk_pressure: false,
             lacks_name_server: false,
             lacks_time_server: false,
             boot_delay: std::time::Duration::ZERO,

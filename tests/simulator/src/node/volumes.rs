@@ -18,6 +18,8 @@ pub struct UserPartition {
     pub uuid: String,
     /// The time of its creation.
     pub created: Instant,
+    /// The last boot on which Talos has found it.
+    pub located_on: String,
 }
 
 /// The number of the first partition that is not one of Talos's own.
@@ -29,6 +31,11 @@ impl State {
         let Some(config) = &self.config else {
             return;
         };
+        for partition in &mut self.user_partitions {
+            if self.disks.iter().any(|disk| disk.name == partition.disk) {
+                partition.located_on.clone_from(&self.boot_id);
+            }
+        }
         for volume in &config.volumes {
             let partitions = &mut self.user_partitions;
             if let Some(disk) = volume.disk(&self.disks)
@@ -43,6 +50,7 @@ impl State {
                     index,
                     uuid: uuid(),
                     created: Instant::now(),
+                    located_on: self.boot_id.clone(),
                 });
             }
         }

@@ -148,6 +148,14 @@ fn declared_volume(node: &Node, volume: &UserVolume) -> Volume {
     let creation = ms(node.shared.timings.volume);
     let status = match partition {
         None => Volume::failed(&volume.id, "no disks matched for volume"),
+        Some(partition)
+            if node.read(|state| {
+                partition.located_on != state.boot_id
+                    && state.disks.iter().all(|disk| disk.name != partition.disk)
+            }) =>
+        {
+            Volume::failed(&volume.id, "no disks matched selector for volume")
+        }
         Some(UserPartition { created, .. }) if created.elapsed() < creation => {
             Volume::waiting(&volume.id)
         }

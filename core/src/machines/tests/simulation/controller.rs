@@ -13,6 +13,7 @@ use crate::node::calls::Answer;
 use crate::node::controllers::Subnets;
 use crate::node::health::Health;
 use crate::node::links::Links;
+use crate::node::volumes::Volumes;
 use crate::operations::beside::operation_on;
 use crate::{Next, Parsed};
 use async_trait::async_trait;
@@ -220,6 +221,10 @@ impl Reader for Controller<'_, '_> {
 
     async fn subnets(&self, _: &Self::Running, _: &TalosMachine) -> Subnets {
         panic!("no patch has subnets")
+    }
+
+    async fn volumes(&self, _: &Self::Running) -> Volumes {
+        panic!("a machine without declared volumes costs no call")
     }
 
     async fn addresses(&self, connection: &Self::Running) -> Result<Vec<IpAddr>, Unread> {

@@ -1,0 +1,83 @@
+//! Reports the declared volumes that do not work. They hold nothing, because a change or a reboot may be their repair.
+
+use crate::machines::change::defects::is_own_reading;
+use crate::machines::hold::set_condition;
+use crate::machines::{Facts, Settings};
+use crate::node::membership::condition_of;
+use crate::node::volumes::{Problem, Unready, Volumes};
+use crate::support::text::{LINE_MAX, listed, shorten};
+use ichor_crds::TalosMachineStatus;
+use ichor_crds::conditions::{VOLUME_FAILED, volume as reason};
+use std::time::Duration;
+
+/// Whether the volumes are read now: on each visit to a machine that has booted, if it runs a configuration with any.
+pub fn needs_volumes(facts: &Facts) -> bool {
+    has_volumes(facts) == Some(true)
+        && facts
+            .running()
+            .is_some_and(|seen| seen.stage.as_deref() == Some("running"))
+}
+
+/// Whether the volumes were needed, and are not known to work.
+pub fn has_unready_volumes(facts: &Facts) -> bool {
+    match &facts.volumes {
+        None => false,
+        Some(Volumes::Unreadable) => true,
+        Some(Volumes::Read(unready)) => !unready.is_empty(),
+    }
+}
+
+/// Returns the time that such volumes still get. After a boot or an edit, a volume fails until its disk or its key server is there, and a
+/// large one is formatted for minutes.
+pub(crate) fn time_left(facts: &Facts, settings: &Settings) -> Option<Duration> {
+    if !has_unready_volumes(facts) || condition_of(&facts.machine, VOLUME_FAILED).is_some() {
+        return None;
+    }
+    let limit = match &facts.volumes {
+        Some(Volumes::Read(unready))
+            if unready
+                .iter()
+                .all(|volume| volume.problem == Problem::Pending) =>
+        {
+            settings.overdue
+        }
+        Some(_) | None => settings.settle,
+    };
+    limit
+        .checked_sub(facts.volumes_unready_for)
+        .filter(|left| !left.is_zero())
+}
+
+/// Sets or removes the condition `VolumeFailed`. What was not read leaves it as it is.
+pub(crate) fn show_volumes(status: &mut TalosMachineStatus, facts: &Facts, settings: &Settings) {
+    if time_left(facts, settings).is_some() {
+        return;
+    }
+    let failure = match &facts.volumes {
+        None if facts.waiting().is_some() || has_volumes(facts) == Some(false) => None,
+        None => return,
+        Some(Volumes::Unreadable) if condition_of(&facts.machine, VOLUME_FAILED).is_some() => {
+            return;
+        }
+        Some(Volumes::Unreadable) => Some((
+            reason::VOLUMES_NOT_READ,
+            "Ichor cannot read whether its volumes work".to_owned(),
+        )),
+        Some(Volumes::Read(unready)) if unready.is_empty() => None,
+        Some(Volumes::Read(unready)) => {
+            let mut texts: Vec<String> = unready.iter().map(Unready::describe).collect();
+            texts.sort_unstable();
+            Some((reason::VOLUME_FAILED, shorten(&listed(&texts), LINE_MAX)))
+        }
+    };
+    let value = failure
+        .as_ref()
+        .map(|(why, text)| (true, *why, text.as_str()));
+    set_condition(status, facts, VOLUME_FAILED, value);
+}
+
+/// `None` if the configuration of the machine was not read.
+fn has_volumes(facts: &Facts) -> Option<bool> {
+    let configuration = facts.running()?.configuration.as_ref()?;
+    is_own_reading(facts).then_some(configuration.has_volumes)
+}
