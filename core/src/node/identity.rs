@@ -28,6 +28,27 @@ pub fn has_uuid_of(system_uuid: &str, machine: Option<SystemUuid>) -> bool {
         .is_some_and(|(machine, node)| machine.is_distinctive() && machine.same_board(node))
 }
 
+/// Whether the system UUID of a Node says nothing about its board. The kubelet reports the UUID of the firmware, even if Talos has another
+/// one in META. If that is all zeros, Linux hides it, and the kubelet reports its machine ID instead (`GetSystemUUID` of cAdvisor).
+pub fn reports_placeholder(system_uuid: &str, machine_id: &str) -> bool {
+    match system_uuid.parse::<SystemUuid>() {
+        Ok(uuid) => !uuid.is_distinctive(),
+        Err(_) => !system_uuid.is_empty() && system_uuid == machine_id,
+    }
+}
+
+/// Says how a board gets a UUID of its own. `flags` are those with which talosctl reaches it. The Node keeps the old UUID after an override in
+/// META, so Ichor can drain it only if that is a known placeholder [distrust-shared-uuids].
+pub fn new_uuid_advice(identity: &MachineIdentity, flags: &str) -> String {
+    if identity
+        .system_uuid()
+        .is_some_and(SystemUuid::is_distinctive)
+    {
+        return "a UUID of its own in its firmware or hypervisor".to_owned();
+    }
+    format!("a UUID of its own: talosctl meta write 0x0f NEW-UUID {flags}")
+}
+
 /// Returns an address in its canonical form. Any other text is returned unchanged.
 pub fn canonical(address: &str) -> String {
     address
@@ -175,6 +196,25 @@ mod tests {
 
     const ANOTHER: &str = "9f0e8d7c-1111-4222-8333-0123456789ab";
     const CARD: Sign = Sign::Place("has a MAC address of");
+
+    #[test]
+    fn only_a_known_placeholder_of_a_node_is_no_uuid() {
+        let machine_id = "0a1b2c3d4e5f60718293a4b5c6d7e8f9";
+        for (reported, want) in [
+            ("03000200-0400-0500-0006-000700080009", true),
+            ("00020003-0004-0005-0006-000700080009", true),
+            (machine_id, true),
+            ("4c4c4544-0042-3510-8052-b4c04f463133", false),
+            ("other", false),
+            ("", false),
+        ] {
+            assert_eq!(
+                reports_placeholder(reported, machine_id),
+                want,
+                "{reported}"
+            );
+        }
+    }
 
     #[test]
     fn the_same_serial_and_a_common_mac_are_the_same_machine_whatever_its_uuid() {

@@ -91,6 +91,8 @@ pub(super) struct Volume {
 pub(super) struct NodeInfo {
     #[serde(rename = "systemUUID")]
     pub system_uuid: String,
+    #[serde(rename = "machineID")]
+    pub machine_id: String,
     #[serde(rename = "bootID")]
     pub boot_id: String,
     #[serde(rename = "kubeletVersion")]

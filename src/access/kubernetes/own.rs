@@ -5,7 +5,7 @@ use super::object::{ManagedFields, Node};
 use super::twins::Freshness;
 use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
-use ichor_core::node::identity::has_uuid_of;
+use ichor_core::node::identity::{has_uuid_of, reports_placeholder};
 use ichor_crds::text::{bounded, quoted};
 use ichor_crds::{NodeAddress, SystemUuid};
 use jiff::Timestamp;
@@ -56,7 +56,7 @@ pub struct OwnNode {
 /// What shows that a Node is that of a machine, apart from its name [distrust-shared-uuids].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Proof {
-    /// Nothing, because the machine has a placeholder as its UUID. Ichor only takes back its own cordon.
+    /// Nothing, because the machine or the Node has a placeholder as its UUID. Ichor only takes back its own cordon.
     None,
     /// The boot ID. The Node is changed and drained, but never deleted.
     Boot,
@@ -113,7 +113,9 @@ impl Nodes {
         let info = &node.status.node_info;
         let proof = if has_uuid_of(&info.system_uuid, Some(machine)) {
             Proof::Uuid
-        } else if machine.is_distinctive() {
+        } else if machine.is_distinctive()
+            && !reports_placeholder(&info.system_uuid, &info.machine_id)
+        {
             return Err(self.not_own(name, &other_uuid(name, &info.system_uuid, machine)));
         } else {
             Proof::None
@@ -150,7 +152,7 @@ impl Nodes {
     /// its name could lose its Node [never-by-name-alone].
     pub async fn delete_own(&self, node: &OwnNode) -> Result<(), AccessRefused> {
         if node.proof != Proof::Uuid {
-            return Err(self.unproven(node, "the UUID of the machine is a placeholder"));
+            return Err(self.unproven(node, "the UUID of the board is a placeholder"));
         }
         self.reject_twin(node, Freshness::Live).await?;
         let exactly = DeleteParams::default().preconditions(Preconditions {
@@ -174,7 +176,7 @@ impl Nodes {
     pub(super) async fn check_unique(&self, node: &OwnNode) -> Result<(), AccessRefused> {
         match node.proof {
             Proof::None => {
-                let why = "the UUID of the machine is a placeholder, and the Node does not have its boot ID";
+                let why = "the UUID of the board is a placeholder, and the Node does not have the boot ID of the machine";
                 Err(self.unproven(node, why))
             }
             Proof::Boot => Ok(()),

@@ -26,6 +26,7 @@ pub use patches::Derived;
 pub use secrecy::{Reason, SecretText};
 
 use crate::config::lifetime::Lifetime;
+use crate::node::identity::new_uuid_advice;
 use crate::support::version::Minor;
 use ichor_crds::{
     ADOPTED, Acceptance, AccessMode, BootImage, IdentityMatch, MachineIdentity, MachineRole,
@@ -363,9 +364,22 @@ fn obstacle(
         ));
     }
     if !is_unique || identity.compare(identity) != IdentityMatch::Same {
-        return Some(
-            "its SMBIOS UUID, serial number and MAC addresses do not identify it; give it a UUID of its own".to_owned(),
-        );
+        // An approved machine with a new UUID would no longer match its TalosMachine.
+        let is_approved = stored.is_some_and(|known| {
+            known.is_approved() && known.spec.identity.compare(identity) == IdentityMatch::Same
+        });
+        let (board, flags) = if is_approved {
+            (
+                "the other board with that UUID",
+                "--nodes ADDRESS".to_owned(),
+            )
+        } else {
+            ("it", format!("--nodes {}", member.address))
+        };
+        return Some(format!(
+            "its SMBIOS UUID, serial number and MAC addresses do not identify it; give {board} {}",
+            new_uuid_advice(identity, &flags)
+        ));
     }
     if !member.is_at_own_address() {
         return Some(

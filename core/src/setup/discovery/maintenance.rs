@@ -3,6 +3,7 @@
 
 use super::finding::{Finding, Place, Reason};
 use crate::machines::is_same;
+use crate::node::identity::new_uuid_advice;
 use crate::support::status::same;
 use crate::support::text::namespace_flag;
 use ichor_crds::text::quoted;
@@ -246,9 +247,10 @@ fn too_many_pending(place: Place<'_>) -> Finding {
 
 fn unidentified(place: Place<'_>, seen: &Sighting) -> Finding {
     let note = format!(
-        "the machine in maintenance mode at {} is not registered, because other machines may have the same identity: {}. Set a UUID or a serial number in its firmware",
+        "the machine in maintenance mode at {} is not registered, because other machines may have the same identity: {}. Set a serial number in its firmware, or give it {}",
         place.address,
-        described(&seen.identity)
+        described(&seen.identity),
+        new_uuid(place, seen)
     );
     Finding {
         reason: Reason::Unidentified,
@@ -258,16 +260,24 @@ fn unidentified(place: Place<'_>, seen: &Sighting) -> Finding {
 
 fn other_board(place: Place<'_>, seen: &Sighting, known: &TalosMachine) -> Finding {
     let note = format!(
-        "the machine in maintenance mode at {} is not registered, because it has the UUID of TalosMachine {}, but is a different machine. Found: {}. Known: {}. If parts of the known machine were replaced, delete its TalosMachine, and discovery will create a new one",
+        "the machine in maintenance mode at {} is not registered, because it has the UUID of TalosMachine {}, but is a different machine. Found: {}. Known: {}. If parts of the known machine were replaced, delete its TalosMachine, and discovery will create a new one. Otherwise, give the new machine {}",
         place.address,
         known.name_any(),
         described(&seen.identity),
-        described(&known.spec.identity)
+        described(&known.spec.identity),
+        new_uuid(place, seen)
     );
     Finding {
         reason: Reason::Conflict,
         note,
     }
+}
+
+fn new_uuid(place: Place<'_>, seen: &Sighting) -> String {
+    new_uuid_advice(
+        &seen.identity,
+        &format!("--insecure --nodes {}", place.address),
+    )
 }
 
 fn twin(place: Place<'_>, machine: &TalosMachine) -> Finding {
