@@ -267,9 +267,16 @@ const TABLE: &[(Effect, &[&str], &[&str])] = &[
 /// The file that customizes containerd.
 pub const CRI_FILE: &str = "/etc/cri/conf.d/20-customization.part";
 
-/// Whether Talos applies a setting at once from 1.14 on (`controllers/files/udev.go` and `controllers/cri`, v1.14.0-rc.1).
+/// Whether Talos applies a setting at once from 1.14 on (`controllers/files/udev.go` and `controllers/cri`, v1.14.0-rc.1). Of the features,
+/// nothing reads the first two any more, and the controller of the host name watches the third.
 pub(crate) fn is_live_since_1_14(kind: &str, path: &str) -> bool {
-    let live = ["machine.baseRuntimeSpecOverrides", "machine.udev"];
+    let live = [
+        "machine.baseRuntimeSpecOverrides",
+        "machine.features.apidCheckExtKeyUsage",
+        "machine.features.rbac",
+        "machine.features.stableHostname",
+        "machine.udev",
+    ];
     kind == MAIN && live.iter().any(|field| covers(field, path))
 }
 

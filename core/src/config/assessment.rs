@@ -20,8 +20,21 @@ pub enum Basis {
     Table,
     /// The machine. The condition `ChangeAssessed` records this, so that the change does not look inherited in the next reconcile.
     Machine,
+    /// The same for a change of the old features. It has another reason, because releases up to 0.7.0 have always rebooted for those.
+    MachineWithFeatures,
     /// The table, because an earlier release may have held or staged this very configuration. An upgrade of Ichor must not release it.
     Inherited,
+}
+
+impl Basis {
+    /// Returns the reason of the condition `ChangeAssessed`, if there is one.
+    pub(crate) fn reason(self) -> Option<&'static str> {
+        match self {
+            Self::Machine => Some("ByMachine"),
+            Self::MachineWithFeatures => Some("ByMachineWithFeatures"),
+            Self::Table | Self::Inherited => None,
+        }
+    }
 }
 
 /// A configuration for a machine, compared with the one that it runs.
@@ -52,6 +65,11 @@ impl Assessment {
         let config = literal.config.clone().in_order_of(current);
         let mut details = concealed.details(current, &config);
         let assumed_disk = lower_effects(&mut details, machine, current, &config);
+        let basis = if details.iter().any(is_live_feature) {
+            Basis::MachineWithFeatures
+        } else {
+            Basis::Machine
+        };
         let depends_on_version = details.iter().any(|detail| detail.is_live_since_1_14);
         let differences: Vec<_> = details
             .into_iter()
@@ -70,7 +88,7 @@ impl Assessment {
         Self {
             config,
             differences,
-            basis: Basis::Machine,
+            basis,
             assumed_disk,
         }
     }
@@ -88,8 +106,9 @@ pub fn shown(
     {
         return concealed.diff(current, rendered);
     }
-    let mut details = concealed.details(current, &rendered.clone().in_order_of(current));
-    lower_effects(&mut details, machine, current, rendered);
+    let ordered = rendered.clone().in_order_of(current);
+    let mut details = concealed.details(current, &ordered);
+    lower_effects(&mut details, machine, current, &ordered);
     details.into_iter().map(Detail::labelled).collect()
 }
 
@@ -147,6 +166,9 @@ fn lower_effects(
     }
     let mut assumed_disk = None;
     for detail in details {
+        if is_live_feature(detail) && is_assessed_without_features(machine, rendered) {
+            detail.is_live_since_1_14 = false;
+        }
         let difference = &mut detail.difference;
         let needs_wipe = difference.effect == Effect::Installation;
         // Talos does not reload udev when its last rule is removed.
@@ -180,6 +202,21 @@ fn lower_effects(
         }
     }
     assumed_disk
+}
+
+fn is_live_feature(detail: &Detail) -> bool {
+    detail.is_live_since_1_14 && detail.difference.path.starts_with("machine.features.")
+}
+
+/// Whether release 0.6.0 or 0.7.0 has assessed this very configuration. It stays staged or held, with that order of its lists.
+fn is_assessed_without_features(machine: &TalosMachine, rendered: &Config) -> bool {
+    machine.status.as_ref().is_some_and(|status| {
+        let mut conditions = status.conditions.iter();
+        conditions.any(|condition| {
+            condition.type_ == CHANGE_ASSESSED
+                && Some(condition.reason.as_str()) != Basis::MachineWithFeatures.reason()
+        }) && status.config_hash == Some(hash(&rendered.to_yaml()))
+    })
 }
 
 /// Whether the machine is known to run Talos 1.14 or later. An early pre-release may lack a controller.

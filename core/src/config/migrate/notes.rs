@@ -5,7 +5,9 @@ use super::report::Report;
 use super::table::{CONTRACT, Part};
 use crate::support::text::{listed, namespace_flag};
 use ichor_crds::{TalosCluster, TalosConfigPatch};
+use ichor_machineconfig::Effect;
 use kube::ResourceExt;
+use std::collections::BTreeSet;
 
 /// Says what the contract changes, and what the `added` patches keep.
 pub(super) fn switches(added: &[TalosConfigPatch], keep: &[&Part], report: &mut Report) {
@@ -32,10 +34,30 @@ pub(super) fn switches(added: &[TalosConfigPatch], keep: &[&Part], report: &mut 
     }
 }
 
+/// Says whether the move needs reboots. `delayed` has the sections that Talos does not apply at once.
+pub(super) fn reboots(delayed: &BTreeSet<(Effect, String)>, report: &mut Report) {
+    if delayed.is_empty() {
+        report.note("the new format needs no reboot".to_owned());
+    }
+    for (effect, need) in [
+        (Effect::Reboot, "a reboot"),
+        (Effect::Installation, "a new installation"),
+    ] {
+        let affected = delayed.iter().filter(|(own, _)| *own == effect);
+        let sections: Vec<String> = affected.map(|(_, section)| section.clone()).collect();
+        if !sections.is_empty() {
+            report.warn(format!(
+                "the new format needs {need} of each machine on which it changes {}",
+                listed(&sections)
+            ));
+        }
+    }
+}
+
 /// Says what the move does to a running cluster. `name` is empty for plain files.
 pub(super) fn restarts(name: &str, cluster: &TalosCluster, keep: &[&Part], report: &mut Report) {
     report.note(
-            "the new format restarts the API server, the controller manager and the scheduler of each control plane, but neither etcd nor the kubelet. \
+            "the new format restarts the API server, the controller manager and the scheduler of each control plane. \
              With one control plane, the Kubernetes API is down for about a minute".to_owned(),
         );
     if keep.iter().any(|part| part.name == "proxy") {

@@ -12,6 +12,7 @@ use super::{notes, omitted, variables};
 use crate::config::patch_text::{allowed, concealed, contract_of, is_unread};
 use crate::support::version::Minor;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
+use ichor_machineconfig::Effect;
 use ichor_machineconfig::{Error, Patch};
 use kube::ResourceExt;
 use serde_json::json;
@@ -129,7 +130,7 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
             ..Plan::default()
         };
     }
-    planner.prove(&examples);
+    let delayed = planner.prove(&examples);
     planner.delete_once(&mut moves);
     added.extend(
         moves
@@ -155,6 +156,9 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
     }
     notes::switches(&added, &planner.keep, planner.report);
     if !is_raised || options.from.is_some() {
+        if planner.report.refusals.is_empty() {
+            notes::reboots(&delayed, planner.report);
+        }
         notes::restarts(subject.name, &cluster, &planner.keep, planner.report);
     }
     let named = subject
@@ -422,7 +426,9 @@ impl<'a> Planner<'a, '_> {
         added
     }
 
-    fn prove(&mut self, examples: &[TalosMachine]) {
+    /// Returns the sections that need a reboot or more on any machine.
+    fn prove(&mut self, examples: &[TalosMachine]) -> BTreeSet<(Effect, String)> {
+        let mut delayed = BTreeSet::new();
         let pairs = std::mem::take(&mut self.pairs);
         let is_plain = self.usage() != Usage::Object;
         let Subject {
@@ -431,7 +437,10 @@ impl<'a> Planner<'a, '_> {
         let (mut changed, mut failures) = (BTreeSet::new(), 0);
         for (machine, indices) in proof::cases(machines, examples, &pairs, is_plain) {
             match self.prover.prove(machine, &pairs, &indices) {
-                Ok(settings) => changed.extend(settings),
+                Ok(settings) => {
+                    changed.extend(settings);
+                    delayed.extend(self.prover.delayed(machine, &pairs, &indices));
+                }
                 Err(failure) => {
                     let specs = patches.iter().map(|(_, patch)| &patch.spec);
                     let text = concealed(specs).message(&failure.text);
@@ -454,6 +463,7 @@ impl<'a> Planner<'a, '_> {
             |role: &&TalosMachine| machines.iter().all(|it| it.spec.role != role.spec.role);
         self.report.roles += examples.iter().filter(is_empty).count();
         omitted::report(changed, self.report);
+        delayed
     }
 
     /// Leaves each deletion of a default in the first plain file that has it. Unlike talosctl, Ichor skips a second one.

@@ -4,10 +4,13 @@ use super::effective::{AUTOMATIC_NAME, BY_ADDRESS, ISSUER, Settings, differing, 
 use super::omitted;
 use super::table::{self, CONTRACT, Fate, TABLE};
 use crate::config::target::includes;
+use crate::config::{assessment, sections};
 use crate::support::text::listed;
+use crate::support::version::Minor;
 use ichor_crds::{MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{
-    Config, Input, Patch, RankedPatch, RenderError, Running, Secrets, Weight, findings, render,
+    Concealed, Config, Effect, Input, Patch, RankedPatch, RenderError, Running, Secrets, Weight,
+    findings, render,
 };
 use kube::ResourceExt as _;
 use serde_json::json;
@@ -91,6 +94,10 @@ fn version(machine: &TalosMachine) -> Option<&str> {
     machine.status.as_ref()?.kubernetes_version.as_deref()
 }
 
+fn talos_version(machine: &TalosMachine) -> Option<&str> {
+    machine.status.as_ref()?.talos_version.as_deref()
+}
+
 /// Returns a machine that has nothing but a role.
 pub(super) fn example(role: MachineRole) -> Option<TalosMachine> {
     let spec = json!({"approval": "Approved", "role": role, "identity": {"uuid": ""}, "install": {"disk": "/dev/sda"}});
@@ -119,7 +126,7 @@ pub(super) fn cases<'m>(
         for index in &indices {
             is_used[*index] = true;
         }
-        if seen.insert((shape(machine), indices.clone())) {
+        if seen.insert((shape(machine), talos_version(machine), indices.clone())) {
             cases.push((machine, indices));
         }
     }
@@ -192,6 +199,40 @@ impl Prover {
                 text,
             }
         })
+    }
+
+    /// Returns the sections that Talos does not apply at once on a machine, as the diff judges them.
+    pub fn delayed(
+        &self,
+        machine: &TalosMachine,
+        pairs: &[Pair],
+        indices: &[usize],
+    ) -> BTreeSet<(Effect, String)> {
+        // The example of a role without machines reboots nothing.
+        if self.has_machines && machine.name_any().is_empty() {
+            return BTreeSet::new();
+        }
+        let chosen: Vec<_> = indices.iter().map(|index| &pairs[*index]).collect();
+        // The proof refuses a machine that cannot be rendered.
+        let Ok([before, after]) = self.both(machine, &chosen) else {
+            return BTreeSet::new();
+        };
+        // An older Talos must be upgraded first.
+        let runs = talos_version(machine).unwrap_or(&self.clusters[0].spec.talos_version);
+        let runs = if Minor::of(runs) < Minor::of_release(CONTRACT) {
+            format!("{CONTRACT}.0")
+        } else {
+            runs.to_owned()
+        };
+        let mut upgraded = machine.clone();
+        upgraded.status.get_or_insert_default().talos_version = Some(runs);
+        let differences = assessment::shown(&upgraded, &before, &after, &Concealed::default());
+        let delayed = differences
+            .iter()
+            .filter(|difference| difference.effect != Effect::Immediate);
+        delayed
+            .map(|difference| (difference.effect, sections::of(&difference.path)))
+            .collect()
     }
 
     fn compare(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<BTreeSet<String>, String> {

@@ -5,7 +5,6 @@ pub(super) mod report;
 use crate::Notice;
 use crate::cluster::database;
 use crate::cluster::declares_versions;
-use crate::config::assessment::Basis;
 use crate::config::image::{self, Upgrade};
 use crate::machines::change::{settings, tries};
 use crate::machines::facts::Trial;
@@ -146,12 +145,10 @@ fn unproven(facts: &Facts) -> Option<&Condition> {
 /// Sets or removes the condition `ChangeAssessed`. It describes `configHash`, so it stays while the machine cannot be compared, and while
 /// the change may still be undone.
 fn show_basis(status: &mut TalosMachineStatus, facts: &Facts) {
-    let is_assessed = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
-        Some(Comparison::Update(update)) if !update.differences.is_empty() => {
-            update.basis == Basis::Machine
-        }
+    let reason = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
+        Some(Comparison::Update(update)) if !update.differences.is_empty() => update.basis.reason(),
         Some(Comparison::Update(_) | Comparison::Unchanged) if status.unproven_change.is_none() => {
-            false
+            None
         }
         Some(_) | None => return,
     };
@@ -160,7 +157,7 @@ fn show_basis(status: &mut TalosMachineStatus, facts: &Facts) {
         status,
         facts,
         CHANGE_ASSESSED,
-        is_assessed.then_some((true, "ByMachine", text)),
+        reason.map(|reason| (true, reason, text)),
     );
 }
 
