@@ -1,6 +1,7 @@
 //! Creates and reads objects with the rights of the user.
 
 use super::error::{ActionError, bounded};
+use ichor_core::support::schema::without_empty_metadata;
 use ichor_core::{InPart, Parsed};
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams, PostParams};
@@ -156,7 +157,7 @@ pub fn of_kind<'a, K: serde::de::DeserializeOwned>(
                 error.path()
             )
         };
-        serde_path_to_error::deserialize(object).map_err(invalid)
+        serde_path_to_error::deserialize(without_empty_metadata(object.clone())).map_err(invalid)
     };
     all.into_iter()
         .filter(|it| it["kind"] == kind)

@@ -538,8 +538,14 @@ impl Objects {
         let volumes = self.storages.iter().flat_map(|it| &it.spec.volumes);
         let volumes: Vec<_> = volumes.collect();
         let status = self.machine.status.as_ref();
+        // Without any reading, an older image in a patch gets the version of the spec, like the other components.
+        let assumed = current
+            .is_none()
+            .then_some(self.cluster.spec.kubernetes_version.as_str());
         let running = Running {
-            kubernetes: status.and_then(|it| it.kubernetes_version.as_deref()),
+            kubernetes: status
+                .and_then(|it| it.kubernetes_version.as_deref())
+                .or(assumed),
             config: current,
         };
         ichor_machineconfig::render(&Input {

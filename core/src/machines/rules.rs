@@ -8,8 +8,8 @@ use crate::machines::change::{acceptance, commit, gate, tries};
 use crate::machines::facts::Trial;
 use crate::machines::facts::identity::{compare, describe_new_hardware, has_new_uuid};
 use crate::machines::facts::{Facts, Reading, Stored, configures_machines};
-use crate::machines::health::readiness;
 use crate::machines::health::readiness::pace;
+use crate::machines::health::{member, readiness};
 use crate::machines::hold::{Hold, approve};
 use crate::machines::joining::hardware;
 use crate::machines::joining::installation;
@@ -386,7 +386,7 @@ fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let first = first.or_else(|| others.iter().find(is_before))?;
     let text = format!(
         "{} must join the cluster first, because etcd accepts one new member at a time",
-        first.name_any()
+        first.label()
     );
     Some(Hold::time(
         reason::CLUSTER_TRANSITIONING,
@@ -419,11 +419,18 @@ fn pause(facts: &Facts, settings: &Settings) -> Option<Hold> {
 }
 
 fn etcd(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    match facts.running()?.health.etcd {
-        Etcd::NotRead | Etcd::Starting | Etcd::Member => None,
-        Etcd::Absent => bootstrap::wait(facts, facts.cluster.as_ref().ok()?, settings),
-        Etcd::Learner | Etcd::Unhealthy => control_plane(facts, settings),
+    let mut hold = match facts.running()?.health.etcd {
+        Etcd::NotRead | Etcd::Starting | Etcd::Member => return None,
+        Etcd::Learner => return control_plane(facts, settings),
+        Etcd::Absent => bootstrap::wait(facts, facts.cluster.as_ref().ok()?, settings)?,
+        Etcd::Unhealthy => control_plane(facts, settings)?,
+    };
+    if hold.reason == reason::NOT_RUNNING
+        && let Some(advice) = member::repair(facts, settings)
+    {
+        hold.message = format!("{}. {advice}", hold.message);
     }
+    Some(hold)
 }
 
 /// Promoting a learner may take minutes, so the delay is not a failure.

@@ -50,6 +50,11 @@ pub enum AdoptError {
         lines(.1)
     )]
     LeftOut(Vec<String>, Vec<Blocked>),
+    /// Admission would refuse the TalosCluster.
+    #[error(
+        "the cluster is not adopted, because {0}. Its values come from the machines, so change them there with talosctl edit machineconfig"
+    )]
+    InvalidCluster(String),
     /// A Secret of somebody else has the name of a planned one.
     #[error("Secret {0} exists, and is not from an adoption; rename or delete it")]
     ForeignSecret(String),

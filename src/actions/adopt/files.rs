@@ -4,11 +4,12 @@ use super::Adoption;
 use super::write::patch_secret;
 use crate::actions::git_folder::GitFolder;
 use crate::actions::gitops::manifest;
-use crate::actions::validate::{ENCRYPTED, find_files, unread_patches};
+use crate::actions::validate::{self, ENCRYPTED, Severity, find_files, unread_patches};
 use crate::runtime::file;
 use anyhow::ensure;
 use ichor_certs::file::{self as text, FileError};
 use ichor_core::setup::adopt::OwnFile;
+use ichor_webhook::Settings;
 use kube::ResourceExt as _;
 use std::path::{Path, PathBuf};
 
@@ -60,4 +61,25 @@ pub fn write_files(folder: &Path, adoption: &Adoption) -> anyhow::Result<Vec<Pat
         hosts: hosts.collect(),
     };
     content.write(folder)
+}
+
+/// Returns the errors that `ichor config validate` finds in the written files. If the cluster has other objects, only admission can judge them.
+pub async fn errors_in(files: &[PathBuf], adoption: &Adoption) -> anyhow::Result<Vec<String>> {
+    let plan = &adoption.plan;
+    if !plan.takes_over {
+        return Ok(Vec::new());
+    }
+    let mut settings = Settings::new(&plan.cluster.namespace().unwrap_or_default());
+    // Only the controller knows whether it allows them.
+    settings.allow_local_addresses = true;
+    let mut manifests = files.to_vec();
+    manifests.retain(|path| path.extension().is_some_and(|ending| ending == "yaml"));
+    let report = validate::validate(&validate::read(&manifests)?, settings).await?;
+    let errors = report
+        .findings
+        .iter()
+        .filter(|finding| finding.severity == Severity::Error);
+    Ok(errors
+        .map(|error| format!("{}:{}: {}", error.file, error.line, error.text))
+        .collect())
 }

@@ -12,11 +12,13 @@ mod write;
 
 pub use credential::{credential_from_bundle, unexpired};
 pub use error::AdoptError;
-pub use files::{read_patches, write_files};
+pub use files::{errors_in, read_patches, write_files};
 pub use matched::unmatched;
 pub use stored::check_installed;
 pub use write::write;
 
+use crate::actions::gitops::manifest;
+use crate::actions::validate::check_object;
 use crate::runtime::clock;
 use ichor_certs::SecretsBundle;
 use ichor_core::setup::adopt::{self, Blocked, Input, Member, NoBundle, OwnFile, Plan, Stored};
@@ -163,6 +165,11 @@ pub async fn plan(
     plan.notes
         .extend(rivals::warnings(own.map(|it| it.client), &members).await);
     AdoptError::check(&plan)?;
+    // No admission sees a dry run or a file.
+    if stored.cluster.is_none() {
+        let checked = Box::pin(check_object(&manifest(&plan.cluster))).await;
+        checked.map_err(|error| AdoptError::InvalidCluster(error.to_string()))?;
+    }
     let bundle = (!is_stored).then_some(text);
     Ok(Adoption { plan, bundle })
 }

@@ -6,6 +6,7 @@ use crate::runtime::names;
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::target::applies;
 use ichor_core::config::target::blank;
+use ichor_core::support::schema::without_empty_metadata;
 use ichor_crds::text::quoted;
 use ichor_crds::{
     ALLOW_UNKNOWN, LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec,
@@ -144,8 +145,10 @@ fn decode(
     let mut unknown = Vec::new();
     let mut note =
         |path: Path<'_>| unknown.push(format!("unknown field {}", quoted(&field(&path), SHOWN)));
-    let decoded =
-        serde_path_to_error::deserialize(serde_ignored::Deserializer::new(object, &mut note));
+    let decoded = serde_path_to_error::deserialize(serde_ignored::Deserializer::new(
+        without_empty_metadata(object),
+        &mut note,
+    ));
     // A misspelled field is also a missing one, and its name says more.
     if !unknown.is_empty() {
         return Err(PatchError::UnknownFields(quoted(&name, SHOWN), unknown));

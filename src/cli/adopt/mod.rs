@@ -52,6 +52,12 @@ pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
     if let Some(folder) = &args.output_dir {
         let files = adopt::write_files(folder, &adoption)?;
         screen.print(&report::files(folder, &files))?;
+        let errors = Box::pin(adopt::errors_in(&files, &adoption)).await?;
+        anyhow::ensure!(
+            errors.is_empty(),
+            "the files are written, but admission would refuse them. Correct them before you commit:\n{}",
+            errors.join("\n")
+        );
         return Ok(outcome(&adoption.plan));
     }
     if let Some(client) = client.filter(|_| !args.dry_run) {

@@ -6,6 +6,7 @@ use super::plan::{Options, Origin, Subject, plan};
 use super::report::Report;
 use super::secrets::{Secrets, Text};
 use super::table::CONTRACT;
+use crate::support::schema::without_empty_metadata;
 use ichor_crds::{GROUP, TalosCluster, TalosConfigPatch, TalosMachine};
 use kube::ResourceExt as _;
 use serde::de::DeserializeOwned;
@@ -182,11 +183,18 @@ impl Objects {
                 ));
             } else if *new != text.saved.text() {
                 edit(&mut changes, &text.place, &text.key, text.encode(new));
-                report.warn(format!(
-                    "a Secret in {} changes, and is NOT ENCRYPTED. Encrypt the file before you commit, and replace any older encrypted copy",
-                    files[text.place.file].path.display()
-                ));
             }
+        }
+        for file in self.secrets.files() {
+            let path = files[file].path.display();
+            let is_changed = rewritten
+                .iter()
+                .any(|(_, text, new)| text.place.file == file && *new != text.saved.text());
+            report.warn(if is_changed {
+                format!("a Secret in {path} changes, and is NOT ENCRYPTED. Encrypt the file before you commit, and replace any older encrypted copy")
+            } else {
+                format!("a Secret in {path} is NOT ENCRYPTED. Encrypt the file before you commit")
+            });
         }
         let indices: BTreeSet<_> = changes.keys().map(|it| it.0).collect();
         let written = indices.into_iter().map(|index| {
@@ -314,7 +322,7 @@ impl Changes {
 }
 
 fn typed<K: DeserializeOwned>(object: &Value) -> Result<K, &'static str> {
-    K::deserialize(object).or(Err(
+    K::deserialize(without_empty_metadata(object.clone())).or(Err(
         "it is incomplete or has a wrong field; ichor config validate shows which",
     ))
 }

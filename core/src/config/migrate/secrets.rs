@@ -28,6 +28,11 @@ impl Secrets {
         }
     }
 
+    /// Returns the index of the file of each Secret.
+    pub fn files(&self) -> impl Iterator<Item = usize> {
+        self.0.iter().map(|(place, _)| place.file)
+    }
+
     /// Returns the text of a patch in each copy of its Secret.
     pub fn texts(&self, patch: &TalosConfigPatch) -> Vec<Text> {
         let Some(reference) = &patch.spec.secret_ref else {

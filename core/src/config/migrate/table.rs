@@ -177,7 +177,7 @@ pub(super) const TABLE: &[(&str, Fate)] = &[
     ("cluster.network.podSubnets", Moves(NETWORK, "podSubnets")),
     ("cluster.network.serviceSubnets", Moves(NETWORK, "serviceSubnets")),
     ("cluster.proxy.disabled", Inverts(PROXY)),
-    ("cluster.proxy.extraArgs", Lost("kube-proxy now reads a file and ignores most arguments, so write them as config of a KubeProxyConfig")),
+    ("cluster.proxy.extraArgs", Lost("kube-proxy now reads a file and ignores most arguments, so write them as config of a KubeProxyConfig in a new patch, with spec.contract: v1.14 if that is a TalosConfigPatch")),
     ("cluster.proxy.image", Moves(PROXY, "image")),
     ("cluster.proxy.mode", Moves(PROXY, "mode")),
     ("cluster.scheduler.config", Moves(SCHEDULER, "config")),

@@ -105,6 +105,10 @@ pub(crate) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -
         let hold = Hold::person(reason::RESTORE_DELETED, wiped.message.clone());
         return Some(hold.with_recheck(settings.recheck));
     }
+    if !cluster.spec.bootstrap && has_joined(&facts.machine) {
+        let text = "etcd is not running on the machine yet";
+        return Some(Hold::time(reason::NOT_RUNNING, text, settings.recheck));
+    }
     if !cluster.spec.bootstrap {
         let text = format!(
             "etcd is not running on the machine yet. Ichor did not create cluster {}, so the machine must join its existing etcd",
@@ -159,7 +163,7 @@ fn obstacle(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Optio
     // The others wait for the machine that got the last Bootstrap, so it must not wait for them.
     let got_last = record(cluster).is_some_and(|it| it.machine == facts.machine.name_any());
     if !got_last && let Some(first) = facts.control_planes.iter().find(is_first) {
-        let text = format!("{} will bootstrap etcd first", first.name_any());
+        let text = format!("{} will bootstrap etcd first", first.label());
         return wait(text);
     }
     let Some(evidence) = &facts.evidence else {

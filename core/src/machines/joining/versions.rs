@@ -23,7 +23,7 @@ pub fn kubernetes_version<'a>(
     if let Some(unread) =
         others.find(|other| ready(other).is_none() || (lowest.is_none() && may_run_unseen(other)))
     {
-        let name = unread.metadata.name.as_deref().unwrap_or_default();
+        let name = unread.label();
         return Err(format!(
             "control plane {name} must be read first, because the machine gets the Kubernetes version that the cluster runs"
         ));

@@ -393,7 +393,7 @@ fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold
     if let Some(operation) = &facts.operation_beside {
         return Some(awaited_operation(operation, settings));
     }
-    let text = format!("control plane {} must be running first", stopped.name_any());
+    let text = format!("control plane {} must be running first", stopped.label());
     let hold = Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck);
     Some(hold)
 }

@@ -1,7 +1,8 @@
-//! Names the protected settings that block a machine, and the edit that mends each. No edit changes the name or the value of a key.
+//! Names the settings that block a machine, and the edit that mends each. No edit changes the name or the value of a key.
 
 use super::{Cause, Input, bundle};
 use ichor_machineconfig::{Config, Keys, Protected};
+use std::collections::HashSet;
 
 const EDIT: &str = "with talosctl edit machineconfig";
 
@@ -24,6 +25,23 @@ pub(super) fn of_protected(
         paths: fields.iter().map(ToString::to_string).collect(),
         why: remedies.join(". "),
     }
+}
+
+/// Returns the cause for a machine with two entries for the same links. Talos keeps both, and Ichor's patches would merge them.
+pub(super) fn of_repeated_interface(runs: &Config) -> Option<Cause> {
+    let mut documents = runs.documents().iter();
+    let entries = documents
+        .find_map(|document| document.value()["machine"]["network"]["interfaces"].as_array())?;
+    let mut selectors = HashSet::new();
+    let repeated = entries
+        .iter()
+        .position(|entry| !selectors.insert((&entry["interface"], &entry["deviceSelector"])))?;
+    Some(Cause::Differs {
+        paths: vec![format!("machine.network.interfaces[{repeated}]")],
+        why: format!(
+            "An earlier entry has the same interface or deviceSelector, and no patch can have both. Merge them into one entry {EDIT}"
+        ),
+    })
 }
 
 /// `replaced` are the fields of the bundle that have other values on the machine.

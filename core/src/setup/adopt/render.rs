@@ -184,7 +184,11 @@ impl<'a> Renderer<'a> {
             field.is_from_bundle() || blocking.iter().any(|other| other.name() == field.name())
         });
         if fields.is_empty() {
-            return Err(other_cause);
+            let is_about_links = matches!(&other_cause, Cause::Differs { paths, .. } if paths.iter().any(|path| path.starts_with("machine.network.interfaces")));
+            return Err(match remedies::of_repeated_interface(&member.config) {
+                Some(cause) if is_about_links => cause,
+                Some(_) | None => other_cause,
+            });
         }
         Err(remedies::of_protected(
             self.input,

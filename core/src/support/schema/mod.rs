@@ -18,6 +18,16 @@ use std::sync::{Mutex, PoisonError};
 /// Maximum number of characters that a mistake repeats of a name.
 const SHOWN: usize = 64;
 
+/// Removes the labels and annotations that have no value. The API server accepts them, but the types of the objects do not.
+pub fn without_empty_metadata(mut object: Value) -> Value {
+    for pointer in ["/metadata/annotations", "/metadata/labels"] {
+        if let Some(Value::Object(entries)) = object.pointer_mut(pointer) {
+            entries.retain(|_, value| !value.is_null());
+        }
+    }
+    object
+}
+
 /// What is wrong with a field.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Mistake {

@@ -134,7 +134,7 @@ fn arguments(entry: &Entry, value: &Value) -> Result<Piece, String> {
     match denied.next() {
         None => Ok(renamed(entry, API_SERVER, "extraArgs")),
         Some(start) => Err(format!(
-            "may not have {start}* in contract v1.14; write these settings as a KubeAuthenticationConfig or a KubeAuthorizerConfig, and remove them here"
+            "may not have {start}* in contract v1.14; remove these settings here, and write them as a KubeAuthenticationConfig or a KubeAuthorizerConfig in a new patch, with spec.contract: v1.14 if that is a TalosConfigPatch"
         )),
     }
 }

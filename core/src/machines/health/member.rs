@@ -1,0 +1,35 @@
+//! Says how to repair a control plane whose etcd has worked before, and does not work any more.
+
+use crate::machines::change::ChangeState;
+use crate::machines::{Facts, Settings};
+use crate::node::membership::{has_joined, is_running};
+use crate::support::text::namespace_flag;
+
+/// Returns the advice once etcd has had the time to start. A wipe needs a quorum of the others, and repairs no failed change.
+pub(crate) fn repair(facts: &Facts, settings: &Settings) -> Option<String> {
+    if facts.stopped_for < settings.settle
+        || facts.is_awaited
+        || facts.running()?.health.is_corrupt()
+    {
+        return None;
+    }
+    let machine = &facts.machine;
+    let target = format!(
+        "{}{}",
+        machine.label(),
+        namespace_flag(machine.metadata.namespace.as_deref())
+    );
+    let log = format!("Its log has the cause: ichor machine logs {target} etcd");
+    let others = facts
+        .control_planes
+        .iter()
+        .filter(|other| has_joined(other));
+    let members = others.clone().count() + 1;
+    let has_quorum = 2 * others.filter(|other| is_running(other)).count() > members;
+    if !has_quorum || ChangeState::of(machine) != ChangeState::Settled {
+        return Some(log);
+    }
+    Some(format!(
+        "{log}. Only if its data is damaged, wipe the machine, and approve it again: ichor machine reset {target}"
+    ))
+}
