@@ -76,6 +76,18 @@ impl Pending {
         self
     }
 
+    /// Leaves out the changes of one setting.
+    #[must_use]
+    pub fn without_setting(mut self, setting: &str) -> Self {
+        for (change, _) in self
+            .changes
+            .extract_if(.., |change, _| change.setting == setting)
+        {
+            self.accept.remove(&change.acceptance());
+        }
+        self
+    }
+
     /// Returns the request for one more entry, without the changes that machines wait with.
     pub fn only(cluster: &TalosCluster, entry: &Acceptance) -> Self {
         let accepted = &cluster.spec.accept;

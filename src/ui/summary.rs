@@ -14,12 +14,14 @@ use ichor_core::cluster::database::format_rounded;
 use ichor_core::cluster::skew::Running;
 use ichor_core::operations::{Request, step_label};
 use ichor_core::overview::{
-    Assessment, Dialog, Inventory, Item, Level, Standing, Step, awaits_approval,
+    Assessment, Dialog, FailedChange, Inventory, Item, Level, Standing, Step, awaits_approval,
+    cause_log,
 };
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
-    AUTOMATIC, CaRotation, MachineOperationPhase, MachineOperationStatus, MachineReclaim,
-    REQUESTED_BY, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation,
+    AUTOMATIC, Acceptance, CaRotation, MachineOperationPhase, MachineOperationStatus,
+    MachineReclaim, REQUESTED_BY, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine,
+    TalosOperation,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
@@ -136,9 +138,12 @@ fn step(step: &Step, namespace: &str) -> api::Step {
         Some(Dialog::AddMachine) => ("addMachine".to_owned(), ""),
         Some(Dialog::Backup) => ("backup".to_owned(), ""),
         Some(Dialog::Defragment) => ("defragment".to_owned(), ""),
-        Some(Dialog::Patch(name)) => ("patch".to_owned(), name.as_str()),
+        Some(Dialog::Patch(name) | Dialog::DeletePatch(name)) => {
+            ("patch".to_owned(), name.as_str())
+        }
         Some(Dialog::Reboot) => ("reboot".to_owned(), ""),
         Some(Dialog::SaveVersions) => ("saveVersions".to_owned(), ""),
+        Some(Dialog::TryAgain) => ("accept".to_owned(), Acceptance::TRY_AGAIN),
         Some(Dialog::Upgrade(kind, version)) => (named(kind), version.as_str()),
     };
     api::Step {
@@ -146,6 +151,7 @@ fn step(step: &Step, namespace: &str) -> api::Step {
         command: text(step.command(namespace).as_ref()),
         dialog,
         subject: visible(subject),
+        deletes: matches!(step.dialog, Some(Dialog::DeletePatch(_))),
         ..api::Step::default()
     }
 }
@@ -160,7 +166,12 @@ pub fn overview(inventory: &Inventory, namespace: &str, now: Timestamp) -> Summa
         cluster: visible(&item.cluster),
         subject: visible(&item.subject),
         count: item.names.len().try_into().unwrap_or(u32::MAX),
-        state: state(&item.assessment).into(),
+        state: api::State {
+            progress_text: visible(&item.need()),
+            ..state(&item.assessment)
+        }
+        .into(),
+        of_failed_change: inventory.is_of_failed_change(&item),
         steps: inventory
             .steps(&item, now)
             .iter()
@@ -168,9 +179,27 @@ pub fn overview(inventory: &Inventory, namespace: &str, now: Timestamp) -> Summa
             .collect(),
         ..api::Item::default()
     };
+    let failed_change = |change: FailedChange| api::FailedChange {
+        cluster: visible(&change.cluster),
+        title: visible(&change.title),
+        paragraphs: change.paragraphs.iter().map(|text| visible(text)).collect(),
+        steps: change
+            .steps
+            .iter()
+            .map(|next| step(next, namespace))
+            .collect(),
+        machines: change.machines,
+        ..api::FailedChange::default()
+    };
+    let items = inventory.items(now);
     Summary::Overview(api::Overview {
         controller: state(&inventory.controller()).into(),
-        items: inventory.items(now).into_iter().map(item).collect(),
+        failed_changes: inventory
+            .failed_changes(&items, now)
+            .into_iter()
+            .map(failed_change)
+            .collect(),
+        items: items.into_iter().map(item).collect(),
         ..api::Overview::default()
     })
 }
@@ -229,6 +258,11 @@ pub fn machine(machine: &TalosMachine) -> Summary {
         etcd_leader: status.etcd.as_ref().is_some_and(|member| member.leader),
         awaits_approval: awaits_approval(machine),
         awaits_acceptance: !status.awaiting_acceptance.is_empty(),
+        awaits_review: status
+            .awaiting_acceptance
+            .iter()
+            .any(|change| change.setting != Acceptance::TRY_AGAIN),
+        cause_log: cause_log(machine).unwrap_or_default().to_owned(),
         hardware: if awaits_approval(machine) {
             hardware(machine)
         } else {

@@ -21,6 +21,7 @@ import { AccessRequests } from "./views/AccessRequests";
 import { AddMachine } from "./views/AddMachine";
 import { Backups } from "./views/Backups";
 import { ClusterPage } from "./views/Cluster";
+import { FailedChanges } from "./views/FailedChanges";
 import { MachinePage } from "./views/Machine";
 import { Machines } from "./views/Machines";
 import { OperationPage } from "./views/Operation";
@@ -30,7 +31,7 @@ import { PatchPage } from "./views/Patch";
 import { Patches } from "./views/Patches";
 import { ReclaimPage } from "./views/Reclaim";
 import { SignIn } from "./views/SignIn";
-import { tasks } from "./views/Tasks";
+import { countTasks } from "./views/Tasks";
 
 const SECTIONS = [
   ["/", "Overview", IconLayoutDashboard],
@@ -65,7 +66,7 @@ export function App(): JSX.Element {
             </Note>
           )}
           {!live.outage && controller && controller.health !== Health.GOOD && <Note tone={toneOf(controller)}>{controller.message}</Note>}
-          {live.signIn && <SignIn />}
+          {live.signIn ? <SignIn /> : <FailedChanges />}
           {/* A form keeps its content while its user signs in again. */}
           <div hidden={Boolean(live.signIn)}>{live.synced || live.machines.length > 0 ? <Views /> : <Loading />}</div>
         </Stack>
@@ -108,7 +109,7 @@ function Side(): JSX.Element {
   const [path] = useLocation();
   const { setColorScheme } = useMantineColorScheme({ keepTransitions: true });
   const other = useComputedColorScheme() === "dark" ? "light" : "dark";
-  const waiting = tasks(live).length;
+  const waiting = countTasks(live);
   const isSingle = live.clusters.length === 1;
   const below = isSingle || live.clusters.length > LISTED_MAX ? [] : live.clusters.map((it) => it.name);
   const isBelow = below.some((name) => path === `/clusters/${name}`);

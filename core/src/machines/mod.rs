@@ -24,9 +24,9 @@ pub use crate::node::membership::{
     condition_of, health, is_locked_out, is_powered_off, is_running, node_of,
 };
 pub use change::acceptance::needs_subnet_check;
-pub(crate) use change::defects::is_known_not_to_boot;
 pub use change::defects::{
-    add_defects, needs_controller_log, needs_name_servers, needs_name_servers_first,
+    add_defects, is_known_not_to_boot, needs_controller_log, needs_name_servers,
+    needs_name_servers_first,
 };
 pub use change::reboot::reboot_since;
 pub use change::settings::first_settings_record;

@@ -20,8 +20,20 @@ pub struct Brief {
 
 /// Returns the briefs of items. The agenda has the operations that wait for a window.
 pub fn briefs(items: &[Item], inventory: &Inventory, now: Timestamp) -> Vec<Brief> {
-    let mut all: Vec<Brief> = Vec::new();
-    for item in items {
+    let failed = inventory.failed_changes(items, now).into_iter();
+    let mut all: Vec<Brief> = failed
+        .map(|change| Brief {
+            level: change.level,
+            heading: Assessment::new(change.level, "", "").in_words(),
+            subjects: vec![with_cluster(change.title, &change.cluster, inventory)],
+            cause: change.paragraphs.join("\n"),
+            steps: change.steps,
+        })
+        .collect();
+    for item in items
+        .iter()
+        .filter(|item| !inventory.is_of_failed_change(item))
+    {
         let state = &item.assessment;
         let heading = match (state.word, item.kind) {
             (SCHEDULED, "TalosOperation") => continue,
@@ -42,6 +54,7 @@ pub fn briefs(items: &[Item], inventory: &Inventory, now: Timestamp) -> Vec<Brie
             None => all.push(new),
         }
     }
+    all.sort_by_key(|brief| brief.level);
     all
 }
 
@@ -55,11 +68,16 @@ fn subjects(item: &Item, inventory: &Inventory) -> Vec<String> {
             .collect(),
         _ => vec![item.subject_in_words()],
     };
-    if let Some(first) = all
-        .first_mut()
-        .filter(|_| inventory.clusters.len() > 1 && !item.cluster.is_empty())
-    {
-        *first = format!("{}: {first}", item.cluster);
+    if let Some(first) = all.first_mut() {
+        *first = with_cluster(first.clone(), &item.cluster, inventory);
     }
     all
+}
+
+fn with_cluster(subject: String, cluster: &str, inventory: &Inventory) -> String {
+    if inventory.clusters.len() > 1 && !cluster.is_empty() {
+        format!("{cluster}: {subject}")
+    } else {
+        subject
+    }
 }

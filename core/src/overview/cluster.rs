@@ -1,11 +1,12 @@
 //! Assesses a cluster by its conditions and its machines, and finds what a person should do about it.
 
 use super::machine::{Etcd, MachineDigest};
+use super::warnings::{self, Warning};
 use super::{Assessment, Level, SCHEDULED};
 use crate::backup::wiped::deleted_restore;
 use crate::cluster::database::{is_nearly_full, percent_of_quota};
 use crate::cluster::defragment::CORRUPT;
-use crate::cluster::{declares_versions, runs_ichor};
+use crate::cluster::{declares_versions, pressure, runs_ichor};
 use crate::git::tools::Tool;
 use crate::support::text::listed;
 use crate::{cilium, setup::discovery};
@@ -16,7 +17,6 @@ use ichor_crds::conditions::{
 use ichor_crds::{ADOPTED, EXTERNAL_BACKUP, EtcdAlarm, OperationKind, TalosCluster, YES};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
-use std::collections::BTreeMap;
 
 // The reasons that no condition has.
 pub(super) const CA_EXPIRES: &str = "CertificateAuthorityExpires";
@@ -32,8 +32,6 @@ pub(super) const PARTLY_POWERED_OFF: &str = "PartlyPoweredOff";
 pub(super) const QUORUM_LOST: &str = "QuorumLost";
 pub(super) const ROTATION_UNFINISHED: &str = "RotationUnfinished";
 
-/// Maximum number of different warnings of machines that are listed.
-const WARNINGS_MAX: usize = 8;
 /// A CA is reported this long before its end, as by the alert.
 const CA_WARNING: SignedDuration = SignedDuration::from_hours(90 * 24);
 /// The reasons of the condition `Cilium` that ask for a decision.
@@ -57,6 +55,8 @@ pub struct ClusterDigest {
     first_end: Option<(Timestamp, String)>,
     /// Its conditions that only an operation or an edit ends, and an etcd that is nearly full.
     pub(super) differences: Vec<Assessment>,
+    /// The names of its Nodes that have `DiskPressure`.
+    pub(super) full_nodes: Vec<String>,
     /// The state of its UPS, unless that is on mains and has no warning.
     pub(super) power: Option<Assessment>,
     /// Whether its policy will start an upgrade.
@@ -100,6 +100,8 @@ pub(super) struct Surroundings<'a> {
     pub(super) machines: Vec<&'a MachineDigest>,
     /// Those of them with a fault that no operation explains.
     pub(super) broken: Vec<&'a MachineDigest>,
+    /// The warnings about them, each with the label of its machine.
+    pub(super) warnings: Vec<(&'a str, Warning)>,
     /// `None` if the backups cannot be read.
     pub(super) has_backup: Option<bool>,
     pub(super) has_unfinished_operation: bool,
@@ -181,6 +183,7 @@ impl ClusterDigest {
                 .and_then(|settings| settings.version.clone())
                 .unwrap_or_default(),
             rotating,
+            full_nodes: pressure::nodes(cluster),
             tool: Tool::of(&cluster.metadata),
         }
     }
@@ -294,18 +297,7 @@ impl ClusterDigest {
                 ),
             ));
         }
-        let mut warnings: BTreeMap<&(&str, String), Vec<String>> = BTreeMap::new();
-        for machine in &around.machines {
-            for warning in &machine.warnings {
-                warnings
-                    .entry(warning)
-                    .or_default()
-                    .push(machine.label.clone());
-            }
-        }
-        for ((kind, text), names) in warnings.into_iter().take(WARNINGS_MAX) {
-            all.push(waiting(kind, format!("{}: {text}", listed(&names))));
-        }
+        all.extend(warnings::advice(&around.warnings));
         let behind = || {
             around
                 .machines

@@ -2,10 +2,11 @@
 
 use super::cluster::{ClusterDigest, ORPHANS, Surroundings, assess_by_machines};
 use super::machine::{MachineDigest, UNREACHABLE};
+use super::warnings::Warning;
 use super::{Activities, Agenda, Assessment, Item, Level, Step};
 use crate::operations::Class;
 use crate::support::text::listed;
-use ichor_crds::conditions::{UNMANAGED_NODES, machine::OPERATION_IN_PROGRESS};
+use ichor_crds::conditions::{READY, UNMANAGED_NODES, machine::OPERATION_IN_PROGRESS};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -210,13 +211,58 @@ impl Inventory {
         let Some(machine) = self.machines.get(name) else {
             return not_read(MACHINE);
         };
-        let last = machine.assess(name, self.activities.values(), now);
+        let mut last = machine.assess(name, self.activities.values(), now);
+        // It stays ready, and its cluster has the item.
+        if last.level == Level::Working
+            && last.reason == READY
+            && let Some(warning) = self.degradation(machine)
+        {
+            last = Assessment::new(Level::Working, warning.kind, last.message)
+                .called(Level::Waiting.word())
+                .because(warning.text);
+        }
         // The approval is in the spec, so it does not get old.
         if machine.is_approved {
             self.unless_old(last)
         } else {
             last
         }
+    }
+
+    /// Returns the warning about a machine that is not in its own conditions.
+    pub fn node_warning(&self, name: &str) -> Option<String> {
+        Some(self.disk_pressure(self.machines.get(name)?)?.text)
+    }
+
+    fn disk_pressure(&self, machine: &MachineDigest) -> Option<Warning> {
+        let cluster = self.clusters.get(&machine.cluster)?;
+        cluster
+            .full_nodes
+            .contains(machine.node.as_ref()?)
+            .then(Warning::disk_pressure)
+    }
+
+    pub(super) fn warnings(&self, machine: &MachineDigest) -> Vec<Warning> {
+        let mut all = machine.warnings.clone();
+        all.extend(self.disk_pressure(machine));
+        all
+    }
+
+    /// Returns the first warning because of which no list calls a machine healthy.
+    pub(super) fn degradation(&self, machine: &MachineDigest) -> Option<Warning> {
+        self.warnings(machine)
+            .into_iter()
+            .find(|warning| warning.in_lists().is_some())
+    }
+
+    /// Returns the warnings about the machines of a cluster, each with the label of its machine.
+    pub(super) fn warnings_in<'a>(&'a self, cluster: &'a str) -> Vec<(&'a str, Warning)> {
+        let labelled = self.members(cluster).flat_map(|(_, machine)| {
+            self.warnings(machine)
+                .into_iter()
+                .map(|warning| (machine.label.as_str(), warning))
+        });
+        labelled.collect()
     }
 
     /// Whether a machine is off or unreachable, or may be.
@@ -286,7 +332,16 @@ impl Inventory {
         }
         let machines = self.levels(name, now);
         let whole = cluster.assess_whole(&machines, now);
-        self.unless_old(whole.unwrap_or_else(|| assess_by_machines(&machines)))
+        let mut state = whole.unwrap_or_else(|| assess_by_machines(&machines));
+        let degraded = machines
+            .iter()
+            .filter(|(machine, _)| self.degradation(machine).is_some());
+        let degraded: Vec<String> = degraded.map(|(machine, _)| machine.label.clone()).collect();
+        if state.level == Level::Working && !degraded.is_empty() {
+            state.message = format!("every machine is ready. Degraded: {}", listed(&degraded));
+            state = state.called(Level::Waiting.word());
+        }
+        self.unless_old(state)
     }
 
     /// Says how an object of another kind is.
@@ -331,6 +386,7 @@ impl Inventory {
                 .into_iter()
                 .filter_map(|(machine, level)| (level == Level::Broken).then_some(machine))
                 .collect(),
+            warnings: self.warnings_in(name),
             has_backup: (!self.forbidden.contains(BACKUP)).then_some(has_backup),
             has_unfinished_operation: has(OPERATION, |level| level < Level::Working),
         };

@@ -1,6 +1,7 @@
 //! Assesses a machine by its conditions `Healthy` and `Ready`, and by what operations do to it.
 
 use super::activities::{Activities, Activity, RESTART};
+use super::warnings::Warning;
 use super::{Assessment, Level, SCHEDULED, minute};
 use crate::cluster::access::is_control_plane;
 use crate::cluster::skew::Running;
@@ -14,8 +15,8 @@ use crate::node::membership::{
 use crate::support::text::listed;
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
-    AWAITING_POD_NETWORK, CHANGE_FAILED, CONTROLLER_WARNING, ETCD_HAS_LEADER, LINK_MISSING,
-    LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF, READY, SERVERS_UNREACHABLE, STALLED, VERSIONS_DIFFER,
+    AWAITING_POD_NETWORK, CHANGE_FAILED, CONTROLLER_WARNING, ETCD_HAS_LEADER, FAILED_CHECKS,
+    LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF, READY, STALLED, UNSAFE_TO_REBOOT, VERSIONS_DIFFER,
     WAITING, health::UNHEALTHY, machine as reason,
 };
 use ichor_crds::{Acceptance, Approval, TalosMachine};
@@ -30,8 +31,6 @@ pub(super) const UNREACHABLE: &str = "Unreachable";
 /// The reason of an object that has no condition `Ready` yet.
 pub(super) const UNREPORTED: &str = "Unknown";
 
-/// The conditions that warn about a machine that is ready.
-const WARNINGS: [&str; 3] = [CONTROLLER_WARNING, LINK_MISSING, SERVERS_UNREACHABLE];
 /// Ichor is changing the machine, or the machine waits for its turn.
 const IN_PROGRESS: [&str; 12] = [
     reason::AWAITING_CONTROL_PLANE,
@@ -104,8 +103,8 @@ pub struct MachineDigest {
     pub(super) is_left_off: bool,
     /// Whether it is a worker that is unreachable for an unknown reason, so that an upgrade would stop at it.
     pub(super) stops_upgrades: bool,
-    /// The type and the message of each condition that warns about it.
-    pub(super) warnings: Vec<(&'static str, String)>,
+    /// The warnings in its own conditions.
+    pub(super) warnings: Vec<Warning>,
     /// What a power-off means for its staged configuration.
     staged: Option<&'static str>,
     /// Its state without operations, once its time is over.
@@ -116,6 +115,10 @@ pub struct MachineDigest {
     pub(super) has_failed_change: bool,
     /// The patches that still have parts of that change.
     pub(super) failed_patches: Vec<String>,
+    /// What the status says about that change.
+    pub(super) verdict: Option<String>,
+    /// Whether it has staged a change that has failed on another machine.
+    pub(super) is_unsafe_to_reboot: bool,
     pub(super) awaits: Awaits,
     /// Whether `spec.accept` can release a failed change for it.
     pub(super) offers_try_again: bool,
@@ -176,13 +179,12 @@ impl MachineDigest {
             stops_upgrades: own.reason == UNREACHABLE
                 && !is_left_off(machine)
                 && !is_control_plane(machine),
-            warnings: WARNINGS
-                .into_iter()
-                .filter_map(|kind| Some((kind, condition_of(machine, kind)?.message.clone())))
-                .collect(),
+            warnings: Warning::of(machine),
             staged: staged_warning(machine),
             has_failed_change: has_failed_change(machine),
             failed_patches: failed_patches(machine).map(str::to_owned).collect(),
+            verdict: condition_of(machine, CHANGE_FAILED).map(|verdict| verdict.message.clone()),
+            is_unsafe_to_reboot: is_true(machine, UNSAFE_TO_REBOOT),
             awaits: awaits(machine),
             offers_try_again: offers_try_again(machine),
             has_role: spec.role.is_some(),
@@ -286,6 +288,12 @@ pub fn awaits_approval(machine: &TalosMachine) -> bool {
     let seen = seen.filter(|_| is_in_maintenance(machine));
     let is_new = seen.is_some() && seen != machine.spec.maintenance_fingerprint.as_ref();
     machine.spec.approval == Approval::Pending || (machine.is_approved() && is_new)
+}
+
+/// Returns the log that has the cause of a machine's fault, if its status shows which one that is.
+pub fn cause_log(machine: &TalosMachine) -> Option<&'static str> {
+    (is_true(machine, FAILED_CHECKS) || is_true(machine, CONTROLLER_WARNING))
+        .then_some("controller-runtime")
 }
 
 fn assess_by_status(machine: &TalosMachine) -> Assessment {

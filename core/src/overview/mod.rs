@@ -9,6 +9,7 @@ mod agenda;
 mod brief;
 mod cluster;
 mod controller;
+mod failed_change;
 mod inventory;
 mod machine;
 pub mod operation;
@@ -19,14 +20,16 @@ mod standing;
 mod step;
 #[cfg(test)]
 mod tests;
+mod warnings;
 
 pub use activities::Activities;
 pub use agenda::{Agenda, Appointment};
 pub use brief::{Brief, briefs};
 pub use cluster::{ClusterDigest, SpecMatch};
 pub use controller::{LEADER_LEASE, controller, controller_not_known};
+pub use failed_change::FailedChange;
 pub use inventory::{Digest, Inventory};
-pub use machine::{MachineDigest, awaits_approval};
+pub use machine::{MachineDigest, awaits_approval, cause_log};
 pub use remedies::{operation_steps, revert, unreported};
 pub use standing::Standing;
 pub use step::{Dialog, Step, is_plain, sentences};

@@ -9,6 +9,7 @@ use super::cluster::{
 use super::inventory::{CLUSTER, MACHINE, OPERATION, PATCH, RECLAIM};
 use super::machine::{AWAITS_APPROVAL, Awaits, UNREACHABLE, UNREPORTED};
 use super::operation::{self, State};
+use super::warnings::Warning;
 use super::{
     Assessment, ClusterDigest, Dialog, Inventory, Item, Level, MachineDigest, SpecMatch, Step,
     is_plain, sentences,
@@ -21,13 +22,12 @@ use crate::operations::{Class, wipe};
 use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
-    CHANGE_FAILED, CONTROLLER_WARNING, LINK_MISSING, LOCKED_OUT, POWERED_OFF, cluster as cause,
-    machine as reason,
+    CHANGE_FAILED, LOCKED_OUT, POWERED_OFF, READY, cluster as cause, machine as reason,
 };
 use ichor_crds::{
     Acceptance, BUNDLE_KEY, COPIED, OperationKind, RETRY, TalosConfigPatch, TalosOperation, YES,
 };
-use k8s_openapi::jiff::Timestamp;
+use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 
 impl Inventory {
@@ -81,11 +81,14 @@ impl Inventory {
             return vec![step];
         }
         let own = self.cluster_row(name, &self.cluster(name, now));
+        let mut items = self.items(now);
+        items.retain(|item| item.cluster == name && item.assessment.level <= Level::Waiting);
+        if let Some(change) = self.failed_changes(&items, now).pop() {
+            return [change.steps, own].concat();
+        }
         if !own.is_empty() {
             return own;
         }
-        let mut items = self.items(now);
-        items.retain(|item| item.cluster == name && item.assessment.level <= Level::Waiting);
         let first_other = items.iter().position(|item| item.kind != CLUSTER);
         let mut all = Vec::new();
         for (index, item) in items.iter().enumerate() {
@@ -137,8 +140,8 @@ impl Inventory {
             _ if state.level == Level::PoweredOff => Step::say("To use it again, power it on"),
             STEP_FAILED => Step::ichor("To see why the operation has failed, and how to go on", "operation list"),
             _ if state.level == Level::Working => {
-                let warned = machine.warnings.iter().filter_map(|(kind, _)| warning_step(kind));
-                return warned.chain(self.ready_row(name, machine)).collect();
+                let warnings = self.warnings(machine);
+                return warnings.iter().filter_map(Warning::step).chain(self.ready_row(name, machine)).collect();
             }
             UNREPORTED => unreported(),
             AWAITS_APPROVAL => self.approval(name, "Open the console of the machine to compare its fingerprint, and approve the machine"),
@@ -198,7 +201,7 @@ impl Inventory {
     }
 
     /// The row of the machine on which a change has failed, and of those that it holds. `tryAgain` repeats the harm, so it comes last.
-    fn failed_change_row(&self, machine: &MachineDigest) -> Vec<Step> {
+    pub(super) fn failed_change_row(&self, machine: &MachineDigest) -> Vec<Step> {
         let members = || self.members(&machine.cluster).map(|(_, member)| member);
         let mut patches = machine.failed_patches.clone();
         if !machine.has_failed_change {
@@ -237,7 +240,7 @@ impl Inventory {
             );
             steps.push(
                 Step::ichor("Only if the change is not the cause, send it again", again)
-                    .opens(Dialog::Accept),
+                    .opens(Dialog::TryAgain),
             );
         }
         steps
@@ -245,19 +248,18 @@ impl Inventory {
 
     /// The acceptance of a deleted folder strips the machines, so it comes last.
     fn acceptance_row(&self, name: &str) -> Vec<Step> {
-        let pruned = self.clusters.get(name).filter(|cluster| cluster.is_pruned);
-        let restore = pruned.map(|cluster| match cluster.tool {
+        let Some(cluster) = self.clusters.get(name).filter(|cluster| cluster.is_pruned) else {
+            return vec![accept(name)];
+        };
+        let restore = match cluster.tool {
             Some(_) => Step::say("To keep the settings, restore the deleted objects in Git"),
             None => Step::say("To keep the settings, apply the deleted objects again"),
-        });
+        };
         let diff = Step::ichor(
             "To see what the machines would lose",
             format!("config diff --cluster {name}"),
         );
-        match restore {
-            Some(restore) => vec![restore, diff, accept(name)],
-            None => vec![accept(name)],
-        }
+        vec![restore, diff, accept(name)]
     }
 
     fn unreachable_row(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<Step> {
@@ -401,7 +403,6 @@ impl Inventory {
                         .map(|(_, member)| self.unpause(member)),
                 );
             }
-            kind if let Some(step) = warning_step(kind) => step,
             cause::VERSIONS_DIFFER | IMAGES_DIFFER => return self.versions_row(name, cluster),
             cause::MANIFESTS_DIFFER => upgrade(
                 "To update the manifests",
@@ -417,9 +418,22 @@ impl Inventory {
                 &cluster.cilium_version,
                 name,
             ),
-            _ => return Vec::new(),
+            kind => return self.warning_row(name, kind),
         };
         vec![step]
+    }
+
+    /// Returns the steps for the warnings of this kind about the machines of a cluster.
+    fn warning_row(&self, cluster: &str, kind: &str) -> Vec<Step> {
+        let mut warnings = self.warnings_in(cluster);
+        warnings.retain(|(_, warning)| warning.kind == kind);
+        let mut steps: Vec<Step> = warnings
+            .iter()
+            .filter_map(|(_, warning)| warning.step())
+            .collect();
+        steps.sort_by(|one, other| one.text.cmp(&other.text));
+        steps.dedup();
+        steps
     }
 
     fn first_machines(&self, name: &str, cluster: &ClusterDigest) -> Step {
@@ -531,24 +545,39 @@ impl Inventory {
 pub fn revert(patch: &TalosConfigPatch) -> Step {
     let (name, tool) = (patch.name_any(), Tool::of(&patch.metadata));
     let text = format!("Revert or correct patch {name}");
-    // Deleting an older patch would also remove the settings that work.
-    let is_new = patch.metadata.generation == Some(1)
-        && patch.status.iter().all(|status| {
-            let machines = status.applied_machines.max(status.configured_machines);
-            machines.unwrap_or_default() == 0
-        });
     match &patch.spec.secret_ref {
         Some(secret) => Step::say(format!("{text} in Secret {}{}", secret.name, in_git(tool))),
         None if tool.is_some() => Step::say(format!("{text}{}", in_git(tool))),
-        None if is_new => Step::kubectl(
+        None if is_new(patch) => Step::kubectl(
             format!("Revert patch {name}"),
             format!("delete talosconfigpatch {name}"),
         )
-        .opens(Dialog::Patch(name)),
+        .opens(Dialog::DeletePatch(name)),
         None => {
             Step::kubectl(text, format!("edit talosconfigpatch {name}")).opens(Dialog::Patch(name))
         }
     }
+}
+
+/// Whether no machine has ever worked with a patch. Deleting an older one would also remove the settings that work.
+fn is_new(patch: &TalosConfigPatch) -> bool {
+    /// Time in which a patch gets its first status. No machine proves a change that fast.
+    const FIRST_REPORT: SignedDuration = SignedDuration::from_secs(30);
+    let created = patch.metadata.creation_timestamp.as_ref();
+    patch.metadata.generation == Some(1)
+        && patch.status.iter().all(|status| {
+            let was_never_ready = status.conditions.iter().any(|ready| {
+                ready.type_ == READY
+                    && ready.status != "True"
+                    && created.is_some_and(|created| {
+                        ready.last_transition_time.0.duration_since(created.0) <= FIRST_REPORT
+                    })
+            });
+            // The machine on which it has failed may still run it.
+            let running = status.configured_machines.unwrap_or_default();
+            status.applied_machines.unwrap_or_default() == 0
+                && (running == 0 || (running == 1 && was_never_ready))
+        })
 }
 
 impl State<'_> {
@@ -649,19 +678,6 @@ pub fn unreported() -> Step {
         "Ichor checks a new object within seconds. If nothing changes, see whether the controller runs",
         "get pods",
     )
-}
-
-/// Returns the step for a condition that warns about a machine that is ready.
-fn warning_step(kind: &str) -> Option<Step> {
-    match kind {
-        CONTROLLER_WARNING => Some(Step::say(
-            "Read the log. If it shows an error, correct that setting before the machine reboots",
-        )),
-        LINK_MISSING => Some(Step::say(
-            "Correct the name of the link in the patch or the TalosMachine that has it. Then accept the removal of the address from the old link",
-        )),
-        _ => None,
-    }
 }
 
 /// The file of an adoption has the name of a bundle, but contains whole Secrets. An earlier attempt may own their fields.

@@ -12,6 +12,8 @@ use k8s_openapi::jiff::Timestamp;
 use std::fmt;
 
 const NOT_KNOWN: &str = "not known";
+const DEGRADED: &str = "degraded";
+const CHANGE_FAILED: &str = "change failed";
 const OPERATIONS_NOT_KNOWN: &str = "operations not known";
 const OTHER_VERSIONS: &str = "versions differ from the spec";
 
@@ -53,10 +55,13 @@ impl Inventory {
     /// Returns the standing of a machine.
     pub fn machine_standing(&self, name: &str, now: Timestamp) -> Standing {
         let state = self.machine(name, now);
+        let machine = self.machines.get(name);
+        let degradation = machine.and_then(|machine| self.degradation(machine)?.in_lists());
         let health = match self.is_healthy(name, now) {
             _ if state.reason == UNREACHABLE => "unreachable",
             _ if state.level == Level::PoweredOff => "powered off",
             _ if state.reason == AWAITS_APPROVAL => "unconfigured",
+            Some(true) if degradation.is_some() => DEGRADED,
             Some(true) => "healthy",
             Some(false) => "not healthy",
             None => NOT_KNOWN,
@@ -64,7 +69,14 @@ impl Inventory {
         let (progress, level) = if state.reason == STEP_FAILED {
             (progress(&state), Level::Waiting)
         } else if state.level == Level::Working {
-            at_rest(self.spec_match(name))
+            degradation.map_or_else(
+                || at_rest(self.spec_match(name)),
+                |words| (words.to_owned(), Level::Waiting),
+            )
+        } else if state.level == Level::Broken
+            && machine.is_some_and(|machine| machine.has_failed_change)
+        {
+            (CHANGE_FAILED.to_owned(), state.level)
         } else if state.reason == UNREACHABLE
             && state.level == Level::Broken
             && self.forbidden.contains(OPERATION)
@@ -100,6 +112,13 @@ impl Inventory {
             .filter(|(machine, level)| machine.is_healthy_at(*level))
             .count();
         let whole = cluster.assess_whole(&machines, now);
+        let degradation = machines
+            .iter()
+            .find_map(|(machine, _)| self.degradation(machine)?.in_lists());
+        let is_broken_by_change = whole.is_none()
+            && machines
+                .iter()
+                .any(|(machine, level)| machine.has_failed_change && *level == Level::Broken);
         let health = match machines.len() {
             0 => "empty".to_owned(),
             _ if machines.iter().all(|(machine, level)| {
@@ -115,6 +134,7 @@ impl Inventory {
             {
                 "not healthy".to_owned()
             }
+            _ if degradation.is_some() => DEGRADED.to_owned(),
             _ => "healthy".to_owned(),
         };
         let power = cluster
@@ -140,7 +160,11 @@ impl Inventory {
         let (progress, level) =
             match open.min_by_key(|(state, _)| (state.level, state.word == SCHEDULED)) {
                 Some((state, Some(operation))) => (of_operation(operation), state.level),
+                Some((state, None)) if is_broken_by_change && state.reason != POWER_CUT => {
+                    (CHANGE_FAILED.to_owned(), state.level)
+                }
                 Some((state, None)) => (progress(&state), state.level),
+                None if let Some(words) = degradation => (words.to_owned(), Level::Waiting),
                 None => self.progress_at_rest(name, &cluster.differences),
             };
         Standing {

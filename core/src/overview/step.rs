@@ -31,12 +31,16 @@ pub enum Dialog {
     Backup,
     /// Defragments etcd.
     Defragment,
+    /// Deletes the patch with this name.
+    DeletePatch(String),
     /// Edits or deletes the patch with this name.
     Patch(String),
     /// Reboots the machines that need it.
     Reboot,
     /// Writes the versions that run into the spec.
     SaveVersions,
+    /// Accepts `tryAgain`, and nothing else.
+    TryAgain,
     /// Starts a rollout of this kind, to this version if it has one.
     Upgrade(OperationKind, String),
 }

@@ -73,6 +73,13 @@ pub fn not_listed(count: usize) -> Option<i32> {
     i32::try_from(count).ok().filter(|count| *count > 0)
 }
 
+/// Returns a message without the details after a colon, if they were `said` just before. Several conditions end with the same cause.
+pub fn without_repetition<'a>(text: &'a str, said: &str) -> &'a str {
+    let mut colons = text.match_indices(": ");
+    let repeated = colons.find(|(at, colon)| said.contains(&text[at + colon.len()..]));
+    repeated.map_or(text, |(at, _)| &text[..at])
+}
+
 /// Returns the hash by which a status identifies the text of a configuration. Talos returns the text as it was sent.
 pub fn hash(text: &str) -> String {
     format!("{:x}", Sha256::digest(text))

@@ -4,6 +4,7 @@ use super::{Plan, Question};
 use crate::actions::operation::NodeRequest;
 use crate::actions::view::machine_view;
 use crate::runtime::clock;
+use ichor_core::machines::is_known_not_to_boot;
 use ichor_core::node::disks::MAY_BE_READ;
 use ichor_core::operations::REMOVE_IF_GONE;
 use ichor_core::overview::Inventory;
@@ -25,9 +26,14 @@ impl Plan {
                 "This removal waits until the machine responds. {REMOVE_IF_GONE}."
             ));
         }
+        let mut rows = machine_view(machine, inventory, now).rows;
+        // The preflight has the same cause, with its remedy.
+        if request.kind == OperationKind::Reboot && is_known_not_to_boot(machine) {
+            rows.retain(|row| row.label != "ready");
+        }
         Self {
             operation,
-            rows: machine_view(machine, inventory, now).rows,
+            rows,
             texts,
             stages: Vec::new(),
             questions: questions(request),

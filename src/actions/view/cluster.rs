@@ -8,6 +8,7 @@ use ichor_core::cluster::database;
 use ichor_core::machines::change::ChangeState;
 use ichor_core::overview::{Appointment, Assessment, Inventory, Level, Step, sentences};
 use ichor_core::support::text::listed;
+use ichor_crds::conditions::DISK_PRESSURE;
 use ichor_crds::conditions::READY;
 use ichor_crds::{
     Approval, DefragmentPolicy, EtcdDatabase, MachineRole, TalosCluster, TalosMachine,
@@ -74,25 +75,21 @@ pub fn cluster_view(
         &assessment,
         &inventory.cluster_standing(&cluster.name_any(), now),
     ));
-    rows.extend(other_conditions(&status.conditions));
-    let failed = machines
-        .iter()
-        .filter(|machine| ChangeState::of(machine).failure().is_some());
-    let failed: Vec<String> = failed.map(|machine| machine.label()).collect();
-    if !failed.is_empty() {
+    rows.extend(other_conditions(&status.conditions, &assessment));
+    let name = cluster.name_any();
+    let mut items = inventory.items(now);
+    items.retain(|item| item.cluster == name);
+    for change in inventory.failed_changes(&items, now) {
         rows.push(paragraph(
-            "warning",
-            &format!(
-                "a change has failed on {}. Revert or correct it",
-                listed(&failed)
-            ),
+            "failed",
+            &format!("{}\n{}", change.title, change.paragraphs.join("\n")),
         ));
     }
     let is_shown = |advice: &Assessment| {
         status
             .conditions
             .iter()
-            .any(|it| it.reason == advice.reason)
+            .any(|it| it.reason == advice.reason && it.type_ != DISK_PRESSURE)
     };
     let advice = inventory.advice(&cluster.name_any(), now).into_iter();
     rows.extend(
@@ -100,13 +97,10 @@ pub fn cluster_view(
             .filter(|it| !is_shown(it))
             .map(|it| paragraph("warning", &it.message)),
     );
-    let name = cluster.name_any();
-    let mut reclaims = inventory.items(now);
-    reclaims.retain(|item| item.kind == "MachineReclaim" && item.cluster == name);
+    let reclaims = items.iter().filter(|item| item.kind == "MachineReclaim");
     rows.push(Row {
         label: "reclaims",
         values: reclaims
-            .iter()
             .map(|item| {
                 visible(&format!(
                     "{} ({}): {}",

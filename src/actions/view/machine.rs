@@ -5,7 +5,7 @@ use crate::actions::conditions::if_true;
 use crate::actions::inspection::role_name;
 use crate::actions::rows::{self, list, row, visible};
 use ichor_core::config::image::Schematic;
-use ichor_core::overview::{Inventory, Level, Step, sentences};
+use ichor_core::overview::{Inventory, Level, Step, cause_log, sentences};
 use ichor_crds::conditions::{VERSIONS_DIFFER, machine::UNHEALTHY};
 use ichor_crds::{Approval, BootImage, MachineRole, TalosMachine};
 use k8s_openapi::jiff::Timestamp;
@@ -23,7 +23,12 @@ pub fn machine_view(machine: &TalosMachine, inventory: &Inventory, now: Timestam
         &inventory.machine_standing(&name, now),
     ));
     rows.extend(health_row(conditions, assessment));
-    rows.extend(other_conditions(conditions));
+    rows.extend(other_conditions(conditions, assessment));
+    rows.extend(
+        inventory
+            .node_warning(&name)
+            .map(|text| rows::paragraph("warning", &text)),
+    );
     let next = next(machine, inventory, now, None);
     View { rows, next }
 }
@@ -43,9 +48,14 @@ pub fn next_with_logs(
     } else {
         "To see what the machine logs"
     };
+    let log = cause_log(machine).map(|log| format!(" {log}"));
     let logs = Step::ichor(
         text,
-        format!("machine logs {} --tail 50", inventory.words(&name)),
+        format!(
+            "machine logs {}{} --tail 50",
+            inventory.words(&name),
+            log.unwrap_or_default()
+        ),
     );
     next(machine, inventory, now, failing.or(is_sick.then_some(logs)))
 }

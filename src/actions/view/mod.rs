@@ -21,11 +21,12 @@ use super::conditions::{find, if_true};
 use super::rows::{Row, paragraph, row, visible};
 use super::text::requester;
 use ichor_core::overview::{Assessment, Level, Standing, Step};
+use ichor_core::support::text::without_repetition;
 use ichor_crds::REQUESTED_BY;
 use ichor_crds::conditions::{
-    CHANGE_ASSESSED, CHANGE_FAILED, CILIUM, FAILED_CHECKS, FAILED_PATCHES, HAD_NO_NAME_SERVER,
-    HEALTHY, LOCKED_OUT, MAINS_POWER, NEEDS_REBOOT, PAUSED, POWERED_OFF, READY, RECONCILING,
-    REMOVAL, STALLED,
+    CHANGE_ASSESSED, CHANGE_FAILED, CILIUM, DISK_PRESSURE, FAILED_CHECKS, FAILED_PATCHES,
+    HAD_NO_NAME_SERVER, HEALTHY, LOCKED_OUT, MAINS_POWER, NEEDS_REBOOT, PAUSED, POWERED_OFF, READY,
+    RECONCILING, REMOVAL, STALLED,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt;
@@ -82,22 +83,33 @@ fn health_row(conditions: &[Condition], assessment: &Assessment) -> Option<Row> 
     let is_healthy = health.status == "True" && assessment.level != Level::PoweredOff;
     let answer = if is_healthy { "yes" } else { "no" };
     let text = format!("{answer}: {}", health.message);
-    Some(paragraph("healthy", text.trim_end_matches(": ")))
+    Some(paragraph(
+        "healthy",
+        without_repetition(&text, &assessment.message),
+    ))
 }
 
 /// Returns a row for each condition besides `Ready` that is true, or is about Cilium.
-fn other_conditions(conditions: &[Condition]) -> impl Iterator<Item = Row> {
+fn other_conditions(
+    conditions: &[Condition],
+    assessment: &Assessment,
+) -> impl Iterator<Item = Row> {
     conditions.iter().filter_map(|condition| {
         let label = match condition.type_.as_str() {
             CILIUM => "cilium",
             MAINS_POWER => "power",
             // These are for programs, or are part of another row.
-            CHANGE_ASSESSED | FAILED_CHECKS | FAILED_PATCHES | HAD_NO_NAME_SERVER | HEALTHY
-            | LOCKED_OUT | POWERED_OFF => return None,
+            CHANGE_ASSESSED | DISK_PRESSURE | FAILED_CHECKS | FAILED_PATCHES
+            | HAD_NO_NAME_SERVER | HEALTHY | LOCKED_OUT | POWERED_OFF => return None,
             _ if condition.status != "True" => return None,
             // These say the same as `Ready`, for tools that do not know Ichor.
             READY | RECONCILING | STALLED | ichor_crds::conditions::WAITING => return None,
-            CHANGE_FAILED => "failed",
+            CHANGE_FAILED => {
+                return Some(paragraph(
+                    "failed",
+                    without_repetition(&condition.message, &assessment.message),
+                ));
+            }
             PAUSED => "paused",
             NEEDS_REBOOT => "reboot",
             REMOVAL => "removal",

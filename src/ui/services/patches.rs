@@ -12,6 +12,7 @@ use crate::ui::state::Ui;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use ichor_core::support::text::listed;
+use ichor_crds::Acceptance;
 use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
 use kube::{Api, Client, ResourceExt as _};
@@ -97,6 +98,22 @@ impl api::PatchService for Ui {
         let (cluster, pending) = acceptance::pending(&user.client, &self.namespace, &name)
             .await
             .map_err(failed)?;
+        let pending = match request.try_again {
+            Some(true) => pending.of_setting(&cluster, Acceptance::TRY_AGAIN),
+            Some(false) => pending.without_setting(Acceptance::TRY_AGAIN),
+            None => pending,
+        };
+        let (danger, action) = if request.try_again == Some(true) {
+            (
+                "If the change is the cause, this breaks more machines",
+                "send the failed change again",
+            )
+        } else {
+            (
+                "These changes could cut off machines",
+                "accept these changes",
+            )
+        };
         let mut dialog = Dialog::new(&pending.accept);
         if request.confirmation.as_option().is_none() {
             let warnings = acceptance::warnings(&user.client, &cluster, &pending).await;
@@ -106,9 +123,7 @@ impl api::PatchService for Ui {
             dialog.review.refusal =
                 format!("No machine of cluster {name} is waiting for an acceptance.");
         }
-        dialog.say(format!(
-            "These changes could cut off machines of cluster {name}:"
-        ));
+        dialog.say(format!("{danger} of cluster {name}:"));
         let changes = pending.changes.iter().map(|(change, machines)| {
             [
                 acceptance::describe(change),
@@ -127,7 +142,7 @@ impl api::PatchService for Ui {
         let mut accepted = cluster.clone();
         accepted.spec.accept = pending.accept.iter().cloned().collect();
         dialog.writes(&accepted);
-        dialog.ask_name(Question::name(&name, "accept these changes"));
+        dialog.ask_name(Question::name(&name, action));
         let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
         if review.is_none() {
             acceptance::accept(&user.client, &cluster, &pending)

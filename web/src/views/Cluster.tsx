@@ -22,6 +22,7 @@ const SHOWN_ELSEWHERE = [
   "Reconciling",
   "Stalled",
   "Cilium",
+  "DiskPressure",
   "MainsPower",
   "Waiting",
   "RolloutBlocked",

@@ -5,7 +5,7 @@ import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Action } from "../components/Action";
 import { Conditions } from "../components/Details";
-import { Failure, Loading, Note, Page, Section, To } from "../components/Page";
+import { Failure, Loading, Note, Page, Section, Status, To } from "../components/Page";
 import { acceptanceOf, Decide } from "../dialogs/machines";
 import { MachineActions } from "../dialogs/operations";
 import { nameOf, roleOf, words } from "../text";
@@ -19,7 +19,10 @@ import { useVitals, type Vitals } from "./machine/vitals";
 const Logs = lazy(() => import("./machine/Logs"));
 
 export function MachinePage({ name, tab: wanted }: { name: string; tab?: string }): JSX.Element {
-  const machine = useLive().machines.find((it) => it.name === name);
+  const { machines, overview } = useLive();
+  const machine = machines.find((it) => it.name === name);
+  // The note above the page has its cause and its next steps.
+  const hasFailedChange = overview?.failedChanges.some((change) => change.machines.includes(name));
   const { details, error } = useDetails("TalosMachine", name, machine);
   const isMember = machine?.approval === "Approved";
   const isLive = isMember && !machine.awaitsApproval && machine.state?.health !== Health.POWERED_OFF;
@@ -33,7 +36,8 @@ export function MachinePage({ name, tab: wanted }: { name: string; tab?: string 
   return (
     <Page
       title={machine ? nameOf(machine) : name}
-      state={machine?.state}
+      state={hasFailedChange ? undefined : machine?.state}
+      badge={hasFailedChange && <Status state={machine?.state} />}
       about={
         machine?.cluster && (
           <>
@@ -45,7 +49,7 @@ export function MachinePage({ name, tab: wanted }: { name: string; tab?: string 
         machine && (
           <>
             {(!isMember || machine.awaitsApproval) && <Decide machine={machine} />}
-            {machine.awaitsAcceptance && <Action {...acceptanceOf(machine.cluster)} label="Review the change" look="primary" />}
+            {machine.awaitsReview && <Action {...acceptanceOf(machine.cluster)} label="Review the change" look="primary" />}
             {isMember && <MachineActions machine={machine} />}
           </>
         )
@@ -65,7 +69,7 @@ export function MachinePage({ name, tab: wanted }: { name: string; tab?: string 
           {tab === "overview" && (
             <>
               {isLive && <Load name={name} vitals={vitals} isReady={machine.state?.health === Health.GOOD} />}
-              {isMember && machine.state?.health !== Health.GOOD && <Next machine={machine} text={details.next} vitals={vitals} />}
+              {isMember && !hasFailedChange && machine.state?.word !== "Working" && <Next machine={machine} text={details.next} vitals={vitals} />}
               <div className="columns">
                 <Section title="Details">
                   {machine && details.machine && <Description machine={machine} details={details.machine} />}
@@ -93,7 +97,7 @@ export function MachinePage({ name, tab: wanted }: { name: string; tab?: string 
 function Next({ machine, text, vitals: { latest } }: { machine: Machine; text: string; vitals: Vitals }): ReactNode {
   return (
     <Note tone="inactive">
-      {text} {latest && <To href={`/machines/${machine.name}/logs`}>See what the machine logs</To>}
+      {text} {latest && <To href={`/machines/${machine.name}/logs?log=${machine.causeLog || "kernel"}`}>See what the machine logs</To>}
     </Note>
   );
 }

@@ -2,7 +2,7 @@ import { Card, Group, NativeSelect, Pagination, Text, TextInput } from "@mantine
 import { IconSearch } from "@tabler/icons-react";
 import type { ChangeEvent, JSX } from "react";
 import { useSearchParams } from "wouter";
-import { Health, type Machine } from "../api/client";
+import type { Machine } from "../api/client";
 import { useLive } from "../api/live";
 import { List } from "../components/Details";
 import { Empty, Page, Status, To } from "../components/Page";
@@ -12,7 +12,7 @@ const PAGE = 50;
 const STATES = [
   { value: "", label: "Any state" },
   { value: "ready", label: "Ready" },
-  { value: "problem", label: "Not ready" },
+  { value: "problem", label: "Not ready, or degraded" },
 ];
 
 function searchable(it: Machine): string {
@@ -43,7 +43,7 @@ export function Machines(): JSX.Element {
   const found = machines.filter(
     (it) =>
       (!cluster || it.cluster === cluster) &&
-      (!state || (state === "ready") === (it.state?.health === Health.GOOD)) &&
+      (!state || (state === "ready") === (it.state?.word === "Working")) &&
       terms.every((term) => searchable(it).includes(term)),
   );
   const pages = Math.ceil(found.length / PAGE);

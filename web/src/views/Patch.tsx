@@ -8,7 +8,7 @@ import { Action } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { Events } from "../components/Details";
 import { ROLES, useForm } from "../components/form";
-import { Failure, Loading, Note, Page } from "../components/Page";
+import { Failure, Loading, Note, Page, Status } from "../components/Page";
 import { Delete } from "../dialogs/Delete";
 import { items, targetOf } from "../text";
 
@@ -27,14 +27,17 @@ export function PatchPage({ name }: { name?: string }): JSX.Element {
 }
 
 function Stored({ name }: { name: string }): JSX.Element {
-  const { patches, machines } = useLive();
+  const { patches, machines, overview } = useLive();
   const patch = patches.find((it) => it.name === name);
   const { details, error } = useDetails("TalosConfigPatch", name, patch);
+  // The note above the page has the cause.
+  const hasFailed = overview?.items.some((item) => item.ofFailedChange && item.kind === "TalosConfigPatch" && item.name === name);
   return (
     <Page
       title={name}
       kind="TalosConfigPatch"
-      state={patch?.state}
+      state={hasFailed ? undefined : patch?.state}
+      badge={hasFailed && <Status state={patch?.state} />}
       about={patch && `For ${targetOf(patch, machines)} of ${patch.cluster}`}
       actions={patch && <Delete kind="TalosConfigPatch" name={name} />}
     >

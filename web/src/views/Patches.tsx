@@ -12,7 +12,7 @@ export function Patches(): JSX.Element {
   const [{ patches, machines, clusters }, [, navigate]] = [useLive(), useLocation()];
   const waiting = [
     ...Map.groupBy(
-      machines.filter((it) => it.awaitsAcceptance),
+      machines.filter((it) => it.awaitsReview),
       (it) => it.cluster,
     ),
   ];

@@ -6,7 +6,7 @@ import { useLive, type Live } from "../api/live";
 import { Action } from "../components/Action";
 import { Note, Row, Section, toneOf } from "../components/Page";
 import { backupOf } from "../dialogs/backup";
-import { acceptanceOf } from "../dialogs/machines";
+import { acceptanceOf, tryAgainOf } from "../dialogs/machines";
 import { defragmentOf, rebootOf, upgradeOf } from "../dialogs/operations";
 import { saveVersionsOf } from "../dialogs/versions";
 import { count, listed, requesterOf, sentence, titleOf, words } from "../text";
@@ -19,6 +19,10 @@ const URGENT = [Health.FAILED, Health.NOT_KNOWN, Health.WAITING];
 /** Among those that wait, these do harm if nobody acts. The worst is first. */
 const HARMFUL = [
   "CertificateAuthorityExpires",
+  "VolumeFailed",
+  "DiskPressure",
+  "ControllerWarning",
+  "OutsideSubnets",
   "EtcdNearlyFull",
   "NoBackup",
   "SnapshotMissing",
@@ -30,15 +34,19 @@ const HARMFUL = [
 const SHARED = ["NoBackup", "Orphans", "AwaitsApproval"];
 
 /** The cause of these states of a cluster is in its machines. */
-const OF_MACHINES = ["QuorumLost", "MachinesPaused", "NoPodNetwork", "BootstrapLost"];
+const OF_MACHINES = ["QuorumLost", "MachinesPaused", "NoPodNetwork", "BootstrapLost", "ControllerWarning", "DiskPressure", "VolumeFailed"];
 
 /** Titles that say more than their reasons. */
 const TITLES: Record<string, string> = {
   AwaitingAcceptance: "A change needs your acceptance",
+  ControllerWarning: "Talos may be unable to use a setting",
+  DiskPressure: "A Node is short of disk space",
   EtcdFull: "etcd is full",
   EtcdNearlyFull: "etcd is nearly full",
   ManifestsDiffer: "Bootstrap manifests differ",
+  OutsideSubnets: "Subnets select no address",
   RebootRequired: "A change waits for a reboot",
+  VolumeFailed: "A volume does not work",
 };
 
 /** The labels of the buttons for upgrades, by their kinds. */
@@ -58,13 +66,17 @@ function rank(item: Item): number {
   return URGENT.indexOf(item.state?.health ?? Health.UNSPECIFIED) * 100 + (harm < 0 ? HARMFUL.length : harm);
 }
 
-/** Returns what needs a person, the most harmful first. The controller has its own note on every page. */
-export function tasks({ overview, clusters }: Live, cluster?: string): Task[] {
-  const isUrgent = (it: Item): boolean => it.kind !== "Controller" && URGENT.some((health) => health === it.state?.health);
+/** Returns what needs a person, the most harmful first. The controller and a failed change have their own notes on every page. */
+function tasks({ overview, clusters }: Live, cluster?: string): Task[] {
+  const isUrgent = (it: Item): boolean => it.kind !== "Controller" && !it.ofFailedChange && URGENT.some((health) => health === it.state?.health);
   const isHere = (it: Item): boolean => !cluster || it.cluster === cluster || clusters.every(({ name }) => name !== it.cluster);
   const items = (overview?.items ?? []).filter((it) => isUrgent(it) && isHere(it)).toSorted((a, b) => rank(a) - rank(b));
   const groups = Map.groupBy(items, (it) => (SHARED.includes(reasonOf(it)) ? reasonOf(it) : it));
   return [...groups.values()].flatMap(([first, ...others]): Task[] => (first ? [[first, ...others]] : []));
+}
+
+export function countTasks(live: Live): number {
+  return tasks(live).length + (live.overview?.failedChanges.length ?? 0);
 }
 
 /** The words for a task, and its button. */
@@ -78,7 +90,7 @@ interface Advice {
 /** Says so if it is known that nothing needs a person. */
 export function Calm(): ReactNode {
   const live = useLive();
-  return tasks(live).length === 0 && live.overview?.controller?.health === Health.GOOD && <Note tone="good">Nothing waits for you.</Note>;
+  return countTasks(live) === 0 && live.overview?.controller?.health === Health.GOOD && <Note tone="good">Nothing waits for you.</Note>;
 }
 
 export function Tasks({ cluster }: { cluster?: string }): ReactNode {
@@ -94,7 +106,7 @@ export function Tasks({ cluster }: { cluster?: string }): ReactNode {
             const clusters = cluster ? [] : task.map((it) => it.cluster).filter(Boolean);
             return (
               <Row
-                key={SHARED.includes(reasonOf(first)) ? reasonOf(first) : [first.kind, first.name, first.cluster, reasonOf(first)].join()}
+                key={SHARED.includes(reasonOf(first)) ? reasonOf(first) : [first.kind, first.name, first.cluster, reasonOf(first), first.kind === "TalosCluster" && first.steps.every((step) => !step.dialog) && about].join()}
                 tone={toneOf(first.state)}
                 title={clusters.length > 0 ? `${listed(clusters, 5)} · ${title}` : title}
                 about={about}
@@ -151,7 +163,8 @@ function advise(task: Task, live: Live): Advice {
   }
   const isOfCluster = kind === "TalosCluster" && Boolean(name);
   const what = TITLES[reasonOf(item)] ?? words(state);
-  const title = isOfCluster ? what : `${subject}: ${TITLES[reasonOf(item)]?.toLowerCase() ?? state}`;
+  const need = kind === "TalosMachine" ? item.state?.progressText : state;
+  const title = isOfCluster ? what : `${subject}: ${TITLES[reasonOf(item)]?.toLowerCase() ?? need}`;
   const cluster = live.clusters.find((own) => own.name === item.cluster);
   const dialogs = item.steps.filter((step) => step.dialog);
   if (cluster && dialogs.length > 0) {
@@ -180,7 +193,7 @@ function explain({ kind, state, steps }: Item): string {
 function buttonOf({ text, dialog, subject }: Step, task: Task, cluster: Cluster): JSX.Element {
   switch (dialog) {
     case "accept":
-      return <Action {...acceptanceOf(cluster.name)} />;
+      return <Action {...(subject === "tryAgain" ? tryAgainOf(cluster.name) : acceptanceOf(cluster.name))} />;
     case "addMachine":
       return open("/add", "Add machine", cluster.name);
     case "backup":

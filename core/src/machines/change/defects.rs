@@ -103,7 +103,7 @@ pub(crate) fn cause_of_failure(facts: &Facts, failure: Failure) -> Option<String
 }
 
 /// Whether the status says that the next boot of a machine may fail.
-pub(crate) fn is_known_not_to_boot(machine: &TalosMachine) -> bool {
+pub fn is_known_not_to_boot(machine: &TalosMachine) -> bool {
     let is_warned = condition_of(machine, CONTROLLER_WARNING)
         .is_some_and(|warning| warning.reason == reason::BREAKS_NEXT_BOOT);
     let is_unhealthy = health(machine).is_some_and(|healthy| healthy.status != "True");

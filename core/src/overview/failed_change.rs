@@ -1,0 +1,135 @@
+//! Joins the items that a failed change causes: those of its patch, of its machine, and of the machines that wait. Programs still get each.
+
+use super::inventory::{MACHINE, PATCH};
+use super::machine::Awaits;
+use super::{Dialog, Inventory, Item, Level, MachineDigest, Step};
+use crate::support::text::{listed, without_repetition};
+use ichor_crds::conditions::CHANGE_FAILED;
+use k8s_openapi::jiff::Timestamp;
+use std::collections::BTreeSet;
+
+/// Maximum number of machines whose causes are listed.
+const CAUSES_MAX: usize = 3;
+
+/// What has failed in one cluster. The texts are not escaped.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct FailedChange {
+    /// The name of the cluster.
+    pub cluster: String,
+    /// How urgent it is.
+    pub level: Level,
+    /// `Patch tuning has failed on worker-1`
+    pub title: String,
+    /// The cause, and who waits.
+    pub paragraphs: Vec<String>,
+    /// What a person can do, the revert first.
+    pub steps: Vec<Step>,
+    /// The names of the machines on which it has failed.
+    pub machines: Vec<String>,
+}
+
+impl Inventory {
+    /// Whether a failed change stands for this item. A machine that waits for it, and has a fault of its own, keeps its item.
+    pub fn is_of_failed_change(&self, item: &Item) -> bool {
+        let state = &item.assessment;
+        let is_affected = |name: &String| {
+            self.machines.get(name).is_some_and(|machine| {
+                machine.has_failed_change
+                    || (machine.awaits == Awaits::FailedChange && state.level == Level::Waiting)
+            })
+        };
+        let is_caused = (item.kind == PATCH && state.reason == CHANGE_FAILED)
+            || (item.kind == MACHINE
+                && state.level <= Level::Waiting
+                && item.names.iter().all(is_affected));
+        is_caused
+            && self
+                .members(&item.cluster)
+                .any(|(_, member)| member.has_failed_change)
+    }
+
+    /// Returns the failed changes that stand for some of these items.
+    pub fn failed_changes(&self, items: &[Item], now: Timestamp) -> Vec<FailedChange> {
+        let mut parts: Vec<&Item> = items
+            .iter()
+            .filter(|item| self.is_of_failed_change(item))
+            .collect();
+        parts.sort_by_key(|item| (&item.cluster, item.assessment.level));
+        let clusters = parts.chunk_by(|one, other| one.cluster == other.cluster);
+        clusters.map(|own| self.failed_change(own, now)).collect()
+    }
+
+    /// `parts` are items of one cluster, the most urgent first. There is at least one.
+    fn failed_change(&self, parts: &[&Item], now: Timestamp) -> FailedChange {
+        let cluster = &parts[0].cluster;
+        let (failed, others): (Vec<_>, Vec<_>) = self
+            .members(cluster)
+            .partition(|(_, member)| member.has_failed_change);
+        let causes = failed.iter().take(CAUSES_MAX);
+        let mut paragraphs: Vec<String> = causes
+            .flat_map(|(name, machine)| self.cause(name, machine, now))
+            .collect();
+        let waiting = labels(&others, |other| other.awaits == Awaits::FailedChange);
+        paragraphs.extend(waiting.map(|names| format!("These machines wait: {names}")));
+        let staged = labels(&others, |other| other.is_unsafe_to_reboot);
+        paragraphs.extend(
+            staged.map(|names| {
+                format!("Do not reboot these machines, which have staged it: {names}")
+            }),
+        );
+
+        let mut steps: Vec<Step> = Vec::new();
+        let reverts = failed
+            .iter()
+            .flat_map(|(_, machine)| self.failed_change_row(machine));
+        for step in reverts.chain(parts.iter().flat_map(|item| self.steps(item, now))) {
+            if !steps.contains(&step) {
+                steps.push(step);
+            }
+        }
+        steps.sort_by_key(|step| step.dialog == Some(Dialog::TryAgain));
+        FailedChange {
+            cluster: cluster.clone(),
+            level: parts[0].assessment.level,
+            title: title(&failed),
+            paragraphs,
+            steps,
+            machines: failed.iter().map(|(name, _)| (*name).clone()).collect(),
+        }
+    }
+
+    /// Returns the verdict, which names the settings, and how the machine is now.
+    fn cause(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<String> {
+        let state = self.machine(name, now);
+        let verdict = machine
+            .verdict
+            .iter()
+            .map(|text| without_repetition(text, state.cause()).to_owned());
+        verdict
+            .chain([format!("On {}: {}", machine.label, state.cause())])
+            .collect()
+    }
+}
+
+fn title(failed: &[(&String, &MachineDigest)]) -> String {
+    let patches: BTreeSet<String> = failed
+        .iter()
+        .flat_map(|(_, machine)| machine.failed_patches.clone())
+        .collect();
+    let machines = labels(failed, |_| true).unwrap_or_default();
+    match Vec::from_iter(patches).as_slice() {
+        [] => format!("A change has failed on {machines}"),
+        [patch] => format!("Patch {patch} has failed on {machines}"),
+        patches => format!("Patches {} have failed on {machines}", listed(patches)),
+    }
+}
+
+fn labels(
+    machines: &[(&String, &MachineDigest)],
+    selects: fn(&MachineDigest) -> bool,
+) -> Option<String> {
+    let selected = machines.iter().filter(|(_, machine)| selects(machine));
+    let mut labels: Vec<String> = selected.map(|(_, machine)| machine.label.clone()).collect();
+    labels.sort_unstable();
+    (!labels.is_empty()).then(|| listed(&labels))
+}

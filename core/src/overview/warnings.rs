@@ -1,0 +1,124 @@
+//! What is wrong with a machine although it is ready and healthy.
+
+use super::{Assessment, Level, Step};
+use crate::node::membership::condition_of;
+use crate::support::text::listed;
+use ichor_crds::TalosMachine;
+use ichor_crds::conditions::controller::{BREAKS_NEXT_BOOT, SETTING_NOT_APPLIED};
+use ichor_crds::conditions::volume::VOLUMES_NOT_READ;
+use ichor_crds::conditions::{
+    CONTROLLER_WARNING, DISK_PRESSURE, LINK_MISSING, OUTSIDE_SUBNETS, SERVERS_UNREACHABLE,
+    VOLUME_FAILED,
+};
+use std::collections::BTreeMap;
+
+/// The conditions of a machine that are warnings.
+const CONDITIONS: [&str; 5] = [
+    CONTROLLER_WARNING,
+    OUTSIDE_SUBNETS,
+    VOLUME_FAILED,
+    LINK_MISSING,
+    SERVERS_UNREACHABLE,
+];
+/// Maximum number of items for one kind of warning.
+const ITEMS_MAX: usize = 8;
+
+/// A warning about a machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Warning {
+    /// The type of its condition.
+    pub kind: &'static str,
+    pub reason: String,
+    pub text: String,
+}
+
+impl Warning {
+    pub fn of(machine: &TalosMachine) -> Vec<Self> {
+        let warnings = CONDITIONS.into_iter().filter_map(|kind| {
+            let condition = condition_of(machine, kind)?;
+            Some(Self {
+                kind,
+                reason: condition.reason.clone(),
+                text: condition.message.clone(),
+            })
+        });
+        warnings.collect()
+    }
+
+    pub fn disk_pressure() -> Self {
+        Self {
+            kind: DISK_PRESSURE,
+            reason: DISK_PRESSURE.to_owned(),
+            text: "the Node has DiskPressure, so its kubelet evicts Pods, and admits no new ones"
+                .to_owned(),
+        }
+    }
+
+    /// Returns the words that take the place of "up to date", if the warning makes its machine degraded.
+    pub fn in_lists(&self) -> Option<&'static str> {
+        match (self.kind, self.reason.as_str()) {
+            (CONTROLLER_WARNING, BREAKS_NEXT_BOOT) | (OUTSIDE_SUBNETS, _) => Some("may not boot"),
+            (VOLUME_FAILED, VOLUMES_NOT_READ) => Some("volumes not known"),
+            (VOLUME_FAILED, _) => Some("volume failed"),
+            (DISK_PRESSURE, _) => Some("disk pressure"),
+            // These have their item, and leave the machine its Pods, its data and its next boot.
+            (_, _) => None,
+        }
+    }
+
+    pub fn step(&self) -> Option<Step> {
+        let text = match (self.kind, self.reason.as_str()) {
+            (CONTROLLER_WARNING, SETTING_NOT_APPLIED) => {
+                "Read the log, and correct that setting. If only some machines have the module or the sysctl, narrow spec.target of its patch to them"
+            }
+            (CONTROLLER_WARNING, _) => {
+                "Read the log. If it shows an error, revert or correct that setting before the machine reboots"
+            }
+            (OUTSIDE_SUBNETS, _) => "Revert or correct the subnets before the machine reboots",
+            (VOLUME_FAILED, _) => {
+                "Check the disk, or correct the volume in its TalosStorage or patch (docs/guides/add-volumes.md). talosctl get volumestatus -o yaml shows Talos's error"
+            }
+            (DISK_PRESSURE, _) => {
+                "Free space on the partition EPHEMERAL, which has the images, the logs and the files of Pods"
+            }
+            (LINK_MISSING, _) => {
+                "Correct the name of the link in the patch or the TalosMachine that has it. Then accept the removal of the address from the old link"
+            }
+            // The message has the remedy.
+            (_, _) => return None,
+        };
+        Some(Step::say(text))
+    }
+}
+
+/// Returns one piece of advice for the machines with the same warning. Each warning comes with the label of its machine.
+pub(super) fn advice(warnings: &[(&str, Warning)]) -> Vec<Assessment> {
+    let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (label, warning) in warnings {
+        // The text about a setting has a command with the name of its machine.
+        let text = (warning.reason != SETTING_NOT_APPLIED).then_some(&warning.text);
+        groups
+            .entry((warning.kind, text))
+            .or_default()
+            .push((*label, &warning.text));
+    }
+    let mut all: Vec<Assessment> = Vec::new();
+    for ((kind, _), mut members) in groups {
+        if all.iter().filter(|known| known.reason == kind).count() == ITEMS_MAX {
+            continue;
+        }
+        members.sort_unstable();
+        let labels: Vec<String> = members
+            .iter()
+            .map(|(label, _)| (*label).to_owned())
+            .collect();
+        let (first, text) = members[0];
+        let message = if members.iter().all(|(_, own)| *own == text) {
+            format!("{}: {text}", listed(&labels))
+        } else {
+            format!("{}. For {first}: {text}", listed(&labels))
+        };
+        all.push(Assessment::new(Level::Waiting, kind, message));
+    }
+    all
+}
