@@ -1,5 +1,6 @@
 //! Runs the tests of the web page (`web/e2e`) in a browser, with their own control plane and simulated machines.
 
+use crate::cli::terminal::{check_output, run};
 use crate::common;
 use anyhow::{Context as _, Result, ensure};
 use axum::extract::Path;
@@ -7,7 +8,7 @@ use axum::{Json, Router, routing::get};
 use ichor_certs::access::PrivateKey;
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::paths::workspace;
-use ichor_ground::{ClusterSetup, World};
+use ichor_ground::{ClusterSetup, ExistingCluster, ExistingMachine, World};
 use ichor_simulator::{ImageFactory, NodeHandle};
 use serde_json::{Value, json};
 use tokio::net::TcpListener;
@@ -15,11 +16,6 @@ use tokio::process::Command;
 
 #[tokio::test]
 async fn the_page_works_in_a_browser() -> Result<()> {
-    let web = workspace().join("web");
-    ensure!(
-        web.join("dist/page").exists(),
-        "build the page first: make page"
-    );
     let claims = tempfile::TempDir::new()?;
     std::fs::create_dir(claims.path().join("nfs"))?;
     let flags = [
@@ -44,6 +40,46 @@ async fn the_page_works_in_a_browser() -> Result<()> {
     let change = json!({"spec": {"imageFactory": factory.url()}});
     let merged = admin.merge("taloscluster", "prod", &change, &[]).await?;
     ensure!(merged.ok, "{merged:?}");
+    let result = browse(&world, cluster.fleet.nodes(), "watched").await;
+    drop(cluster);
+    world.stop().await?;
+    result
+}
+
+#[tokio::test]
+async fn the_page_leads_to_the_revert_of_a_failed_change() -> Result<()> {
+    let flags = [
+        ("--machine-watch-interval", "500ms"),
+        ("--machine-quiet-time", "200ms"),
+    ];
+    let world = World::start_with(common::ichor(), &flags).await?;
+    let machines = ["cp-1", "worker-1", "worker-2"]
+        .map(|name| ExistingMachine::new(name, "v1.13", "v1.13.9", &[]));
+    let cluster = ExistingCluster::start(&world.plane, "prod", &machines).await?;
+    let talosconfig = format!("--talosconfig={}", cluster.talosconfig().display());
+    let adopt = ["adopt", "--cluster=prod", "--yes", &talosconfig];
+    check_output(
+        &run(&world.plane.kubectl(), &adopt, "").await?,
+        0,
+        &["manages 3 machines"],
+    )?;
+    for node in cluster.fleet.nodes() {
+        node.set_controller_pause(Some(std::time::Duration::from_secs(2)));
+    }
+    let result = browse(&world, cluster.fleet.nodes(), "managed").await;
+    drop(cluster);
+    world.stop().await?;
+    result
+}
+
+/// Runs a project of `playwright.config.ts`.
+async fn browse(world: &World, nodes: &[NodeHandle], project: &str) -> Result<()> {
+    let web = workspace().join("web");
+    ensure!(
+        web.join("dist/page").exists(),
+        "build the page first: make page"
+    );
+    let admin = world.plane.kubectl();
     admin
         .run(&[
             "create",
@@ -56,10 +92,7 @@ async fn the_page_works_in_a_browser() -> Result<()> {
         ])
         .await?;
 
-    let (listener, nodes) = (
-        TcpListener::bind("127.0.0.1:0").await?,
-        cluster.fleet.nodes().to_vec(),
-    );
+    let (listener, nodes) = (TcpListener::bind("127.0.0.1:0").await?, nodes.to_vec());
     let consoles = format!("http://{}", listener.local_addr()?);
     let visit = async move |Path((name, action)): Path<(String, String)>| {
         Json(
@@ -77,7 +110,7 @@ async fn the_page_works_in_a_browser() -> Result<()> {
         .into_future(),
     );
     let output = Command::new(web.join("node_modules/.bin/playwright"))
-        .arg("test")
+        .args(["test", &format!("--project={project}")])
         .args(
             std::env::var("PLAYWRIGHT_ARGS")
                 .unwrap_or_default()
@@ -94,8 +127,6 @@ async fn the_page_works_in_a_browser() -> Result<()> {
         .output()
         .await;
     server.abort();
-    drop(cluster);
-    world.stop().await?;
     let output = output.context("starting Playwright, which `make page` installs")?;
     let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
     // The summary of a tier shows only the beginning of an error.

@@ -1,9 +1,13 @@
 import { defineConfig } from "@playwright/test";
 import { chromiumPath } from "./e2e/server.js";
 
-// The test `the_page_works_in_a_browser` starts the control plane and the machines, and then Playwright.
+// For each project, a Rust test of the suite `ui` starts the control plane and the machines, and then Playwright.
 export default defineConfig({
   testDir: "e2e",
+  projects: [
+    { name: "watched", testIgnore: "changes.spec.ts", outputDir: "test-results/watched" },
+    { name: "managed", testMatch: "changes.spec.ts", outputDir: "test-results/managed" },
+  ],
   workers: 1,
   timeout: 240_000,
   expect: { timeout: 90_000 },

@@ -739,3 +739,86 @@ fn gate(count: usize) -> (Gate, Arc<Notify>) {
     });
     (gate, reached)
 }
+
+/// [migrate-with-proof]
+#[tokio::test]
+async fn the_note_the_diff_and_the_controller_agree_that_a_migration_reboots_nothing() -> Result<()>
+{
+    let migrations = ["v1.9", "v1.10", "v1.11", "v1.12", "v1.13"].map(migrate_default_cluster);
+    futures::future::try_join_all(migrations).await.map(drop)
+}
+
+async fn migrate_default_cluster(contract: &'static str) -> Result<()> {
+    let name = format!("moved-{}", &contract[3..]);
+    let machines = ["cp", "worker"]
+        .map(|role| ExistingMachine::new(&format!("{name}-{role}"), contract, "v1.14.0", &[]));
+    let cluster = start(&name, &machines).await?;
+    check_output(
+        &adopt(&cluster, &["--yes", "--observe"], "").await?,
+        0,
+        &["2 machines"],
+    )?;
+    matched(cluster.fleet.nodes()).await?;
+    let kubectl = admin().await?;
+    let migrate = [
+        "config",
+        "migrate",
+        "--contract=v1.14",
+        "--write",
+        "--cluster",
+        &name,
+    ];
+    check_output(
+        &run(&kubectl, &migrate, "").await?,
+        0,
+        &["needs no reboot", "Wrote"],
+    )?;
+    let diff = run(&kubectl, &["config", "diff", "--cluster", &name], "").await?;
+    let said = diff.out.replace("without a reboot", "");
+    ensure!(
+        said.contains("KubeletConfig") && !said.contains("reboot"),
+        "{diff:?}"
+    );
+    kubectl
+        .merge(
+            "taloscluster",
+            &name,
+            &json!({"spec": {"driftPolicy": null}}),
+            &[],
+        )
+        .await?;
+    for node in cluster.fleet.nodes() {
+        eventually("the new format", async || {
+            Ok(node
+                .config()
+                .filter(|text| text.contains("kind: KubeletConfig")))
+        })
+        .await?;
+        ensure_eq!(node.calls_of("Reboot").len(), 0);
+    }
+    matched(cluster.fleet.nodes()).await
+}
+
+#[tokio::test]
+async fn a_cluster_that_admission_would_refuse_is_not_written() -> Result<()> {
+    let network = "cluster: {network: {podSubnets: [10.244.7.0/16]}}";
+    let cluster = start(
+        "host-bits",
+        &[ExistingMachine::new(
+            "host-bits-cp",
+            "v1.13",
+            "v1.13.9",
+            &[network],
+        )],
+    )
+    .await?;
+    let folder = tempfile::tempdir()?;
+    let flag = format!("--output-dir={}", folder.path().display());
+    check_output(
+        &adopt(&cluster, &[&flag], "").await?,
+        1,
+        &["host bits", "10.244.0.0/16"],
+    )?;
+    ensure_eq!(std::fs::read_dir(folder.path())?.count(), 0);
+    Ok(())
+}

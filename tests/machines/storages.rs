@@ -1,10 +1,11 @@
-//! Tests that the status of a TalosStorage shows the volumes of machines.
+//! Tests that statuses show the volumes of machines.
 
-use super::{NewCluster, ground};
+use super::{NewCluster, ground, metric};
+use crate::cli::terminal::{check_output, run};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::reclaim::UNREACHABLE;
-use ichor_crds::conditions::{FAILED, READY};
-use ichor_crds::{TalosStorage, TalosStorageStatus, VolumePhase};
+use ichor_crds::conditions::{FAILED, READY, VOLUME_FAILED};
+use ichor_crds::{EXTERNAL_BACKUP, TalosStorage, TalosStorageStatus, VolumePhase};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ensure_eq, eventually, oracle};
 use ichor_simulator::DiskSpec;
@@ -68,4 +69,75 @@ async fn volumes_are_shown_as_machines_report_them() -> Result<()> {
     ensure_eq!(volume.phase, VolumePhase::Provisioned);
     ensure!(volume.message.is_some(), "{volume:?}");
     Ok(())
+}
+
+#[tokio::test]
+async fn a_lost_disk_shows_in_the_status_until_it_returns() -> Result<()> {
+    let cluster = NewCluster::start("lost-disk", &["lost-disk-cp"]).await?;
+    let node = cluster.fleet.node("lost-disk-cp")?;
+    let disk = DiskSpec::virtio("vdb", "DATA");
+    let volume = "{apiVersion: v1alpha1, kind: UserVolumeConfig, name: data, provisioning: {diskSelector: {match: 'disk.serial == \"DATA\"'}, minSize: 1GiB}}";
+    let patch = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosConfigPatch", "metadata": {"name": "lost-disk", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "lost-disk"}, "patch": volume},
+    });
+    let kubectl = ground().await?.plane.kubectl();
+    kubectl.apply(&patch.to_string()).await?;
+    node.attach_disk(disk.clone());
+    cluster
+        .approve_in(&json!({"bootstrap": true, "talosVersion": node.talos_version()}))
+        .await?;
+    let backed_up = json!({"metadata": {"annotations": {EXTERNAL_BACKUP: "true"}}});
+    kubectl
+        .merge("taloscluster", "lost-disk", &backed_up, &[])
+        .await?;
+    let status_says = async |code, texts: &[&str]| {
+        eventually("the status", async || {
+            let output = run(&kubectl, &["status", "--cluster=lost-disk"], "").await?;
+            check_output(&output, code, texts).map(Some)
+        })
+        .await
+    };
+    let name = node.uuid().to_lowercase();
+    cluster.joined().await?;
+
+    node.power_off();
+    node.power_on();
+    let was_warned = eventually("the machine to return", async || {
+        let status = cluster
+            .machines
+            .get(&name)
+            .await?
+            .status
+            .unwrap_or_default();
+        let has = |kind| {
+            status
+                .conditions
+                .iter()
+                .any(|one| one.type_ == kind && one.status == "True")
+        };
+        let is_back = has(READY) && status.boot_id == Some(node.boot_id());
+        Ok((is_back || has(VOLUME_FAILED)).then(|| has(VOLUME_FAILED)))
+    });
+    ensure!(!was_warned.await?);
+
+    node.detach_disk("vdb");
+    status_says(
+        3,
+        &[
+            "degraded, volume failed",
+            "lost-disk-cp: the disk of volume data is gone",
+        ],
+    )
+    .await?;
+    metric("ichor_machines_with_failed_volumes{reason=\"VolumeFailed\"}").await?;
+    node.power_off();
+    node.power_on();
+    status_says(
+        3,
+        &["lost-disk-cp: volume data has failed (no disk matches"],
+    )
+    .await?;
+    node.attach_disk(disk);
+    status_says(0, &["healthy, up to date"]).await
 }

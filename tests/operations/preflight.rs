@@ -304,3 +304,48 @@ async fn an_automatic_upgrade_goes_on_when_its_obstacles_are_gone() -> Result<()
     target.cluster.node("worker-1")?.clear_faults();
     Ok(())
 }
+
+#[tokio::test]
+async fn disk_pressure_shows_and_holds_the_drain_of_the_other_worker() -> Result<()> {
+    let (target, kubernetes) = start("pressure", 2).await?;
+    let full = target.cluster.node("worker-2")?;
+    full.set_disk_pressure(true);
+    let reported = [
+        "wait",
+        "node",
+        &full.hostname(),
+        "--for=condition=DiskPressure",
+        "--timeout=120s",
+    ];
+    kubernetes.kubectl().run(&reported).await?;
+    target
+        .request(
+            "pressure",
+            json!({"kind": "reboot", "node": {"name": "pressure-worker-1"}}),
+        )
+        .await?;
+    target
+        .says("pressure", "these have DiskPressure: pressure-worker-2")
+        .await?;
+    // After an edit, the Nodes are read at once.
+    let edit = json!({"spec": {"driftPolicy": "warnOnly"}});
+    target
+        .cluster
+        .kubectl()
+        .merge("taloscluster", "pressure", &edit, &[])
+        .await?;
+    eventually("the warning", async || {
+        let output = ichor(&target, "status --cluster pressure").await?;
+        check_output(
+            &output,
+            3,
+            &["pressure-worker-2: the Node has DiskPressure"],
+        )
+        .map(Some)
+    })
+    .await?;
+    full.set_disk_pressure(false);
+    target.completed("pressure").await?;
+    drop(target);
+    kubernetes.stop().await
+}

@@ -29,6 +29,7 @@ mod tries;
 mod undone;
 mod upkeep;
 mod versions;
+mod volumes;
 mod waits;
 
 use super::*;

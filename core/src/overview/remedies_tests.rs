@@ -112,7 +112,7 @@ fn the_revert_of_a_failed_patch_comes_before_another_try() {
         );
         assert_eq!(
             status(&all),
-            [("b".to_owned(), steps.clone()), ("a".to_owned(), steps)]
+            [("Patch firewall has failed on b".to_owned(), steps)]
         );
         assert_eq!(all.machine("a", now()).level, Level::Waiting);
     }
@@ -346,4 +346,141 @@ fn the_controller_may_be_away_for_a_while_when_its_only_control_plane_restarts()
             "{renewed} {access} {machines}"
         );
     }
+}
+
+#[test]
+fn a_failed_change_is_one_entry_for_people_and_keeps_its_items() {
+    let failed = with(
+        machine("b", "NotRunning"),
+        &[
+            condition(
+                "ChangeFailed",
+                "True",
+                "Unhealthy",
+                "a change of maxPod has failed: why",
+            ),
+            condition("FailedPatches", "True", "ChangeFailed", "typo"),
+        ],
+    );
+    let waiting = |name, reason| {
+        let mut other = with(
+            machine(name, reason),
+            &[condition("UnsafeToReboot", "True", "ChangeFailed", "")],
+        );
+        other["status"]["awaitingAcceptance"] = json!([{"setting": "tryAgain", "value": "1"}]);
+        other
+    };
+    let mut all = inventory(
+        cluster(),
+        &[
+            waiting("a", "ClusterTransitioning"),
+            failed,
+            waiting("c", "Unhealthy"),
+        ],
+    );
+    let ready = condition("Ready", "False", "ChangeFailed", "");
+    // The second patch has worked for a while.
+    for (created, verb) in [
+        (ready["lastTransitionTime"].clone(), "delete"),
+        (json!("2026-01-01T00:00:00Z"), "edit"),
+    ] {
+        let patch = json!({
+            "metadata": {"name": "typo", "generation": 1, "creationTimestamp": created}, "spec": {"clusterRef": {"name": "prod"}},
+            "status": {"appliedMachines": 0, "configuredMachines": 1, "conditions": [ready]},
+        });
+        let item = Item {
+            names: vec!["typo".to_owned()],
+            assessment: Assessment::new(Level::Broken, "ChangeFailed", ""),
+            ..other("TalosConfigPatch", Level::Broken)
+        };
+        all.insert(
+            "typo",
+            Digest::Patch(
+                item,
+                revert(&serde_json::from_value(patch).expect("a patch")),
+            ),
+        );
+        let items = all.items(now());
+        let found = briefs(&items, &all, now());
+        assert_eq!(
+            (items.len(), found.len()),
+            (4, 2),
+            "the sick machine keeps its entry"
+        );
+        assert_eq!(found[0].subjects, ["Patch typo has failed on b"]);
+        assert_eq!(
+            found[0].cause,
+            "a change of maxPod has failed\nOn b: why\nThese machines wait: a, c\nDo not reboot these machines, which have staged it: a, c"
+        );
+        assert!(
+            found[0].steps[0]
+                .sentence("")
+                .contains(&format!("kubectl {verb} "))
+        );
+        assert_eq!(
+            found[0].steps.last().and_then(|step| step.dialog.clone()),
+            Some(Dialog::TryAgain)
+        );
+        assert_eq!(all.cluster_steps("prod", now()), found[0].steps);
+    }
+}
+
+#[test]
+fn no_list_calls_a_degraded_machine_fine() {
+    for (kind, reason, want) in [
+        (
+            "ControllerWarning",
+            "BreaksNextBoot",
+            "degraded, may not boot",
+        ),
+        ("OutsideSubnets", "OutsideSubnets", "degraded, may not boot"),
+        ("VolumeFailed", "VolumeFailed", "degraded, volume failed"),
+        (
+            "VolumeFailed",
+            "VolumesNotRead",
+            "degraded, volumes not known",
+        ),
+        ("DiskPressure", "DiskPressure", "degraded, disk pressure"),
+    ] {
+        let warning = [condition(kind, "True", reason, "a")];
+        let all = if kind == "DiskPressure" {
+            inventory(with(cluster(), &warning), &[machine("a", "Converged")])
+        } else {
+            inventory(cluster(), &[with(machine("a", "Converged"), &warning)])
+        };
+        assert_eq!(all.machine_standing("a", now()).to_string(), want);
+        assert_eq!(all.cluster_standing("prod", now()).to_string(), want);
+        assert_eq!(
+            [
+                all.machine("a", now()).word,
+                all.cluster("prod", now()).word
+            ],
+            ["Waiting"; 2]
+        );
+        let found = briefs(&all.items(now()), &all, now());
+        assert_eq!(
+            (found.len(), found[0].level, found[0].steps.len()),
+            (1, Level::Waiting, 1),
+            "{reason}"
+        );
+        assert!(found[0].cause.starts_with("a: "));
+    }
+}
+
+#[test]
+fn a_setting_that_several_machines_lack_is_one_item() {
+    let machines = ["a", "b"].map(|name| {
+        with(
+            machine(name, "Converged"),
+            &[condition(
+                "ControllerWarning",
+                "True",
+                "SettingNotApplied",
+                name,
+            )],
+        )
+    });
+    let all = inventory(cluster(), &machines);
+    assert_eq!(all.items(now()).len(), 1);
+    assert!(status(&all)[0].1.contains("narrow spec.target"));
 }

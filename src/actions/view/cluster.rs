@@ -5,9 +5,7 @@ use crate::actions::conditions::if_true;
 use crate::actions::rows::{Row, paragraph, row, visible};
 use ichor_core::Parsed;
 use ichor_core::cluster::database;
-use ichor_core::machines::change::ChangeState;
 use ichor_core::overview::{Appointment, Assessment, Inventory, Level, Step, sentences};
-use ichor_core::support::text::listed;
 use ichor_crds::conditions::DISK_PRESSURE;
 use ichor_crds::conditions::READY;
 use ichor_crds::{

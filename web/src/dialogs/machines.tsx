@@ -95,14 +95,18 @@ export function reclaimOf(found: Found): Choice {
 
 /** The changes of a cluster that wait for an acceptance. */
 export function acceptanceOf(cluster: string): Choice {
-  const children = <Confirm verb="Accept" danger call={(confirmation) => api.patches.acceptChanges({ cluster, tryAgain: false, confirmation })} />;
+  const children = (
+    <Confirm verb="Accept" danger call={(confirmation) => api.patches.acceptChanges({ cluster, tryAgain: false, confirmation })} />
+  );
   return { label: "Review", title: `Accept the changes of ${cluster}`, needs: ["approve talosclusters"], children };
 }
 
 /** The acceptance tryAgain. It may break the next machine, so it is never the main button. */
 export function tryAgainOf(cluster: string): Choice {
   const label = "Send the failed change again";
-  const children = <Confirm verb="Send it again" danger call={(confirmation) => api.patches.acceptChanges({ cluster, tryAgain: true, confirmation })} />;
+  const children = (
+    <Confirm verb="Send it again" danger call={(confirmation) => api.patches.acceptChanges({ cluster, tryAgain: true, confirmation })} />
+  );
   return { label, title: label, needs: ["approve talosclusters"], children };
 }
 

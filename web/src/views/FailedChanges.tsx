@@ -17,7 +17,11 @@ export function FailedChanges(): ReactNode {
       <Note tone="failed">
         <Stack gap="xs">
           <b>{clusters.length > 1 ? `${change.cluster} · ${change.title}` : change.title}</b>
-          <div>{change.paragraphs.map((text, index) => <div key={index}>{sentence(text)}</div>)}</div>
+          <div>
+            {change.paragraphs.map((text, index) => (
+              <div key={index}>{sentence(text)}</div>
+            ))}
+          </div>
           <Buttons change={change} />
         </Stack>
       </Note>
@@ -35,7 +39,9 @@ function Buttons({ change: { cluster, steps, machines } }: { change: FailedChang
   const help = reverts.length > 0 ? "More steps" : "How to revert";
   return (
     <Group gap="xs">
-      {reverts.map((step) => <Revert key={step.subject} step={step} />)}
+      {reverts.map((step) => (
+        <Revert key={step.subject} step={step} />
+      ))}
       {others.length > 0 && (
         <Action label={help} title={help} needs={[]} look={reverts.length > 0 ? undefined : "primary"}>
           <Stack gap="sm">
@@ -53,7 +59,9 @@ function Buttons({ change: { cluster, steps, machines } }: { change: FailedChang
           Show the error
         </Button>
       )}
-      {acceptances.map(({ subject }) => <Action key={subject} {...(subject === "tryAgain" ? tryAgainOf(cluster) : acceptanceOf(cluster))} />)}
+      {acceptances.map(({ subject }) => (
+        <Action key={subject} {...(subject === "tryAgain" ? tryAgainOf(cluster) : acceptanceOf(cluster))} />
+      ))}
     </Group>
   );
 }

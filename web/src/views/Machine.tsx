@@ -69,7 +69,9 @@ export function MachinePage({ name, tab: wanted }: { name: string; tab?: string 
           {tab === "overview" && (
             <>
               {isLive && <Load name={name} vitals={vitals} isReady={machine.state?.health === Health.GOOD} />}
-              {isMember && !hasFailedChange && machine.state?.word !== "Working" && <Next machine={machine} text={details.next} vitals={vitals} />}
+              {isMember && !hasFailedChange && machine.state?.word !== "Working" && (
+                <Next machine={machine} text={details.next} vitals={vitals} />
+              )}
               <div className="columns">
                 <Section title="Details">
                   {machine && details.machine && <Description machine={machine} details={details.machine} />}

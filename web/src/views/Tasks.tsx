@@ -68,7 +68,8 @@ function rank(item: Item): number {
 
 /** Returns what needs a person, the most harmful first. The controller and a failed change have their own notes on every page. */
 function tasks({ overview, clusters }: Live, cluster?: string): Task[] {
-  const isUrgent = (it: Item): boolean => it.kind !== "Controller" && !it.ofFailedChange && URGENT.some((health) => health === it.state?.health);
+  const isUrgent = (it: Item): boolean =>
+    it.kind !== "Controller" && !it.ofFailedChange && URGENT.some((health) => health === it.state?.health);
   const isHere = (it: Item): boolean => !cluster || it.cluster === cluster || clusters.every(({ name }) => name !== it.cluster);
   const items = (overview?.items ?? []).filter((it) => isUrgent(it) && isHere(it)).toSorted((a, b) => rank(a) - rank(b));
   const groups = Map.groupBy(items, (it) => (SHARED.includes(reasonOf(it)) ? reasonOf(it) : it));
@@ -106,7 +107,17 @@ export function Tasks({ cluster }: { cluster?: string }): ReactNode {
             const clusters = cluster ? [] : task.map((it) => it.cluster).filter(Boolean);
             return (
               <Row
-                key={SHARED.includes(reasonOf(first)) ? reasonOf(first) : [first.kind, first.name, first.cluster, reasonOf(first), first.kind === "TalosCluster" && first.steps.every((step) => !step.dialog) && about].join()}
+                key={
+                  SHARED.includes(reasonOf(first))
+                    ? reasonOf(first)
+                    : [
+                        first.kind,
+                        first.name,
+                        first.cluster,
+                        reasonOf(first),
+                        first.kind === "TalosCluster" && first.steps.every((step) => !step.dialog) && about,
+                      ].join()
+                }
                 tone={toneOf(first.state)}
                 title={clusters.length > 0 ? `${listed(clusters, 5)} · ${title}` : title}
                 about={about}

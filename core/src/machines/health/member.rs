@@ -30,6 +30,6 @@ pub(crate) fn repair(facts: &Facts, settings: &Settings) -> Option<String> {
         return Some(log);
     }
     Some(format!(
-        "{log}. Only if its data is damaged, wipe the machine, and approve it again: ichor machine reset {target}"
+        "{log}. Only if its data is damaged, reset the machine, and approve it again (docs/guides/troubleshooting.md)"
     ))
 }

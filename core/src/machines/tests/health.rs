@@ -252,3 +252,38 @@ fn servers_are_checked_after_their_change_and_while_their_warning_lasts() {
         }
     }
 }
+
+#[test]
+fn a_former_member_without_etcd_is_not_joining_and_is_wiped_only_beside_a_quorum() {
+    for (running_others, stopped_for, has_log, has_reset) in [
+        (2, Duration::ZERO, false, false),
+        (2, SETTINGS.settle, true, true),
+        (1, SETTINGS.settle, true, false),
+    ] {
+        let mut facts = super::upkeep::member(super::upkeep::joined("controlplane"), "", "");
+        let healthy = reported(&facts).status;
+        for number in 0..2 {
+            let mut other = TalosMachine::clone(&super::upkeep::stopped(number + 2));
+            if number < running_others {
+                other.status = Some(healthy.clone());
+            }
+            facts.control_planes.push(stored(other));
+        }
+        let spec = super::upkeep::spec(&mut facts);
+        spec.bootstrap = false;
+        spec.manage = true;
+        running(&mut facts).health.etcd = Etcd::Absent;
+        facts.stopped_for = stopped_for;
+        let status = reported(&facts).status;
+        let (_, why, text) = ready(&status);
+        assert_eq!(
+            (
+                why,
+                text.contains("machine logs"),
+                text.contains("reset the machine")
+            ),
+            (reason::NOT_RUNNING, has_log, has_reset),
+            "{text}"
+        );
+    }
+}

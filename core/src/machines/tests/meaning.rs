@@ -226,3 +226,56 @@ fn a_staged_revert_of_a_size_stays_staged() {
         machine = reconciled(&facts);
     }
 }
+
+#[test]
+fn old_features_need_no_reboot_on_1_14_unless_an_earlier_release_has_decided() {
+    for (version, earlier, want) in [
+        ("v1.14.1", None, reason::APPLIED),
+        ("v1.13.5", None, REBOOT),
+        ("v1.14.1", Some(""), REBOOT),
+        ("v1.14.1", Some("ChangeAssessed"), REBOOT),
+        ("v1.14.1", Some("ByMachine"), REBOOT),
+    ] {
+        let mut machine = earlier.map_or_else(|| worker(version), |_| inherited(UDEV));
+        if let Some(why) = earlier.filter(|why| !why.is_empty()) {
+            let conditions = &mut machine.status.get_or_insert_default().conditions;
+            ichor_crds::condition(conditions, "ChangeAssessed", true, why, "", None, now());
+        }
+        let features =
+            "machine: {features: {rbac: true, apidCheckExtKeyUsage: true, stableHostname: true}}";
+        let current = objects(&machine, UDEV)
+            .render(None, &secrets())
+            .expect("rendered");
+        let current = ichor_machineconfig::Patch::parse(features)
+            .expect("a patch")
+            .apply(&current)
+            .expect("patched");
+        // Each pause stores the assessment of this release.
+        for is_paused in [true, true, false] {
+            machine.spec.paused = Some(is_paused);
+            machine.status.get_or_insert_default().talos_version = Some(version.to_owned());
+            let update = objects(&machine, UDEV)
+                .update(&current, &secrets())
+                .expect("rendered");
+            let mut facts = member(machine.clone(), "", "");
+            upkeep(&mut facts).comparison = Comparison::Update(Box::new(update));
+            assert!(
+                is_paused || outcome(&facts).1 == want,
+                "{version} {earlier:?}: {:?}",
+                outcome(&facts)
+            );
+            machine = reconciled(&facts);
+        }
+    }
+}
+
+#[test]
+fn without_a_reading_an_older_image_in_a_patch_gets_the_version_of_the_spec() {
+    let old = "machine: {kubelet: {image: 'ghcr.io/siderolabs/kubelet:v1.33.0'}}";
+    let from_git = objects(&machine(1, "controlplane"), old);
+    let config = from_git.render(None, &secrets()).expect("rendered");
+    assert_eq!(
+        ichor_machineconfig::kubernetes_version(&config),
+        Some(from_git.cluster.spec.kubernetes_version.as_str())
+    );
+}

@@ -18,7 +18,6 @@ use crate::support::version::{Minor, too_old};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{DriftPolicy, TalosMachine};
 use ichor_machineconfig::Effect;
-use kube::ResourceExt;
 use std::time::Duration;
 
 /// The next step for a machine that has joined its cluster.

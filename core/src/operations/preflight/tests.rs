@@ -583,6 +583,11 @@ fn a_failed_pull_frees_the_cluster_and_only_a_policy_repeats_it_without_end() {
             !needs_lock(&operation) && !waits_for(&spec(on_a("reboot")), &operation),
             "{what}"
         );
+        assert_eq!(
+            pull::lasting_failure(&operation).is_some(),
+            is_policy && !fails,
+            "{what}"
+        );
         assert!(!may_act_on(&Parsed::from(operation), "a"), "{what}");
         let is_gated = matches!(next(&case.facts, &SETTINGS), Turn::Start(tasks) if tasks[0].lock() == Lock::Unneeded);
         assert_eq!(is_gated, !fails, "{what}");

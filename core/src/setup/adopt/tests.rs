@@ -618,3 +618,58 @@ fn protected(one: &Config, other: &Config) -> Vec<String> {
     let trust = fields.filter(|field| field.spec.is_none());
     trust.map(ToString::to_string).collect()
 }
+
+#[test]
+fn boards_with_one_uuid_are_told_how_to_get_their_own() {
+    for (uuid, want) in [
+        (
+            "03000200-0400-0500-0006-000700080009",
+            "talosctl meta write 0x0f NEW-UUID --nodes 10.5.0.4",
+        ),
+        (
+            "4c4c4544-0042-3510-8052-b4c04f463199",
+            "in its firmware or hypervisor",
+        ),
+    ] {
+        let mut members = [
+            member(2, "v1.13", CP, &[]),
+            member(3, "v1.13", WORKER, &[]),
+            member(4, "v1.13", WORKER, &[]),
+        ];
+        for twin in &mut members[1..] {
+            twin.identity.uuid = uuid.to_owned();
+        }
+        let earlier = stored(&adopted(&members[..2]));
+        let plan = try_plan(&members, &secrets(&members), &earlier, false).expect("a plan");
+        assert!(
+            plan.blocked[0].to_string().contains("give the other board"),
+            "{:?}",
+            plan.blocked
+        );
+        assert!(
+            plan.blocked[1].to_string().ends_with(want),
+            "{:?}",
+            plan.blocked
+        );
+    }
+}
+
+#[test]
+fn two_entries_for_the_same_links_must_be_merged() {
+    let network = "machine: {network: {nameservers: [10.5.0.53], interfaces: [{deviceSelector: {physical: true}, dhcp: true}, {deviceSelector: {physical: false}, mtu: 9000}]}}";
+    let mut worker = member(3, "v1.11", WORKER, &[network]);
+    worker.config = Config::parse(
+        &worker
+            .config
+            .to_yaml()
+            .replace("physical: false", "physical: true"),
+    )
+    .expect("a configuration");
+    let members = [member(2, "v1.11", CP, &[]), worker];
+    let plan = try_plan(&members, &secrets(&members), &Stored::default(), false).expect("a plan");
+    assert!(
+        format!("{:?}", plan.blocked).contains("Merge them into one entry"),
+        "{:?}",
+        plan.blocked
+    );
+}

@@ -216,3 +216,57 @@ fn the_report_says_what_restarts_and_what_to_run_afterwards() {
         );
     }
 }
+
+#[test]
+fn the_report_names_a_reboot_only_if_the_diff_has_one() {
+    for (contract, talos, needs_reboot) in [
+        ("v1.11", "v1.14.1", false),
+        ("v1.11", "v1.14.0-beta.1", true),
+        ("v1.13", "v1.14.0-beta.1", false),
+    ] {
+        let text = cluster_file(contract, &[])
+            .replace("talosVersion: v1.14.0", &format!("talosVersion: {talos}"));
+        let (_, report) = moved(&[file("all.yaml", &text)], &options(&[]));
+        assert_eq!(
+            report.notes.concat().contains("needs no reboot"),
+            !needs_reboot,
+            "{report:?}"
+        );
+        assert_eq!(
+            report
+                .warnings
+                .concat()
+                .contains("a reboot of each machine on which it changes machine.features"),
+            needs_reboot
+        );
+    }
+}
+
+#[test]
+fn an_annotation_may_have_no_value() {
+    let text = cluster_file("v1.13", &[LABELS])
+        .replace("p0\nspec:", "p0\n  annotations:\n    note:\nspec:");
+    let (files, report) = moved(&[file("all.yaml", &text)], &options(&[]));
+    assert_eq!((report.converted, report.refusals), (1, vec![]));
+    assert!(files[0].text.contains("    note:\n"));
+}
+
+#[test]
+fn the_advice_for_oidc_passes() {
+    let oidc = cluster_file(
+        "v1.13",
+        &["cluster: {apiServer: {extraArgs: {oidc-client-id: a}}}"],
+    );
+    let (_, report) = moved(&[file("all.yaml", &oidc)], &options(&[]));
+    assert!(
+        report
+            .refusals
+            .concat()
+            .contains("in a new patch, with spec.contract: v1.14")
+    );
+    let document = "{apiVersion: v1alpha1, kind: KubeAuthenticationConfig, configuration: {jwt: [{issuer: {url: 'https://id.example.com', audiences: [a]}}]}}";
+    let advised =
+        cluster_file("v1.13", &[document]).replace("p0\nspec:\n", "p0\nspec:\n  contract: v1.14\n");
+    let (_, report) = moved(&[file("all.yaml", &advised)], &options(&[]));
+    assert_eq!((report.refusals, report.obstacles), (vec![], vec![]));
+}

@@ -105,8 +105,16 @@ fn a_secret_that_needs_no_change_stays_and_is_no_obstacle_once_it_is_encrypted()
         before[0].text = cluster_file(contract, &[]);
         let (after, report) = moved(&before, &options(&[]));
         assert_eq!(
-            (&after[2].text, report.unchanged, report.warnings),
-            (&secrets, 1, vec![])
+            (
+                &after[2].text,
+                report.unchanged,
+                report.warnings.concat().as_str()
+            ),
+            (
+                &secrets,
+                1,
+                "a Secret in secrets.yaml is NOT ENCRYPTED. Encrypt the file before you commit"
+            )
         );
         let (_, report) = moved(&after[..2], &options(&[]));
         assert_eq!((report.obstacles, report.diff), (vec![], String::new()));
