@@ -69,7 +69,7 @@ pub async fn errors_in(files: &[PathBuf], adoption: &Adoption) -> anyhow::Result
     if !plan.takes_over {
         return Ok(Vec::new());
     }
-    let mut settings = Settings::new(&plan.cluster.namespace().unwrap_or_default());
+    let mut settings = Settings::new(plan.cluster.namespace().unwrap_or_default());
     // Only the controller knows whether it allows them.
     settings.allow_local_addresses = true;
     let mut manifests = files.to_vec();
