@@ -58,9 +58,6 @@ const SCENARIOS: [Scenario; 8] = [
 const RUNNERS: usize = 3;
 /// The claim of the backups. It is a folder beside the control plane.
 const CLAIM: &str = "snapshots";
-/// The sample contains every point whose number is a multiple of this. The number is odd, so that the sample contains every kind of
-/// interruption.
-const SAMPLE: usize = 101;
 /// Number of attempts to reach a point that every run has. On a busy machine, the process may lose its lease before that point.
 const TRIES: usize = 3;
 
@@ -78,18 +75,13 @@ async fn work_that_is_interrupted_at_any_point_sends_each_call_at_most_once() ->
     });
     let points = try_join_all(recorded).await?.concat();
     let wanted = std::env::var("ICHOR_CRASH_POINTS").ok();
-    let is_chosen = |number: usize, point: &Point| match wanted.as_deref() {
-        None => point.is_important() || number.is_multiple_of(SAMPLE),
+    let is_chosen = |point: &Point| match wanted.as_deref() {
+        None => point.is_important() || point.is_sampled(),
         Some("all") => true,
         Some("calls") => point.must_be_reached(),
         Some(texts) => contains_any(&point.to_string(), texts),
     };
-    let chosen: Vec<&Point> = points
-        .iter()
-        .enumerate()
-        .filter(|(number, point)| is_chosen(*number, point))
-        .map(|(_, point)| point)
-        .collect();
+    let chosen: Vec<&Point> = points.iter().filter(|point| is_chosen(point)).collect();
 
     ensure!(
         !chosen.is_empty(),

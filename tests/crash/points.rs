@@ -6,7 +6,11 @@ use ichor_crds::OperationKind;
 use ichor_crds::conditions::READY;
 use ichor_ground::interceptor::Interceptor;
 use ichor_ground::proxy::Seen;
+use sha2::{Digest as _, Sha256};
 use std::fmt;
+
+/// On average, the sample contains one of this many points.
+const SAMPLE: u32 = 101;
 
 /// What the controller does.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -132,6 +136,27 @@ impl Point {
             _ => &[],
         };
         interruptions.contains(&self.interruption)
+    }
+
+    /// Returns whether the point is in the sample. Each run of a version of Ichor picks the same points, and the next version picks others.
+    pub fn is_sampled(&self) -> bool {
+        let Self {
+            scenario,
+            site,
+            interruption,
+        } = self;
+        // The position of a write among all writes varies between runs, so it is left out.
+        let label = match site {
+            Site::Write { label, earlier, .. } => format!("{label} {earlier}"),
+            Site::Call {
+                node,
+                number,
+                method,
+            } => format!("{node} {method} {number}"),
+        };
+        let version = env!("CARGO_PKG_VERSION");
+        let hash = Sha256::digest(format!("{version} {scenario:?} {interruption:?} {label}"));
+        u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]).is_multiple_of(SAMPLE)
     }
 
     /// Returns whether a call is kept from its machine while the leader changes.
