@@ -37,16 +37,23 @@ pub fn reports_placeholder(system_uuid: &str, machine_id: &str) -> bool {
     }
 }
 
-/// Says how a board gets a UUID of its own. `flags` are those with which talosctl reaches it. The Node keeps the old UUID after an override in
-/// META, so Ichor can drain it only if that is a known placeholder [distrust-shared-uuids].
-pub fn new_uuid_advice(identity: &MachineIdentity, flags: &str) -> String {
-    if identity
+/// Says how a board gets a UUID of its own. `address` is `None` in maintenance mode, where Talos lets no client write to META. The Node keeps
+/// the old UUID after an override in META, so Ichor can drain it only if that is a known placeholder [distrust-shared-uuids].
+pub fn new_uuid_advice(identity: &MachineIdentity, address: Option<&str>) -> String {
+    let is_distinctive = identity
         .system_uuid()
-        .is_some_and(SystemUuid::is_distinctive)
-    {
-        return "a UUID of its own in its firmware or hypervisor".to_owned();
+        .is_some_and(SystemUuid::is_distinctive);
+    let way = match address {
+        _ if is_distinctive => "in its firmware or hypervisor".to_owned(),
+        Some(address) => format!("with talosctl meta write 0x0f NEW-UUID --nodes {address}"),
+        None => "in the key 0x0f of META (docs/guides/troubleshooting.md)".to_owned(),
+    };
+    match address {
+        Some(_) => format!(
+            "a UUID of its own {way}. If its volumes are encrypted with a nodeID or kms key, add another key first: those depend on the UUID"
+        ),
+        None => format!("a UUID of its own {way}"),
     }
-    format!("a UUID of its own: talosctl meta write 0x0f NEW-UUID {flags}")
 }
 
 /// Returns an address in its canonical form. Any other text is returned unchanged.

@@ -1,7 +1,7 @@
 //! What is wrong with a machine although it is ready and healthy.
 
 use super::{Assessment, Level, Step};
-use crate::node::membership::condition_of;
+use crate::node::membership::{condition_of, is_powered_off};
 use crate::support::text::listed;
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::controller::{BREAKS_NEXT_BOOT, SETTING_NOT_APPLIED};
@@ -34,14 +34,19 @@ pub(super) struct Warning {
 
 impl Warning {
     pub fn of(machine: &TalosMachine) -> Vec<Self> {
-        let warnings = CONDITIONS.into_iter().filter_map(|kind| {
-            let condition = condition_of(machine, kind)?;
-            Some(Self {
-                kind,
-                reason: condition.reason.clone(),
-                text: condition.message.clone(),
-            })
-        });
+        // A person may be replacing the disk of a machine that is off.
+        let is_current = |kind: &&str| *kind != VOLUME_FAILED || !is_powered_off(machine);
+        let warnings = CONDITIONS
+            .into_iter()
+            .filter(is_current)
+            .filter_map(|kind| {
+                let condition = condition_of(machine, kind)?;
+                Some(Self {
+                    kind,
+                    reason: condition.reason.clone(),
+                    text: condition.message.clone(),
+                })
+            });
         warnings.collect()
     }
 

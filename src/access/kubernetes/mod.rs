@@ -35,6 +35,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use http::StatusCode;
 use ichor_certs::mint::kubernetes_admin;
+use ichor_core::node::identity::reports_placeholder;
 use ichor_core::support::text::remote;
 use ichor_crds::AccessMode;
 use kube::api::GetParams;
@@ -310,6 +311,8 @@ impl std::fmt::Debug for Nodes {
 pub struct SeenNode {
     /// `status.nodeInfo.systemUUID`.
     pub system_uuid: String,
+    /// Whether that UUID says nothing about the board.
+    pub has_placeholder: bool,
     /// `status.nodeInfo.bootID`.
     pub boot_id: String,
     /// `status.nodeInfo.kubeletVersion`.
@@ -344,6 +347,10 @@ impl Nodes {
         Ok(node.map(|node| SeenNode {
             is_ready: node.reports_ready("True"),
             not_ready: node.not_ready().map(remote),
+            has_placeholder: reports_placeholder(
+                &node.status.node_info.system_uuid,
+                &node.status.node_info.machine_id,
+            ),
             boot_id: node.status.node_info.boot_id,
             kubelet_version: node.status.node_info.kubelet_version,
             system_uuid: node.status.node_info.system_uuid,

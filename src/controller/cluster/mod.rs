@@ -251,6 +251,8 @@ impl ClusterReconciler {
         let reads_nodes = is_usable && approved.iter().copied().any(is_running);
         if reads_nodes {
             self.read_nodes(&mut status, &cluster, &machines);
+        } else {
+            pressure::report(&mut status, &cluster, &[], clock::now());
         }
         let latest = match reboot_policy::unconfirmed(&cluster, &operations) {
             Some(name) => self.new_operations.get_opt(name).await?,

@@ -41,11 +41,11 @@ impl Runner<'_> {
                     .await?;
                 settings.only_claims = Some(Box::pin(administrator.csi_claims()).await?);
             }
-            let is_last = !capacity.has_healthy_beside(&own) && settings.only_claims.is_none();
+            let is_last = !capacity.has_room_beside(&own) && settings.only_claims.is_none();
             // The reboot policy tries again without a person, which would evict the Pods each time.
             if is_last && !task.fails_if_blocked() && task.waited >= settings.timeout {
                 nodes.uncordon(&node).await?;
-                let why = "the drain has exceeded its time limit, and goes on when another Node is healthy";
+                let why = "the drain has exceeded its time limit, and goes on when another Node is healthy and has no DiskPressure";
                 return Ok(Drained {
                     cordoned: Some(false),
                     drain: Drain::Blocked(why.to_owned()),

@@ -94,7 +94,7 @@ pub(super) fn last_healthy_node(facts: &Facts<'_>, readings: &Readings) -> Vec<F
             if is_last && !sick.is_empty() {
                 return Some(without_healthy(&capacity.healthy, &sick));
             }
-            without_room(facts, batch, nodes, capacity)
+            without_room(facts, nodes, capacity)
         });
         last.collect()
     });
@@ -115,18 +115,14 @@ fn without_healthy(healthy: &[String], sick: &[String]) -> Finding {
 
 /// Finds a drain beside Nodes that are ready, but all have `DiskPressure`. A staged change may give them more space, or be a revert, so its
 /// reboot only gets a warning.
-fn without_room(
-    facts: &Facts<'_>,
-    batch: &Batch<'_>,
-    nodes: &[String],
-    capacity: &Capacity,
-) -> Option<Finding> {
+fn without_room(facts: &Facts<'_>, nodes: &[String], capacity: &Capacity) -> Option<Finding> {
     let (drained, full): (Vec<String>, Vec<String>) = capacity
         .healthy
         .iter()
         .cloned()
         .partition(|node| nodes.contains(node));
-    if drained.is_empty() || full.is_empty() || capacity.has_room_beside(nodes) {
+    let loses_room = drained.iter().any(|node| !capacity.full.contains(node));
+    if !loses_room || full.is_empty() || capacity.has_room_beside(nodes) {
         return None;
     }
     let finding = Finding::warning(format!(
@@ -134,7 +130,7 @@ fn without_room(
         listed(&drained),
         listed(&full)
     ));
-    let mut statuses = batch.machines.iter().flat_map(|machine| &machine.status);
+    let mut statuses = facts.rebooted().flat_map(|machine| &machine.status);
     let has_staged = statuses.any(|status| {
         status
             .reboot

@@ -271,6 +271,7 @@ fn cases() -> Vec<(Case, &'static str, &'static str)> {
         (by_policy().with_pressure("b").with_staged_change(), "lastHealthyNode=a", "these have DiskPressure: b"),
         (reboot().with_pressure("b").with_staged_change(), "", "these have DiskPressure: b"),
         (reboot().with_pressure("a"), "", ""),
+        (reboot().with_pressure("a b"), "", ""),
         (reboot().nodes("a b c", "").with_pressure("b"), "", ""),
         (reboot().nodes("b", "a").with_pressure("b"), "", ""),
         (reboot().nodes("a", "b").with_pressure("a").with_staged_change(), "lastHealthyNode=a", "not ready: b"),

@@ -368,17 +368,14 @@ fn obstacle(
         let is_approved = stored.is_some_and(|known| {
             known.is_approved() && known.spec.identity.compare(identity) == IdentityMatch::Same
         });
-        let (board, flags) = if is_approved {
-            (
-                "the other board with that UUID",
-                "--nodes ADDRESS".to_owned(),
-            )
+        let (board, address) = if is_approved {
+            ("the other board with that UUID", "ADDRESS".to_owned())
         } else {
-            ("it", format!("--nodes {}", member.address))
+            ("it", member.address.to_string())
         };
         return Some(format!(
             "its SMBIOS UUID, serial number and MAC addresses do not identify it; give {board} {}",
-            new_uuid_advice(identity, &flags)
+            new_uuid_advice(identity, Some(&address))
         ));
     }
     if !member.is_at_own_address() {

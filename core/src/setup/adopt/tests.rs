@@ -647,10 +647,14 @@ fn boards_with_one_uuid_are_told_how_to_get_their_own() {
             plan.blocked
         );
         assert!(
-            plan.blocked[1].to_string().ends_with(want),
+            plan.blocked[1]
+                .to_string()
+                .contains(&format!("{want}. If its volumes are encrypted")),
             "{:?}",
             plan.blocked
         );
+        let in_maintenance = crate::node::identity::new_uuid_advice(&members[2].identity, None);
+        assert!(!in_maintenance.contains("talosctl"), "{in_maintenance}");
     }
 }
 

@@ -250,7 +250,7 @@ fn unidentified(place: Place<'_>, seen: &Sighting) -> Finding {
         "the machine in maintenance mode at {} is not registered, because other machines may have the same identity: {}. Set a serial number in its firmware, or give it {}",
         place.address,
         described(&seen.identity),
-        new_uuid(place, seen)
+        new_uuid_advice(&seen.identity, None)
     );
     Finding {
         reason: Reason::Unidentified,
@@ -265,19 +265,12 @@ fn other_board(place: Place<'_>, seen: &Sighting, known: &TalosMachine) -> Findi
         known.name_any(),
         described(&seen.identity),
         described(&known.spec.identity),
-        new_uuid(place, seen)
+        new_uuid_advice(&seen.identity, None)
     );
     Finding {
         reason: Reason::Conflict,
         note,
     }
-}
-
-fn new_uuid(place: Place<'_>, seen: &Sighting) -> String {
-    new_uuid_advice(
-        &seen.identity,
-        &format!("--insecure --nodes {}", place.address),
-    )
 }
 
 fn twin(place: Place<'_>, machine: &TalosMachine) -> Finding {

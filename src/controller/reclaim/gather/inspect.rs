@@ -193,10 +193,9 @@ async fn add_node(context: &Context, own: &Managed, node_name: Option<&str>, fac
     let machines = &context.services.machines;
     match machines.node(own, &name).await {
         Ok(found) => {
-            if found
-                .as_ref()
-                .is_some_and(|it| it.is_ready && has_uuid_of(&it.system_uuid, uuid))
-            {
+            if found.as_ref().is_some_and(|it| {
+                it.is_ready && (it.has_placeholder || has_uuid_of(&it.system_uuid, uuid))
+            }) {
                 let pods = match machines.nodes(own, None) {
                     Ok(nodes) => Box::pin(nodes.pods(&name, None)).await.ok(),
                     Err(_) => None,
