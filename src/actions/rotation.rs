@@ -14,8 +14,8 @@ use ichor_certs::bundle::CaPair;
 use ichor_core::config::rotation::in_use;
 use ichor_core::support::text::hash;
 use ichor_crds::{
-    BUNDLE_KEY, CaRotation, ClusterCa, LocalReference, OperationKind, RotationPass, TalosCluster,
-    TalosOperation,
+    BUNDLE_KEY, CaRotation, ClusterCa, LocalReference, OperationKind, RotatedCa, RotationPass,
+    TalosCluster, TalosOperation,
 };
 use jiff::SignedDuration;
 use k8s_openapi::ByteString;
@@ -175,7 +175,7 @@ async fn new_cas(
 ) -> Result<(Vec<(ClusterCa, CaPair)>, Option<String>)> {
     let secrets: Api<Secret> =
         Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
-    let read = async |name: &str| {
+    let read = async |name: &str, chosen_by: ChosenBy| {
         let found = bounded("reading the Secret with the new CAs", secrets.get_opt(name)).await?;
         let file = found.and_then(|it| it.data?.remove(BUNDLE_KEY));
         let missing = || {
@@ -183,54 +183,90 @@ async fn new_cas(
                 "there is no Secret {name} with the new CAs in its key {BUNDLE_KEY:?}. If you have them in a file, use --from"
             )
         };
-        anyhow::Ok(file.with_context(missing)?.0)
+        anyhow::Ok(Source {
+            called: format!("Secret {name}"),
+            file: file.with_context(missing)?.0,
+            secret: Some(name.to_owned()),
+            chosen_by,
+        })
     };
     let rotated = cluster.rotated_cas();
     let unfinished = cas
         .iter()
         .find_map(|ca| rotated.get(*ca).filter(|it| it.pass.is_some()));
-    let (called, file, mut stored, may_create) = match (origin, unfinished) {
-        (Origin::File(name, text), _) => (name, text.into_bytes(), None, false),
-        (Origin::Secret(name), _) => (
-            format!("Secret {name}"),
-            read(&name).await?,
-            Some(name),
-            false,
-        ),
-        (Origin::New, Some(it)) => (
-            format!("Secret {}", it.secret),
-            read(&it.secret).await?,
-            Some(it.secret.clone()),
-            true,
-        ),
-        (Origin::New, None) => (String::new(), b"{}".to_vec(), None, true),
+    let source = match (origin, unfinished) {
+        (Origin::File(name, text), _) => Source {
+            called: name,
+            file: text.into_bytes(),
+            secret: None,
+            chosen_by: ChosenBy::Person,
+        },
+        (Origin::Secret(name), _) => read(&name, ChosenBy::Person).await?,
+        (Origin::New, Some(last)) => read(&last.secret, ChosenBy::UnfinishedRotation).await?,
+        (Origin::New, None) => {
+            let mut pairs = Vec::new();
+            for &ca in cas {
+                pairs.push((ca, CaPair::create(part(ca), clock::now())?));
+            }
+            return Ok((pairs, None));
+        }
     };
-    refuse_foreign(client, cluster, &called, &file).await?;
-    let (mut pairs, now) = (Vec::new(), clock::now());
+    refuse_foreign(client, cluster, &source.called, &source.file).await?;
+    let now = clock::now();
+    let mut pairs = Vec::new();
+    let mut stored = source.secret.clone();
     for &ca in cas {
-        let last = rotated.get(ca);
-        let pair = match CaPair::read(&file, part(ca)) {
-            Ok(pair)
-                if !may_create
-                    || last.is_none_or(|it| pair.is(&it.certificate) == it.pass.is_some()) =>
-            {
-                pair
-            }
-            Err(defect) if !may_create => bail!("{called}: {defect}"),
-            _ if last.is_some_and(|it| it.pass.is_some()) => {
-                bail!(
-                    "the unfinished rotations of the two CAs have different Secrets; continue one after the other"
-                )
-            }
-            _ => {
-                stored = None;
-                CaPair::create(part(ca), now)?
-            }
+        let pair = if let Some(pair) = source.pair(ca, rotated.get(ca))? {
+            pair
+        } else {
+            stored = None;
+            CaPair::create(part(ca), now)?
         };
-        pair.authority(now).with_context(|| called.clone())?;
+        pair.authority(now).with_context(|| source.called.clone())?;
         pairs.push((ca, pair));
     }
     Ok((pairs, stored))
+}
+
+/// A file or a Secret with new CAs.
+struct Source {
+    /// Its name in errors.
+    called: String,
+    file: Vec<u8>,
+    secret: Option<String>,
+    chosen_by: ChosenBy,
+}
+
+#[derive(Clone, Copy)]
+enum ChosenBy {
+    /// It must have each CA.
+    Person,
+    /// It must have each CA whose rotation is unfinished.
+    UnfinishedRotation,
+}
+
+impl Source {
+    /// Returns the pair to which a CA rotates, or `None` if one must be created. `last` is the latest rotation of that CA.
+    fn pair(&self, ca: ClusterCa, last: Option<&RotatedCa>) -> Result<Option<CaPair>> {
+        let found = match (CaPair::read(&self.file, part(ca)), self.chosen_by) {
+            (Ok(pair), ChosenBy::Person) => return Ok(Some(pair)),
+            (Err(defect), ChosenBy::Person) => bail!("{}: {defect}", self.called),
+            (read, ChosenBy::UnfinishedRotation) => read.ok(),
+        };
+        match last {
+            None => Ok(found),
+            // The CA of a finished rotation is the one to replace.
+            Some(finished @ RotatedCa { pass: None, .. }) => {
+                Ok(found.filter(|pair| !pair.is(&finished.certificate)))
+            }
+            Some(unfinished @ RotatedCa { pass: Some(_), .. }) => {
+                let same = found.filter(|pair| pair.is(&unfinished.certificate));
+                same.map(Some).context(
+                    "the unfinished rotations of the two CAs have different Secrets; continue one after the other",
+                )
+            }
+        }
+    }
 }
 
 /// Refuses the bundle of another cluster before anything is stored. The controller compares the CAs themselves [ca-decides].

@@ -4,8 +4,8 @@ use super::process::Process;
 use crate::Parsed;
 use crate::config::configuration::Rendered;
 use crate::machines::{
-    Comparison, Connection, ControllerLog, Evidence, Facts, Leader, NameServers, Reading, Servers,
-    Stored,
+    Comparison, Connection, ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading,
+    Servers, Stored,
 };
 use crate::node::calls::ReadFailure;
 use crate::node::controllers::Subnets;
@@ -97,7 +97,7 @@ pub trait Reader: Process {
         &self,
         connection: &Self::Running,
         rendered: &Rendered,
-    ) -> Result<Result<bool, String>, Unread>;
+    ) -> Result<DryRun, Unread>;
 
     /// Reads what shows whether the cluster has etcd; `None` if the machine does not respond.
     async fn evidence(

@@ -36,7 +36,7 @@ pub use change::tries::{
     try_record,
 };
 pub use change::verdict::{needs_failed_patches, needs_render};
-pub use facts::comparison::{Comparison, Outcome, Upkeep};
+pub use facts::comparison::{Comparison, DryRun, Outcome, Upkeep};
 pub use facts::identity::{describe_new_hardware, has_other_parts, is_same, recognise};
 pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
 pub use facts::moved::{may_have_moved, other_addresses};

@@ -3,6 +3,7 @@
 use super::failure::{ReadError, quoted_answer};
 use super::machines::Machine;
 use ichor_core::config::configuration::{Rendered, hash};
+use ichor_core::machines::DryRun;
 use ichor_core::node::calls::Answer;
 use ichor_core::support::text::Redactor;
 use ichor_machineconfig::Config;
@@ -68,15 +69,15 @@ impl Machine {
         Ok(text.as_deref().map(hash))
     }
 
-    /// Asks Talos about a configuration, without any effect. Returns whether Talos would reboot the machine, or why it rejects the
-    /// configuration.
-    pub async fn dry_run(&self, rendered: &Rendered) -> Result<Result<bool, String>, ReadError> {
+    /// Asks Talos about a configuration, without any effect.
+    pub async fn dry_run(&self, rendered: &Rendered) -> Result<DryRun, ReadError> {
         let text = rendered.text().as_bytes();
         let checked = self.connection.apply_configuration(text, ApplyMode::DryRun);
         match checked.await {
-            Ok(report) => Ok(Ok(report.reboots)),
+            Ok(report) if report.reboots => Ok(DryRun::NeedsReboot),
+            Ok(_) => Ok(DryRun::AppliesLive),
             Err(error) if error.kind() == Kind::LeaseLost => Err(error.into()),
-            Err(error) => Ok(Err(error.describe(without_secrets(rendered)))),
+            Err(error) => Ok(DryRun::Failed(error.describe(without_secrets(rendered)))),
         }
     }
 

@@ -10,63 +10,93 @@ use ichor_core::operations::REMOVE_IF_GONE;
 use ichor_core::overview::Inventory;
 use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
 
+/// What an operation does to its one machine.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Reboot,
+    PowerOff,
+    Reset,
+    Remove,
+    Replace,
+}
+
+impl Fate {
+    fn of(kind: OperationKind) -> Option<Self> {
+        match kind {
+            OperationKind::Reboot => Some(Self::Reboot),
+            OperationKind::PowerOff => Some(Self::PowerOff),
+            OperationKind::Reset => Some(Self::Reset),
+            OperationKind::Remove => Some(Self::Remove),
+            OperationKind::ReplaceControlPlane => Some(Self::Replace),
+            OperationKind::TalosUpgrade
+            | OperationKind::KubernetesUpgrade
+            | OperationKind::CiliumUpgrade
+            | OperationKind::EtcdRestore
+            | OperationKind::Shutdown
+            | OperationKind::ApplyManifests
+            | OperationKind::EtcdDefragment
+            | OperationKind::CaRotation => None,
+        }
+    }
+}
+
 impl Plan {
-    /// Describes the operation that was built from the request. The inventory must have the machine.
+    /// Describes the operation that was built from the request. The inventory must have the machine. `None` for a kind that acts on a
+    /// whole cluster.
     pub fn node(
         machine: &TalosMachine,
         inventory: &Inventory,
         request: &NodeRequest<'_>,
         operation: TalosOperation,
-    ) -> Self {
+    ) -> Option<Self> {
+        let fate = Fate::of(request.kind)?;
         let now = clock::now();
-        let mut texts = about(request);
+        let mut texts = about(fate, request);
         let may_be_gone = inventory.may_be_down(request.machine, now);
-        if request.kind == OperationKind::Remove && !request.unreachable && may_be_gone {
+        if fate == Fate::Remove && !request.unreachable && may_be_gone {
             texts.push(format!(
                 "This removal waits until the machine responds. {REMOVE_IF_GONE}."
             ));
         }
         let mut rows = machine_view(machine, inventory, now).rows;
         // The preflight has the same cause, with its remedy.
-        if request.kind == OperationKind::Reboot && is_known_not_to_boot(machine) {
+        if fate == Fate::Reboot && is_known_not_to_boot(machine) {
             rows.retain(|row| row.label != "ready");
         }
-        Self {
+        Some(Self {
             operation,
             rows,
             texts,
             stages: Vec::new(),
-            questions: questions(request),
-        }
+            questions: questions(fate, request),
+        })
     }
 }
 
 /// Says what happens to the machine.
-fn about(request: &NodeRequest<'_>) -> Vec<String> {
-    let text = match request.kind {
-        OperationKind::Reboot if request.no_drain => {
+fn about(fate: Fate, request: &NodeRequest<'_>) -> Vec<String> {
+    let text = match fate {
+        Fate::Reboot if request.no_drain => {
             "Ichor reboots the machine WITHOUT A DRAIN, and waits until it is back."
         }
-        OperationKind::PowerOff if request.no_drain => {
+        Fate::PowerOff if request.no_drain => {
             "Ichor powers the machine off WITHOUT A DRAIN. It stays off until you start it again."
         }
-        OperationKind::Reboot => {
-            "Ichor reboots the machine in the steps below, and waits until it is back."
-        }
-        OperationKind::PowerOff => {
+        Fate::Reboot => "Ichor reboots the machine in the steps below, and waits until it is back.",
+        Fate::PowerOff => {
             "Ichor powers the machine off in the steps below. It stays off until you start it again."
         }
-        OperationKind::Reset => {
+        Fate::Reset => {
             "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be lost, and so will separate \
              partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first. \
              Its Node is deleted, and the machine comes back in maintenance mode. If Ichor created the cluster or adopted it, the machine joins it again \
              when you have approved its new certificate. Otherwise, configure it with talosctl apply-config."
         }
-        _ if request.unreachable => {
+        Fate::Remove | Fate::Replace if request.unreachable => {
             "POWER THE MACHINE OFF FIRST: Kubernetes starts its Pods on other machines, and they must not run twice. Ichor deletes its Node and \
              its TalosMachine, and removes a control plane from etcd. Nothing is wiped, so its disks still contain the keys of the cluster."
         }
-        _ => {
+        Fate::Remove | Fate::Replace => {
             "Ichor drains the machine, wipes it, and deletes its Node and its TalosMachine. Everything on STATE and EPHEMERAL will be \
              lost, and so will separate partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first."
         }
@@ -78,11 +108,8 @@ fn about(request: &NodeRequest<'_>) -> Vec<String> {
     } else {
         "Before that, it waits until the new control plane votes in etcd and is healthy."
     };
-    let order = (request.kind == OperationKind::ReplaceControlPlane).then_some(order);
-    let keeps_data = matches!(
-        request.kind,
-        OperationKind::Reboot | OperationKind::PowerOff
-    );
+    let order = (fate == Fate::Replace).then_some(order);
+    let keeps_data = matches!(fate, Fate::Reboot | Fate::PowerOff);
     let readable = (!keeps_data && !request.unreachable).then_some(MAY_BE_READ);
     let texts = [Some(text), readable, order, request.force.then_some(forced)];
     let texts = texts.into_iter().flatten();
@@ -91,13 +118,13 @@ fn about(request: &NodeRequest<'_>) -> Vec<String> {
 
 /// Returns the questions of the command: "the reset and remove confirmations accept the machine's own name or the name the caller used"
 /// (record 0095).
-fn questions(request: &NodeRequest<'_>) -> Vec<Question> {
-    let action = match request.kind {
-        OperationKind::Reboot => "reboot it",
-        OperationKind::PowerOff => "power it off",
-        OperationKind::Reset => "wipe it",
-        OperationKind::ReplaceControlPlane => "replace it",
-        _ => "remove it",
+fn questions(fate: Fate, request: &NodeRequest<'_>) -> Vec<Question> {
+    let action = match fate {
+        Fate::Reboot => "reboot it",
+        Fate::PowerOff => "power it off",
+        Fate::Reset => "wipe it",
+        Fate::Replace => "replace it",
+        Fate::Remove => "remove it",
     };
     let mut names = vec![request.name.to_owned(), request.machine.to_owned()];
     names.dedup();
@@ -179,7 +206,8 @@ mod tests {
                 &crate::actions::overview::alone(&machine),
                 &request,
                 request.build("ichor-system"),
-            );
+            )
+            .expect("a plan");
             let text = format!("{:?}", (plan.rows, plan.texts));
             assert!(text.contains("worker, cluster prod"), "{text}");
             assert!(text.contains(words), "{words}: {text}");
@@ -189,7 +217,7 @@ mod tests {
 
     #[test]
     fn record_0095_either_name_of_the_machine_confirms() {
-        let reset = questions(&request(OperationKind::Reset, true, false));
+        let reset = questions(Fate::Reset, &request(OperationKind::Reset, true, false));
         let [machine, cluster] = reset.as_slice() else {
             panic!("{reset:?}");
         };
@@ -198,7 +226,7 @@ mod tests {
         assert_eq!(cluster.names, ["prod"]);
         let mut named = request(OperationKind::Reboot, false, false);
         named.name = UUID;
-        let reboot = questions(&named);
+        let reboot = questions(Fate::Reboot, &named);
         assert_eq!(reboot.len(), 1);
         assert_eq!(reboot[0].names, [UUID]);
     }

@@ -10,7 +10,7 @@ use ichor_core::Parsed;
 use ichor_core::config::configuration::Rendered;
 use ichor_core::machine_reconciler::{Compared, FirstConfiguration, Reader, Unread, uid};
 use ichor_core::machines::{
-    ControllerLog, Evidence, Facts, Leader, NameServers, Reading, Servers, Stored,
+    ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading, Servers, Stored,
 };
 use ichor_core::node::controllers::Subnets;
 use ichor_core::node::health::Health;
@@ -106,11 +106,7 @@ impl Reader for Context {
         Ok(connection.next_configuration().await?)
     }
 
-    async fn dry_run(
-        &self,
-        connection: &Machine,
-        rendered: &Rendered,
-    ) -> Result<Result<bool, String>, Unread> {
+    async fn dry_run(&self, connection: &Machine, rendered: &Rendered) -> Result<DryRun, Unread> {
         Ok(connection.dry_run(rendered).await?)
     }
 

@@ -230,7 +230,8 @@ async fn of_machine(
     let inventory = overview::of_machine(client, &machine)
         .await
         .map_err(failed)?;
-    Ok(Plan::node(&machine, &inventory, &node, operation))
+    Plan::node(&machine, &inventory, &node, operation)
+        .ok_or_else(|| invalid("kind", "does not act on one machine"))
 }
 
 async fn of_cluster(

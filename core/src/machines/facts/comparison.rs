@@ -24,8 +24,19 @@ pub struct Upkeep {
     pub outcome: Option<Outcome>,
     /// Hash of the configuration for the next boot. `None` if it was not read, or if Talos does not return it.
     pub staged: Option<String>,
-    /// Whether Talos would reboot the machine for the change, or why it rejects the change. `None` if it was not asked.
-    pub dry_run: Option<Result<bool, String>>,
+    /// What Talos says about the change. `None` if it was not asked.
+    pub dry_run: Option<DryRun>,
+}
+
+/// The result of asking Talos about a configuration without applying it.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum DryRun {
+    /// Talos would apply it to the running machine.
+    AppliesLive,
+    /// Talos would reboot the machine for it.
+    NeedsReboot,
+    /// Talos rejected it, or did not answer, with this error.
+    Failed(String),
 }
 
 /// The configuration that a machine runs, compared with the rendered one.
@@ -86,7 +97,7 @@ impl Upkeep {
     pub(crate) fn known_effect(&self) -> Effect {
         let differences = self.update().map(|update| &update.differences);
         let listed = effect(differences.map(Vec::as_slice).unwrap_or_default());
-        let reboots = self.dry_run == Some(Ok(true));
+        let reboots = self.dry_run == Some(DryRun::NeedsReboot);
         if reboots {
             listed.max(Effect::Reboot)
         } else {

@@ -11,7 +11,7 @@ use crate::config::configuration::{Rendered, Update};
 use crate::config::content::Content;
 use crate::config::install_settings::InstallSettings;
 use crate::git::pruned::Count;
-use crate::machines::facts::comparison::Upkeep;
+use crate::machines::facts::comparison::{DryRun, Upkeep};
 use crate::node::calls::ReadFailure;
 use crate::node::controllers::{Failed, Subnets};
 use crate::node::disks::Disk;
@@ -361,7 +361,7 @@ impl Facts {
     /// serves to find the patches of the change, which costs a render for each patch.
     pub fn with_refused_change(&self) -> Option<Box<TalosMachine>> {
         let upkeep = self.upkeep.as_ref()?;
-        if !matches!(upkeep.dry_run, Some(Err(_))) {
+        if !matches!(upkeep.dry_run, Some(DryRun::Failed(_))) {
             return None;
         }
         let record = Content::Parts(Vec::new())

@@ -60,7 +60,7 @@ pub(super) fn member(machine: TalosMachine, runs: &str, wanted: &str) -> Facts {
         addresses: None,
         outcome: None,
         staged: None,
-        dry_run: Some(Ok(false)),
+        dry_run: Some(DryRun::AppliesLive),
     });
     facts
 }
@@ -160,7 +160,7 @@ const WAITS: [(&str, Change, &str, bool, Next); 12] = [
     ),
     (
         "a rejected dry run",
-        |it| upkeep(it).dry_run = Some(Err("it is not valid".to_owned())),
+        |it| upkeep(it).dry_run = Some(DryRun::Failed("it is not valid".to_owned())),
         reason::DRY_RUN_FAILED,
         false,
         RECHECK,
@@ -229,12 +229,12 @@ fn record_0060_a_change_waits_for_the_first_reason() {
 #[test]
 fn only_a_refused_dry_run_looks_for_the_patches_of_its_change() {
     for (runs, wanted, dry_run, want) in [
-        ("", SYSCTL, Err("no"), Some("p")),
-        (SYSCTL, "", Err("no"), Some("")),
-        ("", SYSCTL, Ok(false), None),
+        ("", SYSCTL, DryRun::Failed("no".to_owned()), Some("p")),
+        (SYSCTL, "", DryRun::Failed("no".to_owned()), Some("")),
+        ("", SYSCTL, DryRun::AppliesLive, None),
     ] {
         let mut facts = member(joined("worker"), runs, wanted);
-        upkeep(&mut facts).dry_run = Some(dry_run.map_err(str::to_owned));
+        upkeep(&mut facts).dry_run = Some(dry_run);
         let names = facts.with_refused_change().map(|machine| {
             let found = crate::config::content::patches_of_last_change(
                 &objects(&machine, wanted),
@@ -257,7 +257,7 @@ fn a_machine_reboots_only_if_the_change_needs_it_and_the_policy_allows_it() {
         (
             "Talos would reboot",
             SYSCTL,
-            |it| upkeep(it).dry_run = Some(Ok(true)),
+            |it| upkeep(it).dry_run = Some(DryRun::NeedsReboot),
             "stage",
         ),
         (

@@ -10,7 +10,7 @@ use crate::machines::change::verdict::{self, Arrival};
 use crate::machines::change::{ChangeState, acceptance, commit, gate, tries};
 use crate::machines::hold::Hold;
 use crate::machines::{
-    Comparison, Facts, Settings, Stored, Trial, Upkeep, configures_machines, inside, rules,
+    Comparison, DryRun, Facts, Settings, Stored, Trial, Upkeep, configures_machines, inside, rules,
 };
 use crate::node::membership::{is_configured, is_locked_out, is_running, ready};
 use crate::support::text::{LINE_MAX, listed, shorten};
@@ -317,7 +317,10 @@ fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold>
 
 /// `DryRunFailed`: "node API error; dry run has no side effect" (record 0060).
 fn dry_run(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
-    let why = upkeep.dry_run.as_ref()?.as_ref().err()?;
+    let why = match upkeep.dry_run.as_ref()? {
+        DryRun::Failed(why) => why,
+        DryRun::AppliesLive | DryRun::NeedsReboot => return None,
+    };
     let patches = in_patches(facts.refused_patches.as_deref().unwrap_or_default());
     let text = format!("Talos does not accept the configuration{patches}: {why}");
     Some(Hold::time(reason::DRY_RUN_FAILED, text, settings.recheck))

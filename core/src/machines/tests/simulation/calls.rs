@@ -5,7 +5,7 @@ use super::world::World;
 use crate::config::configuration::Rendered;
 use crate::machine_reconciler::Unread;
 use crate::machines::tests::{failure, in_maintenance, runs};
-use crate::machines::{ApplyPlan, ConfigurationPlan, Connection, Reading};
+use crate::machines::{ApplyPlan, ConfigurationPlan, Connection, DryRun, Reading};
 use crate::node::calls::{Answer, Cause};
 use crate::node::health::{Etcd, Node};
 use ichor_crds::TalosMachineStatus;
@@ -68,16 +68,16 @@ impl World {
         Ok((reading, Connection::Running(machine.boot)))
     }
 
-    pub fn dry_run(&mut self, index: usize, boot: u32) -> Result<bool, String> {
+    pub fn dry_run(&mut self, index: usize, boot: u32) -> DryRun {
         if self.reach(index, boot).is_err() || self.fails_read(index, 30) {
-            return Err("the machine is busy".to_owned());
+            return DryRun::Failed("the machine is busy".to_owned());
         }
         self.require(
             self.machines[index].rollback.is_none(),
             "a dry run cancels a rollback",
         );
         self.machines[index].has_passed_dry_run = true;
-        Ok(false)
+        DryRun::AppliesLive
     }
 
     pub fn install(&mut self, index: usize, plan: &ConfigurationPlan<()>) {

@@ -242,11 +242,7 @@ impl Reader for Controller<'_, '_> {
         Ok(Some(machine.saved.render(machine.role).hash().to_owned()))
     }
 
-    async fn dry_run(
-        &self,
-        connection: &Self::Running,
-        _: &Rendered,
-    ) -> Result<Result<bool, String>, Unread> {
+    async fn dry_run(&self, connection: &Self::Running, _: &Rendered) -> Result<DryRun, Unread> {
         Ok(self.request().await.dry_run(self.index, *connection))
     }
 
