@@ -88,7 +88,7 @@ pub(super) fn last_healthy_node(facts: &Facts<'_>, readings: &Readings) -> Vec<F
     }
     let question = "whether a healthy Node is left";
     let found = judge(&readings.capacity, question, |capacity| {
-        let last = drains.iter().filter_map(|(batch, nodes)| {
+        let last = drains.iter().filter_map(|(_, nodes)| {
             let sick = capacity.sick_beside(nodes);
             let is_last = !capacity.healthy.is_empty() && !capacity.has_healthy_beside(nodes);
             if is_last && !sick.is_empty() {
