@@ -64,7 +64,7 @@ pub struct KubeArgs {
 
 /// Returns the dialer for machines. Any address is allowed, because the user dials from their own computer, with their own rights.
 pub fn dialer() -> Dialer {
-    crate::actions::live::dialer(true)
+    crate::actions::machine::live::dialer(true)
 }
 
 impl KubeArgs {

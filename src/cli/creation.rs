@@ -4,7 +4,7 @@ use super::interrupt::Interrupts;
 use super::outcome::Outcome;
 use super::screen::{Label, Line, Screen};
 use super::secret;
-use crate::actions::creation::{Fate, NotCreated};
+use crate::actions::api::creation::{Fate, NotCreated};
 
 /// Reports what is left, and returns the error unless a signal stopped the command. The error itself is printed like in kubectl, without
 /// additions. `unknown` returns the advice for an object with this name that may exist.

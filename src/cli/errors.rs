@@ -1,8 +1,8 @@
 //! Formats errors like kubectl, because people and scripts know its format. `ichor` puts the fields of a spec into words.
 
-use crate::actions::error::{ActionError, explain_silent_webhook, failed_request};
-use crate::actions::permission::explain_forbidden;
-use crate::actions::refusal::in_plain_words;
+use crate::actions::api::error::{ActionError, explain_silent_webhook, failed_request};
+use crate::actions::api::permission::explain_forbidden;
+use crate::actions::api::refusal::in_plain_words;
 use crate::runtime::api_server::{describe_auth, describe_proxy};
 use ichor_crds::text::escape_lines;
 use kube::client::AuthError;
@@ -135,7 +135,7 @@ fn causes(details: &StatusDetails) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actions::error::ActionError;
+    use crate::actions::api::error::ActionError;
     use serde_json::{Value, json};
 
     fn rendered(status: Value) -> String {

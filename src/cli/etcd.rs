@@ -1,10 +1,10 @@
 //! `ichor etcd defragment`: starts an `etcdDefragment`, or does its work on this computer if etcd is too full to store it.
 
-use crate::actions::cluster::find_cluster;
-use crate::actions::defragment::Repair;
-use crate::actions::plan::Plan;
-use crate::actions::rows::{self, visible};
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::etcd::defragment::Repair;
+use crate::actions::text::rows::{self, visible};
 use crate::actions::text::{WIDTH, lay_out};
+use crate::actions::view::plan::Plan;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
 use crate::cli::etcd_status::{self, EtcdStatusArgs};

@@ -1,11 +1,11 @@
 //! Shows what happens while a command follows an object.
 
-pub use crate::actions::follow::{Follower, Update};
+pub use crate::actions::api::follow::{Follower, Update};
 
 use super::errors;
 use super::screen::{Label, Line, Screen};
-use crate::actions::error::ActionError;
-use crate::actions::object::Namespaced;
+use crate::actions::api::error::ActionError;
+use crate::actions::api::object::Namespaced;
 use tokio::time::{Instant, timeout_at};
 
 /// Returns the line to print for [`Update::Unreachable`].

@@ -5,10 +5,12 @@ use super::cluster::SettingsArgs;
 use super::machine::{Dialogue, fingerprint};
 use super::outcome::Outcome;
 use super::screen::{Label, Line, Screen};
-use crate::actions::approval::hardware_rows;
+use crate::actions::cluster::init::{
+    Candidate, Event, Init, InitError, MachineRequest, NAMESPACE, Request,
+};
 use crate::actions::config::parse_patches;
-use crate::actions::init::{Candidate, Event, Init, InitError, MachineRequest, NAMESPACE, Request};
-use crate::actions::rows::row;
+use crate::actions::machine::approval::hardware_rows;
+use crate::actions::text::rows::row;
 use crate::runtime::{clock, duration, file, names};
 use anyhow::{Context as _, bail, ensure};
 use ichor_crds::{AccessMode, MachineRole, NodeAddress, TalosCluster, TalosConfigPatch};

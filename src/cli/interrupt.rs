@@ -1,8 +1,8 @@
 //! Handles SIGINT, SIGTERM and SIGHUP. A command listens before it creates anything, so that it can delete or list the objects that it
 //! created.
 
-use crate::actions::creation::{Answer, Caller};
-use crate::actions::error::ActionError;
+use crate::actions::api::creation::{Answer, Caller};
+use crate::actions::api::error::ActionError;
 use std::pin::pin;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};

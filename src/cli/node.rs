@@ -1,8 +1,8 @@
 //! `ichor machine reboot|reset|remove|power-off|replace`: operations on one machine (record 0095).
 
 use crate::actions::operation::NodeRequest;
-use crate::actions::overview;
-use crate::actions::plan::Plan;
+use crate::actions::view::overview;
+use crate::actions::view::plan::Plan;
 use crate::cli::objects::{find_machine, machine_name};
 use crate::cli::operation::{EXIT_CODES, StartArgs, start};
 use crate::cli::outcome::Outcome;

@@ -1,9 +1,9 @@
 //! The flags with which a command reads files or a backup instead of the API server.
 
 use super::snapshot_flags::{identities, location};
-use crate::actions::backup::{Saved, Source};
-use crate::actions::offline::Offline;
-use crate::actions::validate;
+use crate::actions::config::validate;
+use crate::actions::etcd::backup::{Saved, Source};
+use crate::actions::etcd::offline::Offline;
 use crate::runtime::file;
 use anyhow::{Context as _, Result, ensure};
 use std::path::PathBuf;

@@ -2,7 +2,7 @@
 //!
 //! The variable is not an `env` of clap, which would count as a typed flag in conflicts, and together with `--yes`.
 
-use crate::actions::cluster::find_cluster;
+use crate::actions::api::cluster::find_cluster;
 use crate::runtime::names;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{ArgMatches, Command};

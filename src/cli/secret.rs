@@ -1,9 +1,9 @@
 //! Explains what became of the Secrets that commands store. They hold keys, so the user gets the command that deletes a Secret that is left.
 
 use super::errors;
-use crate::actions::creation::Cleanup;
-use crate::actions::error::ActionError;
-use crate::actions::stored_secret::{Deletion, StoredSecret};
+use crate::actions::api::creation::Cleanup;
+use crate::actions::api::error::ActionError;
+use crate::actions::api::stored_secret::{Deletion, StoredSecret};
 
 /// Returns whether the user does not have to do anything after the deletion of a Secret, and a text for the user.
 pub fn describe(Cleanup(secret, deletion): Cleanup) -> (bool, String) {

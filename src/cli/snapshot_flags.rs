@@ -1,7 +1,7 @@
 //! Reads the flags that say where snapshots are, and which key opens them.
 
 use crate::access::store::Identities;
-use crate::actions::backup::Location;
+use crate::actions::etcd::backup::Location;
 use crate::runtime::file;
 use anyhow::{Context as _, Result};
 use std::path::Path;

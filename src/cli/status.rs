@@ -4,11 +4,11 @@ use super::connect::KubeArgs;
 use super::outcome::Outcome;
 use super::output::{self, OutputFormat};
 use super::screen::{Label, Screen};
-use crate::actions::find::check_cluster;
-use crate::actions::overview;
-use crate::actions::rows::visible;
+use crate::actions::api::find::check_cluster;
+use crate::actions::text::rows::visible;
 use crate::actions::text::{WIDTH, lay_out};
 use crate::actions::view::agenda_lines;
+use crate::actions::view::overview;
 use crate::runtime::{clock, names};
 use ichor_core::overview::{Inventory, Item, Level, SCHEDULED, briefs};
 use ichor_core::support::text::listed;
@@ -196,7 +196,7 @@ pub(super) fn lines(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actions::overview::Assessed as _;
+    use crate::actions::view::overview::Assessed as _;
     use ichor_core::overview::Assessment;
     use ichor_crds::TalosCluster;
 

@@ -4,7 +4,7 @@ use super::connect::KubeArgs;
 use super::objects::{find_machine, machine_name};
 use super::outcome::Outcome;
 use super::screen::{Label, Line, Screen};
-use crate::actions::support::{self, Archive, Scope, WARNING};
+use crate::actions::view::support::{self, Archive, Scope, WARNING};
 use crate::runtime::{clock, names};
 use std::path::PathBuf;
 

@@ -1,9 +1,9 @@
 //! `ichor upgrade`.
 
-use crate::actions::cluster::{approved_machines, find_cluster};
-use crate::actions::images::talos_versions;
+use crate::actions::api::cluster::{approved_machines, find_cluster};
 use crate::actions::operation::ClusterRequest;
-use crate::actions::plan::{Plan, obsolete, version};
+use crate::actions::operation::images::talos_versions;
+use crate::actions::view::plan::{Plan, obsolete, version};
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::output::{self, OutputFormat};

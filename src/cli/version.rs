@@ -3,8 +3,8 @@
 use super::connect::KubeArgs;
 use super::outcome::Outcome;
 use super::{errors, output};
-use crate::actions::error::bounded;
-use crate::actions::rows::visible;
+use crate::actions::api::error::bounded;
+use crate::actions::text::rows::visible;
 use crate::runtime::elector::version_of;
 use anyhow::Context as _;
 use ichor_core::overview::LEADER_LEASE;

@@ -1,9 +1,9 @@
 //! Every change is shown first, and made when the same call returns with the answers [show-before-asking].
 
 use super::user::User;
-use crate::actions::gitops;
-use crate::actions::plan::Question;
-use crate::actions::rows::{Row, Values};
+use crate::actions::api::gitops;
+use crate::actions::text::rows::{Row, Values};
+use crate::actions::view::plan::Question;
 use connectrpc::ConnectError;
 use ichor_api::{Confirmation, Fact, Review};
 use serde::Serialize;

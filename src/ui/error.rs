@@ -1,9 +1,9 @@
 //! Gives each error its code.
 
+use crate::actions::api::creation::{Fate, NotCreated};
+use crate::actions::api::error::{ActionError, explain_silent_webhook};
+use crate::actions::api::refusal::in_plain_words;
 use crate::actions::config::StoreError;
-use crate::actions::creation::{Fate, NotCreated};
-use crate::actions::error::{ActionError, explain_silent_webhook};
-use crate::actions::refusal::in_plain_words;
 use crate::runtime::api_server::describe_auth;
 use connectrpc::{ConnectError, ErrorCode};
 use ichor_crds::text::escape_lines;

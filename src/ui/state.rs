@@ -3,7 +3,7 @@
 use super::login::Login;
 use super::mirror::Mirrors;
 use super::user::User;
-use crate::actions::live::Keyring;
+use crate::actions::machine::live::Keyring;
 use connectrpc::{ConnectError, RequestContext};
 use kube::Client;
 use std::sync::Arc;

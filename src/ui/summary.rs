@@ -1,12 +1,13 @@
 //! The little that lists show of each object. Hidden characters are escaped, because texts come from machines and other users.
 
 use super::dialog::facts;
-use crate::actions::inspection::{InspectionView, role_name};
-use crate::actions::overview::{
+use crate::actions::etcd::backup;
+use crate::actions::machine::inspection::{InspectionView, role_name};
+use crate::actions::operation;
+use crate::actions::text::rows::visible;
+use crate::actions::view::overview::{
     assess_access, assess_backup, assess_operation, assess_patch, assess_reclaim,
 };
-use crate::actions::rows::visible;
-use crate::actions::{backup, operation};
 use crate::runtime::clock;
 use ichor_api::{self as api, Health, Objects};
 use ichor_core::cluster::access;
@@ -282,7 +283,7 @@ fn hardware(machine: &TalosMachine) -> String {
     let disks = hardware.disks.iter().take(4);
     let mut parts = vec![board.join(" ").trim().to_owned()];
     parts.extend(serial.map(|it| format!("serial {}", visible(it))));
-    parts.extend(disks.map(|it| crate::actions::rows::volume(&it.path, it.size, None)));
+    parts.extend(disks.map(|it| crate::actions::text::rows::volume(&it.path, it.size, None)));
     parts.retain(|it| !it.is_empty());
     parts.join(", ")
 }

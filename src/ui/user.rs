@@ -1,6 +1,6 @@
 //! The user of a call.
 
-use crate::actions::creation::{Answer, Caller};
+use crate::actions::api::creation::{Answer, Caller};
 use crate::runtime::api_server;
 use http::header::AUTHORIZATION;
 use http::{HeaderValue, Request};

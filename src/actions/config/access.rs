@@ -2,7 +2,7 @@
 
 use super::error::ConfigError;
 use crate::access::keychain::Keychain;
-use crate::actions::error::{ActionError, bounded};
+use crate::actions::api::error::{ActionError, bounded};
 use ichor_certs::bundle::ValueError;
 use ichor_certs::{MintError, Role, SecretsBundle, file, mint};
 use ichor_core::config::rotation;

@@ -1,6 +1,6 @@
 //! Why a configuration cannot be shown. The texts contain no secrets.
 
-use crate::actions::error::ActionError;
+use crate::actions::api::error::ActionError;
 use ichor_certs::MintError;
 use ichor_certs::bundle::ValueError;
 use ichor_core::config::configuration::ConfigurationError;

@@ -1,6 +1,10 @@
 //! The configuration of a machine: rendered from the objects of Ichor, and compared with the one that the machine runs. Everything is read
 //! with the rights of the user. Only [`store_patch`] changes something.
 
+pub mod forecast;
+pub mod migrate;
+pub mod validate;
+
 mod access;
 mod error;
 mod node;

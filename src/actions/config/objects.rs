@@ -3,9 +3,9 @@
 use super::error::ConfigError;
 use super::preview::ClusterObjects;
 use super::secret::read_secrets;
-use crate::actions::cluster::find_cluster;
-use crate::actions::error::bounded;
-use crate::actions::object::of_cluster;
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::error::bounded;
+use crate::actions::api::object::of_cluster;
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::patch_text::is_unread;
 use ichor_core::config::target::applies;

@@ -1,7 +1,7 @@
 //! Reads the texts of patches from their Secrets, with the rights of the user.
 
 use super::error::ConfigError;
-use crate::actions::error::{ActionError, bounded};
+use crate::actions::api::error::{ActionError, bounded};
 use ichor_core::config::patch_text::is_unread;
 use ichor_crds::TalosConfigPatch;
 use ichor_webhook::patch_text;

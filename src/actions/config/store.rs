@@ -1,8 +1,8 @@
 //! Stores a plain Talos patch as a TalosConfigPatch.
 
 use super::patch::copy_allowed;
-use crate::actions::error::ActionError;
-use crate::actions::object;
+use crate::actions::api::error::ActionError;
+use crate::actions::api::object;
 use ichor_crds::{LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec};
 use kube::{Client, ResourceExt};
 use serde_json::Value;

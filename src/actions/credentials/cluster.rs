@@ -1,7 +1,7 @@
 //! Reads what a talosconfig or a kubeconfig is made from, with the rights of the user. The keys stay in memory.
 
+use crate::actions::api::object::{self, of_cluster};
 use crate::actions::config::{ConfigError, read_bundle, read_current};
-use crate::actions::object::{self, of_cluster};
 use anyhow::{Context as _, bail, ensure};
 use ichor_certs::{CertificateAuthority, SecretsBundle, file};
 use ichor_core::Parsed;

@@ -1,7 +1,7 @@
 //! Finds, reads and replaces the talosconfig and the kubeconfig of a user.
 
 use super::Server;
-use crate::actions::object::random_name;
+use crate::actions::api::object::random_name;
 use crate::runtime::{api_server, file};
 use anyhow::{Context as _, anyhow, ensure};
 use serde_json::{Map, Value};

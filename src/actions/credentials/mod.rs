@@ -1,5 +1,7 @@
 //! Makes talosconfigs and kubeconfigs, and merges them into the files of a user [other-contexts-survive].
 
+pub mod access;
+
 mod cluster;
 mod file;
 mod kubeconfig;

@@ -1,8 +1,8 @@
 //! Pauses, resumes, confirms and deletes operations with the rights of the user.
 
-use crate::actions::error::{ActionError, bounded};
-use crate::actions::object::{patch_params, siblings};
-use crate::actions::rows::visible;
+use crate::actions::api::error::{ActionError, bounded};
+use crate::actions::api::object::{patch_params, siblings};
+use crate::actions::text::rows::visible;
 use ichor_core::backup::wiped::EtcdState;
 use ichor_core::git::tools::Tool;
 use ichor_core::node::calls::Method;

@@ -1,8 +1,8 @@
 //! Names the machines and credentials that a rotation leaves behind, and the machines that would pause it.
 
 use super::access::{PODS, as_administrator};
-use crate::actions::error::bounded;
-use crate::actions::rows::visible;
+use crate::actions::api::error::bounded;
+use crate::actions::text::rows::visible;
 use crate::runtime::clock;
 use ichor_core::machines::node_of;
 use ichor_core::support::text::listed;

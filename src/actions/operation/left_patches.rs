@@ -1,6 +1,6 @@
 //! Names the patches that only the machine of a removal or a replacement has. They may be in Git, so Ichor does not delete them.
 
-use crate::actions::object::{self, of_cluster};
+use crate::actions::api::object::{self, of_cluster};
 use ichor_core::operations::Kind;
 use ichor_crds::{TalosConfigPatch, TalosOperation};
 use kube::{Client, ResourceExt as _};

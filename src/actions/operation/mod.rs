@@ -1,5 +1,10 @@
 //! Starts, pauses and resumes TalosOperations, and describes their state and their progress (records 0067 and 0095).
 
+pub mod acceptance;
+pub mod images;
+pub mod rotation;
+pub mod versions;
+
 mod access;
 mod change;
 mod left_out;

@@ -1,8 +1,8 @@
 //! Names the machines of an operation whose status has none yet.
 
-use crate::actions::cluster::find_cluster;
-use crate::actions::find::machines_of;
-use crate::actions::rows::visible;
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::find::machines_of;
+use crate::actions::text::rows::visible;
 use ichor_core::operations::Procedure;
 use ichor_core::overview::operation::State;
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};

@@ -1,7 +1,7 @@
 //! Shows what an operation would do, with the planner and the preflight of the controller, and the rights of the user.
 
 use super::{planned, readings};
-use crate::actions::rows::visible;
+use crate::actions::text::rows::visible;
 use crate::runtime::clock;
 use ichor_core::cluster::skew::Running;
 use ichor_core::config::breaking::release_notes;

@@ -1,7 +1,7 @@
 //! The progress of an operation as text.
 
 use super::request::kind_name;
-use crate::actions::rows::visible;
+use crate::actions::text::rows::visible;
 use crate::actions::text::{clock, columns, words};
 use crate::runtime::clock::elapsed;
 use ichor_core::operations::{Kind, Request, stage_titles};

@@ -3,7 +3,7 @@
 use super::access::{PODS, as_administrator, talos_administrator};
 use crate::access::{Factory, Nodes, next_boot, running_endpoints};
 use crate::actions::config::{connect, read_cluster, render};
-use crate::actions::live::dialer;
+use crate::actions::machine::live::dialer;
 use futures::future::join_all;
 use ichor_core::config::breaking;
 use ichor_core::config::image::{Installer, Origin, factory_url};

@@ -1,7 +1,7 @@
 //! Builds operations, and finds out whether they would have to wait.
 
-use crate::actions::error::ActionError;
-use crate::actions::object::{self, of_cluster, random_name};
+use crate::actions::api::error::ActionError;
+use crate::actions::api::object::{self, of_cluster, random_name};
 use crate::actions::text::ichor_command;
 use ichor_core::operations::{Kind, Request, waits_for};
 use ichor_core::overview::operation::phase;

@@ -1,6 +1,6 @@
 //! Shows when the CAs of a cluster expire, and which were rotated.
 
-use crate::actions::rows::{Row, visible};
+use crate::actions::text::rows::{Row, visible};
 use ichor_crds::TalosCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeMap;

@@ -1,9 +1,9 @@
 //! The last change of a machine's configuration. `Ready` names the settings only until the machine has proved itself, and Events for an hour.
 
 use super::{View, machine_view};
-use crate::actions::conditions::find;
-use crate::actions::error::bounded;
-use crate::actions::rows::{Row, paragraph, row};
+use crate::actions::api::conditions::find;
+use crate::actions::api::error::bounded;
+use crate::actions::text::rows::{Row, paragraph, row};
 use crate::runtime::clock;
 use ichor_core::machines::change::ChangeState;
 use ichor_core::overview::{Inventory, minute};

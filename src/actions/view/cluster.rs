@@ -1,8 +1,8 @@
 //! The view of a TalosCluster.
 
 use super::{View, name_and_creator, other_conditions, state_rows, who_goes_on};
-use crate::actions::conditions::if_true;
-use crate::actions::rows::{Row, paragraph, row, visible};
+use crate::actions::api::conditions::if_true;
+use crate::actions::text::rows::{Row, paragraph, row, visible};
 use ichor_core::Parsed;
 use ichor_core::cluster::database;
 use ichor_core::overview::{Appointment, Assessment, Inventory, Level, Step, sentences};
@@ -219,7 +219,7 @@ impl Counts {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actions::overview::Assessed as _;
+    use crate::actions::view::overview::Assessed as _;
     use ichor_crds::REQUESTED_BY;
     use serde_json::{Value, json};
 

@@ -2,8 +2,8 @@
 
 use super::{View, failing_service, vitals_rows};
 use crate::actions::config::ConfigError;
-use crate::actions::live::Monitor;
-use crate::actions::rows::{paragraph, row};
+use crate::actions::machine::live::Monitor;
+use crate::actions::text::rows::{paragraph, row};
 use crate::runtime::clock;
 use ichor_core::support::text::remote;
 use ichor_talos::{ApiServer, Connection};

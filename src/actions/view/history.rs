@@ -1,8 +1,8 @@
 //! The last operations on a machine, and who asked for them.
 
-use crate::actions::object::{self, of_cluster};
+use crate::actions::api::object::{self, of_cluster};
 use crate::actions::operation::{about, word};
-use crate::actions::rows::{Row, Values, visible};
+use crate::actions::text::rows::{Row, Values, visible};
 use ichor_core::overview::minute;
 use ichor_crds::{MachineOperationPhase, REQUESTED_BY, TalosMachine, TalosOperation};
 use kube::{Client, ResourceExt as _};

@@ -1,9 +1,9 @@
 //! The view of a TalosMachine.
 
 use super::{View, health_row, other_conditions, state_rows, who_goes_on};
-use crate::actions::conditions::if_true;
-use crate::actions::inspection::role_name;
-use crate::actions::rows::{self, list, row, visible};
+use crate::actions::api::conditions::if_true;
+use crate::actions::machine::inspection::role_name;
+use crate::actions::text::rows::{self, list, row, visible};
 use ichor_core::config::image::Schematic;
 use ichor_core::overview::{Inventory, Level, Step, cause_log, sentences};
 use ichor_crds::conditions::{VERSIONS_DIFFER, machine::UNHEALTHY};
@@ -183,7 +183,7 @@ fn image(runs: &BootImage, is_outdated: bool) -> Vec<rows::Row> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::actions::overview::{Assessed as _, alone};
+    use crate::actions::view::overview::{Assessed as _, alone};
     use ichor_crds::{LocalReference, TalosOperation};
     use serde_json::{Value, json};
 

@@ -1,5 +1,9 @@
 //! Shows an object to a person: its properties, its conditions in plain words, and what to do next.
 
+pub mod overview;
+pub mod plan;
+pub mod support;
+
 mod authorities;
 mod change;
 mod cluster;
@@ -17,9 +21,9 @@ pub use machine::{machine_rows, machine_view, next_with_logs};
 pub use operation::operation_view;
 pub use vitals::{failing_service, vitals_rows};
 
-use super::conditions::{find, if_true};
-use super::rows::{Row, paragraph, row, visible};
-use super::text::requester;
+use crate::actions::api::conditions::{find, if_true};
+use crate::actions::text::requester;
+use crate::actions::text::rows::{Row, paragraph, row, visible};
 use ichor_core::overview::{Assessment, Level, Standing, Step};
 use ichor_core::support::text::without_repetition;
 use ichor_crds::REQUESTED_BY;

@@ -4,7 +4,7 @@ use super::{View, name_and_creator};
 use crate::actions::operation::{
     State, failure, headline, message, stages, steps, unconfirmed_findings,
 };
-use crate::actions::rows::{Row, list, paragraph, row};
+use crate::actions::text::rows::{Row, list, paragraph, row};
 use ichor_core::overview::{minute, unreported};
 use ichor_crds::{MachineOperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;

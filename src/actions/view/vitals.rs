@@ -1,7 +1,7 @@
 //! The view of what a machine reports about itself.
 
-use crate::actions::live::{Vitals, is_failing};
-use crate::actions::rows::{Row, Values, list, paragraph, row, size};
+use crate::actions::machine::live::{Vitals, is_failing};
+use crate::actions::text::rows::{Row, Values, list, paragraph, row, size};
 use ichor_core::overview::{Step, is_plain, minute};
 use ichor_talos::ServiceState;
 use jiff::Timestamp;

@@ -1,7 +1,7 @@
 //! `ichor access list`, `approve` and `deny`.
 
-use crate::actions::access;
-use crate::actions::rows::Row;
+use crate::actions::credentials::access;
+use crate::actions::text::rows::Row;
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
 use crate::cli::objects::{self, ClusterListArgs};

@@ -1,7 +1,7 @@
 //! `ichor kubeconfig`.
 
 use super::IssueArgs;
-use crate::actions::cluster::find_cluster;
+use crate::actions::api::cluster::find_cluster;
 use crate::actions::credentials::{self, ClientConfig};
 use crate::actions::text::ichor_command;
 use crate::cli::connect::{KubeArgs, dialer};

@@ -1,13 +1,13 @@
 //! `ichor talosconfig`: signs with the secrets bundle if the user may read it, and otherwise asks for an approval.
 
 use super::IssueArgs;
-use crate::actions::access;
-use crate::actions::cluster::find_cluster;
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::permission;
+use crate::actions::credentials::access;
 use crate::actions::credentials::{self, ClientConfig};
-use crate::actions::offline::Offline;
-use crate::actions::permission;
-use crate::actions::rows::visible;
+use crate::actions::etcd::offline::Offline;
 use crate::actions::text::ichor_command;
+use crate::actions::text::rows::visible;
 use crate::cli::connect::{KubeArgs, dialer};
 use crate::cli::follow::{Follower, Update, still_trying};
 use crate::cli::offline::{OFFLINE, OfflineArgs};

@@ -1,6 +1,6 @@
 //! The flags and the help text of `ichor adopt`.
 
-use crate::actions::acceptance::untested_talos;
+use crate::actions::operation::acceptance::untested_talos;
 use crate::cli::cluster::Access;
 use crate::cli::connect::ConnectArgs;
 use crate::runtime::names;

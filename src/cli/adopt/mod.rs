@@ -5,13 +5,13 @@ mod report;
 
 pub use args::{AdoptArgs, LONG_ABOUT};
 
-use crate::actions::adopt::{self, AdoptError, Adoption, Kubernetes, Members, Request};
+use crate::actions::api::error::bounded;
+use crate::actions::api::gitops::manifest;
+use crate::actions::api::permission;
+use crate::actions::cluster::adopt::{self, AdoptError, Adoption, Kubernetes, Members, Request};
 use crate::actions::config::Access;
 use crate::actions::credentials::default_talosconfig;
-use crate::actions::error::bounded;
-use crate::actions::git_folder::documents;
-use crate::actions::gitops::manifest;
-use crate::actions::permission;
+use crate::actions::files::git_folder::documents;
 use crate::actions::text::ichor_command;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;

@@ -1,8 +1,8 @@
 //! The texts of `ichor adopt`. They name settings, and never show their values [never-show-secrets].
 
-use crate::actions::adopt::Adoption;
-use crate::actions::rows::{self, Row, visible};
+use crate::actions::cluster::adopt::Adoption;
 use crate::actions::text::ichor_command;
+use crate::actions::text::rows::{self, Row, visible};
 use crate::cli::screen::{Label, Line};
 use ichor_core::setup::adopt::{Adopted, Derived, Plan};
 use ichor_core::support::text::listed;

@@ -1,12 +1,12 @@
 //! `ichor backup create` and `ichor backup now`.
 
-use crate::actions::backup::{
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::object;
+use crate::actions::config::validate::check_object;
+use crate::actions::etcd::backup::{
     NewBackup, Url, find_backup_or_only, request_snapshot, requested_snapshot,
 };
-use crate::actions::cluster::find_cluster;
-use crate::actions::object;
 use crate::actions::text::ichor_command;
-use crate::actions::validate::check_object;
 use crate::cli::connect::KubeArgs;
 use crate::cli::dry_run::DryRun;
 use crate::cli::outcome::Outcome;

@@ -1,10 +1,10 @@
 //! `ichor backup list`, `download` and `verify`. They change nothing in a store or a cluster.
 
 use super::source::{SnapshotArgs, SourceArgs};
-use crate::actions::backup::{Saved, Source, find_backup, in_units, warnings};
+use crate::actions::api::object;
 use crate::actions::credentials::write_private;
-use crate::actions::object;
-use crate::actions::rows::visible;
+use crate::actions::etcd::backup::{Saved, Source, find_backup, in_units, warnings};
+use crate::actions::text::rows::visible;
 use crate::cli::connect::KubeArgs;
 use crate::cli::objects::{self, Table, list_backups};
 use crate::cli::outcome::Outcome;

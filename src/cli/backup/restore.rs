@@ -1,12 +1,12 @@
 //! `ichor backup restore`: starts an `etcdRestore`, or with `--from` does its work on this computer.
 
 use super::source::SnapshotArgs;
-use crate::actions::backup::{Location, Recovery, RecoveryRequest, find_backup, try_restore};
-use crate::actions::init::InitError;
-use crate::actions::object::random_name;
-use crate::actions::plan::Plan;
-use crate::actions::rows::{self, row, visible};
-use crate::actions::stored_secret::StoredSecret;
+use crate::actions::api::object::random_name;
+use crate::actions::api::stored_secret::StoredSecret;
+use crate::actions::cluster::init::InitError;
+use crate::actions::etcd::backup::{Location, Recovery, RecoveryRequest, find_backup, try_restore};
+use crate::actions::text::rows::{self, row, visible};
+use crate::actions::view::plan::Plan;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
 use crate::cli::init::{self, Assigned, assigned, assigned_fingerprint};

@@ -1,7 +1,7 @@
 //! The flags that say where a snapshot is.
 
 use crate::access::store::{Identities, Packed};
-use crate::actions::backup::{Location, Source, find_backup};
+use crate::actions::etcd::backup::{Location, Source, find_backup};
 use crate::cli::connect::KubeArgs;
 use crate::cli::snapshot_flags::{identities, location};
 use crate::runtime::names;

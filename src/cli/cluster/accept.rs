@@ -1,10 +1,10 @@
 //! `ichor cluster accept` [accept-risky-changes].
 
-use crate::actions::acceptance::{self, Pending, describe, untested_talos};
-use crate::actions::cluster::find_cluster;
-use crate::actions::overview::awaited_command;
-use crate::actions::permission;
-use crate::actions::rows::{self, visible};
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::permission;
+use crate::actions::operation::acceptance::{self, Pending, describe, untested_talos};
+use crate::actions::text::rows::{self, visible};
+use crate::actions::view::overview::awaited_command;
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;
 use crate::cli::outcome::Outcome;

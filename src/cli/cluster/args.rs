@@ -124,7 +124,7 @@ pub struct SettingsArgs {
     #[arg(long, value_name = "flannel|cilium|none", value_parser = ["flannel", "cilium", "none"], hide_possible_values = true)]
     cni: Option<String>,
     /// Version of Cilium [default: v1.20.0].
-    #[arg(long, value_name = "VERSION", value_parser = crate::actions::plan::version)]
+    #[arg(long, value_name = "VERSION", value_parser = crate::actions::view::plan::version)]
     cilium_version: Option<String>,
     /// File with values for Cilium's chart, in addition to those for Talos.
     #[arg(long, value_name = "FILE", value_parser = values)]
@@ -292,7 +292,7 @@ fn texts(values: &[impl ToString]) -> Vec<String> {
 
 #[cfg(test)]
 mod tests {
-    use crate::actions::bundle::bundle_secret;
+    use crate::actions::api::bundle::bundle_secret;
     use crate::cli::{Cli, ClusterCommand, Command};
     use clap::Parser as _;
     use clap::error::ErrorKind;

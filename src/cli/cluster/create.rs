@@ -1,11 +1,11 @@
 //! `ichor cluster create`: stores the secrets bundle, and creates the TalosCluster.
 
 use super::args::CreateArgs;
-use crate::actions::bundle::{CONTENT, bundle_secret};
-use crate::actions::cluster::{create_cluster, refuse_existing};
-use crate::actions::object;
+use crate::actions::api::bundle::{CONTENT, bundle_secret};
+use crate::actions::api::cluster::{create_cluster, refuse_existing};
+use crate::actions::api::object;
+use crate::actions::config::validate::check_object;
 use crate::actions::text::ichor_command;
-use crate::actions::validate::check_object;
 use crate::cli::creation::not_created;
 use crate::cli::dry_run::DryRun;
 use crate::cli::interrupt::Interrupts;

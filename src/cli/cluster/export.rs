@@ -1,8 +1,8 @@
 //! `ichor cluster export` [a-way-out].
 
-use crate::actions::cluster::find_cluster;
-use crate::actions::export::{Export, for_git};
-use crate::actions::rows::visible;
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::cluster::export::{Export, for_git};
+use crate::actions::text::rows::visible;
 use crate::cli::connect::{KubeArgs, dialer};
 use crate::cli::outcome::Outcome;
 use crate::cli::scope::ClusterName;

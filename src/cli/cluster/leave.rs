@@ -1,12 +1,12 @@
 //! `ichor cluster leave` [a-way-out].
 
 use super::export::{ExportTarget, written};
-use crate::actions::cluster::find_cluster;
-use crate::actions::export::{Declared, Export};
-use crate::actions::leave;
-use crate::actions::permission;
-use crate::actions::rows::visible;
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::permission;
+use crate::actions::cluster::export::{Declared, Export};
+use crate::actions::cluster::leave;
 use crate::actions::text::not_found;
+use crate::actions::text::rows::visible;
 use crate::cli::answers::Answers;
 use crate::cli::connect::dialer;
 use crate::cli::outcome::Outcome;

@@ -1,8 +1,8 @@
 //! `ichor cluster media`.
 
-use crate::actions::cluster::find_cluster;
-use crate::actions::images::{self, Hardware};
-use crate::actions::rows::visible;
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::operation::images::{self, Hardware};
+use crate::actions::text::rows::visible;
 use crate::cli::connect::KubeArgs;
 use crate::cli::outcome::Outcome;
 use crate::cli::output;

@@ -1,8 +1,8 @@
 //! `ichor cluster reboot`.
 
-use crate::actions::cluster::find_cluster;
+use crate::actions::api::cluster::find_cluster;
 use crate::actions::operation::ClusterRequest;
-use crate::actions::plan::Plan;
+use crate::actions::view::plan::Plan;
 use crate::cli::operation::{EXIT_CODES, RolloutArgs, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::scope::{self, ClusterName};

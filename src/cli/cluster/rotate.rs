@@ -1,8 +1,8 @@
 //! `ichor cluster rotate-ca`.
 
-use crate::actions::cluster::find_cluster;
-use crate::actions::plan::Plan;
-use crate::actions::rotation::{Origin, Rotation, across_rotation};
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::operation::rotation::{Origin, Rotation, across_rotation};
+use crate::actions::view::plan::Plan;
 use crate::cli::operation::{EXIT_CODES, StartArgs, confirm, create, go_on};
 use crate::cli::outcome::Outcome;
 use crate::cli::scope::{self, ClusterName};

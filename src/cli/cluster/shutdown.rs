@@ -1,7 +1,7 @@
 //! `ichor cluster shutdown` (record 0067).
 
-use crate::actions::find::machines_of;
-use crate::actions::plan::Plan;
+use crate::actions::api::find::machines_of;
+use crate::actions::view::plan::Plan;
 use crate::cli::operation::{EXIT_CODES, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::scope::{self, ClusterName};

@@ -1,6 +1,6 @@
 //! Finds the names of clusters, machines, operations or backups that can follow the words of a command.
 
-use crate::actions::object::{self, of_cluster};
+use crate::actions::api::object::{self, of_cluster};
 use crate::cli::connect::KubeArgs;
 use clap::{Args as _, Command, FromArgMatches as _};
 use ichor_crds::{TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation};

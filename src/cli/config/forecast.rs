@@ -2,7 +2,7 @@
 
 use super::args::{DiffArgs, ForecastFormat};
 use super::print;
-use crate::actions::forecast::{self, State};
+use crate::actions::config::forecast::{self, State};
 use crate::runtime::{encode, file};
 use anyhow::{Context as _, Result, ensure};
 use ichor_core::support::schema::Schemas;

@@ -2,7 +2,7 @@
 
 use super::args::MigrateArgs;
 use super::{counted, print};
-use crate::actions::migrate;
+use crate::actions::config::migrate;
 use crate::cli::connect::dialer;
 use ichor_core::config::migrate::{Options, PARTS, Report};
 use ichor_crds::text::escape_lines;

@@ -2,8 +2,8 @@
 
 use super::args::PatchArgs;
 use super::read_cluster;
+use crate::actions::api::error::bounded;
 use crate::actions::config::{self, ClusterObjects, Wanted};
-use crate::actions::error::bounded;
 use crate::cli::answers::Answers;
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};

@@ -2,7 +2,7 @@
 
 use super::args::ValidateArgs;
 use super::{counted, print, remark};
-use crate::actions::validate::{self, Finding, Report, Severity};
+use crate::actions::config::validate::{self, Finding, Report, Severity};
 use ichor_crds::text::escape;
 use ichor_webhook::Settings;
 use std::process::ExitCode;

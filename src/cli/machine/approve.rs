@@ -1,11 +1,11 @@
 //! `ichor machine approve` and `ichor machine reject`.
 
 use super::wait::until_ready;
-use crate::actions::approval::{self, Approval, ApprovalRequest, Installation, TYPED};
-use crate::actions::approval::{confirms_fingerprint, fingerprint, hardware_rows};
-use crate::actions::find::{find_machine, find_new_machine};
-use crate::actions::permission;
-use crate::actions::rows::{Row, row, visible};
+use crate::actions::api::find::{find_machine, find_new_machine};
+use crate::actions::api::permission;
+use crate::actions::machine::approval::{self, Approval, ApprovalRequest, Installation, TYPED};
+use crate::actions::machine::approval::{confirms_fingerprint, fingerprint, hardware_rows};
+use crate::actions::text::rows::{Row, row, visible};
 use crate::actions::text::{WIDTH, ichor_command, lay_out, machine_words};
 use crate::cli::answers::Answers;
 use crate::cli::connect::KubeArgs;

@@ -1,8 +1,8 @@
 //! `ichor machine discover` and `ichor machine add`.
 
-use crate::actions::discovery::{self, Found};
-use crate::actions::register::register_address;
-use crate::actions::rows;
+use crate::actions::machine::discovery::{self, Found};
+use crate::actions::machine::register::register_address;
+use crate::actions::text::rows;
 use crate::actions::text::{WIDTH, ichor_command, lay_out, machine_words};
 use crate::cli::connect::KubeArgs;
 use crate::cli::follow::{Follower, update};

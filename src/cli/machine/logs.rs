@@ -1,7 +1,7 @@
 //! `ichor machine logs`.
 
 use crate::actions::config::ConfigError;
-use crate::actions::live::{self, KERNEL, Keyring, LogReader};
+use crate::actions::machine::live::{self, KERNEL, Keyring, LogReader};
 use crate::cli::connect::{KubeArgs, dialer};
 use crate::cli::direct;
 use crate::cli::objects::{find_machine, machine_name, remark};

@@ -1,6 +1,6 @@
 //! `ichor machine approve --wait`: follows an approved machine until it is a member of its cluster.
 
-use crate::actions::approval::{Joining, joining};
+use crate::actions::machine::approval::{Joining, joining};
 use crate::actions::text::{ichor_command, machine_words};
 use crate::cli::follow::{Follower, update};
 use crate::cli::outcome::Outcome;

@@ -4,20 +4,20 @@ mod people;
 mod states;
 mod table;
 
-pub use crate::actions::find::{find_machine, find_operation};
+pub use crate::actions::api::find::{find_machine, find_operation};
 
 use super::connect::{KubeArgs, dialer};
 use super::outcome::Outcome;
 use super::output::{self, OutputFormat};
 use super::scope::{self, ClusterName};
-use crate::actions::export::outside_git;
-use crate::actions::find::{check_cluster, find, machines_of, named, stored_machine};
-use crate::actions::live::{self, Keyring, Monitor, Vitals};
-use crate::actions::object::{self, Namespaced, of_cluster};
+use crate::actions::api::find::{check_cluster, find, machines_of, named, stored_machine};
+use crate::actions::api::object::{self, Namespaced, of_cluster};
+use crate::actions::cluster::export::outside_git;
+use crate::actions::machine::live::{self, Keyring, Monitor, Vitals};
 use crate::actions::operation::planned_machines;
-use crate::actions::overview::{self, Assessed};
-use crate::actions::rows::{Row, paragraph};
 use crate::actions::text::ichor_command;
+use crate::actions::text::rows::{Row, paragraph};
+use crate::actions::view::overview::{self, Assessed};
 use crate::actions::view::{
     View, cluster_view, direct_view, failing_service, last_operations, machine_view_with_change,
     next_with_logs, operation_view, vitals_rows,

@@ -1,7 +1,7 @@
 //! The tables for a terminal. Scripts get the released columns from `states`.
 
 use super::Table;
-use crate::actions::overview::Assessed;
+use crate::actions::view::overview::Assessed;
 use ichor_core::overview::{Inventory, Standing};
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use jiff::Timestamp;

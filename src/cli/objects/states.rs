@@ -1,7 +1,7 @@
 //! Puts the states of the overview into the tables of the API server, which has only the conditions and the spec of each object.
 
 use super::Table;
-use crate::actions::overview::Assessed;
+use crate::actions::view::overview::Assessed;
 use crate::actions::view::versions_cell;
 use crate::runtime::clock;
 use ichor_core::overview::{Assessment, Inventory, Level};

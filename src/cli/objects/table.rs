@@ -1,7 +1,7 @@
 //! Tables of objects. The API server makes them, so they have the columns and the ages that kubectl shows.
 
-use crate::actions::error::{ActionError, bounded};
-use crate::actions::object::Namespaced;
+use crate::actions::api::error::{ActionError, bounded};
+use crate::actions::api::object::Namespaced;
 use crate::actions::text::{columns, requester};
 use http::HeaderValue;
 use http::header::ACCEPT;

@@ -2,10 +2,10 @@
 
 use super::args::{CancelArgs, ConfirmArgs, PauseArgs, ResumeArgs};
 use super::follow::go_on;
+use crate::actions::api::permission;
 use crate::actions::operation::{self, State, failure, message};
-use crate::actions::overview;
-use crate::actions::permission;
-use crate::actions::rows::visible;
+use crate::actions::text::rows::visible;
+use crate::actions::view::overview;
 use crate::cli::answers::Answers;
 use crate::cli::objects::find_operation;
 use crate::cli::outcome::Outcome;

@@ -92,8 +92,8 @@ fn end(operation: &TalosOperation, args: &EndArgs, outcome: Outcome) -> anyhow::
 fn awaited(operation: &TalosOperation) -> String {
     let entries = operation.status.iter().flat_map(|it| &it.machines);
     let active = entries.filter(|it| it.phase == ichor_crds::MachineOperationPhase::InProgress);
-    let names =
-        active.map(|it| crate::actions::rows::visible(it.hostname.as_ref().unwrap_or(&it.name)));
+    let names = active
+        .map(|it| crate::actions::text::rows::visible(it.hostname.as_ref().unwrap_or(&it.name)));
     match names.collect::<Vec<_>>().as_slice() {
         [] => "waiting for the next step to start".to_owned(),
         [one] => format!("waiting for {one}"),

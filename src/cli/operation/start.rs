@@ -2,11 +2,11 @@
 
 use super::args::StartArgs;
 use super::follow::go_on;
-use crate::actions::object;
+use crate::actions::api::object;
 use crate::actions::operation::{MachineUpgrade, Preview, preview, refusal};
-use crate::actions::plan::{Plan, Question};
-use crate::actions::rows::{self, Row, visible};
+use crate::actions::text::rows::{self, Row, visible};
 use crate::actions::text::{WIDTH, ichor_command, lay_out};
+use crate::actions::view::plan::{Plan, Question};
 use crate::cli::answers::Answers;
 use crate::cli::objects::Table;
 use crate::cli::outcome::Outcome;

@@ -1,11 +1,11 @@
 //! Registers the address of the machine at the end of a reclaim. If the command ends earlier, it reports what continues, and how to follow
 //! it.
 
-use crate::actions::creation::Caller as _;
-use crate::actions::error::ActionError;
-use crate::actions::inspection::role_name;
-use crate::actions::reclaim::returned_address;
-use crate::actions::register::register_address;
+use crate::actions::api::creation::Caller as _;
+use crate::actions::api::error::ActionError;
+use crate::actions::machine::inspection::role_name;
+use crate::actions::machine::reclaim::returned_address;
+use crate::actions::machine::register::register_address;
 use crate::actions::text::{ichor_command, join};
 use crate::cli::errors;
 use crate::cli::interrupt::Interrupts;

@@ -2,9 +2,9 @@
 //! read at its end.
 
 use super::super::screen::{Label, Line};
-use crate::actions::conditions::{find, if_true};
-use crate::actions::inspection::InspectionView;
-use crate::actions::reclaim::{Next, next};
+use crate::actions::api::conditions::{find, if_true};
+use crate::actions::machine::inspection::InspectionView;
+use crate::actions::machine::reclaim::{Next, next};
 use ichor_crds::conditions::{self, reclaim as reasons};
 use ichor_crds::text::escape;
 use ichor_crds::{MachineReclaim, MachineReclaimStatus, ReclaimInspection, ReclaimPhase};

@@ -1,5 +1,5 @@
 use super::*;
-use crate::actions::reclaim;
+use crate::actions::machine::reclaim;
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaimSpec, MachineRole, NodeView, ReclaimProgress,
     ResetRecord,

@@ -2,9 +2,9 @@
 
 use super::args::ReclaimArgs;
 use super::finish;
-use crate::actions::creation::Caller as _;
-use crate::actions::reclaim::{self, ReclaimRequest, Started};
-use crate::actions::talosconfig::{self, SingleContext, select_context};
+use crate::actions::api::creation::Caller as _;
+use crate::actions::api::talosconfig::{self, SingleContext, select_context};
+use crate::actions::machine::reclaim::{self, ReclaimRequest, Started};
 use crate::cli::creation::not_created;
 use crate::cli::interrupt::Interrupts;
 use crate::cli::outcome::Outcome;

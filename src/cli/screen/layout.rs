@@ -1,7 +1,7 @@
 //! Lays out the views of `actions` for a terminal, without colours.
 
-use crate::actions::inspection::InspectionView;
-use crate::actions::rows::{Row, Values, paragraph};
+use crate::actions::machine::inspection::InspectionView;
+use crate::actions::text::rows::{Row, Values, paragraph};
 use crate::actions::text::{columns, lay_out};
 use crate::actions::view::View;
 

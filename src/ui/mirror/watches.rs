@@ -1,9 +1,9 @@
 //! Fills a table from watches of the API server.
 
 use super::table::{Key, Table};
-use crate::actions::discovery;
-use crate::actions::error::ActionError;
-use crate::actions::overview::{Assessed, read_controller};
+use crate::actions::api::error::ActionError;
+use crate::actions::machine::discovery;
+use crate::actions::view::overview::{Assessed, read_controller};
 use crate::runtime::clock;
 use crate::ui::error::failed;
 use crate::ui::summary::{self, Summary};

@@ -1,8 +1,8 @@
 //! Decides requests for access to the Talos API.
 
 use super::fields;
-use crate::actions::access;
-use crate::actions::plan::Question;
+use crate::actions::credentials::access;
+use crate::actions::view::plan::Question;
 use crate::ui::dialog::Dialog;
 use crate::ui::error::failed;
 use crate::ui::state::Ui;

@@ -1,9 +1,9 @@
 //! Creates backups, and requests snapshots.
 
 use super::fields;
-use crate::actions::backup::{NewBackup, find_backup, request_snapshot};
-use crate::actions::cluster::find_cluster;
-use crate::actions::{gitops, object};
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::{gitops, object};
+use crate::actions::etcd::backup::{NewBackup, find_backup, request_snapshot};
 use crate::ui::dialog::Dialog;
 use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;

@@ -1,7 +1,7 @@
 //! The configuration of a machine, with the rights and the hidden values of `ichor config diff`.
 
 use crate::actions::config::{self, Access, ConfigError};
-use crate::actions::rows::visible;
+use crate::actions::text::rows::visible;
 use crate::runtime::clock;
 use ichor_api::GetConfigurationResponse;
 use ichor_core::config::configuration::Objects;

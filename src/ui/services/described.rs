@@ -1,7 +1,7 @@
 //! The details of a cluster and of a machine as data. Hidden characters are escaped.
 
 use super::settings::policies;
-use crate::actions::rows::visible;
+use crate::actions::text::rows::visible;
 use crate::ui::summary::{text, time};
 use ichor_api as api;
 use ichor_core::Parsed;

@@ -1,14 +1,16 @@
 //! Everything that the page shows about one object.
 
 use super::{described, fields};
-use crate::actions::approval::{describe_disk, device_rows};
-use crate::actions::error::bounded;
-use crate::actions::find::{find, find_machine, machines_of};
-use crate::actions::object::Namespaced;
+use crate::actions::api::error::bounded;
+use crate::actions::api::find::{find, find_machine, machines_of};
+use crate::actions::api::gitops;
+use crate::actions::api::object::Namespaced;
+use crate::actions::machine::approval::{describe_disk, device_rows};
+use crate::actions::machine::discovery;
 use crate::actions::operation::planned_machines;
-use crate::actions::rows::{self, visible};
+use crate::actions::text::rows::{self, visible};
+use crate::actions::view::overview;
 use crate::actions::view::{View, cluster_view, machine_rows, machine_view};
-use crate::actions::{discovery, gitops, overview};
 use crate::runtime::clock;
 use crate::ui::dialog::{digest, facts};
 use crate::ui::error::{failed, invalid};

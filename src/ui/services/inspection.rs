@@ -1,8 +1,8 @@
 //! Streams the vitals and the logs of a machine. No task runs besides a stream, so a closed tab ends the call to the machine.
 
 use super::{configuration, fields};
-use crate::actions::find::find_machine;
-use crate::actions::live::{self, LogReader, Monitor, Vitals, is_failing};
+use crate::actions::api::find::find_machine;
+use crate::actions::machine::live::{self, LogReader, Monitor, Vitals, is_failing};
 use crate::runtime::clock;
 use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;

@@ -1,15 +1,16 @@
 //! Finds, approves and rejects machines.
 
 use super::fields;
-use crate::actions::approval::{
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::error::ActionError;
+use crate::actions::api::find::{find_machine, find_new_machine};
+use crate::actions::api::object;
+use crate::actions::machine::approval::{
     self, ApprovalRequest, Installation, TYPED, confirms_fingerprint, hardware_rows,
 };
-use crate::actions::cluster::find_cluster;
-use crate::actions::error::ActionError;
-use crate::actions::find::{find_machine, find_new_machine};
-use crate::actions::register::register_address;
-use crate::actions::rows::visible;
-use crate::actions::{discovery, object};
+use crate::actions::machine::discovery;
+use crate::actions::machine::register::register_address;
+use crate::actions::text::rows::visible;
 use crate::ui::dialog::Dialog;
 use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;

@@ -1,12 +1,12 @@
 //! Lists, watches, shows and deletes objects.
 
 use super::{details, fields, patches, session};
-use crate::actions::error::bounded;
-use crate::actions::object::Namespaced;
+use crate::actions::api::error::bounded;
+use crate::actions::api::object::Namespaced;
+use crate::actions::api::{gitops, object};
 use crate::actions::operation::{CANCELLING, State, deletion_warnings};
-use crate::actions::plan::Question;
 use crate::actions::view::operation_view;
-use crate::actions::{gitops, object};
+use crate::actions::view::plan::Question;
 use crate::runtime::clock;
 use crate::ui::dialog::Dialog;
 use crate::ui::error::{failed, invalid};

@@ -2,14 +2,14 @@
 
 use super::fields;
 use super::plan::as_data;
-use crate::actions::backup::find_backup;
-use crate::actions::cluster::find_cluster;
-use crate::actions::find::{find_machine, find_operation, machines_of};
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::find::{find_machine, find_operation, machines_of};
+use crate::actions::api::{creation, object};
+use crate::actions::etcd::backup::find_backup;
 use crate::actions::operation::{self, ClusterRequest, NodeRequest, State};
-use crate::actions::overview;
-use crate::actions::plan::{self, Plan, Question};
-use crate::actions::rows::visible;
-use crate::actions::{creation, object};
+use crate::actions::text::rows::visible;
+use crate::actions::view::overview;
+use crate::actions::view::plan::{self, Plan, Question};
 use crate::ui::dialog::Dialog;
 use crate::ui::error::{failed, invalid, not_created};
 use crate::ui::state::Ui;

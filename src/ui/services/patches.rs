@@ -1,11 +1,12 @@
 //! Stores patches, and accepts risky changes.
 
 use super::fields;
+use crate::actions::api::error::bounded;
+use crate::actions::api::gitops;
 use crate::actions::config::{self, ClusterObjects, Wanted};
-use crate::actions::error::bounded;
-use crate::actions::plan::Question;
-use crate::actions::rows::visible;
-use crate::actions::{acceptance, gitops};
+use crate::actions::operation::acceptance;
+use crate::actions::text::rows::visible;
+use crate::actions::view::plan::Question;
 use crate::ui::dialog::{Dialog, digest};
 use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;

@@ -1,8 +1,8 @@
 //! The plan of an operation as data. Hidden characters are escaped.
 
 use crate::actions::operation::Preview;
-use crate::actions::plan::Plan;
-use crate::actions::rows::visible;
+use crate::actions::text::rows::visible;
+use crate::actions::view::plan::Plan;
 use crate::ui::summary::named;
 use ichor_api as api;
 use ichor_core::operations::Request;

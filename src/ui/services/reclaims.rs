@@ -1,11 +1,12 @@
 //! "Reset and add" (record 0136).
 
 use super::fields;
-use crate::actions::inspection::InspectionView;
-use crate::actions::reclaim::{self, Consent, Next, ReclaimRequest};
-use crate::actions::register::register_address;
-use crate::actions::rows::visible;
-use crate::actions::{discovery, talosconfig};
+use crate::actions::api::talosconfig;
+use crate::actions::machine::discovery;
+use crate::actions::machine::inspection::InspectionView;
+use crate::actions::machine::reclaim::{self, Consent, Next, ReclaimRequest};
+use crate::actions::machine::register::register_address;
+use crate::actions::text::rows::visible;
 use crate::ui::dialog::Dialog;
 use crate::ui::error::{failed, invalid, not_created};
 use crate::ui::state::Ui;

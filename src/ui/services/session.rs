@@ -1,6 +1,6 @@
 //! Who the user is, and which buttons they cannot use.
 
-use crate::actions::error::bounded;
+use crate::actions::api::error::bounded;
 use crate::ui::error::failed;
 use crate::ui::state::Ui;
 use crate::ui::user::User;

@@ -2,10 +2,10 @@
 
 use super::fields;
 use crate::access::Factory;
-use crate::actions::cluster::{approved_machines, find_cluster};
-use crate::actions::error::ActionError;
-use crate::actions::rows::visible;
-use crate::actions::{gitops, object};
+use crate::actions::api::cluster::{approved_machines, find_cluster};
+use crate::actions::api::error::ActionError;
+use crate::actions::api::{gitops, object};
+use crate::actions::text::rows::visible;
 use crate::ui::dialog::{Dialog, digest};
 use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;

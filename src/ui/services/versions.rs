@@ -1,10 +1,10 @@
 //! Offers versions for an upgrade, and writes those that run into the spec afterwards.
 
 use super::fields;
-use crate::actions::cluster::find_cluster;
-use crate::actions::images::talos_versions;
-use crate::actions::object;
-use crate::actions::versions::{Edit, running_versions};
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::object;
+use crate::actions::operation::images::talos_versions;
+use crate::actions::operation::versions::{Edit, running_versions};
 use crate::ui::dialog::Dialog;
 use crate::ui::error::failed;
 use crate::ui::state::Ui;

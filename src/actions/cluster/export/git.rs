@@ -1,0 +1,134 @@
+//! Reads the stored objects of a cluster for Git, and finds the fields that Git lacks [git-wins].
+
+use super::objects::Declared;
+use crate::actions::api::error::{ActionError, bounded};
+use crate::actions::api::{gitops, object};
+use crate::actions::config::read_bundle;
+use crate::actions::files::git_folder::GitFolder;
+use crate::actions::text::rows::{Row, paragraph, row, visible};
+use anyhow::{Context as _, Result, ensure};
+use ichor_core::config::rotation;
+use ichor_core::git::fields;
+use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosMachine};
+use k8s_openapi::ByteString;
+use k8s_openapi::api::core::v1::Secret;
+use kube::{Api, Client, ResourceExt as _};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// The fields that name a Secret, except for the bundle.
+const SECRET_NAMES: [&str; 2] = [
+    "/spec/secretRef/name",
+    "/spec/destination/s3/credentialsSecretRef/name",
+];
+
+/// Reads the objects and the Secrets of a cluster with the rights of the user. Only approved machines belong in Git.
+pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolder> {
+    let name = cluster.name_any();
+    let namespace = cluster.namespace().unwrap_or_default();
+    ensure!(
+        !rotation::is_unfinished(cluster),
+        "cluster {name} is in the middle of a rotation. Finish it with ichor cluster rotate-ca"
+    );
+    let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
+    let read = async |secret: &str| {
+        let found = bounded("reading a Secret", secrets.get_opt(secret)).await?;
+        found.with_context(|| {
+            format!("Secret {secret} does not exist. Create it, or delete the object that names it")
+        })
+    };
+    // After a rotation, the stored bundle has the old CAs.
+    let keys = read_bundle(client, cluster).await?;
+    let mut bundle = read(&cluster.spec.secrets_bundle_ref.name).await?;
+    bundle
+        .data
+        .get_or_insert_default()
+        .insert(BUNDLE_KEY.to_owned(), ByteString(keys));
+    let mut folder = GitFolder {
+        bundle: Some(bundle),
+        secrets: Vec::new(),
+        objects: Vec::new(),
+        hosts: BTreeMap::new(),
+    };
+    let mut named = BTreeSet::new();
+    for Declared {
+        resource, object, ..
+    } in Declared::list(client, &namespace, &name).await?
+    {
+        if resource.kind == "TalosMachine" {
+            let machine = object::parsed::<TalosMachine>(&object)
+                .context("a TalosMachine cannot be read; upgrade the CLI")?;
+            if !machine.is_approved() {
+                continue;
+            }
+            folder.hosts.insert(machine.name_any(), machine.label());
+        }
+        named.extend(
+            SECRET_NAMES
+                .iter()
+                .filter_map(|field| Some(object.data.pointer(field)?.as_str()?.to_owned())),
+        );
+        folder.objects.push(gitops::declaration(
+            &resource.kind,
+            &object.metadata,
+            &object.data["spec"],
+        ));
+    }
+    named.remove(&cluster.spec.secrets_bundle_ref.name);
+    for secret in named {
+        folder.secrets.push(read(&secret).await?);
+    }
+    Ok(folder)
+}
+
+/// Names the fields that only Ichor's programs have set in the objects of Flux or Argo CD, with the commands that remove them.
+pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
+    const LABEL: &str = "overrides";
+    let namespace = cluster.namespace().unwrap_or_default();
+    let all = match Declared::list(client, &namespace, &cluster.name_any()).await {
+        Ok(all) => all,
+        // A viewer may not read patches, and could not remove an override either.
+        Err(error) if error.downcast_ref().is_some_and(ActionError::is_forbidden) => {
+            return Vec::new();
+        }
+        Err(error) => {
+            return Vec::from_iter(
+                gitops::tool(&cluster.metadata)
+                    .map(|_| paragraph(LABEL, &format!("this was not checked: {error}"))),
+            );
+        }
+    };
+    let mut rows = Vec::new();
+    for declared in all.iter().filter(|declared| declared.tool().is_some()) {
+        let pointers = fields::outside_git(&json!(declared.object));
+        if pointers.is_empty() {
+            continue;
+        }
+        let name = declared.name();
+        let paths = pointers.iter().map(|pointer| {
+            pointer
+                .trim_start_matches('/')
+                .replace('/', ".")
+                .replace("~1", "/")
+        });
+        rows.push(paragraph(
+            LABEL,
+            &format!(
+                "a command has set {} in {name}. If Git has such a field, its next sync restores it, so do nothing. Otherwise, add the field to Git, or remove it:",
+                paths.collect::<Vec<_>>().join(", ")
+            ),
+        ));
+        let removals: Vec<_> = pointers
+            .iter()
+            .map(|pointer| json!({"op": "remove", "path": pointer}))
+            .collect();
+        let patch = json!(removals).to_string().replace('\'', "\\u0027");
+        rows.push(row(
+            "",
+            visible(&format!(
+                "kubectl patch {name} -n {namespace} --type=json -p '{patch}'"
+            )),
+        ));
+    }
+    rows
+}

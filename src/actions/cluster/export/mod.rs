@@ -1,0 +1,209 @@
+//! Writes everything that talosctl needs to manage a cluster without Ichor [a-way-out].
+
+mod folder;
+mod git;
+mod objects;
+mod readme;
+
+pub use folder::{OBJECTS, TALOSCONFIG, read_file};
+pub use git::{for_git, outside_git};
+pub use objects::Declared;
+
+use crate::actions::config::{self, Access, Answers, ClusterObjects};
+use crate::actions::credentials::{self, ClientConfig};
+use crate::runtime::clock;
+use anyhow::{Context as _, Result, anyhow, ensure};
+use ichor_core::cluster::access::endpoints;
+use ichor_core::config::configuration::Objects;
+use ichor_core::config::encryption::COMPLETE_BUNDLE;
+use ichor_core::config::patch_text::is_unread;
+use ichor_core::config::{recipe, rotation};
+use ichor_core::support::text::listed;
+use ichor_crds::{TalosCluster, TalosMachine, TalosRole, is_object_name};
+use ichor_machineconfig::{Config, Secrets};
+use ichor_talos::Dialer;
+use jiff::SignedDuration;
+use kube::{Client, ResourceExt as _};
+use std::collections::BTreeMap;
+
+/// Validity of the talosconfig, as of one from talosctl.
+const LIFE: SignedDuration = SignedDuration::from_hours(365 * 24);
+
+/// The files of an export. There is no `Debug`.
+pub struct Export {
+    /// Their texts, by their paths in the folder.
+    files: BTreeMap<String, String>,
+    /// What a person should know.
+    pub warnings: Vec<String>,
+}
+
+impl Export {
+    /// Reads the objects, the secrets and the machines of a cluster with the rights of the user.
+    pub async fn read(client: &Client, cluster: &TalosCluster, dialer: &Dialer) -> Result<Self> {
+        let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+        ensure!(
+            !rotation::is_unfinished(cluster),
+            "cluster {name} is in the middle of a rotation, and a secrets bundle has no place for two CAs. Finish it with ichor cluster rotate-ca"
+        );
+        let bundle = credentials::bundle(client, cluster).await?.with_context(|| {
+            format!("you may not read the secrets bundle of cluster {name}, which an export contains. Ask for the role ichor-admin")
+        })?;
+        let now = clock::now();
+        let access = Access::with_bundle(client, cluster, now).await?;
+        let secrets = access.secrets.context("the secrets bundle was not read")?;
+        let mut objects = config::read_cluster(client, cluster.clone()).await?;
+        let unread = config::read_secrets(client, &namespace, &mut objects.patches).await?;
+        let machines: Vec<_> = objects.machines.iter().collect();
+        let answers = Answers::read(&machines, &access.credential, &secrets, dialer).await;
+        let answers = answers.map_err(|error| {
+            anyhow!("{error}. Store the bundle that the cluster uses ({COMPLETE_BUNDLE}), or correct spec.endpoint")
+        })?;
+
+        let addresses = endpoints(objects.machines.iter());
+        let talosconfig = ClientConfig::talos(
+            bundle.os_ca(now)?,
+            &name,
+            addresses,
+            TalosRole::Admin,
+            LIFE,
+            now,
+        )?;
+        let mut export = Self {
+            files: BTreeMap::new(),
+            warnings: unread
+                .iter()
+                .map(|it| format!("the export lacks {it}"))
+                .collect(),
+        };
+        export.add(TALOSCONFIG, talosconfig.text()?);
+        export.add(
+            OBJECTS,
+            Declared::list(client, &namespace, &name)
+                .await?
+                .iter()
+                .map(|it| it.text.as_str())
+                .collect::<String>(),
+        );
+        // The stored bundle may have the format of another tool.
+        export.add("secrets.yaml", secrets.to_yaml());
+        export.add_declarations(&objects);
+        let mut sections = Vec::new();
+        for machine in &objects.machines {
+            let own = answers.objects(&objects, machine);
+            sections.extend(export.add_machine(
+                &file_name(machine, &objects.machines),
+                &own,
+                answers.of(machine),
+                &secrets,
+            ));
+        }
+        export.add(folder::README, readme::text(cluster, &sections));
+        Ok(export)
+    }
+
+    fn add(&mut self, path: &str, text: String) {
+        self.files.insert(path.to_owned(), text);
+    }
+
+    /// Adds the patches and the schematics as people have written them.
+    fn add_declarations(&mut self, objects: &ClusterObjects) {
+        for patch in objects.patches.iter().filter(|it| !is_unread(&it.spec)) {
+            self.add(
+                &format!("patches/{}.yaml", patch.name_any()),
+                patch.spec.patch.clone(),
+            );
+        }
+        if let Some(text) = &objects.cluster.spec.schematic {
+            self.add("schematics/cluster.yaml", text.clone());
+        }
+        for machine in &objects.machines {
+            if let Some(text) = machine
+                .spec
+                .install
+                .as_ref()
+                .and_then(|it| it.schematic.as_ref())
+            {
+                self.add(
+                    &format!(
+                        "schematics/machine-{}.yaml",
+                        file_name(machine, &objects.machines)
+                    ),
+                    text.clone(),
+                );
+            }
+        }
+    }
+
+    /// Adds what a machine runs, or else what its objects give. Returns its section of the README.
+    fn add_machine(
+        &mut self,
+        name: &str,
+        objects: &Objects,
+        runs: Result<&Config, String>,
+        secrets: &Secrets,
+    ) -> Option<String> {
+        let rendered = config::render(objects, runs.as_ref().ok().copied(), Some(secrets));
+        let (config, warning) = match (runs, &rendered) {
+            (Ok(runs), Ok(rendered)) => {
+                let paths: Vec<_> = objects
+                    .concealed()
+                    .diff(runs, rendered)
+                    .into_iter()
+                    .map(|it| it.path)
+                    .collect();
+                let text = format!(
+                    "its objects differ in {}; the export has what it runs",
+                    listed(&paths)
+                );
+                (Some(runs), (!paths.is_empty()).then_some(text))
+            }
+            (Ok(runs), Err(error)) => (
+                Some(runs),
+                Some(format!("the export has what it runs, because {error}")),
+            ),
+            (Err(why), Ok(rendered)) => (
+                Some(rendered),
+                Some(format!(
+                    "it was not read, so its file comes from the objects: {why}"
+                )),
+            ),
+            (Err(why), Err(error)) => (
+                None,
+                Some(format!(
+                    "the export has no file for it, because {why}, and {error}"
+                )),
+            ),
+        };
+        let status = objects.machine.status.as_ref();
+        let is_staged = status
+            .and_then(|it| it.reboot.as_ref())
+            .is_some_and(|it| it.config_hash.is_some());
+        let staged = is_staged
+            .then(|| "it has staged a change, which takes effect at its next boot".to_owned());
+        self.warnings.extend(
+            warning
+                .into_iter()
+                .chain(staged)
+                .map(|it| format!("machine {name}: {it}")),
+        );
+
+        let config = config?;
+        self.add(&format!("machines/{name}.yaml"), config.to_yaml());
+        let recipe = recipe::of(objects, config, secrets);
+        if let Some(recipe) = recipe.as_ref().filter(|it| !it.own.is_empty()) {
+            self.add(&format!("settings/{name}.yaml"), recipe.own.clone());
+        }
+        Some(readme::section(name, objects, recipe.as_ref()))
+    }
+}
+
+/// Returns the host name of a machine if that is a safe and unique name for a file, and otherwise its UUID.
+fn file_name(machine: &TalosMachine, all: &[TalosMachine]) -> String {
+    let label = machine.label();
+    let is_unique = all.iter().filter(|it| it.label() == label).count() == 1;
+    if is_unique && is_object_name(&label) {
+        label
+    } else {
+        machine.name_any()
+    }
+}

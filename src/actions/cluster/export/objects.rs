@@ -1,0 +1,71 @@
+//! Lists the objects that declare a cluster.
+
+use crate::actions::api::gitops;
+use crate::actions::api::object::{self, Namespaced};
+use crate::actions::files::git_folder::documents;
+use anyhow::Result;
+use ichor_crds::{TalosCluster, TalosConfigPatch, TalosEtcdBackup, TalosMachine, TalosStorage};
+use kube::api::{ApiResource, DynamicObject, ListParams};
+use kube::{Client, ResourceExt as _};
+use serde_json::json;
+
+/// An object that declares a part of a cluster.
+#[derive(Debug)]
+pub struct Declared {
+    /// Its kind.
+    pub resource: ApiResource,
+    /// The object, with the fields that this version does not know.
+    pub object: DynamicObject,
+    /// The object as it would be in a repository.
+    pub text: String,
+}
+
+impl Declared {
+    /// Lists them in the order in which their deletion changes no machine: while the TalosCluster exists, a machine would lose a deleted patch.
+    pub async fn list(client: &Client, namespace: &str, cluster: &str) -> Result<Vec<Self>> {
+        let mut all = of_kind::<TalosCluster>(client, namespace, cluster).await?;
+        all.extend(of_kind::<TalosMachine>(client, namespace, cluster).await?);
+        all.extend(of_kind::<TalosEtcdBackup>(client, namespace, cluster).await?);
+        all.extend(of_kind::<TalosStorage>(client, namespace, cluster).await?);
+        all.extend(of_kind::<TalosConfigPatch>(client, namespace, cluster).await?);
+        Ok(all)
+    }
+
+    /// Returns its kind and its name, as kubectl writes them.
+    pub fn name(&self) -> String {
+        format!(
+            "{}/{}",
+            self.resource.kind.to_lowercase(),
+            self.object.name_any()
+        )
+    }
+
+    /// Returns the GitOps tool that manages it.
+    pub fn tool(&self) -> Option<&'static str> {
+        gitops::tool(&self.object.metadata)
+    }
+}
+
+async fn of_kind<K: Namespaced>(
+    client: &Client,
+    namespace: &str,
+    cluster: &str,
+) -> Result<Vec<Declared>> {
+    let resource = ApiResource::erase::<K>(&());
+    let mut found = Vec::new();
+    for object in object::list::<K>(client, namespace, &ListParams::default()).await? {
+        let is_cluster = resource.kind == "TalosCluster" && object.name_any() == cluster;
+        if !is_cluster && object.data["spec"]["clusterRef"]["name"] != cluster {
+            continue;
+        }
+        let metadata =
+            json!({"name": object.name_any(), "namespace": namespace, "labels": object.labels()});
+        let plain = json!({"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata, "spec": object.data["spec"]});
+        found.push(Declared {
+            resource: resource.clone(),
+            text: documents([plain])?,
+            object,
+        });
+    }
+    Ok(found)
+}

@@ -1,0 +1,128 @@
+//! Installs Cilium before Ichor, whose Pods need the pod network. Each run of the command is one attempt.
+
+use super::{Init, InitError, NAMESPACE, Progress};
+use crate::access::{AccessRefused, Nodes, control_plane};
+use crate::actions::api::error::bounded;
+use crate::runtime::clock;
+use crate::runtime::fence::Fence;
+use anyhow::{Context as _, anyhow};
+use ichor_core::cilium::{Outcome, Request, SECRET, await_helm, rollout, settings, start_helm};
+use ichor_core::operations::steps::Limits;
+use ichor_crds::{MachineRole, TalosCluster};
+use kube::api::{Patch, PatchParams};
+use kube::{Api, Client, ResourceExt as _};
+use serde_json::json;
+use std::time::Duration;
+
+const DAY: Duration = Duration::from_hours(24);
+/// `--timeout` limits the other waits.
+const LIMITS: Limits = Limits {
+    observe: Duration::from_mins(2),
+    silence: DAY,
+    settle: Duration::ZERO,
+    overdue: DAY,
+};
+
+impl Init {
+    pub(super) async fn install_cilium(
+        &self,
+        client: &Client,
+        progress: &mut Progress<'_>,
+    ) -> Result<(), InitError> {
+        let Some(version) = settings(&self.request.cluster).and_then(|it| it.version.as_deref())
+        else {
+            return Ok(());
+        };
+        let (mut cluster, machines, lease) = (
+            self.request.cluster.clone(),
+            &self.request.machines,
+            Fence::new(),
+        );
+        cluster.status.get_or_insert_default().machines = machines.len().try_into().ok();
+        lease.extend(clock::monotonic(), DAY);
+        let nodes = Nodes::new(client.clone(), &cluster.name_any(), vec![lease]);
+        let job = format!("{SECRET}-init-{}", clock::now().as_millisecond());
+        let first = machines
+            .iter()
+            .find(|it| it.role == MachineRole::ControlPlane)
+            .context("there is no control plane")?;
+        let start = async |_| {
+            let read = async {
+                let connection = self
+                    .dialer
+                    .connect(first.address.ip(), &self.credential()?)
+                    .await?;
+                control_plane(&connection)
+                    .await
+                    .map_err(|it| anyhow!(it.message()))
+            };
+            match read.await {
+                Ok(control_plane) => {
+                    let before =
+                        Box::pin(nodes.before_helm(&self.keys.bundle, &cluster.spec.endpoint))
+                            .await?;
+                    let request = Request {
+                        cluster: &cluster,
+                        control_plane: &control_plane,
+                        version,
+                    };
+                    Box::pin(nodes.helm(start_helm(&job, request, &before))).await
+                }
+                Err(error) => Ok(Outcome::Waiting(error.to_string())),
+            }
+        };
+        until_done(progress, start).await?;
+        until_done(progress, async |waited| {
+            let run = Box::pin(nodes.helm_run(&job)).await?;
+            Box::pin(nodes.helm(await_helm(&job, &run, waited, &LIMITS))).await
+        })
+        .await?;
+        progress.done(format!("Cilium {version} installed"));
+        until_done(progress, async |waited| {
+            Ok(rollout(&nodes.network().await?, waited, &LIMITS))
+        })
+        .await?;
+        progress.done("Cilium is running");
+        Ok(())
+    }
+
+    /// Adds the settings of Cilium to the adopted cluster, because the machines do not show them.
+    pub(super) async fn store_cilium(&self, client: &Client) -> anyhow::Result<()> {
+        let cluster = &self.request.cluster;
+        if settings(cluster).is_some() {
+            let (clusters, name): (Api<TalosCluster>, _) = (
+                Api::namespaced(client.clone(), NAMESPACE),
+                cluster.name_any(),
+            );
+            let patch = Patch::Merge(json!({"spec": {"cni": cluster.spec.cni}}));
+            bounded(
+                "storing the settings of Cilium",
+                clusters.patch(&name, &PatchParams::default(), &patch),
+            )
+            .await?;
+        }
+        Ok(())
+    }
+}
+
+async fn until_done(
+    progress: &mut Progress<'_>,
+    step: impl AsyncFn(Duration) -> Result<Outcome, AccessRefused>,
+) -> Result<(), InitError> {
+    let begun = clock::monotonic();
+    loop {
+        match step(clock::monotonic() - begun)
+            .await
+            .unwrap_or_else(|it| Outcome::Waiting(it.to_string()))
+        {
+            Outcome::Done => return Ok(()),
+            Outcome::Waiting(why) => progress.wait(format!("Cilium is not ready: {why}")).await?,
+            Outcome::Failed(why) => {
+                return Err(anyhow!(
+                    "installing Cilium: {why}. Correct that, and run the command again"
+                )
+                .into());
+            }
+        }
+    }
+}

@@ -1,0 +1,75 @@
+//! The state folder: the secrets bundle, and the records of what was confirmed and sent.
+
+use crate::actions::files::folder::StateFolder;
+use crate::runtime::clock;
+use anyhow::{Context as _, Result, ensure};
+use ichor_certs::bundle::{self, SecretsBundle};
+use ichor_core::setup::init::State;
+use ichor_machineconfig::Secrets;
+use std::path::{Path, PathBuf};
+
+const STATE: &str = "state.json";
+const BUNDLE: &str = "secrets.yaml";
+
+/// The folder.
+pub(super) struct Folder(StateFolder);
+
+/// The secrets of the cluster.
+pub(super) struct Keys {
+    pub text: String,
+    pub bundle: SecretsBundle,
+    pub secrets: Secrets,
+}
+
+impl Folder {
+    /// Creates or opens the folder, and locks it.
+    pub fn open(path: &Path) -> Result<Self> {
+        StateFolder::open(path, "init").map(Self)
+    }
+
+    /// Returns the path of the secrets bundle.
+    pub fn bundle(&self) -> PathBuf {
+        self.0.path.join(BUNDLE)
+    }
+
+    /// Reads the state and the keys. New keys are created only while no machine can have any.
+    pub fn read(&self) -> Result<(State, Keys)> {
+        let bundle = self.bundle();
+        let shown = bundle.display();
+        let (state, stored) = (self.0.json::<State>(STATE)?, self.0.text(BUNDLE)?);
+        ensure!(
+            state.is_some() || stored.is_none(),
+            "{shown} exists without {STATE}, so it may belong to a cluster that runs. Use another --state-dir, or \"ichor adopt\""
+        );
+        let state = state.unwrap_or_default();
+        ensure!(
+            stored.is_some() || state.records().next().is_none(),
+            "{shown} is missing, and machines have received its keys. Restore the file, or wipe the machines and use another --state-dir"
+        );
+        let text = match stored {
+            Some(text) => text,
+            None => bundle::create(clock::now())?.to_string(),
+        };
+        let unusable = || format!("{shown} cannot be used");
+        let keys = Keys {
+            bundle: SecretsBundle::parse(text.as_bytes()).with_context(unusable)?,
+            secrets: Secrets::parse(&text).with_context(unusable)?,
+            text,
+        };
+        Ok((state, keys))
+    }
+
+    /// Stores the state.
+    pub fn save(&self, state: &State) -> Result<()> {
+        self.0.write(STATE, &serde_json::to_string_pretty(state)?)
+    }
+
+    /// Stores the keys, unless they were read from the folder.
+    pub fn save_keys(&self, keys: &Keys) -> Result<()> {
+        // The folder may be in a Git repository.
+        let files = [(".gitignore", "*\n"), (BUNDLE, keys.text.as_str())];
+        let files = files.into_iter();
+        let mut missing = files.filter(|(name, _)| !self.0.path.join(name).exists());
+        missing.try_for_each(|(name, text)| self.0.write(name, text))
+    }
+}

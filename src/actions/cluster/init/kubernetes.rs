@@ -1,0 +1,196 @@
+//! Installs Ichor in the new cluster, and hands the cluster over to it. Every request here can be repeated.
+
+use super::manifests::{self, NAMESPACE, RELEASE};
+use super::{Init, InitError, Progress};
+use crate::actions::api::error::{ActionError, bounded};
+use crate::actions::cluster::adopt::{self, Members};
+use crate::actions::credentials::ClientConfig;
+use crate::runtime::clock;
+use anyhow::{Context as _, Result, anyhow};
+use ichor_crds::AccessMode;
+use jiff::SignedDuration;
+use k8s_openapi::api::apps::v1::Deployment;
+use k8s_openapi::api::core::v1::{Pod, Secret};
+use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams};
+use kube::core::GroupVersionKind;
+use kube::{Api, Client, ResourceExt as _};
+
+/// Helm changes and removes only fields of its own manager without a conflict.
+const MANAGER: &str = "helm";
+const DEPLOYMENT: &str = "ichor-controller";
+const PODS: &str = "app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
+
+impl Init {
+    pub(super) fn kubeconfig(&self, life: SignedDuration) -> Result<ClientConfig> {
+        let (cluster, now) = (&self.request.cluster, clock::now());
+        let (ca, url) = (self.keys.bundle.kubernetes_ca(now)?, &cluster.spec.endpoint);
+        let name = cluster.name_any();
+        Ok(ClientConfig::kubernetes(ca, &name, url, life, now)?)
+    }
+
+    /// Applies the manifests, and waits until a replica is ready.
+    pub(super) async fn install_ichor(
+        &self,
+        client: &Client,
+        progress: &mut Progress<'_>,
+    ) -> Result<(), InitError> {
+        let (endpoint, image) = (&self.request.cluster.spec.endpoint, &self.request.image);
+        let is_released = persist(endpoint, progress, async || has_release(client).await).await?;
+        progress.done(format!("Kubernetes responds at {endpoint}"));
+        if is_released {
+            progress.done("Helm manages Ichor, so its objects were not changed");
+        } else {
+            for object in manifests::objects(image).context("reading the manifests")? {
+                let api = api_of(client, &object)?;
+                persist(endpoint, progress, async || apply(&api, &object).await).await?;
+            }
+            progress.done(format!("Ichor installed with the image {image}"));
+        }
+        while let Some(why) = persist(endpoint, progress, async || unready(client).await).await? {
+            progress.wait(format!("Ichor is not ready: {why}")).await?;
+        }
+        progress.done("Ichor is running");
+        Ok(())
+    }
+
+    /// Adopts the cluster. The webhook may answer some seconds after its Pod is ready.
+    pub(super) async fn hand_over(
+        &self,
+        client: &Client,
+        progress: &mut Progress<'_>,
+    ) -> Result<(), InitError> {
+        let addresses = self.listed.iter().map(|listed| listed.address.ip());
+        let plan = loop {
+            let request = adopt::Request {
+                cluster: self.request.cluster.name_any(),
+                namespace: NAMESPACE.to_owned(),
+                credential: self.credential()?,
+                members: Members::Only(addresses.clone().collect()),
+                bundle: Some(self.keys.text.clone()),
+                access: Some(AccessMode::OwnCluster),
+                files: Vec::new(),
+                untested_talos: None,
+            };
+            match Box::pin(adopt::adopt(client, &self.dialer, &request)).await {
+                Ok(plan) => break plan,
+                Err(error) if error.is_transient() => {
+                    let why = anyhow!(error).root_cause().to_string();
+                    let text = format!("the cluster cannot be adopted yet: {why}");
+                    progress.wait(text).await?;
+                }
+                Err(error) => return Err(anyhow!(error).context("adopting the cluster").into()),
+            }
+        };
+        let blocked: Vec<_> = plan.blocked.iter().map(ToString::to_string).collect();
+        if blocked.is_empty() {
+            return Ok(());
+        }
+        let text = format!("not all machines were adopted:\n{}", blocked.join("\n"));
+        Err(InitError::Ask(text))
+    }
+}
+
+/// Repeats a request while the API server is starting or cannot be reached.
+async fn persist<T>(
+    endpoint: &str,
+    progress: &mut Progress<'_>,
+    request: impl AsyncFn() -> Result<T, ActionError>,
+) -> Result<T, InitError> {
+    loop {
+        match request().await {
+            Ok(answer) => return Ok(answer),
+            Err(error) if error.is_transient() => {
+                let why = anyhow!(error).root_cause().to_string();
+                let text = format!("Kubernetes does not respond at {endpoint} yet: {why}");
+                progress.wait(text).await?;
+            }
+            Err(error) => return Err(anyhow!(error).into()),
+        }
+    }
+}
+
+/// Whether Helm has taken the installation over. The manifests would replace the values of its release.
+async fn has_release(client: &Client) -> Result<bool, ActionError> {
+    let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
+    let labels = ListParams::default().labels(&format!("owner=helm,name={RELEASE}"));
+    let found = bounded("looking for a Helm release", secrets.list_metadata(&labels)).await?;
+    Ok(!found.items.is_empty())
+}
+
+fn api_of(client: &Client, object: &DynamicObject) -> Result<Api<DynamicObject>> {
+    let kind = object.types.as_ref().context("a manifest has no kind")?;
+    let resource = ApiResource::from_gvk(&GroupVersionKind::try_from(kind)?);
+    Ok(match object.namespace() {
+        Some(namespace) => Api::namespaced_with(client.clone(), &namespace, &resource),
+        None => Api::all_with(client.clone(), &resource),
+    })
+}
+
+async fn apply(api: &Api<DynamicObject>, object: &DynamicObject) -> Result<(), ActionError> {
+    let (name, params) = (object.name_any(), PatchParams::apply(MANAGER).force());
+    let patch = Patch::Apply(object);
+    let applied = bounded("installing Ichor", api.patch(&name, &params, &patch));
+    applied.await.map(drop)
+}
+
+/// Returns the reason why no replica is ready, if any.
+async fn unready(client: &Client) -> Result<Option<String>, ActionError> {
+    let deployments: Api<Deployment> = Api::namespaced(client.clone(), NAMESPACE);
+    let deployment = bounded("reading the Deployment", deployments.get(DEPLOYMENT)).await?;
+    let status = deployment.status.unwrap_or_default();
+    if status.available_replicas.is_some_and(|count| count > 0) {
+        return Ok(None);
+    }
+    let pods: Api<Pod> = Api::namespaced(client.clone(), NAMESPACE);
+    let labels = ListParams::default().labels(PODS);
+    let pods = bounded("listing the Pods", pods.list(&labels)).await?;
+    // After a change of the image, the old Pods stay until a new one is ready.
+    let newest = pods.iter().max_by_key(|pod| pod.creation_timestamp());
+    let none = || "it has no Pod yet".to_owned();
+    Ok(Some(newest.map_or_else(none, obstacle)))
+}
+
+/// Says why a Pod is not ready.
+fn obstacle(pod: &Pod) -> String {
+    let status = pod.status.clone().unwrap_or_default();
+    let containers = status.container_statuses.into_iter().flatten();
+    let waiting = containers.filter_map(|it| it.state?.waiting);
+    let waiting = waiting.map(|it| [it.reason, it.message]);
+    let conditions = status.conditions.into_iter().flatten();
+    let unmet = conditions.filter(|it| it.status != "True");
+    let mut causes = waiting.chain(unmet.map(|it| [it.reason, it.message]));
+    let cause = causes.find(|cause| cause.iter().any(Option::is_some));
+    let cause = cause.map(|cause| cause.into_iter().flatten().collect::<Vec<_>>().join(": "));
+    let cause = cause.unwrap_or_else(|| "starting".to_owned());
+    format!("Pod {}: {cause}", pod.name_any())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_cause_of_a_pending_pod_is_shown() {
+        let unscheduled = json!({"type": "PodScheduled", "status": "False", "reason": "Unschedulable", "message": "untolerated taint"});
+        let unready = json!({"type": "Ready", "status": "False", "reason": "ContainersNotReady"});
+        let pull = json!({"name": "controller", "image": "i", "imageID": "", "ready": false, "restartCount": 0,
+            "state": {"waiting": {"reason": "ImagePullBackOff", "message": "not found"}}});
+        for (status, want) in [
+            (json!({}), "starting"),
+            (
+                json!({"conditions": [unscheduled]}),
+                "Unschedulable: untolerated taint",
+            ),
+            (json!({"conditions": [unready]}), "ContainersNotReady"),
+            (
+                json!({"conditions": [unready], "containerStatuses": [pull]}),
+                "ImagePullBackOff: not found",
+            ),
+        ] {
+            let pod = json!({"metadata": {"name": "a"}, "status": status});
+            let pod = serde_json::from_value(pod).expect("a Pod");
+            assert_eq!(obstacle(&pod), format!("Pod a: {want}"));
+        }
+    }
+}

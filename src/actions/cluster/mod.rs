@@ -1,0 +1,6 @@
+//! Creates, adopts, exports and leaves clusters.
+
+pub mod adopt;
+pub mod export;
+pub mod init;
+pub mod leave;

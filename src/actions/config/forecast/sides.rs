@@ -1,0 +1,226 @@
+//! Divides both states by cluster, and gives the patches the texts of their Secrets.
+
+use super::Report;
+use super::apply::has_tool;
+use super::state::{CLUSTER, MACHINE, Objects, PATCH, STORAGE, State, cluster_of, key};
+use crate::actions::api::bundle::merge_string_data;
+use crate::actions::api::object::of_kind;
+use anyhow::{Context as _, Result, ensure};
+use ichor_core::forecast::{Side, forecast, running_status};
+use ichor_core::git::pruned::{Count, Folder};
+use ichor_core::support::text::{hash, listed};
+use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosMachine};
+use k8s_openapi::api::core::v1::Secret;
+use kube::ResourceExt as _;
+use serde_json::Value;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Adds the forecast of each cluster that the files name.
+pub(super) fn compare(
+    old: &State,
+    new: &State,
+    applied: &Objects,
+    report: &mut Report,
+) -> Result<()> {
+    let files = [old, new].into_iter().filter(|state| !state.is_stored);
+    let names: BTreeSet<&str> = files
+        .flat_map(|state| state.objects.values())
+        .chain(
+            old.objects
+                .values()
+                .filter(|object| new.has_secret_of(object)),
+        )
+        .filter_map(cluster_of)
+        .collect();
+    let is_from_git = |object: &Value| !old.is_stored || has_tool(object);
+    let mut unread = BTreeSet::new();
+    for name in names {
+        let place = (CLUSTER.to_owned(), name.to_owned());
+        let known: Vec<TalosCluster> = of_kind(
+            [old.objects.get(&place), applied.get(&place)]
+                .into_iter()
+                .flatten(),
+            CLUSTER,
+        )?;
+        let Some((first, last)) = known.first().zip(known.last()) else {
+            continue;
+        };
+        let mut before = side(first, &old.objects, is_from_git)?;
+        let mut after = side(last, applied, |object| {
+            is_from_git(object) || new.objects.contains_key(&key(object))
+        })?;
+        assume_running(&mut before, &mut after);
+        if !old.is_stored {
+            let machines = after.machines.iter().map(TalosMachine::name_any);
+            after.unlisted = machines
+                .filter(|name| {
+                    !new.objects
+                        .contains_key(&(MACHINE.to_owned(), name.clone()))
+                })
+                .collect();
+        }
+        unread.extend(read_secrets([old, new], [&mut before, &mut after])?);
+        let is_restored = old.is_stored && assume_restored(&mut before, &after);
+        let mut cluster = forecast(&before, &after);
+        if is_restored {
+            cluster.unknown.push("whether these patches and TalosStorages are the deleted ones, which the machines still run. Apply all of them at once, because the first one ends the hold".to_owned());
+        }
+        let bundle = &last.spec.secrets_bundle_ref.name;
+        let is_compared =
+            !old.is_stored && old.objects.contains_key(&place) && new.objects.contains_key(&place);
+        if is_compared
+            && fingerprint(old, bundle, BUNDLE_KEY)? != fingerprint(new, bundle, BUNDLE_KEY)?
+        {
+            cluster.unknown.push(format!("whether Secret {bundle} still has the keys of the machines. Ichor never replaces their keys"));
+        }
+        if !last.is_managed() {
+            report.notes.insert(format!(
+                "Ichor only watches cluster {name}, so it configures none of its machines"
+            ));
+        }
+        report.clusters.push(cluster);
+    }
+    if !unread.is_empty() {
+        let names = listed(&Vec::from_iter(unread));
+        report.assumptions.push(format!("these unread Secrets share no setting with other patches, and change only with the files: {names}"));
+    }
+    Ok(())
+}
+
+fn side(
+    cluster: &TalosCluster,
+    all: &Objects,
+    is_from_git: impl Fn(&Value) -> bool,
+) -> Result<Side> {
+    let name = cluster.name_any();
+    let own = all
+        .values()
+        .filter(|object| cluster_of(object) == Some(&name));
+    let mut machines: Vec<TalosMachine> = of_kind(own.clone(), MACHINE)?;
+    let exists = all.contains_key(&(CLUSTER.to_owned(), name.clone()));
+    machines.retain(|machine| exists && machine.is_approved());
+    let declared = own
+        .clone()
+        .filter(|object| object["kind"] == PATCH || object["kind"] == STORAGE);
+    Ok(Side {
+        cluster: cluster.clone(),
+        machines,
+        patches: of_kind(own.clone(), PATCH)?,
+        storages: of_kind(own.clone(), STORAGE)?,
+        sealed: BTreeMap::new(),
+        unlisted: BTreeSet::new(),
+        declared: Count {
+            failed: 0,
+            all: declared.clone().count(),
+            from_git: declared.filter(|object| is_from_git(object)).count(),
+        },
+    })
+}
+
+/// Assumes that new objects are those of a deleted folder, whose settings the machines have kept [pruning-changes-nothing]. Returns whether
+/// there are any. Otherwise, the diff would predict reboots, and advise to apply the folder in parts.
+fn assume_restored(before: &mut Side, after: &Side) -> bool {
+    let is_pruned = Folder::of(&before.cluster, before.declared) != Folder::Intact;
+    if !is_pruned || after.declared.all <= before.declared.all {
+        return false;
+    }
+    before.patches.clone_from(&after.patches);
+    before.storages.clone_from(&after.storages);
+    before.sealed.clone_from(&after.sealed);
+    true
+}
+
+fn assume_running(before: &mut Side, after: &mut Side) {
+    let statuses: BTreeMap<_, _> = before
+        .machines
+        .iter()
+        .map(|machine| {
+            (
+                machine.name_any(),
+                running_status(machine, &before.cluster.spec),
+            )
+        })
+        .collect();
+    for machine in before.machines.iter_mut().chain(&mut after.machines) {
+        machine.status = statuses.get(&machine.name_any()).cloned();
+    }
+}
+
+/// Reads each Secret that is readable on every side that uses it. Otherwise, its settings would seem to come or go. Returns the others.
+fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeSet<String>> {
+    let holder = |is_new: bool, name: &str| {
+        let stays_stored =
+            old.is_stored && !new.secrets.contains_key(name) && !new.sealed.contains_key(name);
+        if is_new && !stays_stored { new } else { old }
+    };
+    // A decrypted copy may be left over from before an edit.
+    let is_stale = |name: &str| {
+        !old.is_stored
+            && old.secrets.get(name) == new.secrets.get(name)
+            && old.sealed.get(name) != new.sealed.get(name)
+    };
+    let mut unread = BTreeSet::new();
+    for (side, is_new) in sides.iter().zip([false, true]) {
+        let names = side
+            .patches
+            .iter()
+            .filter_map(|patch| Some(&patch.spec.secret_ref.as_ref()?.name));
+        unread.extend(
+            names
+                .filter(|name| is_stale(name) || !holder(is_new, name).secrets.contains_key(*name))
+                .cloned(),
+        );
+    }
+    for (side, is_new) in sides.into_iter().zip([false, true]) {
+        for patch in &mut side.patches {
+            let Some(reference) = &patch.spec.secret_ref else {
+                continue;
+            };
+            let state = holder(is_new, &reference.name);
+            // SOPS leaves the names of the keys readable.
+            if let Some(sealed) = state
+                .sealed
+                .get(&reference.name)
+                .filter(|sealed| is_new && sealed["kind"] == "Secret")
+            {
+                let has_key = ["data", "stringData"]
+                    .iter()
+                    .any(|map| sealed[map].get(&reference.key).is_some());
+                ensure!(
+                    has_key,
+                    ichor_webhook::PatchSecretError::NoKey(reference.clone())
+                );
+            }
+            if unread.contains(&reference.name) {
+                side.sealed.insert(
+                    patch.name_any(),
+                    fingerprint(state, &reference.name, &reference.key)?,
+                );
+            } else {
+                let text =
+                    ichor_webhook::patch_text(reference, secret(state, &reference.name)?.as_ref());
+                patch.spec.patch = text.context(if is_new { "in NEW" } else { "in OLD" })?;
+            }
+        }
+    }
+    Ok(unread)
+}
+
+fn secret(state: &State, name: &str) -> Result<Option<Secret>> {
+    let mut found = of_kind::<Secret>(state.secrets.get(name), "Secret")?.pop();
+    found.iter_mut().for_each(merge_string_data);
+    Ok(found)
+}
+
+/// Identifies a value of a Secret. SOPS keeps the ciphertext of a value while others in its file are edited.
+fn fingerprint(state: &State, name: &str, key: &str) -> Result<String> {
+    let content = match (state.sealed.get(name), secret(state, name)?) {
+        (Some(sealed), _) => format!(
+            "{} {} {}",
+            sealed["data"][key], sealed["stringData"][key], sealed["spec"]
+        ),
+        (None, Some(plain)) => format!("{:?}", plain.data.unwrap_or_default().get(key)),
+        (None, None) => name.to_owned(),
+    };
+    Ok(hash(&format!("{key} {content}")))
+}

@@ -1,0 +1,151 @@
+//! Moves the patches in files.
+
+use crate::actions::config::validate::{
+    ENCRYPTED, Selection, UNLISTED, find_files, unread_files, unread_patches,
+};
+use crate::runtime::file::{input_bytes, is_standard_input, name};
+use anyhow::{Context as _, Result, ensure};
+use ichor_certs::file::{self, FileError};
+use ichor_core::config::migrate::{
+    CONTRACT, File, Options, Report, Saved, has_old_patch, plan_files,
+};
+use ichor_crds::{GROUP, VERSION};
+use std::fs;
+use std::io::Write as _;
+use std::path::{Path, PathBuf};
+use tempfile::NamedTempFile;
+
+/// The files that a move writes.
+pub struct Files(Vec<Output>);
+
+struct Output {
+    path: PathBuf,
+    /// The file whose permissions it gets.
+    model: PathBuf,
+    bytes: Vec<u8>,
+}
+
+impl Files {
+    /// Reads these files and folders, and plans the move.
+    pub fn plan(paths: &[PathBuf], options: &Options, report: &mut Report) -> Result<Self> {
+        ensure!(
+            !paths.iter().any(|it| is_standard_input(it)),
+            "standard input cannot be rewritten; save it as a file"
+        );
+        let (mut files, mut saved) = (Vec::new(), Vec::new());
+        let (found, others) = find_files(paths)?;
+        let selection = Selection::of(paths)?;
+        let mut unread = unread_files(&found, &others);
+        // Another cluster may share such a file, so it is rewritten only on request.
+        for path in selection.beyond(&found) {
+            report.unread.push(format!(
+                "{} is a resource of a kustomization; add it to the paths",
+                name(&path)
+            ));
+            unread.push(path);
+        }
+        for (path, _) in &selection.notes {
+            report.notes.push(format!(
+                "{} is no plain list of local resources, so its folder is read without it",
+                name(path)
+            ));
+        }
+        report.unread.extend(unread_patches(&found, &others));
+        for path in found {
+            let bytes = input_bytes(&path).with_context(|| format!("reading {}", name(&path)))?;
+            let path = path.strip_prefix(".").unwrap_or(&path).to_owned();
+            match file::read(&bytes).map(|_| Saved::read(&bytes)) {
+                // No kustomization lists a plain patch, or the decrypted copy of a Secret.
+                Ok(Some(one))
+                    if !selection.has(&path)
+                        && one.text().contains(&format!("{GROUP}/{VERSION}")) =>
+                {
+                    report.notes.push(format!("{} {UNLISTED}", name(&path)));
+                }
+                Ok(Some(one)) => {
+                    let text = one.text();
+                    files.push(File { path, text });
+                    saved.push(one);
+                }
+                Err(FileError::Encrypted) => {
+                    report.unread.push(format!("{} {ENCRYPTED}", name(&path)));
+                    unread.extend(selection.has(&path).then_some(path));
+                }
+                Ok(None) => report
+                    .refusals
+                    .push(format!("{}: save it as UTF-8", name(&path))),
+                Err(error) => report.refusals.push(format!("{}: {error}", name(&path))),
+            }
+        }
+        report
+            .obstacles
+            .extend(unread.iter().filter_map(|path| left_behind(path)));
+        let mut outputs = Vec::<Output>::new();
+        for (index, File { path, text }) in plan_files(&files, options, report) {
+            let model = files[index].path.clone();
+            if path != model && path.symlink_metadata().is_ok() {
+                report.refusals.push(format!(
+                    "{} exists, and the move needs this name; rename it, or if an earlier move has written it, add it to the paths",
+                    name(&path)
+                ));
+            }
+            if outputs.iter().any(|it| it.path == path) {
+                report.refusals.push(format!(
+                    "two files would be split into {}; rename {}",
+                    name(&path),
+                    name(&model)
+                ));
+            }
+            let bytes = saved[index].write(&text);
+            outputs.push(Output { path, model, bytes });
+        }
+        let patches = report.converted + report.kept + report.unchanged;
+        ensure!(
+            patches > 0
+                || !outputs.is_empty()
+                || !report.unread.is_empty()
+                || !report.refusals.is_empty(),
+            "no patch was found; check the path, and that the names of the files end with .yaml, .yml or .json"
+        );
+        Ok(Self(outputs))
+    }
+
+    /// Writes all files beside their places first, so that a full disk or a missing right changes none. Returns their number.
+    pub fn write(&self) -> Result<usize> {
+        let failed = |path: &Path| format!("writing {}", name(path));
+        let mut prepared = Vec::new();
+        for output in &self.0 {
+            // A link stays a link.
+            let path = output.path.canonicalize();
+            let path = path.or_else(|_| std::path::absolute(&output.path))?;
+            let temporary = output.prepare(&path).with_context(|| failed(&path))?;
+            prepared.push((temporary.into_temp_path(), path));
+        }
+        for (temporary, path) in prepared {
+            temporary.persist(&path).with_context(|| failed(&path))?;
+        }
+        Ok(self.0.len())
+    }
+}
+
+/// Returns an obstacle if a file that is not rewritten has a patch in the old format.
+fn left_behind(path: &Path) -> Option<String> {
+    let text = Saved::read(&input_bytes(path).ok()?)?.text();
+    has_old_patch(&text).then(|| {
+        format!(
+            "{} has a TalosConfigPatch that may have the old format. Either decrypt or render the file, migrate with it among the paths, and encrypt it \
+             again if needed; or convert that patch by hand, and set its spec.contract: {CONTRACT}",
+            name(path.strip_prefix(".").unwrap_or(path))
+        )
+    })
+}
+
+impl Output {
+    fn prepare(&self, path: &Path) -> std::io::Result<NamedTempFile> {
+        let mut temporary = NamedTempFile::new_in(path.parent().unwrap_or(path))?;
+        temporary.write_all(&self.bytes)?;
+        let permissions = fs::metadata(&self.model)?.permissions();
+        temporary.as_file().set_permissions(permissions)?;
+        Ok(temporary)
+    }
+}

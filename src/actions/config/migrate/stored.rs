@@ -1,0 +1,138 @@
+//! Moves the stored patches of a cluster.
+
+use super::command_lines::command_lines;
+use crate::actions::api::cluster::find_cluster;
+use crate::actions::api::error::bounded;
+use crate::actions::api::object;
+use crate::actions::config::{read_cluster, read_secrets, store_patch};
+use anyhow::{Context as _, Result};
+use ichor_core::config::migrate::{CONTRACT, Options, Origin, Report, Subject, plan};
+use ichor_crds::{TalosCluster, TalosConfigPatch};
+use ichor_talos::Dialer;
+use kube::api::Patch;
+use kube::{Client, ResourceExt as _};
+use serde_json::json;
+
+/// The objects that a move writes.
+pub struct Stored {
+    /// Each patch, with the stored one that it replaces. New ones come first.
+    patches: Vec<(TalosConfigPatch, Option<TalosConfigPatch>)>,
+    /// The cluster, if it gets the new contract.
+    cluster: Option<(TalosCluster, usize)>,
+}
+
+impl Stored {
+    /// Reads the objects of a cluster, and plans the move.
+    pub async fn plan(
+        client: &Client,
+        namespace: &str,
+        name: &str,
+        dialer: &Dialer,
+        options: &Options,
+        report: &mut Report,
+    ) -> Result<Self> {
+        let cluster = find_cluster(client, namespace, Some(name)).await?;
+        let objects = read_cluster(client, cluster).await?;
+        let mut readable = objects.patches.clone();
+        let unread = read_secrets(client, namespace, &mut readable).await?;
+        report.notes.extend(unread.iter().map(ToString::to_string));
+        let labelled = readable.into_iter();
+        let labelled = labelled.map(|it| (format!("TalosConfigPatch {}", it.name_any()), it));
+        let subject = Subject {
+            name,
+            cluster: Some(&objects.cluster),
+            machines: &objects.machines,
+            patches: &labelled.collect::<Vec<_>>(),
+            origin: Origin::Stored,
+        };
+        let plan = plan(&subject, options, report);
+        if report.changes_command_line {
+            let compared = command_lines(client, &objects.cluster, &objects.machines, dialer);
+            report.warnings.extend(Box::pin(compared).await);
+        }
+        let added = plan.added.into_iter().map(|mut patch| {
+            patch.metadata.namespace = Some(namespace.to_owned());
+            (patch, None)
+        });
+        let changed = plan.changes.into_iter().map(|change| {
+            let stored = &objects.patches[change.index];
+            let mut patch = stored.clone();
+            patch.spec.contract = Some(CONTRACT.to_owned());
+            if patch.spec.secret_ref.is_none() {
+                patch.spec.patch = change.text;
+            }
+            (patch, Some(stored.clone()))
+        });
+        Ok(Self {
+            patches: added.chain(changed).collect(),
+            cluster: plan
+                .raises_contract
+                .map(|patches| (objects.cluster, patches)),
+        })
+    }
+
+    /// Asks admission about every object, and then writes them. The cluster comes last, so machines keep their configuration until all patches
+    /// are stored [contract-with-patches]. Returns the number of objects.
+    pub async fn write(&self, client: &Client) -> Result<usize> {
+        for (patch, stored) in &self.patches {
+            let tested = match stored {
+                Some(_) => merge_spec(client, patch, json!(patch.spec), true).await,
+                None => object::create(client, patch, true)
+                    .await
+                    .map(drop)
+                    .map_err(Into::into),
+            };
+            tested.with_context(|| {
+                format!(
+                    "TalosConfigPatch {} would be rejected; nothing was changed",
+                    patch.name_any()
+                )
+            })?;
+        }
+        let tested = self.raise_contract(client, true).await;
+        tested.context("the new contract would be rejected; nothing was changed")?;
+        let again =
+            "the move is incomplete, and machines keep their configuration; run the command again";
+        for (patch, stored) in &self.patches {
+            store_patch(client, patch, stored.as_ref())
+                .await
+                .context(again)?;
+        }
+        self.raise_contract(client, false).await.context(again)?;
+        Ok(self.patches.len() + self.cluster.iter().len())
+    }
+
+    async fn raise_contract(&self, client: &Client, dry_run: bool) -> Result<()> {
+        match &self.cluster {
+            Some((cluster, patches)) => {
+                merge_spec(
+                    client,
+                    cluster,
+                    json!({"versionContract": CONTRACT, "contractPatches": patches}),
+                    dry_run,
+                )
+                .await
+            }
+            None => Ok(()),
+        }
+    }
+}
+
+/// Unlike a replacement, this does not fail if the controller has written the status in the meantime.
+async fn merge_spec<K: object::Namespaced>(
+    client: &Client,
+    target: &K,
+    spec: serde_json::Value,
+    dry_run: bool,
+) -> Result<()> {
+    let mut parameters = object::patch_params();
+    parameters.dry_run = dry_run;
+    let (api, name) = (object::siblings(client, target), target.name_any());
+    let change = Patch::Merge(json!({"spec": spec}));
+    bounded(
+        "changing the object",
+        api.patch(&name, &parameters, &change),
+    )
+    .await?;
+    Ok(())
+}

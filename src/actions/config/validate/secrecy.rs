@@ -1,0 +1,288 @@
+//! Finds the secrets that can be read in a document. Only the values decide: if its rule matches no field, SOPS adds its block, encrypts nothing,
+//! and reports success.
+
+use serde_json::Value;
+
+pub(super) const NOT_ENCRYPTED: &str =
+    "these secrets are not encrypted; do not commit them like this";
+
+pub(super) const MISSED_BY_SOPS: &str = "these secrets are not encrypted, although SOPS has processed the file; decrypt it, make the rule in \
+    .sops.yaml cover their fields, and encrypt it again. If it was pushed, the secrets have leaked";
+
+pub(super) const IN_ANNOTATION: &str = "the annotation last-applied-configuration has a copy of this Secret that is not encrypted; remove it with sops edit";
+
+/// The places of keys in the files that Ichor and talosctl write. `*` is any field or item.
+const KEYS: &[&[&str]] = &[
+    // A secrets bundle.
+    &["certs", "os", "key"],
+    &["certs", "etcd", "key"],
+    &["certs", "k8s", "key"],
+    &["certs", "k8saggregator", "key"],
+    &["certs", "k8sserviceaccount", "key"],
+    &["secrets", "aescbcencryptionsecret"],
+    &["secrets", "bootstraptoken"],
+    &["secrets", "encryptionconfig"],
+    &["secrets", "secretboxencryptionsecret"],
+    &["trustdinfo", "token"],
+    // A machine configuration.
+    &["machine", "token"],
+    &["machine", "ca", "key"],
+    &["cluster", "aescbcEncryptionSecret"],
+    &["cluster", "aggregatorCA", "key"],
+    &["cluster", "ca", "key"],
+    &["cluster", "etcd", "ca", "key"],
+    &["cluster", "secretboxEncryptionSecret"],
+    &["cluster", "serviceAccount", "key"],
+    // Its documents since contract v1.14.
+    &["issuingCA", "key"],
+    &["issuer", "privateKey"],
+    &["clusterSecret"],
+    &[
+        "config",
+        "resources",
+        "*",
+        "providers",
+        "*",
+        "*",
+        "keys",
+        "*",
+        "secret",
+    ],
+    // A talosconfig, and a kubeconfig.
+    &["contexts", "*", "key"],
+    &["users", "*", "user", "client-key-data"],
+    &["users", "*", "user", "token"],
+];
+
+/// In the files of other programs, these fields may hold the name of a Secret.
+const BESIDE_KEYS: &[&[&str]] = &[&["cluster", "secret"], &["cluster", "token"]];
+
+const IN_A_SECRET: &[&[&str]] = &[&["data", "*"], &["stringData", "*"]];
+
+/// `kubectl apply` copies the whole object into this annotation.
+const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+
+/// How private keys and secrets bundles begin in base64.
+const ENCODED: [&str; 6] = [
+    "LS0tLS1CRUdJTiBFQyBQUklWQVRF",     // ECDSA
+    "LS0tLS1CRUdJTiBFRDI1NTE5IFBSSVZB", // Ed25519
+    "LS0tLS1CRUdJTiBQUklWQVRF",         // PKCS #8
+    "LS0tLS1CRUdJTiBSU0EgUFJJVkFU",     // RSA
+    "Y2x1c3RlcjoKICAgIGlk",             // a bundle
+    "Y2x1c3RlcjoKICBpZDog",             // a bundle, indented by two spaces
+];
+
+/// Returns the number of the first line with an encoded key. This finds keys without a known place, such as those in a comment.
+pub(super) fn line_with_key(text: &str) -> Option<usize> {
+    let has_key = |line: &str| ENCODED.iter().any(|start| line.contains(start));
+    text.lines().position(has_key).map(|index| index + 1)
+}
+
+/// Returns the warning about a document in which a secret can be read.
+pub(super) fn warning(document: &Value) -> Option<&'static str> {
+    let mut secrets = select(document, KEYS);
+    if !secrets.is_empty() {
+        secrets.extend(select(document, BESIDE_KEYS));
+    }
+    let is_secret = document["kind"] == "Secret" || is_encrypted(&document["kind"]);
+    if is_secret {
+        secrets.extend(select(document, IN_A_SECRET));
+    }
+    let has_readable = secrets.into_iter().any(is_readable);
+    if document.get("sops").is_none() {
+        return has_readable.then_some(NOT_ENCRYPTED);
+    }
+    if has_readable || is_untouched_patch(document) {
+        return Some(MISSED_BY_SOPS);
+    }
+    let copy = &document["metadata"]["annotations"][LAST_APPLIED];
+    (is_secret && is_readable(copy)).then_some(IN_ANNOTATION)
+}
+
+/// Whether SOPS has encrypted nothing in a Talos patch. Its password may be in any field.
+fn is_untouched_patch(document: &Value) -> bool {
+    let is_patch = document["apiVersion"] == "v1alpha1"
+        || document["machine"].is_object()
+        || document["cluster"].is_object();
+    let fields = document.as_object().into_iter().flatten();
+    let settings: Vec<_> = fields
+        .filter(|(name, _)| !["apiVersion", "kind", "sops"].contains(&name.as_str()))
+        .map(|(_, value)| value)
+        .collect();
+    is_patch
+        && settings.iter().copied().any(is_readable)
+        && !settings.into_iter().any(has_encrypted)
+}
+
+fn has_encrypted(value: &Value) -> bool {
+    is_encrypted(value) || children(value, "*").into_iter().any(has_encrypted)
+}
+
+/// Whether SOPS has encrypted a value.
+pub(super) fn is_encrypted(value: &Value) -> bool {
+    value.as_str().is_some_and(|text| text.starts_with("ENC["))
+}
+
+/// SOPS leaves empty values as they are.
+fn is_readable(value: &Value) -> bool {
+    match value {
+        Value::Null => false,
+        Value::Bool(_) | Value::Number(_) => true,
+        Value::String(text) => !text.is_empty() && !is_encrypted(value),
+        Value::Array(_) | Value::Object(_) => children(value, "*").into_iter().any(is_readable),
+    }
+}
+
+fn select<'a>(document: &'a Value, paths: &[&[&str]]) -> Vec<&'a Value> {
+    let mut selected = Vec::new();
+    for path in paths {
+        let mut values = vec![document];
+        for name in *path {
+            values = values
+                .into_iter()
+                .flat_map(|parent| children(parent, name))
+                .collect();
+        }
+        selected.extend(values);
+    }
+    selected
+}
+
+fn children<'a>(parent: &'a Value, name: &str) -> Vec<&'a Value> {
+    match (parent, name) {
+        (Value::Array(items), "*") => items.iter().collect(),
+        (Value::Object(fields), "*") => fields.values().collect(),
+        (_, field) => parent.get(field).into_iter().collect(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::actions::config::validate::document;
+    use serde_json::json;
+
+    const CIPHER: &str = "ENC[AES256_GCM,data:YQ==,iv:Yg==,tag:Yw==,type:str]";
+
+    /// Returns a JSON pointer to each text that is not empty.
+    fn texts(value: &Value, pointer: &str) -> Vec<String> {
+        let below =
+            |name: &str, child| texts(child, &format!("{pointer}/{}", name.replace('/', "~1")));
+        match value {
+            Value::Object(fields) => fields
+                .iter()
+                .flat_map(|(name, child)| below(name, child))
+                .collect(),
+            Value::Array(items) => items
+                .iter()
+                .enumerate()
+                .flat_map(|(index, child)| below(&index.to_string(), child))
+                .collect(),
+            Value::String(text) if !text.is_empty() => vec![pointer.to_owned()],
+            _ => Vec::new(),
+        }
+    }
+
+    #[test]
+    fn each_key_that_talos_generates_is_found_if_it_alone_is_readable() {
+        let golden =
+            std::path::Path::new(env!("CARGO_MANIFEST_DIR")).join("machineconfig/tests/golden");
+        for contract in ichor_machineconfig::CONTRACTS {
+            for file in ["secrets.yaml", "controlplane-default.yaml"] {
+                let text = std::fs::read_to_string(golden.join(contract).join(file))
+                    .expect("a golden file");
+                let first_key = text.lines().position(|line| line.contains(" key: "));
+                assert_eq!(line_with_key(&text), first_key.map(|index| index + 1));
+                let mut keys = 0;
+                for plain in document::read(&text).flatten() {
+                    let pointers = texts(&plain.value, "");
+                    let mut encrypted = plain.value;
+                    for pointer in &pointers {
+                        *encrypted.pointer_mut(pointer).expect("a text") = json!(CIPHER);
+                    }
+                    encrypted["sops"] = json!({"mac": CIPHER});
+                    assert_eq!(warning(&encrypted), None, "{contract} {file}");
+                    let is_key = |pointer: &&String| {
+                        ["key", "secret", "token"]
+                            .iter()
+                            .any(|end| pointer.to_lowercase().ends_with(end))
+                    };
+                    for pointer in pointers.iter().filter(is_key) {
+                        let mut leaking = encrypted.clone();
+                        *leaking.pointer_mut(pointer).expect("a text") = json!("hunter2");
+                        assert_eq!(
+                            warning(&leaking),
+                            Some(MISSED_BY_SOPS),
+                            "{contract} {file} {pointer}"
+                        );
+                        keys += 1;
+                    }
+                }
+                assert_eq!(keys, 9, "{contract} {file}");
+            }
+        }
+    }
+
+    #[test]
+    fn the_values_of_a_secret_decide() {
+        for (case, document, expected) in [
+            (
+                "from kubectl get",
+                json!({"kind": "Secret", "metadata": {"annotations": {LAST_APPLIED: "{}"}}, "sops": {}}),
+                Some(IN_ANNOTATION),
+            ),
+            (
+                "a missed patch",
+                json!({"apiVersion": "v1alpha1", "password": "x", "sops": {"mac": CIPHER}}),
+                Some(MISSED_BY_SOPS),
+            ),
+            (
+                "a patch with one password",
+                json!({"machine": {"env": {"A": "x", "B": CIPHER}}, "sops": {}}),
+                None,
+            ),
+            (
+                "a document without settings",
+                json!({"apiVersion": "v1alpha1", "kind": "KubeProxyConfig", "sops": {}}),
+                None,
+            ),
+            (
+                "encrypted",
+                json!({"kind": "Secret", "data": {"a": CIPHER, "empty": ""}, "sops": {}}),
+                None,
+            ),
+            (
+                "added later",
+                json!({"kind": "Secret", "data": {"a": CIPHER}, "stringData": {"b": "x"}, "sops": {}}),
+                Some(MISSED_BY_SOPS),
+            ),
+            (
+                "the wrong fields",
+                json!({"kind": CIPHER, "data": {"a": "x"}, "sops": {}}),
+                Some(MISSED_BY_SOPS),
+            ),
+            (
+                "a number",
+                json!({"kind": "Secret", "stringData": {"pin": 1234}}),
+                Some(NOT_ENCRYPTED),
+            ),
+            (
+                "a bundle without |",
+                json!({"kind": "Secret", "stringData": {"bundle": {"a": "x"}}}),
+                Some(NOT_ENCRYPTED),
+            ),
+            (
+                "a ConfigMap",
+                json!({"kind": "ConfigMap", "data": {"a": "x"}}),
+                None,
+            ),
+            (
+                "values of a chart",
+                json!({"cluster": {"secret": "name"}}),
+                None,
+            ),
+        ] {
+            assert_eq!(warning(&document), expected, "{case}");
+        }
+    }
+}

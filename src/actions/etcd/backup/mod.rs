@@ -1,0 +1,177 @@
+//! Requests and reads snapshots of etcd, and restores a cluster that has no API server (`recovery`).
+
+mod new;
+mod newcomer;
+mod newer_cas;
+mod preflight;
+mod recovery;
+mod request;
+mod runner;
+mod saved;
+mod source;
+mod survey;
+
+pub use new::NewBackup;
+pub use preflight::try_restore;
+pub use recovery::Recovery;
+pub use request::Request as RecoveryRequest;
+pub use saved::{MissingBundle, Saved};
+pub use source::{Location, Source, Url};
+
+use crate::actions::api::error::{ActionError, bounded};
+use crate::actions::api::find::find;
+use crate::actions::api::follow::{Follower, Update};
+use crate::actions::api::object;
+use crate::actions::text::not_found;
+use anyhow::{Result, bail, ensure};
+use ichor_core::backup::{is_requested, prefix};
+use ichor_crds::conditions::{READY, SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER};
+use ichor_crds::{BACKUP_NOW, Snapshot, TalosCluster, TalosEtcdBackup, YES};
+use kube::api::ListParams;
+use kube::{Api, Client, ResourceExt as _};
+use serde_json::json;
+
+/// What a name that a user has given for a backup stands for.
+enum Named {
+    Backup(Box<TalosEtcdBackup>),
+    /// A cluster with these backups, of which there is at least one.
+    Cluster(Vec<TalosEtcdBackup>),
+}
+
+/// Returns the backup with this name.
+pub async fn find_backup(client: &Client, namespace: &str, name: &str) -> Result<TalosEtcdBackup> {
+    match named(client, namespace, name).await? {
+        Named::Backup(backup) => Ok(*backup),
+        Named::Cluster(backups) => bail!(choices(name, &backups)),
+    }
+}
+
+/// Like [`find_backup`], but the name of a cluster stands for its only backup.
+pub async fn find_backup_or_only(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<TalosEtcdBackup> {
+    match named(client, namespace, name).await? {
+        Named::Backup(backup) => Ok(*backup),
+        Named::Cluster(backups) => match backups.as_slice() {
+            [only] => Ok(only.clone()),
+            several => bail!(choices(name, several)),
+        },
+    }
+}
+
+async fn named(client: &Client, namespace: &str, name: &str) -> Result<Named> {
+    let api: Api<TalosEtcdBackup> = Api::namespaced(client.clone(), namespace);
+    if let Some(backup) = bounded("reading the backup", api.get_opt(name)).await? {
+        return Ok(Named::Backup(Box::new(backup)));
+    }
+    let all = object::list::<TalosEtcdBackup>(client, namespace, &ListParams::default()).await?;
+    let backups: Vec<TalosEtcdBackup> = all
+        .into_iter()
+        .filter_map(|one| one.try_parse::<TalosEtcdBackup>().ok())
+        .filter(|backup| backup.spec.cluster_ref.name == name)
+        .collect();
+    if !backups.is_empty() {
+        return Ok(Named::Cluster(backups));
+    }
+    ensure!(
+        find::<TalosCluster>(client, namespace, name).await.is_err(),
+        "cluster {name} has no backup. To create one: ichor backup create --help"
+    );
+    bail!(not_found("TalosEtcdBackup", name, namespace))
+}
+
+fn choices(cluster: &str, backups: &[TalosEtcdBackup]) -> String {
+    let names: Vec<_> = backups.iter().map(TalosEtcdBackup::name_any).collect();
+    format!(
+        "{cluster} is a cluster. Name one of its backups: {}",
+        names.join(", ")
+    )
+}
+
+/// Requests a snapshot.
+pub async fn request_snapshot(
+    client: &Client,
+    backup: &TalosEtcdBackup,
+) -> Result<TalosEtcdBackup, ActionError> {
+    let request = json!({"metadata": {"uid": backup.uid(), "annotations": {BACKUP_NOW: YES}}});
+    object::merge(client, backup, request, "requesting a snapshot").await
+}
+
+/// Waits until the controller has handled the request in this version of a backup, and returns the snapshot.
+pub async fn requested_snapshot(client: &Client, mut backup: TalosEtcdBackup) -> Result<Snapshot> {
+    let before = newest(&backup).map(|it| it.name.clone());
+    let mut follower = Follower::new(client, &backup);
+    while is_requested(&backup) {
+        match follower.next().await? {
+            Update::Changed(changed) => backup = *changed,
+            Update::Deleted => bail!("the backup was deleted"),
+            Update::Unreachable(_) => {}
+        }
+    }
+    match (
+        newest(&backup).filter(|it| Some(&it.name) != before.as_ref()),
+        problem(&backup),
+    ) {
+        (Some(snapshot), None) => Ok(snapshot.clone()),
+        (_, Some(why)) => bail!("{why}"),
+        (None, None) => bail!("the request was removed, and there is no new snapshot"),
+    }
+}
+
+/// Returns the newest snapshot in the status of a backup.
+pub fn newest(backup: &TalosEtcdBackup) -> Option<&Snapshot> {
+    backup.status.as_ref()?.snapshots.first()
+}
+
+/// Returns why a backup is not ready.
+pub fn problem(backup: &TalosEtcdBackup) -> Option<&str> {
+    let ready = crate::actions::api::conditions::find(&backup.status.as_ref()?.conditions, READY)?;
+    (ready.status != "True").then_some(&ready.message)
+}
+
+/// Returns what is wrong with a backup.
+pub fn warnings(backup: &TalosEtcdBackup) -> impl Iterator<Item = &str> {
+    let conditions = backup.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let others = [SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER]
+        .into_iter()
+        .filter_map(|kind| crate::actions::api::conditions::if_true(conditions, kind));
+    problem(backup)
+        .into_iter()
+        .chain(others.map(|it| it.message.as_str()))
+}
+
+/// Returns the size of a snapshot for people.
+pub fn in_units(bytes: u64) -> String {
+    match bytes {
+        ..1_000_000 => format!("{} kB", bytes.div_ceil(1000)),
+        _ => format!("{} MB", bytes.div_ceil(1_000_000)),
+    }
+}
+
+/// Returns the command that restores a snapshot of a backup without the controller. It lacks the flags for the snapshot and its key.
+pub fn direct_restore_command(backup: &TalosEtcdBackup) -> String {
+    let Some(s3) = &backup.spec.destination.s3 else {
+        return "ichor backup restore --from COPY_OF_THE_FOLDER".to_owned();
+    };
+    let endpoint = s3.endpoint.trim_end_matches('/');
+    let mut words = vec![format!(
+        "ichor backup restore --from {endpoint}/{}/{}",
+        s3.bucket,
+        prefix(backup)
+    )];
+    words.extend(s3.region.as_ref().map(|it| format!("--region {it}")));
+    words.extend(s3.ca_bundle.as_ref().map(|_| "--ca-file ca.crt".to_owned()));
+    words.join(" ")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_small_snapshot_is_not_rounded_to_a_megabyte() {
+        assert_eq!([28_704, 2_500_000].map(in_units), ["29 kB", "3 MB"]);
+    }
+}

@@ -1,0 +1,197 @@
+//! Writes the objects of a cluster as a folder for Git.
+
+use crate::actions::api::gitops::metadata;
+use crate::actions::credentials::write_private;
+use crate::runtime::encode;
+use anyhow::{Context as _, ensure};
+use ichor_crds::text::escape;
+use k8s_openapi::api::core::v1::Secret;
+use serde::Serialize;
+use serde_json::{Value, json};
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+/// The file of each kind.
+const FILES: [(&str, &str); 5] = [
+    ("TalosCluster", "cluster.yaml"),
+    ("TalosConfigPatch", "config-patches.yaml"),
+    ("TalosMachine", "machines.yaml"),
+    ("TalosStorage", "storages.yaml"),
+    ("TalosEtcdBackup", "backups.yaml"),
+];
+
+/// The content of a folder. There is no `Debug`.
+pub struct GitFolder {
+    /// The Secret with the keys.
+    pub bundle: Option<Secret>,
+    /// The other Secrets.
+    pub secrets: Vec<Secret>,
+    /// Ichor's objects, as they are in a repository.
+    pub objects: Vec<Value>,
+    /// The host names of the machines, by UUID.
+    pub hosts: BTreeMap<String, String>,
+}
+
+impl GitFolder {
+    /// Writes the objects into a folder, and the Secrets into its folder `secrets`, which only the owner can read and Git ignores. Returns the
+    /// files.
+    pub fn write(&self, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
+        let bundle = self.bundle.iter().map(|secret| readable(secret, true));
+        let secrets =
+            documents(bundle.chain(self.secrets.iter().map(|secret| readable(secret, false))))?;
+        let ignored = if secrets.is_empty() { "" } else { "*\n" };
+        let mut files = vec![
+            ("secrets/.gitignore", ignored.to_owned()),
+            ("secrets/secrets.yaml", secrets),
+        ];
+        for (kind, name) in FILES {
+            let objects = self.objects.iter().filter(|object| object["kind"] == kind);
+            files.push((
+                name,
+                objects
+                    .map(|object| self.with_hosts(object))
+                    .collect::<anyhow::Result<_>>()?,
+            ));
+        }
+        write_new(folder, files)
+    }
+
+    /// Formats an object, with the host name after each UUID.
+    fn with_hosts(&self, object: &Value) -> anyhow::Result<String> {
+        let object = &literal(object.clone());
+        let plain = documents([object])?;
+        let lines = plain.lines().map(|line| {
+            let value = line
+                .strip_prefix("  name: ")
+                .or(line.trim_start().strip_prefix("- "));
+            match value.and_then(|uuid| self.hosts.get(uuid.trim_matches('"'))) {
+                Some(host) if !line.contains(host) => format!("{line} # {}\n", escape(host)),
+                Some(_) | None => format!("{line}\n"),
+            }
+        });
+        let commented: String = lines.collect();
+        // Such a line may also be in the text of a patch.
+        let is_same = serde_saphyr::from_str::<Value>(&commented).is_ok_and(|read| read == *object);
+        Ok(if is_same { commented } else { plain })
+    }
+}
+
+/// Returns a Secret with its values as text, so that `sops edit` shows them.
+fn readable(secret: &Secret, is_kept: bool) -> Value {
+    // Some programs keep a copy of the values in an annotation, which SOPS does not encrypt.
+    let mut meta = secret.metadata.clone();
+    let is_option = |key: &str| {
+        ["kustomize.toolkit.fluxcd.io/", "argocd.argoproj.io/"]
+            .iter()
+            .any(|tool| key.starts_with(tool))
+    };
+    meta.annotations
+        .get_or_insert_default()
+        .retain(|key, _| is_option(key));
+    let mut object =
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata(&meta, is_kept)});
+    if let Some(kind) = secret.type_.as_ref().filter(|kind| *kind != "Opaque") {
+        object["type"] = json!(kind);
+    }
+    for (key, value) in secret.data.iter().flatten() {
+        match str::from_utf8(&value.0) {
+            Ok(text) => object["stringData"][key] = json!(text),
+            Err(_) => object["data"][key] = json!(value),
+        }
+    }
+    literal(object)
+}
+
+/// Keeps Flux from taking a part of a script or a password for one of its variables.
+fn literal(mut object: Value) -> Value {
+    let text = object.to_string();
+    if text.contains("${") || text.contains("$$") {
+        object["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/substitute"] =
+            json!("disabled");
+    }
+    object
+}
+
+/// A file with other content is never replaced, because it may have other objects, or comments.
+fn write_new(folder: &Path, files: Vec<(&str, String)>) -> anyhow::Result<Vec<PathBuf>> {
+    let files = files.into_iter().filter(|(_, text)| !text.is_empty());
+    let files: Vec<_> = files
+        .map(|(name, text)| (folder.join(name), text))
+        .collect();
+    for (path, text) in &files {
+        // A killed command may have left the start of a file.
+        let is_free = match fs::read(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => true,
+            read => text
+                .as_bytes()
+                .starts_with(&read.with_context(|| failed(path))?),
+        };
+        ensure!(
+            is_free,
+            "{} exists with other content, so nothing was written; use another folder",
+            path.display()
+        );
+    }
+    fs::create_dir_all(folder).with_context(|| failed(folder))?;
+    for (path, text) in &files {
+        let written = if path.parent() == Some(&folder.join("secrets")) {
+            write_private(path, text)
+        } else {
+            fs::write(path, text)
+        };
+        written.with_context(|| failed(path))?;
+    }
+    Ok(files.into_iter().map(|(path, _)| path).collect())
+}
+
+/// Formats objects as YAML documents.
+pub fn documents(objects: impl IntoIterator<Item = impl Serialize>) -> anyhow::Result<String> {
+    let mut text = String::new();
+    for object in objects {
+        let options = serde_saphyr::ser_options! { folded_wrap_chars: usize::MAX };
+        text.push_str("---\n");
+        text.push_str(&encode::yaml(&object, options)?);
+    }
+    Ok(text)
+}
+
+fn failed(path: &Path) -> String {
+    format!("writing {}", path.display())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_secret_keeps_its_dollars_and_loses_its_copies() {
+        let mut secret =
+            crate::actions::api::bundle::bundle_secret("prod", "ichor-system", "a${B}");
+        secret.metadata.annotations =
+            Some([("kapp.k14s.io/original".to_owned(), "a${B}".to_owned())].into());
+        let written = readable(&secret, false);
+        assert_eq!(written["stringData"]["bundle"], "a${B}");
+        assert_eq!(
+            written["metadata"]["annotations"],
+            json!({"kustomize.toolkit.fluxcd.io/substitute": "disabled"})
+        );
+    }
+
+    #[test]
+    fn no_comment_enters_the_text_of_a_patch() {
+        let folder = GitFolder {
+            bundle: None,
+            secrets: Vec::new(),
+            objects: Vec::new(),
+            hosts: [("uuid".to_owned(), "cp-1".to_owned())].into(),
+        };
+        for (spec, has_comment) in [
+            (json!({"machines": ["uuid"]}), true),
+            (json!({"patch": "names:\n- uuid\n"}), false),
+        ] {
+            let text = folder.with_hosts(&json!({"spec": spec})).expect("a text");
+            assert_eq!(text.contains("# cp-1"), has_comment, "{text}");
+        }
+    }
+}

@@ -1,0 +1,4 @@
+//! Folders of objects on disk and in Git.
+
+pub(super) mod folder;
+pub mod git_folder;

@@ -1,0 +1,71 @@
+//! Creates a request with the Secret for its talosconfig, or reads an existing one.
+
+use super::request::{NAME_PREFIX, ReclaimRequest};
+use crate::actions::api::creation::{self, Caller, NotCreated};
+use crate::actions::api::error::{ActionError, bounded};
+use crate::actions::api::object::random_name;
+use crate::actions::api::stored_secret::StoredSecret;
+use crate::actions::api::talosconfig::{self, CONTENT, SingleContext, check_rights};
+use ichor_crds::MachineReclaim;
+use kube::{Api, Client};
+
+/// A request to follow.
+pub struct Started {
+    /// The request as it was created or found.
+    pub request: MachineReclaim,
+    /// The Secret that was stored for it.
+    pub secret: Option<StoredSecret>,
+    /// Why the request could not be made the owner of the Secret.
+    pub not_owned: Option<ActionError>,
+}
+
+/// Creates a request with a random name. A `talosconfig` replaces its credential, and is only stored if the user may delete it again.
+pub async fn start(
+    client: &Client,
+    namespace: &str,
+    mut wanted: ReclaimRequest,
+    talosconfig: Option<SingleContext>,
+    caller: &mut impl Caller,
+) -> Result<Started, Box<NotCreated>> {
+    let mut secret = None;
+    if let Some(talosconfig) = talosconfig {
+        caller
+            .unless_stopped(check_rights(client, namespace))
+            .await?;
+        let content = talosconfig::secret(namespace, talosconfig.text);
+        let stored = creation::store(client, &content, CONTENT, caller).await?;
+        wanted.credential_secret = Some(stored.name.clone());
+        secret = Some(stored);
+    }
+    wanted.name = Some(random_name(NAME_PREFIX));
+    let request = match creation::create(client, &wanted.build(namespace), |_| true, caller).await {
+        Ok(request) => request,
+        Err(mut failure) => {
+            // The request cannot appear after this, because admission rejects a request without its Secret.
+            if let Some(secret) = secret {
+                failure.secret = Some(creation::discard(secret, caller).await);
+            }
+            return Err(failure);
+        }
+    };
+    let not_owned = match &secret {
+        Some(secret) => caller.answer(secret.set_owner(&request)).await.err(),
+        None => None,
+    };
+    Ok(Started {
+        request,
+        secret,
+        not_owned,
+    })
+}
+
+/// Reads an existing request.
+pub async fn resume(client: &Client, namespace: &str, name: &str) -> Result<Started, ActionError> {
+    let requests: Api<MachineReclaim> = Api::namespaced(client.clone(), namespace);
+    let request = bounded("reading the request", requests.get(name)).await?;
+    Ok(Started {
+        secret: StoredSecret::of(client, &request),
+        request,
+        not_owned: None,
+    })
+}

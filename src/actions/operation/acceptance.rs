@@ -1,0 +1,347 @@
+//! Collects the changes that the machines of a cluster wait with, and accepts them [accept-risky-changes].
+
+use crate::actions::api::conditions::if_true;
+use crate::actions::api::error::{ActionError, bounded};
+use crate::actions::api::find::machines_of;
+use crate::actions::api::object::{merge, siblings};
+use crate::actions::operation::{VOLUMES, as_administrator, ask_endpoint, in_time};
+use ichor_core::cluster::volumes::{Fate, Impact, Wipe};
+use ichor_core::config::consequences::{old_node, warning};
+use ichor_core::config::lifetime::Lifetime;
+use ichor_core::config::untried::ADVICE;
+use ichor_core::node::readyz::silence_warning;
+use ichor_core::support::text::listed;
+use ichor_core::support::version::{Minor, NEWEST_TALOS};
+use ichor_crds::conditions::READY;
+use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
+use ichor_machineconfig::contract_of;
+use kube::{Api, Client, ResourceExt as _};
+use serde_json::json;
+use std::collections::{BTreeMap, BTreeSet};
+
+/// What a person is asked to accept for a cluster.
+#[derive(Debug, PartialEq, Eq)]
+pub struct Pending {
+    /// The changes that are not accepted yet, with the names of their machines.
+    pub changes: BTreeMap<RiskyChange, Vec<String>>,
+    /// The new `spec.accept`.
+    pub accept: BTreeSet<Acceptance>,
+    /// The entries that it no longer has.
+    pub dropped: Vec<Acceptance>,
+}
+
+impl Pending {
+    /// Reads the changes from the statuses of the machines. Earlier entries are dropped, unless they are standing, or a machine may still need them.
+    pub fn of<'a>(
+        cluster: &TalosCluster,
+        machines: impl IntoIterator<Item = &'a TalosMachine>,
+    ) -> Self {
+        let accepted = &cluster.spec.accept;
+        let (mut changes, mut accept) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
+        let is_standing = |entry: &&Acceptance| Lifetime::of(entry) == Lifetime::Standing;
+        accept.extend(accepted.iter().filter(is_standing).cloned());
+        for machine in machines.into_iter().filter(|it| it.is_approved()) {
+            let awaited = machine.status.iter().flat_map(|it| &it.awaiting_acceptance);
+            for change in awaited.clone() {
+                accept.insert(change.acceptance());
+                if !accepted.contains(&change.acceptance()) {
+                    changes
+                        .entry(change.clone())
+                        .or_default()
+                        .push(machine.label());
+                }
+            }
+            if awaited.count() == 0 && !is_converged(machine) {
+                accept.extend(accepted.iter().cloned());
+            }
+        }
+        for names in changes.values_mut() {
+            names.sort();
+        }
+        let dropped = accepted.iter().filter(|it| !accept.contains(it));
+        Self {
+            dropped: dropped.cloned().collect(),
+            changes,
+            accept,
+        }
+    }
+
+    /// Leaves out the changes of all other settings, and drops no entry.
+    #[must_use]
+    pub fn of_setting(mut self, cluster: &TalosCluster, setting: &str) -> Self {
+        self.changes.retain(|change, _| change.setting == setting);
+        let new = self.changes.keys().map(RiskyChange::acceptance);
+        self.accept = new.chain(cluster.spec.accept.iter().cloned()).collect();
+        self.dropped.clear();
+        self
+    }
+
+    /// Leaves out the changes of one setting.
+    #[must_use]
+    pub fn without_setting(mut self, setting: &str) -> Self {
+        for (change, _) in self
+            .changes
+            .extract_if(.., |change, _| change.setting == setting)
+        {
+            self.accept.remove(&change.acceptance());
+        }
+        self
+    }
+
+    /// Returns the request for one more entry, without the changes that machines wait with.
+    pub fn only(cluster: &TalosCluster, entry: &Acceptance) -> Self {
+        let accepted = &cluster.spec.accept;
+        let change = RiskyChange {
+            setting: entry.setting.clone(),
+            value: entry.value.clone(),
+            current: None,
+        };
+        let new = (!accepted.contains(entry)).then(|| (change, vec!["all machines".to_owned()]));
+        Self {
+            changes: new.into_iter().collect(),
+            accept: accepted.iter().chain([entry]).cloned().collect(),
+            dropped: Vec::new(),
+        }
+    }
+}
+
+fn is_converged(machine: &TalosMachine) -> bool {
+    machine.status.as_ref().is_some_and(|status| {
+        if_true(&status.conditions, READY).is_some() && status.config_hash == status.applied_hash
+    })
+}
+
+/// Reads the release of Talos that a person accepts, such as `v1.16` or `1.16.2`.
+pub fn untested_talos(text: &str) -> Result<Acceptance, String> {
+    let text = format!("v{}", text.trim().trim_start_matches('v'));
+    let release = Minor::of(&text).or_else(|| Minor::of_release(&text));
+    release.and_then(Minor::acceptance).ok_or_else(|| {
+        format!(
+            "it must be {}: Ichor knows Talos up to {NEWEST_TALOS}, and allows one release more",
+            NEWEST_TALOS.next()
+        )
+    })
+}
+
+/// Describes a change. Hidden characters are not escaped.
+pub fn describe(change: &RiskyChange) -> String {
+    let (setting, value) = (change.setting.as_str(), &change.value);
+    match setting {
+        Acceptance::REMOVE_ADDRESS => format!("{setting}: the address {value} is removed"),
+        Acceptance::SHARED_ADDRESS => format!("{setting}: several machines get {value}"),
+        Acceptance::CLOSED_PORT => format!(
+            "{setting}: Ichor gets no response at {value}, and continues without this check. A change that takes the API down may then reach all control planes"
+        ),
+        Acceptance::CLOSED_TO_PODS => format!(
+            "{setting}: the firewall closes port 50000 to Pods, so Ichor cannot reach the machine on which it runs. Add {value} to the rule instead"
+        ),
+        Acceptance::OUTSIDE_SUBNETS => format!(
+            "{setting}: the machine has no address in {value}, so etcd or the kubelet may not start. Compare the list with the machine's addresses. A VIP does not count, and an entry with ! needs another before it, such as 0.0.0.0/0"
+        ),
+        Acceptance::WITHOUT_VIP => format!(
+            "{setting}: new control planes cannot hold {value}, so the endpoint is down when the others are"
+        ),
+        Acceptance::WITHOUT_TRY => format!(
+            "{setting}: {}. {ADVICE}",
+            change.current.as_ref().unwrap_or(value)
+        ),
+        Acceptance::TRY_AGAIN => {
+            format!(
+                "{setting}: the change that has failed is sent again, also to other machines ({value})"
+            )
+        }
+        Acceptance::PRUNED => format!(
+            "{setting}: the machines lose the settings of all patches and TalosStorages that are gone since {value}"
+        ),
+        Acceptance::NEXT_BOOT => format!(
+            "{setting}: another configuration is saved for the next boot, and is replaced by the running one"
+        ),
+        Acceptance::UNTESTED_TALOS => format!(
+            "{setting}: machines may run Talos {value}, which this version of Ichor does not know. They keep their contract, and all settings that Ichor does not know"
+        ),
+        Acceptance::OTHER_SETTINGS => {
+            format!("{setting}: {value}; to see them: ichor config diff MACHINE")
+        }
+        _ => {
+            let current = change.current.as_deref().unwrap_or("(none)");
+            format!("{setting}: {current} -> {value}")
+        }
+    }
+}
+
+/// Reads a cluster, and the changes that its machines wait with.
+pub async fn pending(
+    client: &Client,
+    namespace: &str,
+    name: &str,
+) -> Result<(TalosCluster, Pending), ActionError> {
+    let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
+    let cluster = bounded("reading the cluster", clusters.get(name)).await?;
+    let machines = machines_of(client, namespace, name).await?;
+    let pending = Pending::of(&cluster, machines.iter().map(|machine| &**machine));
+    Ok((cluster, pending))
+}
+
+/// Says what the changes break. The volumes of renamed Nodes are read with the rights of the user. Hidden characters are not escaped.
+pub async fn warnings(client: &Client, cluster: &TalosCluster, pending: &Pending) -> Vec<String> {
+    let mut texts = Vec::new();
+    let mut nodes = Vec::new();
+    for change in pending.changes.keys() {
+        texts.extend(warning(change, contract_of(&cluster.spec)));
+        nodes.extend(old_node(change).map(str::to_owned));
+    }
+    let mut settings = pending.changes.keys().map(|change| &change.setting);
+    // Without the bundle, the conditions of the control planes say the same.
+    if settings.any(|setting| setting == Acceptance::ENDPOINT)
+        && let Ok(answer) = Box::pin(ask_endpoint(client, cluster)).await
+    {
+        texts.extend(silence_warning(&answer));
+    }
+    if nodes.is_empty() {
+        return texts;
+    }
+    // For Kubernetes, a renamed Node leaves with all its disks.
+    let wipe = Wipe {
+        nodes: nodes.iter().cloned().collect(),
+        fate: Fate::Removed,
+        ..Wipe::default()
+    };
+    let read = Box::pin(async {
+        let access = as_administrator(client, cluster).await?;
+        let drivers = &cluster.spec.external_storage_drivers;
+        anyhow::Ok(access.impact(&wipe, drivers).await?)
+    });
+    let impact = in_time(VOLUMES, read).await;
+    texts.extend(volume_warning(&nodes, impact));
+    texts
+}
+
+/// Names the volumes on old Nodes. `impact` is that of their removal, or why it could not be read.
+fn volume_warning(nodes: &[String], impact: Result<Impact, String>) -> Option<String> {
+    let nodes = listed(nodes);
+    let impact = match impact {
+        Ok(impact) => impact,
+        Err(why) => {
+            return Some(format!(
+                "The local volumes of {nodes} were not checked: {why}"
+            ));
+        }
+    };
+    let lists = [
+        impact.lost,
+        impact.stranded,
+        impact.moved,
+        impact.weakened,
+        impact.ceph,
+    ];
+    let names: BTreeSet<String> = lists.into_iter().flatten().collect();
+    if names.is_empty() {
+        return None;
+    }
+    Some(format!(
+        "These volumes have or may have data on {nodes}, which a Node with a new name cannot use: {}",
+        Vec::from_iter(names).join(", ")
+    ))
+}
+
+/// Writes `spec.accept`, unless somebody has changed the spec since it was shown.
+pub async fn accept(
+    client: &Client,
+    cluster: &TalosCluster,
+    pending: &Pending,
+) -> Result<(), ActionError> {
+    let (clusters, name) = (siblings(client, cluster), cluster.name_any());
+    let mut tries = 0;
+    loop {
+        let live = bounded("reading the cluster", clusters.get(&name)).await?;
+        if live.uid() != cluster.uid() || live.spec != cluster.spec {
+            return Err(ActionError::Changed(format!("taloscluster/{name}")));
+        }
+        let change = json!({
+            "metadata": {"resourceVersion": live.resource_version()}, "spec": {"accept": pending.accept},
+        });
+        match merge(client, cluster, change, "accepting the changes").await {
+            // The controller may just have written the status.
+            Err(ActionError::Kube(kube::Error::Api(status))) if status.code == 409 && tries < 3 => {
+                tries += 1;
+            }
+            merged => return merged.map(drop),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::Value;
+
+    fn machine(name: &str, status: &Value) -> TalosMachine {
+        let spec = json!({"approval": "Approved", "hostname": name, "identity": {"uuid": name}});
+        let machine = json!({"metadata": {"name": name}, "spec": spec, "status": status});
+        serde_json::from_value(machine).expect("a machine")
+    }
+
+    #[test]
+    fn the_volumes_of_an_old_node_are_named_or_said_to_be_unchecked() {
+        let nodes = ["node-1".to_owned()];
+        let local = Impact {
+            lost: vec!["shop/db".to_owned()],
+            stranded: vec!["shop/cache".to_owned()],
+            ..Impact::default()
+        };
+        for (impact, want) in [
+            (Ok(local), "cannot use: shop/cache, shop/db"),
+            (
+                Err("no response".to_owned()),
+                "node-1 were not checked: no response",
+            ),
+        ] {
+            let text = volume_warning(&nodes, impact).expect("a warning");
+            assert!(text.ends_with(want), "{text}");
+        }
+        assert_eq!(volume_warning(&nodes, Ok(Impact::default())), None);
+    }
+
+    #[test]
+    fn earlier_entries_stay_while_a_machine_may_need_them() {
+        let cluster = json!({"metadata": {}, "spec": {
+            "endpoint": "https://10.5.0.3:6443", "talosVersion": "v1.14.0", "kubernetesVersion": "v1.37.0",
+            "secretsBundleRef": {"name": "prod"}, "kubernetesAccess": "self",
+            "accept": [{"setting": "cni", "value": "none"}, {"setting": "hostname", "value": "old"}, {"setting": "withoutVIP", "value": "10.5.0.9"}],
+        }});
+        let cluster: TalosCluster = serde_json::from_value(cluster).expect("a cluster");
+        let waits = json!({"awaitingAcceptance": [
+            {"setting": "cni", "value": "none"}, {"setting": "endpoint", "value": "https://10.5.0.3:6443"},
+        ]});
+        let ready = json!({"conditions": [{
+            "type": "Ready", "status": "True", "reason": "Converged", "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z",
+        }]});
+        for (third, want, dropped) in [
+            (
+                ready,
+                vec!["cni", "endpoint", "withoutVIP"],
+                vec![Acceptance::new("hostname", "old")],
+            ),
+            (
+                json!({}),
+                vec!["cni", "endpoint", "hostname", "withoutVIP"],
+                vec![],
+            ),
+        ] {
+            let machines = [("b", &waits), ("a", &waits), ("c", &third)];
+            let machines = machines.map(|(name, status)| machine(name, status));
+            let pending = Pending::of(&cluster, &machines);
+            let settings = pending.accept.iter().map(|it| it.setting.as_str());
+            assert_eq!(settings.collect::<Vec<_>>(), want);
+            assert_eq!(pending.dropped, dropped);
+            let shown = pending.changes.iter();
+            let shown =
+                shown.map(|(change, names)| format!("{} {}", change.setting, names.join(",")));
+            assert_eq!(shown.collect::<Vec<_>>(), ["endpoint a,b"]);
+            for (setting, added) in [("endpoint", 1), ("tryAgain", 0)] {
+                let only = Pending::of(&cluster, &machines).of_setting(&cluster, setting);
+                assert_eq!((only.changes.len(), only.accept.len()), (added, 3 + added));
+            }
+        }
+    }
+}

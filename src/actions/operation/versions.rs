@@ -1,0 +1,55 @@
+//! Brings the versions in the spec of a cluster up to those that run. An upgrade never changes a spec.
+
+use crate::actions::api::cluster::approved_machines;
+use ichor_core::cluster::skew::{Product, Running};
+use ichor_core::support::version::is_older;
+use ichor_crds::{TalosCluster, TalosClusterSpec};
+use kube::Client;
+use serde::Serialize;
+use serde_json::{Value, json};
+
+/// New versions for the spec of a cluster.
+#[derive(Debug, Default, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "camelCase")]
+pub struct Edit {
+    /// The version of Talos.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub talos_version: Option<String>,
+    /// The version of Kubernetes.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub kubernetes_version: Option<String>,
+}
+
+impl Edit {
+    /// Changes a spec.
+    pub fn apply(&self, spec: &mut TalosClusterSpec) {
+        if let Some(version) = &self.talos_version {
+            spec.talos_version.clone_from(version);
+        }
+        if let Some(version) = &self.kubernetes_version {
+            spec.kubernetes_version.clone_from(version);
+        }
+    }
+
+    /// Returns the same change as a merge patch.
+    pub fn patch(&self) -> Value {
+        json!({"spec": self})
+    }
+}
+
+/// Returns the versions that all machines of a cluster run, if they are newer than its spec. Machines with an upgrade hold do not count.
+pub async fn running_versions(client: &Client, cluster: &TalosCluster) -> anyhow::Result<Edit> {
+    let machines = approved_machines(client, cluster).await?;
+    let free = machines.iter().filter(|it| !it.has_upgrade_hold());
+    let running: Vec<_> = free.filter_map(Running::joined).collect();
+    let newer = |product, specified: &str| {
+        let mut all = running.iter().map(|it| it.version(product));
+        let first = all.next().flatten()?;
+        let is_common = all.all(|it| it == Some(first));
+        (is_common && is_older(specified, first)).then(|| first.to_owned())
+    };
+    Ok(Edit {
+        talos_version: newer(Product::Talos, &cluster.spec.talos_version),
+        kubernetes_version: newer(Product::Kubernetes, &cluster.spec.kubernetes_version),
+    })
+}

@@ -1,0 +1,317 @@
+//! Reduces each kind of object to what the overview needs. These functions are pure.
+
+use crate::actions::api::conditions::{find, if_true};
+use crate::actions::machine::reclaim;
+use crate::actions::operation;
+use ichor_core::operations::steps::pull;
+use ichor_core::overview::{
+    Activities, Agenda, Assessment, ClusterDigest, Digest, Item, Level, MachineDigest, SCHEDULED,
+    operation_steps, revert,
+};
+use ichor_core::{InPart, cluster::access};
+use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF, PULL_KEEPS_FAILING};
+use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
+use ichor_crds::{
+    MachineReclaim, OperationPhase, ReclaimPhase, TalosAccessRequest, TalosCluster,
+    TalosConfigPatch, TalosEtcdBackup, TalosMachine, TalosOperation,
+};
+use k8s_openapi::jiff::Timestamp;
+use kube::ResourceExt as _;
+
+/// A kind whose objects are a part of the overview.
+pub trait Assessed: InPart {
+    /// The name of the kind.
+    const KIND: &'static str;
+
+    /// Returns what the overview keeps of the object.
+    fn digest(&self, now: Timestamp) -> Digest;
+
+    /// Adds the coming work of the object. Most kinds have none.
+    fn add_work(&self, _: &mut Agenda) {}
+}
+
+impl Assessed for TalosCluster {
+    const KIND: &'static str = "TalosCluster";
+
+    fn digest(&self, _: Timestamp) -> Digest {
+        Digest::Cluster(ClusterDigest::of(self))
+    }
+
+    fn add_work(&self, agenda: &mut Agenda) {
+        let upcoming = self.status.iter().flat_map(|it| &it.upcoming);
+        let subjects = upcoming.map(|it| match &it.version {
+            Some(version) => format!("{} {version}", operation::kind_title(it.kind)),
+            None => operation::kind_title(it.kind),
+        });
+        agenda.add_cluster(self, subjects);
+    }
+}
+
+impl Assessed for TalosMachine {
+    const KIND: &'static str = "TalosMachine";
+
+    fn digest(&self, _: Timestamp) -> Digest {
+        Digest::Machine(MachineDigest::of(self))
+    }
+}
+
+impl Assessed for TalosOperation {
+    const KIND: &'static str = "TalosOperation";
+
+    fn digest(&self, now: Timestamp) -> Digest {
+        let mut assessment = assess_operation(self);
+        let state = operation::State::of(self);
+        if state == operation::State::Working {
+            let parts = [
+                assessment.message.trim_end_matches('.'),
+                &operation::progress(self),
+            ];
+            let parts: Vec<_> = parts.into_iter().filter(|part| !part.is_empty()).collect();
+            assessment.message = parts.join(". ");
+        }
+        let item = item(
+            self,
+            &self.spec.cluster_ref.name,
+            operation::title(self),
+            assessment,
+        );
+        Digest::Operation(
+            item,
+            Activities::of(self, now),
+            operation_steps(state, self),
+        )
+    }
+
+    fn add_work(&self, agenda: &mut Agenda) {
+        agenda.add_operation(self, operation::title(self), &assess_operation(self));
+    }
+}
+
+impl Assessed for TalosEtcdBackup {
+    const KIND: &'static str = "TalosEtcdBackup";
+
+    fn digest(&self, _: Timestamp) -> Digest {
+        let subject = format!("Backup {}", self.name_any());
+        Digest::Other(item(
+            self,
+            &self.spec.cluster_ref.name,
+            subject,
+            assess_backup(self),
+        ))
+    }
+
+    fn add_work(&self, agenda: &mut Agenda) {
+        agenda.add_backup(self);
+    }
+}
+
+impl Assessed for MachineReclaim {
+    const KIND: &'static str = "MachineReclaim";
+
+    fn digest(&self, _: Timestamp) -> Digest {
+        let cluster = self.spec.cluster_ref.as_ref().map_or("", |it| &it.name);
+        let subject = format!("Reset of {}", self.spec.address);
+        let mut item = item(self, cluster, subject, assess_reclaim(self));
+        match reclaim::next(self) {
+            reclaim::Next::Wait | reclaim::Next::Ask => {
+                Digest::Reclaim(item, self.spec.address.clone())
+            }
+            // An ended request cannot be continued, and is kept only as a record.
+            reclaim::Next::End(_) => {
+                item.assessment.level = Level::Inactive;
+                Digest::Other(item)
+            }
+        }
+    }
+}
+
+impl Assessed for TalosConfigPatch {
+    const KIND: &'static str = "TalosConfigPatch";
+
+    fn digest(&self, _: Timestamp) -> Digest {
+        let subject = format!("Patch {}", self.name_any());
+        let item = item(
+            self,
+            &self.spec.cluster_ref.name,
+            subject,
+            assess_patch(self),
+        );
+        Digest::Patch(item, revert(self))
+    }
+}
+
+impl Assessed for TalosAccessRequest {
+    const KIND: &'static str = "TalosAccessRequest";
+
+    fn digest(&self, now: Timestamp) -> Digest {
+        let mut assessment = assess_access(self, now);
+        if assessment.message.is_empty() {
+            self.spec.reason.trim().clone_into(&mut assessment.message);
+        }
+        let (user, role) = (access::requester(self), self.spec.role.as_str());
+        let subject = format!("Request of {user} for {role}");
+        Digest::Other(item(self, &self.spec.cluster_ref.name, subject, assessment))
+    }
+}
+
+fn item<K: Assessed>(object: &K, cluster: &str, subject: String, assessment: Assessment) -> Item {
+    Item {
+        kind: K::KIND,
+        names: vec![object.name_any()],
+        cluster: cluster.to_owned(),
+        subject,
+        assessment,
+    }
+}
+
+/// Returns an inventory that has only this machine.
+#[cfg(test)]
+pub fn alone(machine: &TalosMachine) -> ichor_core::overview::Inventory {
+    let mut inventory =
+        ichor_core::overview::Inventory::new(Assessment::new(Level::Working, "Running", ""));
+    inventory.insert(
+        &machine.name_any(),
+        Digest::Machine(MachineDigest::of(machine)),
+    );
+    inventory
+}
+
+/// Says how an operation is.
+pub fn assess_operation(object: &TalosOperation) -> Assessment {
+    use operation::State;
+    let phase = object
+        .status
+        .as_ref()
+        .map(|it| it.phase)
+        .unwrap_or_default();
+    let (name, message) = (
+        format!("{phase:?}"),
+        operation::message(object).unwrap_or_default(),
+    );
+    let word = operation::word(object);
+    let assessment = match State::of(object) {
+        State::Working if let Some(why) = pull::lasting_failure(object) => {
+            Assessment::new(Level::Waiting, PULL_KEEPS_FAILING, why)
+        }
+        State::Working if phase == OperationPhase::Paused => {
+            Assessment::new(Level::InProgress, "Waiting", message)
+        }
+        State::Working => Assessment::new(Level::InProgress, &name, message),
+        State::ShutDown | State::Paused => Assessment::new(Level::Waiting, &name, message),
+        State::Failed(why) => Assessment::new(Level::Broken, "Failed", why),
+        State::Unconfirmed => {
+            let text = operation::failure(object).unwrap_or(message);
+            let mut causes = operation::unconfirmed_findings(object);
+            causes.extend(operation::failure(object).map(|_| {
+                "It has waited too long, so it also needs a resume when the cause is gone"
+                    .to_owned()
+            }));
+            Assessment::new(Level::Waiting, "Unconfirmed", text).because(causes.join("\n"))
+        }
+        State::Copied => {
+            Assessment::new(Level::Inactive, "NotCarriedOut", State::Copied.next(object))
+        }
+        State::Completed if word == name => Assessment::new(Level::Working, &name, message),
+        // It was cancelled, or had nothing to do.
+        State::Completed => Assessment::new(Level::Inactive, &name, message),
+    };
+    assessment.called(word)
+}
+
+/// Says how a backup is.
+pub fn assess_backup(backup: &TalosEtcdBackup) -> Assessment {
+    let conditions = backup.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let Some(ready) = find(conditions, READY) else {
+        return Assessment::unreported();
+    };
+    if ready.status != "True" {
+        let waits = ready.reason == reason::OPERATION_IN_PROGRESS;
+        let level = if waits {
+            Level::InProgress
+        } else {
+            Level::Broken
+        };
+        return Assessment::new(level, &ready.reason, &ready.message);
+    }
+    if let Some(stale) = if_true(conditions, STALE) {
+        return Assessment::new(Level::Broken, STALE, &stale.message);
+    }
+    if let Some(missing) = if_true(conditions, ichor_crds::conditions::SNAPSHOT_MISSING) {
+        return Assessment::new(Level::Waiting, &missing.reason, &missing.message);
+    }
+    if backup.spec.suspend == Some(true) {
+        return Assessment::new(Level::Inactive, &ready.reason, "");
+    }
+    Assessment::new(Level::Working, READY, "")
+}
+
+/// Says how a reclaim is.
+pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
+    let status = request.status.clone().unwrap_or_default();
+    let level = match reclaim::next(request) {
+        reclaim::Next::Wait => Level::InProgress,
+        reclaim::Next::Ask => Level::Waiting,
+        reclaim::Next::End(ReclaimPhase::Done) => Level::Working,
+        reclaim::Next::End(_) => Level::Broken,
+    };
+    let waits = if_true(&status.conditions, WAITING).filter(|_| level == Level::InProgress);
+    let message = status.result.as_deref().or(reclaim::objection(request));
+    let message = message.or(waits.map(|it| it.message.as_str()));
+    let message = match message {
+        None if level == Level::Waiting => {
+            "the machine is inspected, and nothing is wiped until somebody confirms the reclaim with its UUID"
+        }
+        stored => stored.unwrap_or_default(),
+    };
+    let phase = format!("{:?}", status.phase);
+    let assessment = Assessment::new(level, &phase, message);
+    if level == Level::Working {
+        return assessment.called("Done");
+    }
+    assessment
+}
+
+/// Says how a patch is.
+pub fn assess_patch(patch: &TalosConfigPatch) -> Assessment {
+    let conditions = patch.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let Some(ready) = find(conditions, READY) else {
+        return Assessment::unreported();
+    };
+    let mut statuses = patch.status.iter();
+    let is_applied =
+        statuses.any(|it| it.machines.is_some() && it.configured_machines == it.machines);
+    let level = match ready.reason.as_str() {
+        reason::RENDER_FAILED | reason::CLUSTER_NOT_FOUND => Level::Broken,
+        CHANGE_FAILED => {
+            return Assessment::new(Level::Broken, CHANGE_FAILED, &ready.message).called("Failed");
+        }
+        reason::EXISTING_CLUSTER => Level::Waiting,
+        _ if ready.status == "True" || is_applied => {
+            return Assessment::new(Level::Working, READY, "").called("Applied");
+        }
+        _ if let Some(off) =
+            if_true(conditions, WAITING).filter(|waiting| waiting.reason == MACHINE_OFF) =>
+        {
+            return Assessment::new(Level::Working, MACHINE_OFF, &off.message).called("Applied");
+        }
+        _ if if_true(conditions, WAITING).is_some() => {
+            return Assessment::new(Level::InProgress, &ready.reason, &ready.message)
+                .called(SCHEDULED);
+        }
+        _ => Level::InProgress,
+    };
+    Assessment::new(level, &ready.reason, &ready.message)
+}
+
+/// Says how a request for access is.
+pub fn assess_access(request: &TalosAccessRequest, now: Timestamp) -> Assessment {
+    match access::state(request, now) {
+        access::State::Pending(_) => Assessment::new(Level::Waiting, "Pending", ""),
+        access::State::Approved(_) => Assessment::new(Level::InProgress, "Approved", ""),
+        access::State::Blocked(reason, why) => Assessment::new(Level::Broken, reason, why),
+        access::State::Issued(end) => {
+            Assessment::new(Level::Working, "Issued", format!("valid until {end}")).called("Issued")
+        }
+        access::State::Ended(reason, why) => Assessment::new(Level::Inactive, reason, why),
+    }
+}

@@ -1,0 +1,233 @@
+//! The plan of an operation on one machine.
+
+use super::{Plan, Question};
+use crate::actions::operation::NodeRequest;
+use crate::actions::view::machine_view;
+use crate::runtime::clock;
+use ichor_core::machines::is_known_not_to_boot;
+use ichor_core::node::disks::MAY_BE_READ;
+use ichor_core::operations::REMOVE_IF_GONE;
+use ichor_core::overview::Inventory;
+use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
+
+/// What an operation does to its one machine.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Fate {
+    Reboot,
+    PowerOff,
+    Reset,
+    Remove,
+    Replace,
+}
+
+impl Fate {
+    fn of(kind: OperationKind) -> Option<Self> {
+        match kind {
+            OperationKind::Reboot => Some(Self::Reboot),
+            OperationKind::PowerOff => Some(Self::PowerOff),
+            OperationKind::Reset => Some(Self::Reset),
+            OperationKind::Remove => Some(Self::Remove),
+            OperationKind::ReplaceControlPlane => Some(Self::Replace),
+            OperationKind::TalosUpgrade
+            | OperationKind::KubernetesUpgrade
+            | OperationKind::CiliumUpgrade
+            | OperationKind::EtcdRestore
+            | OperationKind::Shutdown
+            | OperationKind::ApplyManifests
+            | OperationKind::EtcdDefragment
+            | OperationKind::CaRotation => None,
+        }
+    }
+}
+
+impl Plan {
+    /// Describes the operation that was built from the request. The inventory must have the machine. `None` for a kind that acts on a
+    /// whole cluster.
+    pub fn node(
+        machine: &TalosMachine,
+        inventory: &Inventory,
+        request: &NodeRequest<'_>,
+        operation: TalosOperation,
+    ) -> Option<Self> {
+        let fate = Fate::of(request.kind)?;
+        let now = clock::now();
+        let mut texts = about(fate, request);
+        let may_be_gone = inventory.may_be_down(request.machine, now);
+        if fate == Fate::Remove && !request.unreachable && may_be_gone {
+            texts.push(format!(
+                "This removal waits until the machine responds. {REMOVE_IF_GONE}."
+            ));
+        }
+        let mut rows = machine_view(machine, inventory, now).rows;
+        // The preflight has the same cause, with its remedy.
+        if fate == Fate::Reboot && is_known_not_to_boot(machine) {
+            rows.retain(|row| row.label != "ready");
+        }
+        Some(Self {
+            operation,
+            rows,
+            texts,
+            stages: Vec::new(),
+            questions: questions(fate, request),
+        })
+    }
+}
+
+/// Says what happens to the machine.
+fn about(fate: Fate, request: &NodeRequest<'_>) -> Vec<String> {
+    let text = match fate {
+        Fate::Reboot if request.no_drain => {
+            "Ichor reboots the machine WITHOUT A DRAIN, and waits until it is back."
+        }
+        Fate::PowerOff if request.no_drain => {
+            "Ichor powers the machine off WITHOUT A DRAIN. It stays off until you start it again."
+        }
+        Fate::Reboot => "Ichor reboots the machine in the steps below, and waits until it is back.",
+        Fate::PowerOff => {
+            "Ichor powers the machine off in the steps below. It stays off until you start it again."
+        }
+        Fate::Reset => {
+            "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be lost, and so will separate \
+             partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first. \
+             Its Node is deleted, and the machine comes back in maintenance mode. If Ichor created the cluster or adopted it, the machine joins it again \
+             when you have approved its new certificate. Otherwise, configure it with talosctl apply-config."
+        }
+        Fate::Remove | Fate::Replace if request.unreachable => {
+            "POWER THE MACHINE OFF FIRST: Kubernetes starts its Pods on other machines, and they must not run twice. Ichor deletes its Node and \
+             its TalosMachine, and removes a control plane from etcd. Nothing is wiped, so its disks still contain the keys of the cluster."
+        }
+        Fate::Remove | Fate::Replace => {
+            "Ichor drains the machine, wipes it, and deletes its Node and its TalosMachine. Everything on STATE and EPHEMERAL will be \
+             lost, and so will separate partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first."
+        }
+    };
+    let forced =
+        "With --force, this happens even if etcd loses its quorum or its last control plane.";
+    let order = if request.unreachable {
+        "The new control plane joins afterwards, because etcd admits no member while one is down."
+    } else {
+        "Before that, it waits until the new control plane votes in etcd and is healthy."
+    };
+    let order = (fate == Fate::Replace).then_some(order);
+    let keeps_data = matches!(fate, Fate::Reboot | Fate::PowerOff);
+    let readable = (!keeps_data && !request.unreachable).then_some(MAY_BE_READ);
+    let texts = [Some(text), readable, order, request.force.then_some(forced)];
+    let texts = texts.into_iter().flatten();
+    texts.map(str::to_owned).collect()
+}
+
+/// Returns the questions of the command: "the reset and remove confirmations accept the machine's own name or the name the caller used"
+/// (record 0095).
+fn questions(fate: Fate, request: &NodeRequest<'_>) -> Vec<Question> {
+    let action = match fate {
+        Fate::Reboot => "reboot it",
+        Fate::PowerOff => "power it off",
+        Fate::Reset => "wipe it",
+        Fate::Replace => "replace it",
+        Fate::Remove => "remove it",
+    };
+    let mut names = vec![request.name.to_owned(), request.machine.to_owned()];
+    names.dedup();
+    let machine = Question {
+        text: format!("Type {} to {action}: ", request.name),
+        names,
+    };
+    let cluster = request.force.then(|| Question {
+        text: "Type the name of its cluster to force it: ".to_owned(),
+        names: vec![request.cluster.to_owned()],
+    });
+    std::iter::once(machine).chain(cluster).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    const UUID: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
+
+    fn request(kind: OperationKind, force: bool, unreachable: bool) -> NodeRequest<'static> {
+        NodeRequest {
+            kind,
+            name: "worker-7",
+            machine: UUID,
+            cluster: "prod",
+            force,
+            unreachable,
+            no_drain: false,
+            power_cycle: false,
+        }
+    }
+
+    #[test]
+    fn a_person_sees_the_machine_and_what_happens_to_it() {
+        let machine = json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosMachine", "metadata": {"name": UUID},
+            "spec": {"approval": "Approved", "role": "worker", "hostname": "worker-7", "clusterRef": {"name": "prod"},
+                "identity": {"uuid": UUID}, "endpoint": "10.5.0.7"},
+        });
+        let machine = serde_json::from_value(machine).expect("a machine");
+        for (request, words) in [
+            (
+                request(OperationKind::Reboot, false, false),
+                "and waits until it is back",
+            ),
+            (
+                request(OperationKind::PowerOff, false, false),
+                "stays off until you start it again",
+            ),
+            (
+                request(OperationKind::Reset, false, false),
+                "STATE and EPHEMERAL will be lost",
+            ),
+            (
+                request(OperationKind::Remove, false, false),
+                "may still be read from a disk without encryption",
+            ),
+            (
+                request(OperationKind::Reset, false, false),
+                "If Ichor created the cluster",
+            ),
+            (
+                request(OperationKind::Remove, false, false),
+                "deletes its Node and its TalosMachine",
+            ),
+            (
+                request(OperationKind::Remove, false, true),
+                "its disks still contain the keys of the cluster",
+            ),
+            (
+                request(OperationKind::Remove, true, false),
+                "even if etcd loses its quorum",
+            ),
+        ] {
+            let plan = Plan::node(
+                &machine,
+                &crate::actions::view::overview::alone(&machine),
+                &request,
+                request.build("ichor-system"),
+            )
+            .expect("a plan");
+            let text = format!("{:?}", (plan.rows, plan.texts));
+            assert!(text.contains("worker, cluster prod"), "{text}");
+            assert!(text.contains(words), "{words}: {text}");
+            assert!(!text.contains("--unreachable"), "{text}");
+        }
+    }
+
+    #[test]
+    fn record_0095_either_name_of_the_machine_confirms() {
+        let reset = questions(Fate::Reset, &request(OperationKind::Reset, true, false));
+        let [machine, cluster] = reset.as_slice() else {
+            panic!("{reset:?}");
+        };
+        assert_eq!(machine.text, "Type worker-7 to wipe it: ");
+        assert_eq!(machine.names, ["worker-7", UUID]);
+        assert_eq!(cluster.names, ["prod"]);
+        let mut named = request(OperationKind::Reboot, false, false);
+        named.name = UUID;
+        let reboot = questions(Fate::Reboot, &named);
+        assert_eq!(reboot.len(), 1);
+        assert_eq!(reboot[0].names, [UUID]);
+    }
+}
