@@ -72,7 +72,7 @@ impl Cluster {
         })
     }
 
-    async fn start() -> Result<Self> {
+    pub async fn start() -> Result<Self> {
         let (kubectl, ground) = if let Some(path) = environment_variable("CONFORMANCE_KUBECONFIG") {
             (Kubectl::of(Path::new(&path))?, None)
         } else {
