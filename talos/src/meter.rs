@@ -22,7 +22,7 @@ use tokio_util::sync::PollSemaphore;
 const SMALL: usize = 64 << 10;
 /// Maximum size of the answers of one call of a verified node, in bytes. A machine sends up to 1,060 bytes for each disk,
 /// volume and link, so 950 disks and their volumes need 2 MiB. With all slots in use, verified nodes send 4 × 4 MiB and
-/// others 4 × 1 MiB. The 20 MiB are far below the memory limit of 256 MiB (tests/limits). Only a configuration may be larger.
+/// others 4 × 1 MiB. The 20 MiB are far below the memory limit of 256 MiB (tests/integration/limits). Only a configuration may be larger.
 const VERIFIED: usize = 4 << 20;
 /// The same for other nodes.
 const UNVERIFIED: usize = 1 << 20;

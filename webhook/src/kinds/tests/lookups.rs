@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 pub(super) const CP: &str = "4c4c4544-0042-3510-8052-b4c04f463133";
 pub(super) const OTHER: &str = "9f0c0000-0042-3510-8052-b4c04f463134";
 pub(super) const NEW: &str = "9f0c0000-0042-3510-8052-b4c04f463135";
-const CSR: &str = include_str!("../../../../tests/admission/rules/csr.pem");
+const CSR: &str = include_str!("../../../../tests/integration/admission/rules/csr.pem");
 
 /// An API server for which every request in the table is valid, in a namespace that is being deleted.
 pub(super) fn stub() -> Stub {

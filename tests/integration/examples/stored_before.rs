@@ -118,7 +118,7 @@ async fn objects_of_0_1_stay_usable_with_the_webhook() -> Result<()> {
 
 /// Starts a control plane with the CRDs of 0.1.0 and stores the objects.
 async fn stored_by_0_1() -> Result<Ground> {
-    let ground = Ground::with_crds(&folder("tests/examples/crds-0.1")).await?;
+    let ground = Ground::with_crds(&folder("tests/integration/examples/crds-0.1")).await?;
     for (kind, object, _, _) in objects() {
         let mut object: DynamicObject = serde_json::from_value(object)?;
         object.types = Some(kube::core::TypeMeta {

@@ -16,11 +16,11 @@ pub fn ichor() -> &'static Path {
     Path::new(env!("CARGO_BIN_EXE_ichor"))
 }
 
-/// Returns the world that the tests in the caller's folder below `tests` share. Other suites use the same names for other objects.
+/// Returns the world that the tests in the caller's folder below `tests/integration` share. Other suites use the same names for other objects.
 #[track_caller]
 pub fn world() -> impl Future<Output = Result<&'static World>> {
     static WORLDS: Mutex<BTreeMap<&str, &SharedWorld>> = Mutex::new(BTreeMap::new());
-    let suite = Location::caller().file().split('/').nth(1);
+    let suite = Location::caller().file().split('/').nth(2);
     let mut worlds = WORLDS.lock().unwrap_or_else(PoisonError::into_inner);
     let world = worlds.entry(suite.unwrap_or_default());
     let world: &SharedWorld = world.or_insert_with(|| Box::leak(Box::default()));

@@ -155,7 +155,7 @@ fn between<'a>(text: &'a str, before: &str, after: char) -> BTreeSet<&'a str> {
         .collect()
 }
 
-/// The types, labels and descriptions are compared with a running process in tests/controller/observability.
+/// The types, labels and descriptions are compared with a running process in tests/integration/controller/observability.
 #[test]
 fn the_pages_list_exactly_the_existing_metrics_and_alerts() -> Result<()> {
     let root = ichor_ground::paths::workspace();

@@ -27,7 +27,7 @@ fn documented() -> Result<BTreeMap<String, Metric>> {
     Ok(rows.collect())
 }
 
-/// Metrics that a successful reclaim does not expose. `tests/backups` checks those of backups, and `tests/operations` that of a UPS.
+/// Metrics that a successful reclaim does not expose. `tests/integration/backups` checks those of backups, and `tests/integration/operations` that of a UPS.
 const ELSEWHERE: [&str; 6] = [
     "ichor_ups_state",
     "ichor_ups_warning",

@@ -1,5 +1,5 @@
 //! Tests reclaims that the controller refuses or delays, and that delayed ones continue without help (record 0060). Refusals by admission
-//! are in `tests/admission`, and those of record 0136 (an approved machine, quorum, the last control plane) in `record_0136.rs`.
+//! are in `tests/integration/admission`, and those of record 0136 (an approved machine, quorum, the last control plane) in `record_0136.rs`.
 
 use crate::common::{alice, ichor, world};
 use anyhow::{Result, ensure};

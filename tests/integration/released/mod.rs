@@ -29,6 +29,6 @@ use std::path::PathBuf;
 
 /// Returns the path of a file in this folder.
 pub fn data(path: &str) -> PathBuf {
-    let folder = ichor_ground::paths::workspace().join("tests/released");
+    let folder = ichor_ground::paths::workspace().join("tests/integration/released");
     folder.join(path)
 }

@@ -1,5 +1,5 @@
 //! The rules of admission, each with an accepted and a refused example and the message. Tests try them with kubectl on a real API server,
-//! and `docs/reference/admission.md` is generated from them. The conformance suite (tests/conformance) tries them as well, with CRD rules and
+//! and `docs/reference/admission.md` is generated from them. The conformance suite (tests/integration/conformance) tries them as well, with CRD rules and
 //! policies.
 
 mod clusters;

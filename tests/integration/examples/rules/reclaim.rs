@@ -1,4 +1,4 @@
-//! Rules of MachineReclaim (record 0136). `tests/conformance` tests them with every kind of write.
+//! Rules of MachineReclaim (record 0136). `tests/integration/conformance` tests them with every kind of write.
 
 use super::case::{Case, rule};
 use serde_json::{Value, json};

@@ -79,7 +79,7 @@ impl Kubelet {
             kubeconfig: plane.admin_kubeconfig().to_owned(),
             _tasks: tasks,
         };
-        let chart = paths::workspace().join("tests/cilium/chart");
+        let chart = paths::workspace().join("tests/integration/cilium/chart");
         for version in ["1.17.1", "1.18.1", "1.19.1"] {
             kubelet
                 .helm(&format!("package {} --version {version}", chart.display()))

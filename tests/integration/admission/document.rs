@@ -33,7 +33,7 @@ fn the_document_matches_the_table() -> Result<()> {
 const HEAD: &str = "# What admission accepts and refuses
 
 The rules of Ichor's webhook by kind, each with an accepted example, a rejected one and its message. A test runs every row with
-kubectl on a real API server (`tests/admission/rules`). `make generate` writes this page from the same table.
+kubectl on a real API server (`tests/integration/admission/rules`). `make generate` writes this page from the same table.
 
 *create* means to create the example above the table, with the given change. The user *editor* may write every object of Ichor but has
 none of its verbs, *carol* has the role `ichor-operator`, *dave* has the role `ichor-approver`, and *bob* has every permission. If the CRD
