@@ -1,6 +1,5 @@
 //! Tests the rotation of CAs, and the restore of snapshots from before one.
 
-#[path = "hand_written.rs"]
 mod hand_written;
 
 use super::Desk;

@@ -1,6 +1,5 @@
 //! Tests `ichor adopt` with clusters of Talos's own generator [adopt-what-runs].
 
-#[path = "adopt_way_out.rs"]
 mod way_out;
 
 use crate::cli::running::{Running, program};

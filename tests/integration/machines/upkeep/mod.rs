@@ -1,40 +1,22 @@
 //! Tests how machines that run are kept at what the objects say.
 
-#[path = "upkeep_addresses.rs"]
 mod addresses;
-#[path = "upkeep_advice.rs"]
 mod advice;
-#[path = "upkeep_conflicts.rs"]
 mod conflicts;
-#[path = "upkeep_contract.rs"]
 mod contract;
-#[path = "upkeep_endpoint.rs"]
 mod endpoint;
-#[path = "upkeep_gate.rs"]
 mod gate;
-#[path = "upkeep_health.rs"]
 mod health;
-#[path = "upkeep_late.rs"]
 mod late;
-#[path = "upkeep_mistakes.rs"]
 mod mistakes;
-#[path = "upkeep_reasons.rs"]
 mod reasons;
-#[path = "upkeep_removal.rs"]
 mod removal;
-#[path = "upkeep_rendered.rs"]
 mod rendered;
-#[path = "upkeep_replace.rs"]
 mod replace;
-#[path = "upkeep_requeues.rs"]
 mod requeues;
-#[path = "upkeep_secret.rs"]
 mod secret;
-#[path = "upkeep_unchanged.rs"]
 mod unchanged;
-#[path = "upkeep_undone.rs"]
 mod undone;
-#[path = "upkeep_unusable.rs"]
 mod unusable;
 
 use super::{NewCluster, ground};
