@@ -76,9 +76,9 @@ lint: ## Check the format and the lints of Rust, Go, TypeScript and shell code, 
 	@scripts/tools linux cargo go cc npm shellcheck
 	@$(MAKE) --silent web/node_modules
 	@cargo fmt --all --check
-	@unformatted=$$(gofmt -l tests); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
+	@unformatted=$$(gofmt -l tests/go); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
 	@shellcheck .ci/run scripts/*
-	@$(GO) go -C tests vet ./...
+	@$(GO) go -C tests/go vet ./...
 	@npm --prefix web run --silent lint
 	@$(MAKE) clippy
 clippy:
@@ -100,7 +100,7 @@ test-replay:
 	@mkdir -p $(LOGS)/test-more
 	@$(call part,replay) | tee $(LOGS)/test-more/replay.log
 test-go:
-	@$(GO) $(DIRECT) go -C tests test -vet=off -count=1 ./...
+	@$(GO) $(DIRECT) go -C tests/go test -vet=off -count=1 ./...
 
 .PHONY: crash
 crash: programs release ## Interrupt the controller at every point of every scenario; `make test-more` runs a sample (ICHOR_CRASH_SCENARIOS, ICHOR_CRASH_POINTS)

@@ -1,4 +1,4 @@
-# The tests that are too long for every change, and both tiers with the Kubernetes of tests/go.mod.
+# The tests that are too long for every change, and both tiers with the Kubernetes of tests/go/go.mod.
 name: long
 on:
   schedule: [{cron: "0 2 * * 6"}]

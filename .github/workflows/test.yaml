@@ -33,7 +33,7 @@ jobs:
           ~/.cargo/registry
           target/go
           target/tools
-        key: ${{ matrix.target }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'tests/go.sum', 'scripts/*') }}
+        key: ${{ matrix.target }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'tests/go/go.sum', 'scripts/*') }}
     - uses: mamba-org/setup-micromamba@v2
     - if: matrix.target == 'test-dist'
       run: sudo apt-get update && sudo apt-get install --yes musl-tools skopeo && sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0

@@ -2,7 +2,7 @@
 //! no clock.
 //!
 //! Patches work like Talos's own patcher [patch-like-talos]. The required data about Talos's documents is in
-//! `data/talos.json`, which `tests/oracle` generates from Talos's published types. `data/since.json` has the release that has
+//! `data/talos.json`, which `tests/go/oracle` generates from Talos's published types. `data/since.json` has the release that has
 //! introduced each kind and field.
 
 mod allowed;

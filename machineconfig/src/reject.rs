@@ -4,7 +4,7 @@
 //!
 //! Based on Talos v1.14.0-beta.1: `pkg/machinery/config/container/validate.go` calls the method
 //! `V1Alpha1ConflictValidate` of each document and lists the kinds with `ControlplaneOnlyDocument`. The Go types for
-//! `tests/oracle` end at 1.13, so these tables contain the source files.
+//! `tests/go/oracle` end at 1.13, so these tables contain the source files.
 
 mod addresses;
 mod authentication;

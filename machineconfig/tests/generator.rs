@@ -1,5 +1,5 @@
 //! Compares rendered configurations with those of Talos's own generator for many options, and lets Talos validate them
-//! [let-talos-judge]. The types of `tests/oracle` end at contract v1.13.
+//! [let-talos-judge]. The types of `tests/go/oracle` end at contract v1.13.
 
 #![allow(
     clippy::unwrap_used,

@@ -1,4 +1,4 @@
-//! Compares patches with Talos's own patcher [patch-like-talos]. `tests/oracle` generates a corpus from Talos's types,
+//! Compares patches with Talos's own patcher [patch-like-talos]. `tests/go/oracle` generates a corpus from Talos's types,
 //! and every patch must have the same result or be rejected by both. The intended differences are listed below.
 
 #![allow(

@@ -17,4 +17,4 @@ runs:
     with:
       go-version: "1.26"
       cache: ${{ inputs.cache }}
-      cache-dependency-path: tests/go.sum
+      cache-dependency-path: tests/go/go.sum

@@ -114,7 +114,7 @@ mod tests {
         "ichor_undecodable_objects{",
     ];
 
-    /// tests/alerts evaluates the alerts with these series.
+    /// tests/go/alerts evaluates the alerts with these series.
     #[test]
     fn the_alert_tests_use_the_series_that_a_new_process_exposes() {
         let mut registry = Registry::default();
@@ -127,14 +127,14 @@ mod tests {
         let mut series: Vec<&str> = text.lines().filter(is_read).collect();
         series.sort_unstable();
         let exposed = series.join("\n") + "\n";
-        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/alerts/start.prom");
+        let file = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/go/alerts/start.prom");
         if std::env::var_os("ICHOR_GENERATE").is_some() {
             std::fs::write(&file, &exposed).expect("written");
         }
         let committed = std::fs::read_to_string(&file).unwrap_or_default();
         assert!(
             committed == exposed,
-            "tests/alerts/start.prom is stale: run `make generate`"
+            "tests/go/alerts/start.prom is stale: run `make generate`"
         );
     }
 }

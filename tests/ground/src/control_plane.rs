@@ -1,4 +1,4 @@
-//! Runs a real Kubernetes control plane as child processes (`tests/controlplane`).
+//! Runs a real Kubernetes control plane as child processes (`tests/go/controlplane`).
 
 use crate::etcd::{EtcdLocation, RealEtcd, Supervisor};
 use crate::{Kubectl, paths, pki::KubernetesCa};

@@ -1,4 +1,4 @@
-//! Runs Talos's own Go library as a command (`tests/oracle`).
+//! Runs Talos's own Go library as a command (`tests/go/oracle`).
 
 use crate::paths;
 use anyhow::{Context, Result, bail};

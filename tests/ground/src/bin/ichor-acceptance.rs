@@ -1,4 +1,4 @@
-//! Prepares the acceptance suite of `tests/acceptance` and runs it (`make acceptance`).
+//! Prepares the acceptance suite of `tests/go/acceptance` and runs it (`make acceptance`).
 //!
 //! Ichor runs in a control plane on this computer, and manages the cluster from outside. Without `ACCEPTANCE_TALOSCONFIG`, the cluster is
 //! simulated. `ACCEPTANCE_ICHOR` is the path of another program to test, such as that of a release.

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-const shipped = "../../manifests/gitops"
+const shipped = "../../../manifests/gitops"
 
 // reporting returns an object of generation 2 with conditions in the form TYPE=STATUS/REASON.
 func reporting(kind string, observed float64, conditions string) map[string]any {

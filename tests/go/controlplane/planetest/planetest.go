@@ -23,10 +23,10 @@ type Plane struct {
 	Stderr  *bytes.Buffer  `json:"-"`
 }
 
-// Root returns the root folder of the project. Go runs a test in the folder of its package, and all packages that use this are three levels
+// Root returns the root folder of the project. Go runs a test in the folder of its package, and all packages that use this are four levels
 // below the root.
 func Root() string {
-	root, err := filepath.Abs("../../..")
+	root, err := filepath.Abs("../../../..")
 	if err != nil {
 		panic(err)
 	}

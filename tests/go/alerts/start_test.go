@@ -18,7 +18,7 @@ import (
 func exposed(t *testing.T) []labels.Labels {
 	t.Helper()
 	var all []labels.Labels
-	for _, line := range strings.Split(strings.TrimSpace(string(read(t, "tests/alerts/start.prom"))), "\n") {
+	for _, line := range strings.Split(strings.TrimSpace(string(read(t, "tests/go/alerts/start.prom"))), "\n") {
 		series, ok := strings.CutSuffix(line, " 0")
 		if !ok {
 			t.Fatalf("%s does not start at 0", line)
@@ -134,7 +134,7 @@ func evaluates(t *testing.T, engine *promql.Engine, expr string, all []labels.La
 
 // The program exposes every webhook of the manifests.
 func TestEveryWebhookIsExposed(t *testing.T) {
-	text := string(read(t, "tests/alerts/start.prom"))
+	text := string(read(t, "tests/go/alerts/start.prom"))
 	paths := regexp.MustCompile(`path: (/[a-z/]+)`).FindAllStringSubmatch(string(read(t, "manifests/base/admission/webhooks.yaml")), -1)
 	if len(paths) < 16 {
 		t.Errorf("only %d webhooks", len(paths))

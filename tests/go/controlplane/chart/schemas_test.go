@@ -10,7 +10,7 @@ import (
 	"sigs.k8s.io/yaml"
 )
 
-const manifestsFolder = "../../../manifests/"
+const manifestsFolder = "../../../../manifests/"
 
 func TestSchemasAcceptTheExamplesAndRefuseATypo(t *testing.T) {
 	t.Parallel()

@@ -21,7 +21,7 @@ import (
 	"go.yaml.in/yaml/v2"
 )
 
-const root = "../.."
+const root = "../../.."
 
 type alert struct {
 	Alert, Expr         string
