@@ -132,6 +132,12 @@ check: lint ## Also check import cycles, each crate alone, documentation and dep
 	@scripts/need cargo-deny $(CARGO_DENY_VERSION) $(TOOLS)
 	@$(TOOLS)/bin/cargo-deny --locked check bans licenses sources
 
+.PHONY: advisories
+advisories: ## Check the Rust and npm dependencies for security advisories (needs the network)
+	@scripts/tools cargo cc npm
+	@scripts/need cargo-deny $(CARGO_DENY_VERSION) $(TOOLS)
+	@status=0; $(TOOLS)/bin/cargo-deny --locked check advisories || status=$$?; npm --prefix web audit || status=$$?; exit $$status
+
 .PHONY: generate
 generate: ## Write the generated files: CRDs, JSON schemas, files of the chart, table of Talos's types, and generated parts of the docs
 	@scripts/tools linux cargo go cc

@@ -1,10 +1,17 @@
-# The tests that are too long for every change, and both tiers with the Kubernetes of tests/go/go.mod.
+# The advisories, the tests that are too long for every change, and both tiers with the Kubernetes of tests/go/go.mod.
 name: long
 on:
   schedule: [{cron: "0 2 * * 6"}]
   workflow_dispatch:
 permissions: {contents: read}
 jobs:
+  advisories:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    steps:
+    - uses: actions/checkout@v4
+    - uses: ./.github/actions/prepare
+    - run: make advisories
   make:
     strategy:
       fail-fast: false
