@@ -18,9 +18,9 @@ jobs:
       # talosctl numbers the control planes from 10.5.0.2, and then the workers. Only workers get the second disk, and the spare must have one disk.
       ACCEPTANCE_SPARE: 10.5.0.5
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@v5
     - uses: ./.github/actions/prepare
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
     - name: Install QEMU and talosctl
       run: |
         sudo apt-get update && sudo apt-get install --yes qemu-system-x86 ovmf
@@ -43,7 +43,7 @@ jobs:
     - name: Show the report
       if: always()
       run: cat target/acceptance/report.md >>"$GITHUB_STEP_SUMMARY"
-    - uses: actions/upload-artifact@v4
+    - uses: actions/upload-artifact@v6
       if: failure()
       with:
         name: acceptance

@@ -9,7 +9,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@v5
     - uses: ./.github/actions/prepare
     - run: make advisories
   make:
@@ -23,6 +23,6 @@ jobs:
       CARGO_INCREMENTAL: "0" # each clone is built only once
       COMPILE_KUBERNETES: "1"
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@v5
     - uses: ./.github/actions/prepare
     - run: make --keep-going ${{ matrix.target }}

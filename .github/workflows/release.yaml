@@ -20,13 +20,13 @@ jobs:
     # The build takes about an hour of CPU time, and the Intel Macs are slow.
     timeout-minutes: 240
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@v5
       with: {persist-credentials: false}
     - name: Compare the tag with the version
       if: github.event_name == 'push'
       run: |
         grep -Fx "appVersion: $GITHUB_REF_NAME" manifests/chart/Chart.yaml
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v6
       with: {node-version: 22}
     - if: runner.os == 'Linux'
       run: sudo apt-get update && sudo apt-get install --yes musl-tools
@@ -42,7 +42,7 @@ jobs:
         rustup target add "$TARGET"
         cargo build --locked --release -p ichor --target "$TARGET"
         "target/$TARGET/release/ichor" config validate manifests/examples
-    - uses: actions/upload-artifact@v4
+    - uses: actions/upload-artifact@v6
       with:
         name: ${{ matrix.platform }}
         path: target/${{ matrix.target }}/release/ichor
@@ -57,15 +57,16 @@ jobs:
       # GitHub stores attestations of private repositories only for enterprises.
       ATTESTED: ${{ !github.event.repository.private }}
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@v5
       with: {persist-credentials: false}
-    - uses: actions/setup-go@v5
+    - uses: actions/setup-go@v6
       with:
         go-version: "1.26"
+        check-latest: true # the action forbids Go to download the patch release that go.mod needs
         cache: false
-    - uses: actions/setup-node@v4
+    - uses: actions/setup-node@v6
       with: {node-version: 22}
-    - uses: actions/download-artifact@v4
+    - uses: actions/download-artifact@v7
       with: {path: programs}
     - name: Name the addresses
       run: |
@@ -84,7 +85,7 @@ jobs:
         scripts/dist \
           linux-amd64=programs/linux-amd64/ichor linux-arm64=programs/linux-arm64/ichor \
           darwin-amd64=programs/darwin-amd64/ichor darwin-arm64=programs/darwin-arm64/ichor
-    - uses: actions/upload-artifact@v4
+    - uses: actions/upload-artifact@v6
       with: {name: release, path: target/dist}
     - uses: actions/attest-build-provenance@v3
       if: env.ATTESTED == 'true'

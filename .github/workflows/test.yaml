@@ -21,20 +21,20 @@ jobs:
       CARGO_INCREMENTAL: "0" # each clone is built only once
       DEMO_ONCE: "1"
     steps:
-    - uses: actions/checkout@v4
+    - uses: actions/checkout@v5
     - uses: ./.github/actions/prepare
       with:
         cache: ${{ matrix.target != 'demo' }}
     # The demo must work without anything that an earlier run has built.
     - if: matrix.target != 'demo'
-      uses: actions/cache@v4
+      uses: actions/cache@v5
       with:
         path: |
           ~/.cargo/registry
           target/go
           target/tools
         key: ${{ matrix.target }}-${{ runner.os }}-${{ hashFiles('Cargo.lock', 'tests/go/go.sum', 'scripts/*') }}
-    - uses: mamba-org/setup-micromamba@v2
+    - uses: mamba-org/setup-micromamba@v3
     - if: matrix.target == 'test-dist'
       run: sudo apt-get update && sudo apt-get install --yes musl-tools skopeo && sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0
     - run: make --keep-going ${{ matrix.target }}

@@ -13,8 +13,9 @@ runs:
     shell: bash
   - run: rustup toolchain install
     shell: bash
-  - uses: actions/setup-go@v5
+  - uses: actions/setup-go@v6
     with:
       go-version: "1.26"
+      check-latest: true # the action forbids Go to download the patch release that go.mod needs
       cache: ${{ inputs.cache }}
       cache-dependency-path: tests/go/go.sum
