@@ -1,4 +1,4 @@
-//! The examples of all CEL rules are compared with an API server in `tests/examples/rules`.
+//! The examples of all CEL rules are compared with an API server in `tests/integration/examples/rules`.
 
 use super::*;
 
