@@ -219,7 +219,7 @@ impl Inventory {
             }
         }
         if patches.is_empty() {
-            steps.push(Step::say("Revert or correct the change that has failed"));
+            steps.push(Step::say("Revert or correct the change that has failed. If you have just done so, wait until Ichor applies that"));
         } else if steps.is_empty() {
             return vec![Step::say(
                 "The patch is deleted. Wait until Ichor has noticed that",

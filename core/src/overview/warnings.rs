@@ -81,7 +81,7 @@ impl Warning {
             }
             (OUTSIDE_SUBNETS, _) => "Revert or correct the subnets before the machine reboots",
             (VOLUME_FAILED, _) => {
-                "Check the disk, or correct the volume in its TalosStorage or patch (docs/guides/add-volumes.md). talosctl get volumestatus -o yaml shows Talos's error"
+                "Check the disk, or correct the volume in its TalosStorage or patch (docs/guides/add-volumes.md). talosctl get volumestatus -o yaml -n ADDRESS shows Talos's error"
             }
             (DISK_PRESSURE, _) => {
                 "Free space on the partition EPHEMERAL, which has the images, the logs and the files of Pods"

@@ -51,8 +51,12 @@ fn lay_out_paragraph(paragraph: &str, width: usize) -> Vec<String> {
     let Some((prose, command)) = split_command(paragraph) else {
         return wrap(paragraph, width);
     };
-    // Another sentence may follow.
-    let (command, rest) = command.split_once(". ").unwrap_or((command, ""));
+    // Another sentence or clause may follow.
+    let (command, rest) = [". ", "; "]
+        .into_iter()
+        .filter_map(|end| command.split_once(end))
+        .min_by_key(|(command, _)| command.len())
+        .unwrap_or((command, ""));
     let mut lines = wrap(prose, width);
     lines.push(format!("  {command}"));
     if !rest.is_empty() {
@@ -216,6 +220,7 @@ mod tests {
             "This is safe",
         ];
         assert_eq!(lay_out(text, 60), want);
+        assert_eq!(lay_out(&text.replace(". ", "; "), 60), want);
     }
 
     #[test]

@@ -22,6 +22,7 @@ use crate::runtime::{clock, file};
 use anyhow::Context as _;
 use args::{CommonArgs, DiffArgs};
 use ichor_core::config::configuration::Objects;
+use ichor_core::config::migrate::CONTRACT;
 use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};
@@ -64,6 +65,11 @@ async fn diff(args: &DiffArgs) -> anyhow::Result<ExitCode> {
         let connect = &args.common.connect;
         let client = connect.client(args.common.kube_context.as_deref()).await?;
         let objects = read_cluster(&client, &connect.namespace, args.cluster.as_deref()).await?;
+        if contract == CONTRACT {
+            remark(
+                "note: this is the contract alone. ichor config migrate also converts the patches, and keeps the defaults that would need a reboot",
+            );
+        }
         return show(&objects.preview_contract(&objects.select(&args.machines)?, contract));
     }
     let common = &args.common;

@@ -394,7 +394,14 @@ async fn a_cluster_follows_its_spec_although_the_controller_is_killed_at_each_st
         .await?;
     ensure_eq!(home.operations().await?.len(), 2);
     let contract = home.ichor("config diff --contract v1.14").await?;
-    check_output(&contract, 2, &["error: TalosConfigPatch home-kubelet"])?;
+    check_output(
+        &contract,
+        2,
+        &[
+            "error: TalosConfigPatch home-kubelet",
+            "ichor config migrate also",
+        ],
+    )?;
     Box::pin(manifests_are_applied_and_pruned_on_request(&home)).await?;
     home.world.stop().await
 }

@@ -17,7 +17,7 @@ pub(super) fn switches(added: &[TalosConfigPatch], keep: &[&Part], report: &mut 
         let switches = generated::switches(keep).join("; ");
         report.note(format!("contract {CONTRACT} switches on: {switches}"));
         report.note(format!(
-            "to get these, remove their documents from {} later",
+            "these stay off; to get them, remove their documents from {} later",
             listed(&names)
         ));
     }
