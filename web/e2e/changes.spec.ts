@@ -24,6 +24,7 @@ test("after a failed change, the first button of each page leads to the revert",
   }
   expect(await causes(note)).toBe(1);
   await press(page, "Reboot");
+  await press(dialog(page), "Review");
   await expect(dialog(page)).toContainText("may not come back");
   expect(await causes(dialog(page))).toBe(1);
   await press(page, "Close the dialog");

@@ -16,7 +16,7 @@ use crate::runtime::api_server;
 use anyhow::Context as _;
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
-use ichor_certs::access::{self, Grant, PrivateKey, Signed, Summary};
+use ichor_certs::access::{self as signing, Grant, PrivateKey, Signed, Summary};
 use ichor_certs::{CertificateAuthority, MintError, keys};
 use ichor_crds::TalosRole;
 use jiff::{SignedDuration, Timestamp};
@@ -110,7 +110,7 @@ impl ClientConfig {
             cluster: cluster.to_owned(),
             server,
             ca: ca.trusted_pem(),
-            signed: access::sign(ca, &key.signing_request()?, grant, now)?,
+            signed: signing::sign(ca, &key.signing_request()?, grant, now)?,
             key,
         })
     }
