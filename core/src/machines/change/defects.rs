@@ -86,6 +86,13 @@ pub(crate) fn may_not_boot(facts: &Facts) -> bool {
     failed_controllers(facts).any(Failed::breaks_boot)
 }
 
+/// Whether such a controller has not run since the configuration changed, and no change is blamed for its failure.
+pub(crate) fn has_undecided_fault(facts: &Facts) -> bool {
+    let blamed = blamed_controllers(facts);
+    failed_controllers(facts)
+        .any(|failed| failed.breaks_boot() && !failed.is_current && !blamed.contains(failed))
+}
+
 /// Whether Talos may have defined no static Pods for the running configuration. The old API server then stays ready, and proves nothing.
 pub(crate) fn may_keep_old_pods(facts: &Facts) -> bool {
     facts.controller_log == ControllerLog::Unreadable

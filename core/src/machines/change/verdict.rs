@@ -105,10 +105,19 @@ fn failure(
     let is_late = match facts.trial {
         Trial::Failed if fails_trial => true,
         Trial::Watched(_) => false,
-        Trial::Failed | Trial::Passed => has_lasted && !facts.is_awaited,
+        Trial::Failed | Trial::Passed => has_lasted && !is_return_awaited(facts),
     };
     let has_failed = earlier.is_some() || (is_late && is_blamed(facts));
     has_failed.then(|| own_reading(facts).map_or(Failure::Lost, |_| Failure::Unhealthy))
+}
+
+/// Whether a request still gives the machine time to come back. When the reboot policy prepares a second reboot for an edit, it has stopped
+/// waiting for the first one. It may yet skip the machine, and then only a verdict keeps the change from the next one.
+fn is_return_awaited(facts: &Facts) -> bool {
+    let has_booted_it = unproven(&facts.machine).is_some_and(|record| record.staged_on.is_some())
+        && arrival(facts) == Arrival::Arrived;
+    let is_before_reboot = facts.is_with_reboot_policy() && facts.rebooted_on.is_none();
+    facts.is_awaited && !(has_booted_it && is_before_reboot)
 }
 
 /// Whether the objects still ask for a change that something has taken back [repair-by-hand-wins]. A repair may also add a setting beside it.

@@ -7,7 +7,7 @@ use crate::config::risks;
 use crate::machines::change::reboot::{is_rebooting, next_hash, record, recorded, was_requested};
 use crate::machines::change::record::{content, in_patches, may_have_staged_repair};
 use crate::machines::change::verdict::{self, Arrival};
-use crate::machines::change::{ChangeState, acceptance, commit, gate, tries};
+use crate::machines::change::{ChangeState, acceptance, commit, defects, gate, tries};
 use crate::machines::hold::Hold;
 use crate::machines::{
     Comparison, DryRun, Facts, Settings, Stored, Trial, Upkeep, configures_machines, inside, rules,
@@ -128,7 +128,7 @@ fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Up
 type Rule = fn(&Facts, &Upkeep, &Settings) -> Option<Hold>;
 
 /// While one of these rules holds a change, Talos is not asked about it.
-pub(super) const RULES_BEFORE_DRY_RUN: [Rule; 11] = [
+pub(super) const RULES_BEFORE_DRY_RUN: [Rule; 12] = [
     drift_policy,
     paused,
     one_actor,
@@ -140,6 +140,7 @@ pub(super) const RULES_BEFORE_DRY_RUN: [Rule; 11] = [
     acceptance::acceptance,
     |facts, _, settings| gate::of_update(facts, settings),
     repair_by_hand,
+    fault_of_try,
 ];
 pub(super) const RULES_AFTER_DRY_RUN: [Rule; 5] = [
     dry_run,
@@ -313,6 +314,14 @@ fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold>
     );
     let hold = Hold::person(reason::INSTALL_TIME_ONLY_CHANGE, text);
     (!paths.is_empty()).then(|| hold.with_recheck(settings.probe))
+}
+
+/// `ChangePending`: a try that locked Ichor out may have broken a controller, too. Until that restarts, its failure would count as older than
+/// the next change, and hide the same fault in it.
+fn fault_of_try(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
+    let text = "the change begins when Talos has restarted a controller that failed before the rollback, within about 90 seconds";
+    (tries::has_failed_try(&facts.machine) && defects::has_undecided_fault(facts))
+        .then(|| Hold::time(reason::CHANGE_PENDING, text, settings.watch))
 }
 
 /// `DryRunFailed`: "node API error; dry run has no side effect" (record 0060).

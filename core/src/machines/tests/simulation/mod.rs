@@ -31,6 +31,16 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
 }
 
 #[test]
+fn the_fault_of_a_try_that_locked_ichor_out_does_not_hide_that_of_the_next() {
+    play(2010);
+}
+
+#[test]
+fn a_machine_that_misses_its_second_reboot_keeps_its_change_from_the_next() {
+    play(2824);
+}
+
+#[test]
 fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
     let mut world = World::new(0);
     for event in [

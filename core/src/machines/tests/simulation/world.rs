@@ -650,13 +650,34 @@ impl World {
                         .any(|setting| setting == Setting::Env as usize);
                 let has_it = machine.saved == self.wanted(index)
                     && (machine.runs == machine.saved || awaits_drain);
-                machine.is_silent() || guards_quorum || (has_it && machine.is_installed)
+                machine.is_silent()
+                    || guards_quorum
+                    || self.awaits_boot_of_link(index)
+                    || (has_it && machine.is_installed)
             };
             if self.existing().all(is_done) {
                 return;
             }
         }
         self.require(false, "a correction does not get through");
+    }
+
+    /// Whether a working machine waits for a link that another one has staged after a failed try, and cannot boot because of its drain.
+    fn awaits_boot_of_link(&self, index: usize) -> bool {
+        let changes_link = |next: Patches, runs: Patches| {
+            next.changed(runs).any(|at| at == Setting::Link as usize)
+        };
+        let is_unconfirmed = self.blocked_drain.is_some_and(|blocked| {
+            let first = &self.machines[blocked];
+            blocked != index
+                && has_failed_try(&first.object)
+                && changes_link(first.saved, first.runs)
+        });
+        let machine = &self.machines[index];
+        is_unconfirmed
+            && !machine.runs.harm()
+            && !machine.saved.harm()
+            && changes_link(self.wanted(index), machine.runs)
     }
 
     /// Seven cases need a person, as the reference says.
@@ -676,10 +697,14 @@ impl World {
                 .any(|part| self.patches.have(*part) || keeps_link(part.0));
             has_rest && (machine.runs.harm() || machine.is_off || is_undone(machine))
         };
-        // A reboot, a repair, a lost call or a setting that Talos cannot use has ended the try of a good link.
-        let has_link = |patches: Patches| patches.have((Setting::Link as usize, Value::Good));
+        // A reboot, a repair, a lost call or a setting that Talos cannot use has ended the try of a good link, or of its removal.
+        let link = |patches: Patches| patches.0[Setting::Link as usize];
         let lost_try = |machine: &Machine| {
-            has_link(self.patches) && has_failed_try(&machine.object) && has_link(machine.tried)
+            has_failed_try(&machine.object)
+                && link(machine.tried) == link(self.patches)
+                && [self.patches, machine.runs]
+                    .map(link)
+                    .contains(&Value::Good)
         };
         let mut machines = self.machines.iter();
         if machines.any(|machine| {
