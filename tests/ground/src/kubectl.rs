@@ -1,7 +1,4 @@
-//! Runs the real kubectl as a certain user. For the setup of tests, `apply` and `merge` send its requests with a client where they can.
-//! A test of kubectl itself calls `run`, `try_run` or `pipe`, which always start it.
-
-mod direct;
+//! Runs the real kubectl as a certain user.
 
 use crate::control_plane::client;
 use crate::controller::NAMESPACE;
@@ -139,12 +136,9 @@ impl Kubectl {
         Ok(output.out)
     }
 
-    /// Applies `text` client-side. New objects in JSON usually need no kubectl, and then the returned output is empty.
+    /// Applies `text`.
     pub async fn apply(&self, text: &str) -> Result<String> {
-        let output = match Box::pin(direct::apply(&self.kubeconfig, text)).await? {
-            Some(output) => output,
-            None => self.pipe(&["apply", "-f", "-"], text).await?,
-        };
+        let output = self.pipe(&["apply", "-f", "-"], text).await?;
         if !output.ok {
             bail!("kubectl apply failed: {}", output.err);
         }
@@ -172,8 +166,7 @@ impl Kubectl {
         abandon(Value::Null).await.map(drop)
     }
 
-    /// Merges `change` (RFC 7386) into an object in Ichor's namespace. A refusal is not an error. Refusals and warnings are in `err`.
-    /// kubectl starts only for a rare kind or flag, such as `--dry-run`.
+    /// Merges `change` (RFC 7386) into an object in Ichor's namespace. A failure of kubectl is not an error.
     pub async fn merge(
         &self,
         kind: &str,
@@ -182,10 +175,6 @@ impl Kubectl {
         flags: &[&str],
     ) -> Result<CommandOutput> {
         let change = change.to_string();
-        let merged = Box::pin(direct::merge(&self.kubeconfig, kind, name, &change, flags));
-        if let Some(output) = merged.await? {
-            return Ok(output);
-        }
         let args = [
             "patch",
             kind,

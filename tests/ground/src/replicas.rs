@@ -54,7 +54,9 @@ impl Replicas {
         let exclusive = ExclusivePlane::claim().await?;
         let (plane, webhook) = (exclusive.plane(), exclusive.webhook());
         let mut replicas = Self::over(plane, webhook, ichor, Some(exclusive))?;
-        replicas.options = replicas.options.with_all(flags);
+        for (flag, value) in flags {
+            replicas.options = replicas.options.with(flag, value);
+        }
         Ok(replicas)
     }
 
@@ -68,8 +70,7 @@ impl Replicas {
         let listener = TcpListener::bind(webhook)?;
         Ok(Self {
             plane,
-            // A replica that waits for the lease notices soon that it is free.
-            options: ControllerOptions::new(ichor, webhook).with("--lease-retry", "500ms"),
+            options: ControllerOptions::new(ichor, webhook),
             service: Service::start(&listener)?,
             listener,
             started: &STARTED,

@@ -3,8 +3,7 @@
 
 use crate::{World, leftovers};
 use anyhow::Result;
-use std::cell::{Cell, RefCell};
-use std::path::Path;
+use std::cell::RefCell;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
@@ -18,9 +17,6 @@ const STEP: Duration = Duration::from_secs(2);
 thread_local! {
     /// The times at which the test on this thread has asked for a world. They are dropped when it ends.
     static USES: RefCell<Vec<Arc<SystemTime>>> = const { RefCell::new(Vec::new()) };
-
-    /// The world of the [`OwnWorld`] that the test on this thread has.
-    static OWN: Cell<Option<&'static World>> = const { Cell::new(None) };
 }
 
 /// A world that is started when a test needs it.
@@ -42,15 +38,10 @@ impl SharedWorld {
 
     /// Returns the world, which runs at least until the calling test has ended. The objects of Ichor that the test creates are deleted some
     /// time after that. If `start` creates a cluster, that is for all tests, and nothing is deleted.
-    ///
-    /// A test that has an [`OwnWorld`] gets that world instead.
     pub async fn get(
         &'static self,
         start: impl Future<Output = Result<World>>,
     ) -> Result<&'static World> {
-        if let Some(world) = OWN.get() {
-            return Ok(world);
-        }
         let mut current = self.0.lock().await;
         let running = if let Some(running) = &mut *current {
             running
@@ -92,30 +83,6 @@ impl SharedWorld {
                 }
             }
         }
-    }
-}
-
-/// A world that replaces the shared one for the calling test, until it is dropped. The test of an expiry can then shorten that deadline,
-/// and still use the helpers of its suite. It starts a control plane, so [`World::exclusive`] is cheaper for a test that needs no such helper.
-#[derive(Debug)]
-#[must_use]
-pub struct OwnWorld(&'static World);
-
-impl OwnWorld {
-    /// Starts a world whose controller has these flags.
-    pub async fn start(ichor: &Path, flags: &[(&str, &str)]) -> Result<Self> {
-        let world = Box::pin(World::start_with(ichor, flags)).await?;
-        add_spare_node(&world).await?;
-        let world: &'static World = Box::leak(Box::new(world));
-        OWN.set(Some(world));
-        Ok(Self(world))
-    }
-}
-
-impl Drop for OwnWorld {
-    fn drop(&mut self) {
-        OWN.set(None);
-        self.0.end();
     }
 }
 

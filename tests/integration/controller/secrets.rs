@@ -227,8 +227,6 @@ async fn no_output_contains_secrets() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
     let traces = Collector::start().await?;
     let options = options
-        // `a_reclaim_fails` waits for this deadline.
-        .with("--reclaim-observe-timeout", "8s")
         .with("--log-filter", "debug")
         .with("--otlp-endpoint", traces.url());
     let mut controller = Controller::start(&plane, &options).await?;

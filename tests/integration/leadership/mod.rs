@@ -18,7 +18,14 @@ use ichor_ground::{GroundCluster, Kubectl, Replicas, eventually};
 use ichor_simulator::NodeHandle;
 use serde_json::{Value, json};
 
-/// Leases for the tests that wait until one expires. A leader survives if a busy machine stops it for 3 s.
+/// Long leases for tests that are not about leases, so that a busy machine does not end them.
+const LONG_LEASES: [(&str, &str); 3] = [
+    ("--lease-duration", "15s"),
+    ("--lease-renew-deadline", "12s"),
+    ("--lock-duration", "18s"),
+];
+
+/// Default leases. They expire soon, but a leader survives if a busy machine stops it for 3 s.
 const SHORT_LEASES: [(&str, &str); 3] = [
     ("--lease-duration", "7s"),
     ("--lease-renew-deadline", "6s"),
@@ -27,7 +34,8 @@ const SHORT_LEASES: [(&str, &str); 3] = [
 
 /// Returns a control plane without replicas. `flags` override the default flags.
 async fn replicas(flags: &[(&str, &str)]) -> Result<Replicas> {
-    Replicas::exclusive(common::ichor(), flags).await
+    let flags = [&SHORT_LEASES[..], flags].concat();
+    Replicas::exclusive(common::ichor(), &flags).await
 }
 
 /// Excludes objects with the label [`WITHOUT_WEBHOOK`] from Ichor's webhooks, or ends this.

@@ -1,6 +1,6 @@
 //! Tests that only the leader acts, and that a new leader continues from the stored state.
 
-use crate::leadership::{SHORT_LEASES, discover, replicas};
+use crate::leadership::{discover, replicas};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
@@ -15,7 +15,7 @@ use std::time::Duration;
 /// replica admits the confirmation, becomes leader and completes the reclaim. Only the leader runs discovery.
 #[tokio::test]
 async fn another_replica_takes_over_after_the_leader_is_killed() -> Result<()> {
-    let replicas = replicas(&SHORT_LEASES).await?;
+    let replicas = replicas(&[]).await?;
     let alice = replicas.operator("alice").await?;
     let first = replicas.replica().await?;
     first.leads().await?;
@@ -68,7 +68,12 @@ async fn has_probed(controller: &Controller) -> Result<bool> {
 /// A leader that receives SIGTERM releases its lease. The next one does not wait until the lease expires, which takes a minute here.
 #[tokio::test]
 async fn a_leader_that_stops_releases_its_lease() -> Result<()> {
-    let replicas = replicas(&[]).await?;
+    let replicas = replicas(&[
+        ("--lease-duration", "60s"),
+        ("--lease-renew-deadline", "40s"),
+        ("--lock-duration", "72s"),
+    ])
+    .await?;
     let mut first = replicas.replica().await?;
     first.leads().await?;
     let second = replicas.replica().await?;
@@ -86,7 +91,11 @@ async fn a_leader_that_stops_releases_its_lease() -> Result<()> {
 /// exit code 0, and the next leader completes the reclaim.
 #[tokio::test]
 async fn the_next_leader_completes_the_reclaims_of_a_stopped_one() -> Result<()> {
-    let replicas = replicas(&[]).await?;
+    let replicas = replicas(&[
+        ("--reclaim-observe-timeout", "60s"),
+        ("--reclaim-overdue", "120s"),
+    ])
+    .await?;
     let alice = replicas.operator("alice").await?;
     let mut first = replicas.replica().await?;
     first.leads().await?;
@@ -121,8 +130,11 @@ async fn the_next_leader_completes_the_reclaims_of_a_stopped_one() -> Result<()>
 #[tokio::test]
 async fn the_lock_is_held_after_its_request_is_deleted() -> Result<()> {
     const OVERDUE: Duration = Duration::from_secs(24);
-    let flags = [&SHORT_LEASES[..], &[("--reclaim-overdue", "24s")]].concat();
-    let replicas = replicas(&flags).await?;
+    let replicas = replicas(&[
+        ("--reclaim-overdue", "24s"),
+        ("--reclaim-observe-timeout", "19s"),
+    ])
+    .await?;
     let alice = replicas.operator("alice").await?;
     let mut leader = replicas.replica().await?;
     leader.leads().await?;
@@ -182,7 +194,7 @@ async fn the_lock_is_held_after_its_request_is_deleted() -> Result<()> {
 /// Only an operation from before the first leader may be one that Ichor 0.1.0 has stored without carrying it out.
 #[tokio::test]
 async fn an_upgrade_that_is_created_between_two_leaders_needs_no_resume() -> Result<()> {
-    let replicas = replicas(&SHORT_LEASES).await?;
+    let replicas = replicas(&[]).await?;
     let first = replicas.replica().await?;
     first.leads().await?;
     let _second = replicas.replica().await?;

@@ -38,6 +38,7 @@ impl Home {
     async fn start(machines: &[ExistingMachine]) -> Result<Self> {
         let flags = [
             ("--operation-watch-interval", "500ms"),
+            ("--operation-observe-timeout", "5s"),
             ("--operation-silence", "1s"),
             ("--machine-watch-interval", "1s"),
             ("--machine-probe-interval", "5s"),
@@ -536,6 +537,7 @@ async fn a_restore_between_the_two_cas_takes_each_from_the_right_bundle() -> Res
 async fn the_controller_restores_a_snapshot_from_before_a_rotation() -> Result<()> {
     let flags = [
         ("--operation-watch-interval", "500ms"),
+        ("--operation-observe-timeout", "20s"),
         ("--operation-silence", "1s"),
     ];
     let world = World::start_with(ichor(), &flags).await?;

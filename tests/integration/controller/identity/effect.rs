@@ -3,31 +3,26 @@
 
 use super::addresses::unused_address;
 use super::has_reason;
-use crate::common::{ichor, world};
+use crate::common::{alice, world};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::{OVERDUE, reclaim as reason};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::request::has_condition;
-use ichor_ground::world::operator;
-use ichor_ground::{
-    ClusterSetup, ControlPlane, Controller, GroundCluster, Request, World, ensure_eq, eventually,
-    oracle, promptly,
-};
+use ichor_ground::{ClusterSetup, GroundCluster, Request, ensure_eq, eventually, oracle, promptly};
 use ichor_simulator::{Action, Fault, NodeHandle, Role, Stage, Timings};
 use serde_json::Value;
 
 /// Starts a cluster with an orphan and creates a request, which is inspected.
 async fn inspected_request(name: &str) -> Result<(GroundCluster, NodeHandle, Request)> {
-    inspected_request_in(&world().await?.plane, &ClusterSetup::new(name)).await
+    inspected_request_in(&ClusterSetup::new(name)).await
 }
 
 async fn inspected_request_in(
-    plane: &ControlPlane,
     setup: &ClusterSetup,
 ) -> Result<(GroundCluster, NodeHandle, Request)> {
-    let alice = operator(plane, "alice").await?;
-    let cluster = GroundCluster::start(plane, plane, setup).await?;
+    let (world, alice) = (world().await?, alice().await?);
+    let cluster = world.cluster(setup).await?;
     let orphan = cluster.node("orphan-1")?;
     let request = Request::create(&alice, orphan.address(), &setup.name).await?;
     request.inspected().await?;
@@ -99,11 +94,7 @@ async fn reclaim_without_a_response(name: &str, action: Action) -> Result<()> {
 /// request succeeds.
 #[tokio::test]
 async fn a_reset_that_was_recorded_but_not_observed_is_not_repeated() -> Result<()> {
-    let (plane, options) = World::exclusive(ichor()).await?;
-    let options = options.with("--reclaim-observe-timeout", "8s");
-    let _controller = Controller::start(&plane, &options).await?;
-    let setup = ClusterSetup::new("broken-before");
-    let (cluster, orphan, request) = inspected_request_in(&plane, &setup).await?;
+    let (cluster, orphan, request) = inspected_request("broken-before").await?;
     orphan.fault(Fault::on("Reset", Action::DropBefore));
     request.confirm(orphan.uuid()).await?;
     let status = request.reaches(ReclaimPhase::Failed).await?;
@@ -115,8 +106,7 @@ async fn a_reset_that_was_recorded_but_not_observed_is_not_repeated() -> Result<
     ensure!(text.contains("recorded, not observed; ask again"), "{text}");
     ensure_eq!((cluster.resets(), orphan.in_maintenance()), (1, false));
     orphan.clear_faults();
-    let alice = operator(&plane, "alice").await?;
-    Request::create(&alice, orphan.address(), "broken-before")
+    Request::create(&alice().await?, orphan.address(), "broken-before")
         .await?
         .confirm_and_finish(orphan.uuid())
         .await?;
@@ -177,9 +167,6 @@ async fn the_response_is_stored_if_the_request_was_changed() -> Result<()> {
 /// look for the machine. If it returns later, the request is done.
 #[tokio::test]
 async fn an_overdue_machine_is_reported_and_can_still_return() -> Result<()> {
-    let (plane, options) = World::exclusive(ichor()).await?;
-    let options = options.with("--reclaim-overdue", "8s");
-    let _controller = Controller::start(&plane, &options).await?;
     // The machine stays off long enough for the test to power it off.
     let timings = Timings {
         down: 5000,
@@ -189,9 +176,12 @@ async fn an_overdue_machine_is_reported_and_can_still_return() -> Result<()> {
         timings,
         ..ClusterSetup::new("overdue")
     };
-    let (cluster, orphan, request) = inspected_request_in(&plane, &setup).await?;
+    let (cluster, orphan, request) = inspected_request_in(&setup).await?;
     request.confirm(orphan.uuid()).await?;
-    promptly("the reset to begin", || orphan.stage() != Stage::Running).await?;
+    eventually("the reset to begin", async || {
+        Ok((orphan.stage() != Stage::Running).then_some(()))
+    })
+    .await?;
     orphan.fault(Fault::always(Action::CloseConnections));
     let status = request
         .until("the condition Overdue", |status| {

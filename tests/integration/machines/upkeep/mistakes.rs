@@ -2,7 +2,7 @@
 
 use super::{has, sysctl};
 use crate::common;
-use crate::machines::{NewCluster, ground, machine, own_ground};
+use crate::machines::{NewCluster, ground, machine};
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -321,7 +321,6 @@ impl NewCluster {
 
 #[tokio::test]
 async fn a_firewall_that_locks_ichor_out_is_reverted_and_stops_the_rollout() -> Result<()> {
-    let _ground = own_ground("--machine-try-timeout", "15s").await?;
     let hosts = ["locked-cp", "locked-worker-1", "locked-worker-2"];
     let cluster = NewCluster::converged("locked", &hosts).await?;
     let nodes = cluster.fleet.nodes();
