@@ -100,7 +100,7 @@ test-replay:
 	@mkdir -p $(LOGS)/test-more
 	@$(call part,replay) | tee $(LOGS)/test-more/replay.log
 test-go:
-	@$(GO) $(DIRECT) go -C tests/go test -vet=off -count=1 ./...
+	@$(GO) $(DIRECT) go -C tests/go test -vet=off -count=1 -timeout=30m ./...
 
 .PHONY: crash
 crash: programs release ## Interrupt the controller at every point of every scenario; `make test-more` runs a sample (ICHOR_CRASH_SCENARIOS, ICHOR_CRASH_POINTS)
