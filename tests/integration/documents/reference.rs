@@ -54,7 +54,7 @@ fn every_reason_has_an_entry() -> Result<()> {
             "cluster" => "TalosCluster",
             "controller" => "The condition ControllerWarning",
             "health" => "The condition Healthy",
-            "machine" => "TalosMachine",
+            "machine" | "volume" => "TalosMachine",
             "operation" => "TalosOperation",
             "reclaim" => "MachineReclaim",
             "storage" => "TalosConfigPatch and TalosStorage",
