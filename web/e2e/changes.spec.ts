@@ -44,6 +44,7 @@ test("after a failed change, the first button of each page leads to the revert",
 
   await press(note, "Revert patch typo");
   await expect(page.getByLabel("Differences")).toContainText("maxPod");
+  await page.getByLabel("Type typo").fill("typo");
   await press(dialog(page), "Delete patch");
   await expect(note).toHaveCount(0);
   expect(kubectl("get taloscluster prod -o jsonpath={.spec.accept}")).toBe("");
