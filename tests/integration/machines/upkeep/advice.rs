@@ -91,7 +91,7 @@ async fn a_lockout_is_reverted(cluster: &NewCluster) -> Result<()> {
     }
     let text = run("ichor status advised").await?.out;
     ensure!(
-        text.contains(&format!("BROKEN\n  {tried}\n")) || text.contains(&format!(": {tried}\n")),
+        text.contains(&format!("Patch advised has failed on {tried}\n")),
         "{text}"
     );
     paste(&revert).await?;
