@@ -61,7 +61,7 @@ export async function inspect(page, name) {
   await page.setViewportSize({ width: 390, height: 844 });
   await expect
     .configure({ soft: true })
-    .poll(() => page.evaluate(findCut), { message: `${name} on a phone`, timeout: 10_000 })
+    .poll(() => page.evaluate(findCut), { message: `${name} on a phone` })
     .toEqual([]);
   await save("phone");
   await page.setViewportSize(size);

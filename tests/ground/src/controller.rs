@@ -39,20 +39,23 @@ pub struct ControllerOptions {
     pub name: String,
 }
 
+/// The deadline in the test of an expiry, if other work of that controller must meet it. It outlasts a pause of a busy machine.
+pub const SHORT_DEADLINE: &str = "20s";
+
 impl ControllerOptions {
-    /// Returns options that allow loopback addresses and shorten intervals from minutes to seconds. Approved machines that run are read only
-    /// once, so that tests can count the calls to them.
+    /// Returns the profile of all tests: short intervals and long deadlines, because a busy machine may pause for many seconds. The leases
+    /// are longer than in production. The other deadlines keep their defaults, which are minutes. Only the test of an expiry shortens that
+    /// deadline, with its own controller.
+    ///
+    /// Loopback addresses are allowed. Approved machines that run are read only once, so that tests can count the calls to them.
     pub fn new(binary: &Path, webhook: SocketAddr) -> Self {
         let flags = [
             "--allow-local-addresses",
-            "--lease-duration=5s",
-            "--lease-renew-deadline=3s",
-            "--lease-retry=500ms",
-            "--lock-duration=6s",
+            "--lease-duration=60s",
+            "--lease-renew-deadline=50s",
+            "--lock-duration=72s",
             "--recheck-interval=1s",
             "--reclaim-watch-interval=200ms",
-            "--reclaim-observe-timeout=8s",
-            "--reclaim-overdue=20s",
             "--machine-probe-interval=1h",
             "--machine-quiet-time=0s",
             "--machine-repair-time=0s",
@@ -88,6 +91,15 @@ impl ControllerOptions {
         self.flags
             .retain(|known| known.split('=').next() != Some(flag));
         self.flags.push(format!("{flag}={value}"));
+        self
+    }
+
+    /// Sets the values of several flags.
+    #[must_use]
+    pub fn with_all(mut self, flags: &[(&str, &str)]) -> Self {
+        for (flag, value) in flags {
+            self = self.with(flag, value);
+        }
         self
     }
 }

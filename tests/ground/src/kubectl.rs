@@ -1,4 +1,7 @@
-//! Runs the real kubectl as a certain user.
+//! Runs the real kubectl as a certain user. For the setup of tests, `apply` and `merge` send its requests with a client where they can.
+//! A test of kubectl itself calls `run`, `try_run` or `pipe`, which always start it.
+
+mod direct;
 
 use crate::control_plane::client;
 use crate::controller::NAMESPACE;
@@ -46,14 +49,19 @@ pub(crate) async fn write<T>(write: impl AsyncFn() -> Result<T, kube::Error>) ->
 
 /// Applies an object in Ichor's namespace on the server.
 pub(crate) async fn put(client: kube::Client, object: &Value) -> Result<()> {
-    let object: DynamicObject = serde_json::from_value(object.clone())?;
-    let kind = object.types.as_ref().context("a kind")?;
-    let kind = ApiResource::from_gvk(&GroupVersionKind::try_from(kind)?);
+    let (object, kind) = with_kind(object)?;
     let api: Api<DynamicObject> = Api::namespaced_with(client, NAMESPACE, &kind);
     let name = object.name_any();
     let how = PatchParams::apply("ground").force();
     let applied = write(async || api.patch(&name, &how, &Patch::Apply(&object)).await).await;
     applied.map(drop).with_context(|| format!("apply {name}"))
+}
+
+fn with_kind(object: &Value) -> Result<(DynamicObject, ApiResource)> {
+    let object: DynamicObject = serde_json::from_value(object.clone())?;
+    let types = object.types.as_ref().context("a kind")?;
+    let kind = ApiResource::from_gvk(&GroupVersionKind::try_from(types)?);
+    Ok((object, kind))
 }
 
 /// Runs a command, and runs it again if admission timed out.
@@ -136,9 +144,12 @@ impl Kubectl {
         Ok(output.out)
     }
 
-    /// Applies `text`.
+    /// Applies `text` client-side. New objects in JSON usually need no kubectl, and then the returned output is empty.
     pub async fn apply(&self, text: &str) -> Result<String> {
-        let output = self.pipe(&["apply", "-f", "-"], text).await?;
+        let output = match Box::pin(direct::apply(&self.kubeconfig, text)).await? {
+            Some(output) => output,
+            None => self.pipe(&["apply", "-f", "-"], text).await?,
+        };
         if !output.ok {
             bail!("kubectl apply failed: {}", output.err);
         }
@@ -166,7 +177,8 @@ impl Kubectl {
         abandon(Value::Null).await.map(drop)
     }
 
-    /// Merges `change` (RFC 7386) into an object in Ichor's namespace. A failure of kubectl is not an error.
+    /// Merges `change` (RFC 7386) into an object in Ichor's namespace. A refusal is not an error. Refusals and warnings are in `err`.
+    /// kubectl starts only for a rare kind or flag, such as `--dry-run`.
     pub async fn merge(
         &self,
         kind: &str,
@@ -175,6 +187,10 @@ impl Kubectl {
         flags: &[&str],
     ) -> Result<CommandOutput> {
         let change = change.to_string();
+        let merged = Box::pin(direct::merge(&self.kubeconfig, kind, name, &change, flags));
+        if let Some(output) = merged.await? {
+            return Ok(output);
+        }
         let args = [
             "patch",
             kind,
@@ -231,6 +247,18 @@ impl Kubectl {
             Ok(answer.status.filter(|status| status.allowed).map(drop))
         })
         .await
+    }
+
+    /// Creates an object with a client, and returns it as it is stored. An object without a namespace must be cluster-scoped.
+    pub async fn create(&self, object: &Value) -> Result<DynamicObject> {
+        let (object, kind) = with_kind(object)?;
+        let client = client(&self.kubeconfig).await?;
+        let api: Api<DynamicObject> = match object.namespace() {
+            Some(namespace) => Api::namespaced_with(client, &namespace, &kind),
+            None => Api::all_with(client, &kind),
+        };
+        let created = write(async || api.create(&PostParams::default(), &object).await).await;
+        created.with_context(|| format!("create {}", object.name_any()))
     }
 
     /// Creates a Node without a kubelet.

@@ -49,6 +49,6 @@ pub use replicas::{Replica, Replicas};
 pub use request::Request;
 pub use s3::S3;
 pub use sentinels::Sentinels;
-pub use shared::SharedWorld;
+pub use shared::{OwnWorld, SharedWorld};
 pub use wait::{eventually, promptly};
 pub use world::World;

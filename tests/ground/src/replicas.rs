@@ -54,9 +54,7 @@ impl Replicas {
         let exclusive = ExclusivePlane::claim().await?;
         let (plane, webhook) = (exclusive.plane(), exclusive.webhook());
         let mut replicas = Self::over(plane, webhook, ichor, Some(exclusive))?;
-        for (flag, value) in flags {
-            replicas.options = replicas.options.with(flag, value);
-        }
+        replicas.options = replicas.options.with_all(flags);
         Ok(replicas)
     }
 
@@ -70,7 +68,8 @@ impl Replicas {
         let listener = TcpListener::bind(webhook)?;
         Ok(Self {
             plane,
-            options: ControllerOptions::new(ichor, webhook),
+            // A replica that waits for the lease notices soon that it is free.
+            options: ControllerOptions::new(ichor, webhook).with("--lease-retry", "500ms"),
             service: Service::start(&listener)?,
             listener,
             started: &STARTED,

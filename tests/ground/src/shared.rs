@@ -3,7 +3,8 @@
 
 use crate::{World, leftovers};
 use anyhow::Result;
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
+use std::path::Path;
 use std::sync::{Arc, Weak};
 use std::time::{Duration, SystemTime};
 use tokio::sync::Mutex;
@@ -17,6 +18,9 @@ const STEP: Duration = Duration::from_secs(2);
 thread_local! {
     /// The times at which the test on this thread has asked for a world. They are dropped when it ends.
     static USES: RefCell<Vec<Arc<SystemTime>>> = const { RefCell::new(Vec::new()) };
+
+    /// The world of the [`OwnWorld`] that the test on this thread has.
+    static OWN: Cell<Option<&'static World>> = const { Cell::new(None) };
 }
 
 /// A world that is started when a test needs it.
@@ -38,10 +42,15 @@ impl SharedWorld {
 
     /// Returns the world, which runs at least until the calling test has ended. The objects of Ichor that the test creates are deleted some
     /// time after that. If `start` creates a cluster, that is for all tests, and nothing is deleted.
+    ///
+    /// A test that has an [`OwnWorld`] gets that world instead.
     pub async fn get(
         &'static self,
         start: impl Future<Output = Result<World>>,
     ) -> Result<&'static World> {
+        if let Some(world) = OWN.get() {
+            return Ok(world);
+        }
         let mut current = self.0.lock().await;
         let running = if let Some(running) = &mut *current {
             running
@@ -86,6 +95,30 @@ impl SharedWorld {
     }
 }
 
+/// A world that replaces the shared one for the calling test, until it is dropped. The test of an expiry can then shorten that deadline,
+/// and still use the helpers of its suite. It starts a control plane, so [`World::exclusive`] is cheaper for a test that needs no such helper.
+#[derive(Debug)]
+#[must_use]
+pub struct OwnWorld(&'static World);
+
+impl OwnWorld {
+    /// Starts a world whose controller has these flags.
+    pub async fn start(ichor: &Path, flags: &[(&str, &str)]) -> Result<Self> {
+        let world = Box::pin(World::start_with(ichor, flags)).await?;
+        add_spare_node(&world).await?;
+        let world: &'static World = Box::leak(Box::new(world));
+        OWN.set(Some(world));
+        Ok(Self(world))
+    }
+}
+
+impl Drop for OwnWorld {
+    fn drop(&mut self) {
+        OWN.set(None);
+        self.0.end();
+    }
+}
+
 fn delete_older(world: &World, time: SystemTime) -> Result<()> {
     let mut runtime = tokio::runtime::Builder::new_current_thread();
     let runtime = runtime.enable_all().build()?;
@@ -96,10 +129,5 @@ fn delete_older(world: &World, time: SystemTime) -> Result<()> {
 async fn add_spare_node(world: &World) -> Result<()> {
     let status = serde_json::json!({"conditions": [{"type": "Ready", "status": "True"}]});
     let node = serde_json::json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "spare"}, "status": status});
-    world
-        .plane
-        .kubectl()
-        .apply(&node.to_string())
-        .await
-        .map(drop)
+    world.plane.kubectl().create(&node).await.map(drop)
 }

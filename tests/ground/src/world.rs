@@ -12,7 +12,6 @@ use k8s_openapi::api::rbac::v1::RoleBinding;
 use kube::Api;
 use kube::api::PostParams;
 use serde_json::json;
-use std::net::SocketAddr;
 use std::path::Path;
 use std::sync::atomic::{AtomicUsize, Ordering};
 
@@ -36,7 +35,7 @@ impl World {
     /// Like [`Self::start`], but the audit log is not kept (see [`ControlPlane::start_unaudited`]).
     pub async fn start_unaudited(ichor: &Path) -> Result<Self> {
         let plane = ControlPlane::start_unaudited(KubernetesCa::generate()?).await?;
-        let options = options(ichor, free_address()?);
+        let options = ControllerOptions::new(ichor, free_address()?);
         install(&plane.kubectl(), options.webhook.port()).await?;
         let controller = Controller::start(&plane, &options).await?;
         Ok(Self {
@@ -49,14 +48,14 @@ impl World {
     /// Starts a control plane with Ichor installed. Returns it with the options for a controller.
     pub async fn without_controller(ichor: &Path) -> Result<(ControlPlane, ControllerOptions)> {
         let (plane, webhook) = start_installed().await?;
-        Ok((plane, options(ichor, webhook)))
+        Ok((plane, ControllerOptions::new(ichor, webhook)))
     }
 
     /// Waits for a control plane that no other test uses. Returns it with the options for a controller, whose log has its own name.
     pub async fn exclusive(ichor: &Path) -> Result<(ExclusivePlane, ControllerOptions)> {
         static CLAIMED: AtomicUsize = AtomicUsize::new(0);
         let plane = ExclusivePlane::claim().await?;
-        let mut options = options(ichor, plane.webhook());
+        let mut options = ControllerOptions::new(ichor, plane.webhook());
         let number = CLAIMED.fetch_add(1, Ordering::Relaxed);
         options.name = format!("controller-{number}");
         Ok((plane, options))
@@ -64,10 +63,8 @@ impl World {
 
     /// Starts a world whose controller has these flags.
     pub async fn start_with(ichor: &Path, flags: &[(&str, &str)]) -> Result<Self> {
-        let (plane, mut options) = Self::without_controller(ichor).await?;
-        for (flag, value) in flags {
-            options = options.with(flag, value);
-        }
+        let (plane, options) = Self::without_controller(ichor).await?;
+        let options = options.with_all(flags);
         let controller = Controller::start(&plane, &options).await?;
         Ok(Self {
             plane,
@@ -103,16 +100,6 @@ impl World {
     pub async fn operator(&self, user: &str) -> Result<Kubectl> {
         operator(&self.plane, user).await
     }
-}
-
-/// Returns options for the only controller of a control plane. Its lease is long, because no other replica waits for it, and a busy machine
-/// may delay the renewal.
-fn options(ichor: &Path, webhook: SocketAddr) -> ControllerOptions {
-    ControllerOptions::new(ichor, webhook)
-        .with("--lease-duration", "60s")
-        .with("--lease-renew-deadline", "50s")
-        .with("--lease-retry", "2s")
-        .with("--lock-duration", "72s")
 }
 
 /// Returns kubectl as a user who has only the role `ichor-operator`, in Ichor's namespace.

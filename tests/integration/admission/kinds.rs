@@ -275,9 +275,9 @@ async fn a_commented_list_of_machines_does_not_silently_select_all() -> Result<(
         created.err
     );
 
-    admin
-        .apply(&file(json!(["9f0c0000-0042-3510-8052-b4c04f4632ff"])))
-        .await?;
+    // The three-way merge needs the annotation that kubectl itself writes.
+    let targeted = file(json!(["9f0c0000-0042-3510-8052-b4c04f4632ff"]));
+    accepted(&admin.pipe(&["apply", "-f", "-"], &targeted).await?)?;
     refused(&admin.pipe(&["apply", "-f", "-"], &commented).await?, blank)?;
     let emptied = spec(json!({"target": {"machines": null}}));
     let output = admin

@@ -261,10 +261,7 @@ async fn get(kubectl: &Kubectl, what: &str) -> Result<Value> {
 /// Starts the controller behind its Service, and reports the replica.
 async fn play_deployment(plane: &ControlPlane, egress: &Egress) -> Result<Controller> {
     let kubectl = plane.kubectl();
-    let options = ControllerOptions::new(ichor(), free_address()?)
-        .with("--lease-duration", "60s")
-        .with("--lease-renew-deadline", "50s")
-        .with("--lock-duration", "72s");
+    let options = ControllerOptions::new(ichor(), free_address()?);
     let controller = Controller::start(plane, &options).await?;
     let service = get(&kubectl, "service/ichor-webhook").await?;
     let address = service["spec"]["clusterIP"]

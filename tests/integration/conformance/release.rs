@@ -17,11 +17,7 @@ use std::path::{Path, PathBuf};
 pub const ROLLOUT: &str = "--timeout=3m";
 const REPLICAS: &str = "app.kubernetes.io/component=controller";
 /// Flags that shorten intervals.
-const QUICK: [&str; 3] = [
-    "--recheck-interval=1s",
-    "--reclaim-overdue=20s",
-    "--reclaim-watch-interval=200ms",
-];
+const QUICK: [&str; 2] = ["--recheck-interval=1s", "--reclaim-watch-interval=200ms"];
 
 /// An installed release.
 pub struct Release<'a> {
@@ -180,6 +176,9 @@ fn flags(cluster: &Cluster) -> Vec<&'static str> {
     if cluster.ground.is_some() {
         // No kube-proxy has to learn that a replica stops.
         flags.push("--shutdown-delay=1s");
+    } else {
+        // The orphan's bundle lacks the CA of a real cluster. Its Node cannot be deleted, so its reclaim ends only at this deadline.
+        flags.push("--reclaim-overdue=20s");
     }
     flags
 }

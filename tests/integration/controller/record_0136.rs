@@ -6,7 +6,10 @@ use anyhow::{Context, Result, ensure};
 use ichor_crds::{MachineReclaimStatus, ReclaimPhase, VolumeView, conditions};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::request::has_condition;
-use ichor_ground::{ClusterSetup, GroundCluster, Kubectl, Request, World, ensure_eq, eventually};
+use ichor_ground::world::operator;
+use ichor_ground::{
+    ClusterSetup, Controller, GroundCluster, Kubectl, Request, World, ensure_eq, eventually,
+};
 use ichor_simulator::{KubernetesNode, NodeHandle, Role};
 use serde_json::json;
 
@@ -670,7 +673,7 @@ async fn self_access_requires_the_root_ca_of_the_bundle() -> Result<()> {
     };
     let cluster = GroundCluster::start(&world.plane, &second, &setup).await?;
     let orphan = cluster.node("orphan-1")?;
-    wipe_without_kubernetes_access(&cluster, &orphan).await?;
+    wipe_without_kubernetes_access(&alice().await?, &cluster, &orphan).await?;
     ensure!(node_exists(&cluster, orphan.name()).await?);
     Ok(())
 }
@@ -678,18 +681,21 @@ async fn self_access_requires_the_root_ca_of_the_bundle() -> Result<()> {
 /// [every-wait-ends]: the result names the command that deletes the Node.
 #[tokio::test]
 async fn a_reclaim_ends_although_its_node_cannot_be_deleted() -> Result<()> {
-    let world = world().await?;
+    let (plane, options) = World::exclusive(ichor()).await?;
+    let options = options.with("--reclaim-overdue", "20s");
+    let _controller = Controller::start(&plane, &options).await?;
+    let alice = operator(&plane, "alice").await?;
     let (second, _) = World::exclusive(ichor()).await?;
     let setup = ClusterSetup {
         access: "self",
         orphans: 2,
         ..ClusterSetup::new("no-access")
     };
-    let cluster = GroundCluster::start(&world.plane, &second, &setup).await?;
+    let cluster = GroundCluster::start(&plane, &second, &setup).await?;
     let nodes = [cluster.node("orphan-1")?, cluster.node("orphan-2")?];
     let mut requests = Vec::new();
     for orphan in &nodes {
-        requests.push(wipe_without_kubernetes_access(&cluster, orphan).await?);
+        requests.push(wipe_without_kubernetes_access(&alice, &cluster, orphan).await?);
     }
     // This machine gets a new configuration before the controller can delete its Node. The reclaim still succeeds, because the machine was
     // wiped.
@@ -710,6 +716,7 @@ async fn a_reclaim_ends_although_its_node_cannot_be_deleted() -> Result<()> {
 
 /// Wipes an orphan of a cluster whose `kubernetesAccess: self` is wrong. Returns the request when it reports that the Node is not deleted.
 async fn wipe_without_kubernetes_access(
+    alice: &Kubectl,
     cluster: &GroundCluster,
     orphan: &NodeHandle,
 ) -> Result<Request> {
@@ -718,7 +725,7 @@ async fn wipe_without_kubernetes_access(
         .kubectl()
         .create_node(orphan.name(), orphan.uuid())
         .await?;
-    let request = Request::create(&alice().await?, orphan.address(), &cluster.name).await?;
+    let request = Request::create(alice, orphan.address(), &cluster.name).await?;
     let seen = request.inspected().await?;
     ensure!(seen.node.is_none(), "{seen:?}");
     let warned = |warning: &String| warning.contains("kubernetesAccess");

@@ -8,7 +8,7 @@ use anyhow::{Context, Result, ensure};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use ichor_crds::{ReclaimPhase, conditions};
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::{
     ClusterSetup, ControlPlane, Controller, GroundCluster, Kubectl, Request, Sentinels, World,
 };
@@ -93,7 +93,9 @@ impl Scenario<'_> {
     /// Reclaims succeed with both kinds of credentials.
     async fn reclaims_succeed(&mut self) -> Result<()> {
         let pasted = talosconfig_secret("pasted", &self.talosconfig);
-        self.output.0.push_str(&self.admin.apply(&pasted).await?);
+        let applied = self.admin.pipe(&["apply", "-f", "-"], &pasted).await?;
+        self.output.add(&applied);
+        ensure!(applied.ok, "{}", applied.err);
         for (short, spec) in [
             ("orphan-1", by_cluster(&self.cluster, "orphan-1")?),
             ("orphan-2", by_secret(&self.cluster, "orphan-2", "pasted")?),
@@ -227,6 +229,8 @@ async fn no_output_contains_secrets() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
     let traces = Collector::start().await?;
     let options = options
+        // `a_reclaim_fails` waits for this deadline.
+        .with("--reclaim-observe-timeout", SHORT_DEADLINE)
         .with("--log-filter", "debug")
         .with("--otlp-endpoint", traces.url());
     let mut controller = Controller::start(&plane, &options).await?;

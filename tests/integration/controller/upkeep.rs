@@ -1,6 +1,6 @@
 //! Tests of the controller's own maintenance and start: its serving Secret, pruning of old requests, and its roles.
 
-use crate::common::{budget::create, ichor};
+use crate::common::ichor;
 use anyhow::{Result, ensure};
 use ichor_certs::access::PrivateKey;
 use ichor_crds::ReclaimPhase;
@@ -100,7 +100,7 @@ async fn reboot_twice(cluster: &GroundCluster) -> Result<String> {
     );
     admin.run(&wait.split(' ').collect::<Vec<_>>()).await?;
     reboot["metadata"] = json!({"generateName": "once-", "namespace": NAMESPACE});
-    create(cluster, &reboot, "name").await
+    Ok(kube::ResourceExt::name_any(&admin.create(&reboot).await?))
 }
 
 /// Requests an inspection of the cluster `pruned`, and waits for its certificate.

@@ -187,6 +187,8 @@ impl Runner {
             .with("--backup-claims-dir", &claims.display().to_string())
             .with("--lease-duration", "5s")
             .with("--lease-renew-deadline", "4s")
+            .with("--lock-duration", "6s")
+            .with("--reclaim-overdue", "20s")
             .with("--machine-watch-interval", "2s")
             .with("--machine-try-timeout", "12s")
             .with("--machine-try-delay", "1s")

@@ -1,7 +1,7 @@
 //! [one-bundle-per-cluster] [one-actor-per-machine]: two replicas may admit objects at the same moment that contradict each other. The
 //! controller lets only one of them act, and the other one reports a conflict.
 
-use crate::leadership::{LONG_LEASES, exclude_from_webhooks, has_reason, replicas};
+use crate::leadership::{exclude_from_webhooks, has_reason, replicas};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::conditions::{READY, cluster, reclaim};
 use ichor_crds::{ReclaimPhase, TalosCluster};
@@ -98,7 +98,7 @@ async fn settled<'a>(clusters: &Api<TalosCluster>, pair: [&'a str; 2]) -> Result
 /// The second cluster is managed when the first one is deleted. It does not wait for the next attempt, which would be an hour later.
 #[tokio::test]
 async fn of_two_clusters_with_one_bundle_only_one_is_managed() -> Result<()> {
-    let replicas = replicas(&[&LONG_LEASES[..], &[("--recheck-interval", "1h")]].concat()).await?;
+    let replicas = replicas(&[("--recheck-interval", "1h")]).await?;
     let leader = replicas.replica().await?;
     leader.leads().await?;
     let (alice, kubectl) = (replicas.operator("alice").await?, replicas.plane.kubectl());
@@ -130,7 +130,7 @@ async fn of_two_clusters_with_one_bundle_only_one_is_managed() -> Result<()> {
 /// a new leader changes which cluster is managed.
 #[tokio::test]
 async fn a_cluster_stays_managed_if_an_older_one_gets_its_secrets() -> Result<()> {
-    let replicas = replicas(&LONG_LEASES).await?;
+    let replicas = replicas(&[]).await?;
     let leader = replicas.replica().await?;
     leader.leads().await?;
     let kubectl = replicas.plane.kubectl();
@@ -169,7 +169,7 @@ async fn a_cluster_stays_managed_if_an_older_one_gets_its_secrets() -> Result<()
 /// The second request wipes nothing, even after the first one has ended.
 #[tokio::test]
 async fn of_two_requests_for_one_address_only_one_acts() -> Result<()> {
-    let replicas = replicas(&LONG_LEASES).await?;
+    let replicas = replicas(&[]).await?;
     let leader = replicas.replica().await?;
     leader.leads().await?;
     let kubectl = replicas.plane.kubectl();
@@ -201,7 +201,7 @@ async fn of_two_requests_for_one_address_only_one_acts() -> Result<()> {
 /// The machine of the older request is inspected last. Only then, both requests are known to have the same UUID.
 #[tokio::test]
 async fn a_request_ends_if_an_older_one_has_the_same_machine() -> Result<()> {
-    let replicas = replicas(&LONG_LEASES).await?;
+    let replicas = replicas(&[]).await?;
     let leader = replicas.replica().await?;
     leader.leads().await?;
     let kubectl = replicas.plane.kubectl();

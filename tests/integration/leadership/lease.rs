@@ -1,7 +1,7 @@
 //! [fenced-by-lease] (cilium#42920, kyverno#14984): if the leader cannot renew its lease, it sends no call to a node after the deadline,
 //! and the process ends.
 
-use crate::leadership::replicas;
+use crate::leadership::{SHORT_LEASES, replicas};
 use anyhow::{Context, Result, ensure};
 use ichor::runtime::clock;
 use ichor_crds::ReclaimPhase;
@@ -15,7 +15,7 @@ use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
 
 /// Time after its last renewal for which a leader acts, as in `SHORT_LEASES`.
-const DEADLINE: SignedDuration = SignedDuration::from_secs(6);
+const DEADLINE: SignedDuration = SignedDuration::from_secs(15);
 /// Maximum time between the sending of a call and its arrival.
 const ARRIVAL: SignedDuration = SignedDuration::from_millis(500);
 
@@ -29,7 +29,7 @@ struct ConfirmedReclaim {
 
 /// Starts a leader and a confirmed reclaim of a worker.
 async fn confirmed(name: &str, fault: Option<Fault>) -> Result<ConfirmedReclaim> {
-    let replicas = replicas(&[("--reclaim-observe-timeout", "15s")]).await?;
+    let replicas = replicas(&SHORT_LEASES).await?;
     let alice = replicas.operator("alice").await?;
     let leader = replicas.replica().await?;
     leader.leads().await?;
@@ -87,6 +87,10 @@ async fn no_call_is_sent_after_the_deadline_of_the_lease_during_a_reset() -> Res
     .await?;
     reclaim.stop_renewals().await?;
     reclaim.orphan.clear_faults();
+    reclaim.replicas.options = reclaim
+        .replicas
+        .options
+        .with("--reclaim-observe-timeout", "3s");
     let next = reclaim.replicas.replica().await?;
     reclaim.request.reaches(ReclaimPhase::Failed).await?;
     ensure_eq!(
@@ -130,7 +134,13 @@ async fn no_call_is_sent_after_the_deadline_of_the_lease_while_watching_a_machin
 /// again.
 #[tokio::test]
 async fn no_reset_is_sent_after_the_lock_is_lost() -> Result<()> {
-    let replicas = replicas(&[]).await?;
+    // The lock must expire before the held call does, which takes 10 s. The leader's lease must be shorter than the lock.
+    let flags = [
+        ("--lease-duration", "7s"),
+        ("--lease-renew-deadline", "6s"),
+        ("--lock-duration", "8s"),
+    ];
+    let replicas = replicas(&flags).await?;
     let alice = replicas.operator("alice").await?;
     let leader = replicas.replica().await?;
     leader.leads().await?;

@@ -18,24 +18,16 @@ use ichor_ground::{GroundCluster, Kubectl, Replicas, eventually};
 use ichor_simulator::NodeHandle;
 use serde_json::{Value, json};
 
-/// Long leases for tests that are not about leases, so that a busy machine does not end them.
-const LONG_LEASES: [(&str, &str); 3] = [
-    ("--lease-duration", "15s"),
-    ("--lease-renew-deadline", "12s"),
-    ("--lock-duration", "18s"),
-];
-
-/// Default leases. They expire soon, but a leader survives if a busy machine stops it for 3 s.
+/// Leases for the tests that wait until one expires. A leader survives if a busy machine stops it for 12 s.
 const SHORT_LEASES: [(&str, &str); 3] = [
-    ("--lease-duration", "7s"),
-    ("--lease-renew-deadline", "6s"),
-    ("--lock-duration", "8s"),
+    ("--lease-duration", "16s"),
+    ("--lease-renew-deadline", "15s"),
+    ("--lock-duration", "17s"),
 ];
 
 /// Returns a control plane without replicas. `flags` override the default flags.
 async fn replicas(flags: &[(&str, &str)]) -> Result<Replicas> {
-    let flags = [&SHORT_LEASES[..], flags].concat();
-    Replicas::exclusive(common::ichor(), &flags).await
+    Replicas::exclusive(common::ichor(), flags).await
 }
 
 /// Excludes objects with the label [`WITHOUT_WEBHOOK`] from Ichor's webhooks, or ends this.

@@ -1,16 +1,16 @@
 //! [steady-state-writes-nothing] (kube#354): nothing is written in a steady state. [isolate-undecodable-objects] (kube#774,
 //! linkerd2#14844): an object that cannot be decoded does not affect others.
 
-use crate::leadership::{LONG_LEASES, discover, replicas};
+use crate::leadership::{discover, replicas};
 use anyhow::{Result, ensure};
 use ichor::runtime::clock;
 use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_ground::cluster::WITHOUT_WEBHOOK;
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, delete_leader_lease};
 use ichor_ground::proxy::Seen;
 use ichor_ground::{ClusterSetup, GroundCluster, Kubectl, Request, eventually};
-use ichor_simulator::{Action, Fault, Stage, Timings};
+use ichor_simulator::{Action, Fault};
 use serde_json::{Value, json};
 use std::time::Duration;
 
@@ -48,7 +48,7 @@ const SETTLED: Duration = Duration::from_secs(5);
 /// For a minute, only the leader's lease is written.
 #[tokio::test]
 async fn only_the_lease_is_written_in_a_steady_state() -> Result<()> {
-    let flags = [&LONG_LEASES[..], &[("--reclaim-overdue", "3s")]].concat();
+    let flags = [("--reclaim-overdue", "3s")];
     let mut replicas = replicas(&flags).await?;
     let alice = replicas.operator("alice").await?;
     let mut leader = replicas.replica().await?;
@@ -56,23 +56,15 @@ async fn only_the_lease_is_written_in_a_steady_state() -> Result<()> {
         control_planes: 3,
         orphans: 5,
         orphan_control_planes: 1,
-        timings: Timings {
-            down: 5000,
-            ..Timings::default()
-        },
         ..ClusterSetup::new("steady")
     };
     let cluster = replicas.cluster(&setup).await?;
     let away = cluster.node("orphan-5")?;
     away.fault(Fault::on("Reset", Action::LoseAnswer));
+    away.hold_restart(true);
     let overdue = Request::create(&alice, away.address(), "steady").await?;
     overdue.inspected().await?;
     overdue.confirm(away.uuid()).await?;
-    eventually("the reset to begin", async || {
-        Ok((away.stage() != Stage::Running).then_some(()))
-    })
-    .await?;
-    away.power_off();
     overdue
         .until("the condition Overdue", |status| {
             crate::leadership::has_reason(status, reason::OVERDUE)
@@ -239,7 +231,7 @@ async fn expect_event(kubectl: &Kubectl, name: &str) -> Result<()> {
 /// There are undecodable objects at the start and later. Other machines are reclaimed, and each undecodable object gets an Event.
 #[tokio::test]
 async fn an_undecodable_object_gets_an_event_and_does_not_affect_others() -> Result<()> {
-    let replicas = replicas(&LONG_LEASES).await?;
+    let replicas = replicas(&[]).await?;
     let alice = replicas.operator("alice").await?;
     let leader = replicas.replica().await?;
     let kubectl = replicas.plane.kubectl();
@@ -268,6 +260,7 @@ async fn an_undecodable_object_gets_an_event_and_does_not_affect_others() -> Res
     finish("orphan-1").await?;
 
     replicas.kill(leader).await?;
+    delete_leader_lease(&replicas.plane).await?;
     let next = replicas.replica().await?;
     next.leads().await?;
     // An undecodable request with a recorded reset may concern any machine, so no reset is sent while it exists.

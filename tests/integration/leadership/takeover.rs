@@ -1,10 +1,10 @@
 //! Tests that only the leader acts, and that a new leader continues from the stored state.
 
-use crate::leadership::{discover, replicas};
+use crate::leadership::{SHORT_LEASES, discover, replicas};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, delete_leader_lease};
 use ichor_ground::wait::within;
 use ichor_ground::{ClusterSetup, Controller, Request, ensure_eq, eventually, promptly};
 use ichor_simulator::{Action, Fault, NodeHandle, Stage, StartMode};
@@ -15,7 +15,7 @@ use std::time::Duration;
 /// replica admits the confirmation, becomes leader and completes the reclaim. Only the leader runs discovery.
 #[tokio::test]
 async fn another_replica_takes_over_after_the_leader_is_killed() -> Result<()> {
-    let replicas = replicas(&[]).await?;
+    let replicas = replicas(&SHORT_LEASES).await?;
     let alice = replicas.operator("alice").await?;
     let first = replicas.replica().await?;
     first.leads().await?;
@@ -68,12 +68,7 @@ async fn has_probed(controller: &Controller) -> Result<bool> {
 /// A leader that receives SIGTERM releases its lease. The next one does not wait until the lease expires, which takes a minute here.
 #[tokio::test]
 async fn a_leader_that_stops_releases_its_lease() -> Result<()> {
-    let replicas = replicas(&[
-        ("--lease-duration", "60s"),
-        ("--lease-renew-deadline", "40s"),
-        ("--lock-duration", "72s"),
-    ])
-    .await?;
+    let replicas = replicas(&[]).await?;
     let mut first = replicas.replica().await?;
     first.leads().await?;
     let second = replicas.replica().await?;
@@ -91,11 +86,7 @@ async fn a_leader_that_stops_releases_its_lease() -> Result<()> {
 /// exit code 0, and the next leader completes the reclaim.
 #[tokio::test]
 async fn the_next_leader_completes_the_reclaims_of_a_stopped_one() -> Result<()> {
-    let replicas = replicas(&[
-        ("--reclaim-observe-timeout", "60s"),
-        ("--reclaim-overdue", "120s"),
-    ])
-    .await?;
+    let replicas = replicas(&[]).await?;
     let alice = replicas.operator("alice").await?;
     let mut first = replicas.replica().await?;
     first.leads().await?;
@@ -129,12 +120,9 @@ async fn the_next_leader_completes_the_reclaims_of_a_stopped_one() -> Result<()>
 /// before or after a change of the leader. Another control plane is reset only after the first one had enough time to leave.
 #[tokio::test]
 async fn the_lock_is_held_after_its_request_is_deleted() -> Result<()> {
-    const OVERDUE: Duration = Duration::from_secs(24);
-    let replicas = replicas(&[
-        ("--reclaim-overdue", "24s"),
-        ("--reclaim-observe-timeout", "19s"),
-    ])
-    .await?;
+    const OVERDUE: Duration = Duration::from_secs(40);
+    let flags = [&SHORT_LEASES[..], &[("--reclaim-overdue", "40s")]].concat();
+    let replicas = replicas(&flags).await?;
     let alice = replicas.operator("alice").await?;
     let mut leader = replicas.replica().await?;
     leader.leads().await?;
@@ -166,6 +154,7 @@ async fn the_lock_is_held_after_its_request_is_deleted() -> Result<()> {
         if name == "deleted-then-killed" {
             kubectl.run(&delete).await?;
             replicas.kill(leader).await?;
+            delete_leader_lease(&replicas.plane).await?;
         } else {
             let status = replicas.terminate(&mut leader).await?;
             ensure!(status.success(), "{status}: {}", leader.controller.log());
@@ -209,6 +198,7 @@ async fn an_upgrade_that_is_created_between_two_leaders_needs_no_resume() -> Res
         kubectl.apply(&upgrade.to_string()).await.map(Some)
     })
     .await?;
+    delete_leader_lease(&replicas.plane).await?;
     let get = [
         "get",
         "talosoperation",

@@ -1,7 +1,7 @@
 //! [read-every-page] [recover-watches] (kube#1524, #1882): lists with many pages are complete, and the controller recovers from broken and
 //! expired watches.
 
-use crate::leadership::{LONG_LEASES, replicas};
+use crate::leadership::replicas;
 use anyhow::{Result, ensure};
 use futures::{StreamExt, TryStreamExt};
 use ichor_crds::{ReclaimPhase, TalosCluster};
@@ -17,7 +17,7 @@ use std::time::Duration;
 /// All connections are closed, and every new watch is answered with 410 Expired. The controller still sees new requests.
 #[tokio::test]
 async fn broken_and_expired_watches_are_restarted() -> Result<()> {
-    let replicas = replicas(&LONG_LEASES).await?;
+    let replicas = replicas(&[]).await?;
     let alice = replicas.operator("alice").await?;
     let leader = replicas.replica().await?;
     leader.leads().await?;
@@ -47,7 +47,7 @@ async fn broken_and_expired_watches_are_restarted() -> Result<()> {
 /// API server allows, and then sees the changes.
 #[tokio::test]
 async fn silent_watches_are_restarted() -> Result<()> {
-    let replicas = replicas(&LONG_LEASES).await?;
+    let replicas = replicas(&[]).await?;
     let alice = replicas.operator("alice").await?;
     let leader = replicas.replica().await?;
     leader.leads().await?;
@@ -91,7 +91,7 @@ async fn a_list_of_1200_objects_is_complete() -> Result<()> {
 
 /// The clusters exist before the controller starts, stored without the webhook. Each gets a status, so no page was skipped.
 async fn every_cluster_gets_a_status(count: usize) -> Result<()> {
-    let replicas = replicas(&[&LONG_LEASES[..], &[("--recheck-interval", "1h")]].concat()).await?;
+    let replicas = replicas(&[("--recheck-interval", "1h")]).await?;
     let clusters: Api<TalosCluster> = Api::namespaced(replicas.plane.client().await?, NAMESPACE);
     crate::leadership::exclude_from_webhooks(&replicas.plane.kubectl(), true).await?;
     let store = |number: usize| {
@@ -153,7 +153,7 @@ async fn every_cluster_gets_a_status(count: usize) -> Result<()> {
 /// approved is not treated as an orphan, and a machine is reset only once.
 #[tokio::test]
 async fn decisions_do_not_rely_on_an_outdated_cache() -> Result<()> {
-    let replicas = replicas(&LONG_LEASES).await?;
+    let replicas = replicas(&[]).await?;
     let alice = replicas.operator("alice").await?;
     let leader = replicas.replica().await?;
     leader.leads().await?;
@@ -195,7 +195,7 @@ async fn decisions_do_not_rely_on_an_outdated_cache() -> Result<()> {
 /// reset.
 #[tokio::test]
 async fn a_machine_is_recognised_if_its_cluster_is_not_in_the_cache_yet() -> Result<()> {
-    let replicas = replicas(&LONG_LEASES).await?;
+    let replicas = replicas(&[]).await?;
     let alice = replicas.operator("alice").await?;
     let leader = replicas.replica().await?;
     leader.leads().await?;

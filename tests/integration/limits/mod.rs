@@ -33,6 +33,13 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
+/// A lease that the controller loses if an attack delays its renewal for a few seconds.
+const STRICT_LEASE: [(&str, &str); 3] = [
+    ("--lease-duration", "5s"),
+    ("--lease-renew-deadline", "3s"),
+    ("--lease-retry", "500ms"),
+];
+
 /// Maximum memory of the process.
 const MEMORY: u64 = 200 << 20;
 /// Duration of an attack. It is longer than two leases.
@@ -68,7 +75,9 @@ impl Target {
         let limit = MemoryLimit::around(&binary()?, descriptors, plane.folder(), name)?;
         println!("limit: {}, {descriptors} descriptors", limit.name());
         let webhook = ichor_ground::controller::free_address()?;
-        let options = ControllerOptions::new(&limit.program, webhook).with("--log-filter", "info");
+        let options = ControllerOptions::new(&limit.program, webhook)
+            .with_all(&STRICT_LEASE)
+            .with("--log-filter", "info");
         install(&plane.kubectl(), webhook.port()).await?;
         let controller = Controller::start(&plane, &options).await?;
         eventually("the controller to become leader", async || {

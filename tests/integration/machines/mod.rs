@@ -12,9 +12,9 @@ use anyhow::{Context as _, Result, bail, ensure};
 use ichor_crds::conditions::machine::{EXISTING_CLUSTER, JOINING, MAINTENANCE_CERTIFICATE_CHANGED};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY};
 use ichor_crds::{RETRY, TalosCluster, TalosMachine};
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::leftovers::{Objects, delete_ended};
-use ichor_ground::{SharedWorld, World, ensure_eq, eventually};
+use ichor_ground::{OwnWorld, SharedWorld, World, ensure_eq, eventually};
 use ichor_simulator::{Action, ClusterSpec, Fault, Fleet, FleetSpec, NodeHandle, NodeSpec, Subnet};
 use k8s_openapi::api::core::v1::Event;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -22,23 +22,29 @@ use kube::api::ListParams;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-/// Returns a world with a controller that checks machines often.
+/// Flags with which the controller checks machines often.
+const INTERVALS: &[(&str, &str)] = &[
+    ("--machine-watch-interval", "1s"),
+    ("--machine-probe-interval", "3s"),
+    ("--machine-quiet-time", "200ms"),
+    ("--machine-try-delay", "1s"),
+    ("--storage-interval", "3s"),
+    ("--operation-watch-interval", "500ms"),
+    ("--operation-silence", "1s"),
+];
+
+/// Returns the world of the calling test. It is shared, unless the test has called [`own_ground`].
 async fn ground() -> Result<&'static World> {
     static GROUND: SharedWorld = SharedWorld::new();
-    let flags = [
-        ("--machine-watch-interval", "1s"),
-        ("--machine-probe-interval", "3s"),
-        ("--machine-quiet-time", "200ms"),
-        ("--machine-settle-time", "1s"),
-        ("--machine-bootstrap-timeout", "5s"),
-        ("--machine-try-timeout", "15s"),
-        ("--machine-api-try-timeout", "15s"),
-        ("--machine-try-delay", "1s"),
-        ("--storage-interval", "3s"),
-        ("--operation-watch-interval", "500ms"),
-        ("--operation-silence", "1s"),
-    ];
-    GROUND.get(World::start_with(common::ichor(), &flags)).await
+    GROUND
+        .get(World::start_with(common::ichor(), INTERVALS))
+        .await
+}
+
+/// Gives the test of an expiry its own world, in which that deadline is short.
+async fn own_ground(deadline: &str, value: &str) -> Result<OwnWorld> {
+    let flags = [INTERVALS, &[(deadline, value)]].concat();
+    OwnWorld::start(common::ichor(), &flags).await
 }
 
 /// Machines in maintenance mode, and the cluster that they become.
@@ -371,6 +377,7 @@ async fn a_machine_of_an_existing_cluster_gets_no_configuration() -> Result<()> 
 /// Talos accepts the Bootstrap and loses it.
 #[tokio::test]
 async fn a_lost_bootstrap_is_sent_again_only_on_request() -> Result<()> {
+    let _ground = own_ground("--machine-bootstrap-timeout", SHORT_DEADLINE).await?;
     let cluster = NewCluster::start("lost", &["lost-cp"]).await?;
     let node = cluster.fleet.node("lost-cp")?;
     node.fault(Fault::on("Bootstrap", Action::Ignore).times(1));

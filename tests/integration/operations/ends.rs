@@ -4,7 +4,7 @@ use super::{Target, condition, failure};
 use anyhow::{Result, ensure};
 use ichor_crds::TalosOperation;
 use ichor_crds::conditions::WAITING;
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::{ClusterSetup, ensure_eq, eventually, promptly};
 use ichor_simulator::{Action, Fault};
 use serde_json::json;
@@ -197,6 +197,8 @@ async fn a_machine_reboots_without_a_drain_while_the_kubernetes_api_is_down() ->
 
 #[tokio::test]
 async fn a_machine_that_starts_again_is_not_reported_as_powered_off() -> Result<()> {
+    // The boot must end before the machine counts as off.
+    let _ground = super::own_ground("--operation-silence", SHORT_DEADLINE).await?;
     let target = Target::start("wakes", 1, 1).await?;
     let worker = target.cluster.node("worker-1")?;
     worker.fault(Fault::on("Shutdown", Action::Stall { serving: true }).times(1));

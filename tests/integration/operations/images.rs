@@ -1,12 +1,12 @@
 //! Tests that upgrades keep the image of a machine, and that a schematic in a spec changes it [keep-what-runs].
 
-use super::ground;
+use super::{ground, own_ground};
 use crate::cli::terminal::{check_order, check_output, run};
 use crate::common::config::{BOARD, BOARD_TEXT};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::{OperationPhase, TalosCluster, TalosOperation};
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::{ExistingCluster, ExistingMachine, ensure_eq, eventually};
 use ichor_simulator::{ImageFactory, ImageSpec};
@@ -161,6 +161,8 @@ impl Adopted {
 #[tokio::test]
 async fn a_worker_that_was_off_catches_up_and_an_upgrade_removes_what_stalls_its_boot() -> Result<()>
 {
+    // An operation says why a boot stalls only after this deadline.
+    let _ground = own_ground("--operation-observe-timeout", SHORT_DEADLINE).await?;
     let factory = ImageFactory::start().await?;
     factory.add(BOARD, BOARD_TEXT);
     let adopted = Adopted::start("stalls", &factory.url()).await?;
@@ -218,7 +220,7 @@ async fn a_worker_that_was_off_catches_up_and_an_upgrade_removes_what_stalls_its
         .await?;
     set(json!({"accept": [{"setting": "removeFromImage", "value": "iscsi-tools"}]})).await?;
     own(Value::Null).await?;
-    // The time limit of the boot is the same for all tests, so this one ends the operation itself.
+    // The time limit of the boot is long, so the test ends the operation itself.
     let mut all = adopted
         .operations
         .list(&kube::api::ListParams::default())

@@ -6,7 +6,7 @@ use crate::common;
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::{MANIFESTS_DIFFER, READY, VERSIONS_DIFFER};
 use ichor_crds::{OperationPhase, RETRY, TalosCluster, TalosMachine, TalosOperation};
-use ichor_ground::controller::{NAMESPACE, signal};
+use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE, signal};
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::scheduler::bind_daemons;
 use ichor_ground::wait::within;
@@ -37,14 +37,14 @@ pub(super) struct Home {
 }
 
 impl Home {
-    pub(super) async fn start(names: &[&str]) -> Result<Self> {
-        let flags = [
+    /// Starts machines with these names. `deadlines` are the flags of the expiries that the test waits for.
+    pub(super) async fn start(names: &[&str], deadlines: &[(&str, &str)]) -> Result<Self> {
+        let intervals = [
             ("--operation-watch-interval", "500ms"),
-            ("--operation-observe-timeout", "5s"),
-            ("--operation-return-timeout", "30s"),
             ("--machine-watch-interval", "1s"),
             ("--machine-probe-interval", "5s"),
         ];
+        let flags = [&intervals[..], deadlines].concat();
         let world = World::start_with(common::ichor(), &flags).await?;
         let machine = |name: &&str| ExistingMachine::new(name, "v1.13", "v1.13.9", &[MIRROR]);
         let machines: Vec<_> = names.iter().map(machine).collect();
@@ -316,8 +316,13 @@ fn planned(plan: &CommandOutput, step: &str) -> Vec<String> {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_follows_its_spec_although_the_controller_is_killed_at_each_step() -> Result<()> {
-    let mut home =
-        Home::start(&["cp-1", "cp-2", "cp-3", "worker-1", "worker-2", "worker-3"]).await?;
+    // A call or an installation that was lost with the controller ends at these deadlines.
+    let deadlines = [
+        ("--operation-observe-timeout", SHORT_DEADLINE),
+        ("--operation-return-timeout", "30s"),
+    ];
+    let names = ["cp-1", "cp-2", "cp-3", "worker-1", "worker-2", "worker-3"];
+    let mut home = Home::start(&names, &deadlines).await?;
     let talos = home.ichor("upgrade talos v1.14.3 --dry-run").await?;
     let kubernetes = home.ichor("upgrade kubernetes 1.33.1 --dry-run").await?;
     check_order(
@@ -448,7 +453,7 @@ async fn manifests_are_applied_and_pruned_on_request(home: &Home) -> Result<()> 
 #[tokio::test]
 async fn a_workload_that_stays_unready_fails_the_manifests_and_the_advice_repairs_it() -> Result<()>
 {
-    let home = Home::start(&["cp-1"]).await?;
+    let home = Home::start(&["cp-1"], &[("--operation-return-timeout", "30s")]).await?;
     let node = home.cluster.fleet.node("cp-1")?;
     // The simulated kube-proxy tolerates no taint.
     home.kubectl(r#"patch node cp-1 -p {"spec":{"taints":null}}"#)

@@ -23,9 +23,9 @@ use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{CLUSTER_SHUTTING_DOWN, CLUSTER_TRANSITIONING};
 use ichor_crds::conditions::{SHUTDOWN, WAITING};
 use ichor_crds::{ABANDON, OperationPhase, RETRY, TalosMachine, TalosOperation};
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::{
-    ClusterSetup, ControlPlane, GroundCluster, SharedWorld, World, ensure_eq, eventually,
+    ClusterSetup, ControlPlane, GroundCluster, OwnWorld, SharedWorld, World, ensure_eq, eventually,
 };
 use ichor_simulator::{Action, Fault, NodeHandle};
 use k8s_openapi::api::core::v1::Node;
@@ -33,15 +33,24 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::{Api, ResourceExt};
 use serde_json::{Value, json};
 
-/// Returns a world with a controller with short time limits.
+/// Flags with which the controller checks operations often.
+const INTERVALS: &[(&str, &str)] = &[
+    ("--operation-watch-interval", "500ms"),
+    ("--operation-silence", "1s"),
+];
+
+/// Returns the world of the calling test. It is shared, unless the test has called [`own_ground`].
 async fn ground() -> Result<&'static World> {
     static GROUND: SharedWorld = SharedWorld::new();
-    let flags = [
-        ("--operation-watch-interval", "500ms"),
-        ("--operation-observe-timeout", "5s"),
-        ("--operation-silence", "1s"),
-    ];
-    GROUND.get(World::start_with(common::ichor(), &flags)).await
+    GROUND
+        .get(World::start_with(common::ichor(), INTERVALS))
+        .await
+}
+
+/// Gives the test of an expiry its own world, in which that deadline is short.
+async fn own_ground(deadline: &str, value: &str) -> Result<OwnWorld> {
+    let flags = [INTERVALS, &[(deadline, value)]].concat();
+    OwnWorld::start(common::ichor(), &flags).await
 }
 
 /// A cluster, and the operations on it.
@@ -161,6 +170,7 @@ fn condition<'a>(operation: &'a TalosOperation, kind: &str) -> Option<&'a Condit
 /// [at-most-once]
 #[tokio::test]
 async fn record_0095_a_reboot_that_failed_runs_again_only_on_request() -> Result<()> {
+    let _ground = own_ground("--operation-observe-timeout", SHORT_DEADLINE).await?;
     let target = Target::start("rebooted", 1, 1).await?;
     let worker = target.cluster.node("worker-1")?;
     let (name, boot) = (worker.hostname(), worker.boot_id());

@@ -7,7 +7,7 @@ use ichor_core::operations::{Entry, OperationFacts, entry};
 use ichor_crds::conditions::machine::CLUSTER_SHUTTING_DOWN;
 use ichor_crds::conditions::{SHUTDOWN, WAITING};
 use ichor_crds::{OperationPhase, RETRY, TalosOperation};
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::proxy::{Gate, Proxy, Seen, Verdict, When};
 use ichor_ground::{
     ClusterSetup, ControlPlane, Controller, GroundCluster, World, ensure_eq, eventually, promptly,
@@ -237,7 +237,7 @@ async fn record_0067_a_shutdown_that_cannot_finish_is_deleted() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
     let options = options
         .with("--operation-watch-interval", "200ms")
-        .with("--operation-silence", "10s");
+        .with("--operation-silence", SHORT_DEADLINE);
     let controller = Controller::start(&plane, &options).await?;
     let target = start(&plane, &setup("lost", 1)).await?;
     let (control_plane, worker) = (

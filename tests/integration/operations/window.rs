@@ -40,7 +40,7 @@ impl Home {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn healthy_machines_wait_for_their_window_and_the_work_runs_as_listed() -> Result<()> {
-    let home = Home::start(&["cp-1", "worker-1"]).await?;
+    let home = Home::start(&["cp-1", "worker-1"], &[]).await?;
     let worker = home.cluster.fleet.node("worker-1")?;
     let never = json!([{"schedule": "0 0 29 2 *", "duration": "1m"}]);
     home.set(json!({"rebootPolicy": "rolling", "upgradePolicy": "automatic", "maintenanceWindows": never})).await?;

@@ -57,9 +57,6 @@ async fn record_a_release() -> Result<()> {
     std::fs::create_dir(folder.join(snapshots::CLAIM))?;
     let plane = ControlPlane::start_unaudited(KubernetesCa::generate()?).await?;
     let options = ControllerOptions::new(&program, free_address()?)
-        .with("--lease-duration", "50s")
-        .with("--lease-renew-deadline", "40s")
-        .with("--lock-duration", "60s")
         .with_watching("1s", "1h")
         .with("--reclaim-overdue", "1h")
         // The objects of a step are one commit.

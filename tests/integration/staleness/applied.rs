@@ -4,17 +4,14 @@
 use crate::staleness::objects::{Pair, cluster, list, machine, patch, same, same_board};
 use crate::staleness::{Ground, in_conflict};
 use anyhow::{Context, Result, ensure};
-use ichor_ground::Kubectl;
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::wait::within;
+use ichor_ground::{Kubectl, eventually};
 use serde_json::{Value, json};
 use std::time::Duration;
 
 const RUN: u8 = 5;
 /// The label of all objects in the file.
 const LABEL: &str = "applied";
-/// Time for the reconcilers to report `Conflict`.
-const REPORTED: Duration = Duration::from_secs(10);
 
 /// The objects of the file in their order.
 struct File {
@@ -69,7 +66,7 @@ impl File {
             let (one, other) = (printed(first), printed(second));
             if is_admitted(second) {
                 let what = format!("{one} or {other} to report Conflict, as both were admitted");
-                within(REPORTED, &what, async || {
+                eventually(&what, async || {
                     let either =
                         in_conflict(client, first).await? || in_conflict(client, second).await?;
                     Ok(either.then_some(()))

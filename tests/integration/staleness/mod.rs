@@ -7,6 +7,7 @@ mod applied;
 mod held_back;
 mod objects;
 mod outages;
+mod probe;
 
 use crate::common;
 use anyhow::{Context, Result};
@@ -16,19 +17,10 @@ use ichor_ground::{Kubectl, Replica, Replicas, promptly};
 use kube::Api;
 use kube::api::{ApiResource, DynamicObject};
 use kube::core::GroupVersionKind;
+use probe::Probe;
 use serde_json::Value;
 use std::time::Duration;
 use tokio::sync::{Mutex, MutexGuard};
-
-/// Long leases, so that neither an outage nor a busy machine ends them.
-const LONG_LEASES: [(&str, &str); 3] = [
-    ("--lease-duration", "60s"),
-    ("--lease-renew-deadline", "50s"),
-    ("--lock-duration", "72s"),
-];
-
-/// Time after which a replica uses its stores. The program waits for a second after the start of a watch.
-const CAUGHT_UP: Duration = Duration::from_secs(2);
 
 /// The resources that the tests withhold from a replica.
 const WATCHED: [&str; 5] = [
@@ -52,7 +44,7 @@ impl Ground {
     async fn start() -> Result<Self> {
         static TURN: Mutex<()> = Mutex::const_new(());
         let turn = TURN.lock().await;
-        let replicas = Replicas::exclusive(common::ichor(), &LONG_LEASES).await?;
+        let replicas = Replicas::exclusive(common::ichor(), &[]).await?;
         let first = replicas.replica().await?;
         first.leads().await?;
         Ok(Self {
@@ -62,15 +54,20 @@ impl Ground {
         })
     }
 
-    /// Starts the second replica and waits until it uses its stores. It gets no requests before [`Replicas::route_to`].
+    /// Starts the second replica and waits until it uses its stores. It gets no further requests before [`Replicas::route_to`].
     async fn second(&mut self, cache_timeout: Duration) -> Result<Replica> {
         let timeout = format!("{}s", cache_timeout.as_secs());
         let options = self.replicas.options.clone();
-        self.replicas.options = options.with("--cache-timeout", &timeout);
+        // The probe cannot tell a read of the lease from a read for admission, so the lease is read rarely.
+        self.replicas.options = options
+            .with("--cache-timeout", &timeout)
+            .with("--lease-retry", "5s");
+        let probe = Box::pin(Probe::create(&self.replicas.plane)).await?;
         let second = self.replicas.replica().await?;
-        self.replicas.route_to(&[&self.first])?;
+        self.replicas.route_to(&[&second])?;
         watches_all(&second).await?;
-        tokio::time::sleep(CAUGHT_UP).await;
+        Box::pin(probe.wait_until_cached(&second)).await?;
+        self.replicas.route_to(&[&self.first])?;
         Ok(second)
     }
 

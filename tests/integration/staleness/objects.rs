@@ -178,7 +178,7 @@ pub fn patch(name: &str, cluster: &str, text: &str) -> Value {
     object("TalosConfigPatch", name, &spec)
 }
 
-fn object(kind: &str, name: &str, spec: &Value) -> Value {
+pub fn object(kind: &str, name: &str, spec: &Value) -> Value {
     json!({
         "apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind,
         "metadata": {"name": name, "namespace": NAMESPACE}, "spec": spec,

@@ -38,7 +38,6 @@ impl Home {
     async fn start(machines: &[ExistingMachine]) -> Result<Self> {
         let flags = [
             ("--operation-watch-interval", "500ms"),
-            ("--operation-observe-timeout", "5s"),
             ("--operation-silence", "1s"),
             ("--machine-watch-interval", "1s"),
             ("--machine-probe-interval", "5s"),
@@ -171,6 +170,7 @@ impl Home {
             "the controller has lost its lease"
         );
         lose_answers(&first);
+        self.node("worker-1")?.clear_faults();
         self.crash_in_pass(5).await?;
         self.crash_in_pass(6).await?;
         first.clear_faults();
@@ -285,6 +285,11 @@ fn lose_answers(node: &NodeHandle) {
     node.fault(Fault::on("ApplyConfiguration", Action::LoseAnswer));
 }
 
+/// Keeps a rotation in the stage in which this machine begins to issue with the new Kubernetes CA, until its faults are cleared.
+fn hold_fifth_pass(node: &NodeHandle) {
+    node.fault(Fault::on("ApplyConfiguration", Action::Hold).after(4));
+}
+
 /// [rotate-in-passes]
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -> Result<()> {
@@ -321,6 +326,7 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
     home.ok("kubectl delete node stray").await?;
     home.node("worker-2")?.power_off();
     lose_answers(&home.node("cp-1")?);
+    hold_fifth_pass(&home.node("worker-1")?);
     let started = home.desk.sh(rotate, "home\n").await?;
     check_output(&started, 0, &["NOT ENCRYPTED", "new/kubeconfig"])?;
     ensure_eq!(
@@ -537,7 +543,6 @@ async fn a_restore_between_the_two_cas_takes_each_from_the_right_bundle() -> Res
 async fn the_controller_restores_a_snapshot_from_before_a_rotation() -> Result<()> {
     let flags = [
         ("--operation-watch-interval", "500ms"),
-        ("--operation-observe-timeout", "20s"),
         ("--operation-silence", "1s"),
     ];
     let world = World::start_with(ichor(), &flags).await?;
@@ -606,12 +611,15 @@ async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over(
     )?;
 
     // The worker misses the second pass, and gets it as a correction.
+    let first = home.node("cp-1")?;
+    hold_fifth_pass(&first);
     home.ok(&format!("{rotate} --out new")).await?;
     let is_at = |stage: &'static str| {
         move |it: &TalosOperationStatus| (it.stage.as_deref() == Some(stage)).then_some(())
     };
     home.until(is_at("api-servers")).await?;
     worker.power_off();
+    first.clear_faults();
     home.until(|it| (it.phase == OperationPhase::Paused).then_some(()))
         .await?;
     home.ok(&format!(

@@ -10,7 +10,7 @@ use ichor_ground::world::operator;
 use ichor_ground::{
     ClusterSetup, Controller, GroundCluster, Request, World, ensure_eq, eventually, promptly,
 };
-use ichor_simulator::{Action, Fault, NodeHandle, NodeSpec, Stage, StartMode};
+use ichor_simulator::{Action, Fault, NodeHandle, NodeSpec, StartMode};
 use ichor_talos::{Dialer, DialerOptions};
 use serde_json::json;
 use std::net::{IpAddr, Ipv4Addr};
@@ -115,9 +115,11 @@ async fn a_machine_that_returns_at_another_address_completes_its_request() -> Re
     let (old, new) = (orphan.address(), unused_address(&orphan, 101));
     let request = Request::create(&alice, old, "moved").await?;
     request.inspected().await?;
+    orphan.hold_restart(true);
     request.confirm(orphan.uuid()).await?;
-    promptly("the machine to stop", || orphan.stage() != Stage::Running).await?;
+    promptly("the machine to be off", || !orphan.is_on()).await?;
     orphan.move_to(new).await?;
+    orphan.hold_restart(false);
     let stranger = cluster
         .fleet
         .add(NodeSpec {
@@ -159,9 +161,11 @@ async fn an_overdue_request_reports_another_ca_at_the_address() -> Result<()> {
     let old = orphan.address();
     let request = Request::create(&alice, old, "replaced").await?;
     request.inspected().await?;
+    orphan.hold_restart(true);
     request.confirm(orphan.uuid()).await?;
-    promptly("the machine to stop", || orphan.stage() != Stage::Running).await?;
+    promptly("the machine to be off", || !orphan.is_on()).await?;
     orphan.move_to(unused_address(&orphan, 102)).await?;
+    orphan.hold_restart(false);
     other.move_to(old).await?;
     request
         .until("the condition about the other CA", |status| {

@@ -6,7 +6,7 @@ use crate::common::{alice, ichor, world};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{MachineReclaimStatus, ReclaimPhase};
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::world::operator;
 use ichor_ground::{ClusterSetup, Controller, GroundCluster, Request, World, ensure_eq};
 use serde_json::json;
@@ -98,7 +98,7 @@ async fn a_reset_is_refused_if_a_member_became_unhealthy_after_the_inspection() 
 #[tokio::test]
 async fn an_expired_consent_is_refused() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
-    let options = options.with("--reclaim-consent", "10s");
+    let options = options.with("--reclaim-consent", SHORT_DEADLINE);
     let mut controller = Controller::start(&plane, &options).await?;
     let setup = ClusterSetup {
         control_planes: 3,

@@ -3,26 +3,31 @@
 
 use super::addresses::unused_address;
 use super::has_reason;
-use crate::common::{alice, world};
+use crate::common::{ichor, world};
 use anyhow::{Context, Result, ensure};
 use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::{OVERDUE, reclaim as reason};
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::request::has_condition;
-use ichor_ground::{ClusterSetup, GroundCluster, Request, ensure_eq, eventually, oracle, promptly};
-use ichor_simulator::{Action, Fault, NodeHandle, Role, Stage, Timings};
+use ichor_ground::world::operator;
+use ichor_ground::{
+    ClusterSetup, ControlPlane, Controller, GroundCluster, Request, World, ensure_eq, eventually,
+    oracle, promptly,
+};
+use ichor_simulator::{Action, Fault, NodeHandle, Role, Stage};
 use serde_json::Value;
 
 /// Starts a cluster with an orphan and creates a request, which is inspected.
 async fn inspected_request(name: &str) -> Result<(GroundCluster, NodeHandle, Request)> {
-    inspected_request_in(&ClusterSetup::new(name)).await
+    inspected_request_in(&world().await?.plane, &ClusterSetup::new(name)).await
 }
 
 async fn inspected_request_in(
+    plane: &ControlPlane,
     setup: &ClusterSetup,
 ) -> Result<(GroundCluster, NodeHandle, Request)> {
-    let (world, alice) = (world().await?, alice().await?);
-    let cluster = world.cluster(setup).await?;
+    let alice = operator(plane, "alice").await?;
+    let cluster = GroundCluster::start(plane, plane, setup).await?;
     let orphan = cluster.node("orphan-1")?;
     let request = Request::create(&alice, orphan.address(), &setup.name).await?;
     request.inspected().await?;
@@ -35,9 +40,11 @@ async fn inspected_request_in(
 async fn a_wiped_machine_with_a_new_configuration_is_recognised() -> Result<()> {
     let (cluster, orphan, request) = inspected_request("itself").await?;
     let (old, unseen) = (orphan.address(), unused_address(&orphan, 100));
+    orphan.hold_restart(true);
     request.confirm(orphan.uuid()).await?;
-    promptly("the machine to stop", || orphan.stage() != Stage::Running).await?;
+    promptly("the machine to be off", || !orphan.is_on()).await?;
     orphan.move_to(unseen).await?;
+    orphan.hold_restart(false);
     eventually("maintenance mode", async || {
         Ok((orphan.in_maintenance() && orphan.serving()).then_some(()))
     })
@@ -94,7 +101,11 @@ async fn reclaim_without_a_response(name: &str, action: Action) -> Result<()> {
 /// request succeeds.
 #[tokio::test]
 async fn a_reset_that_was_recorded_but_not_observed_is_not_repeated() -> Result<()> {
-    let (cluster, orphan, request) = inspected_request("broken-before").await?;
+    let (plane, options) = World::exclusive(ichor()).await?;
+    let options = options.with("--reclaim-observe-timeout", SHORT_DEADLINE);
+    let _controller = Controller::start(&plane, &options).await?;
+    let setup = ClusterSetup::new("broken-before");
+    let (cluster, orphan, request) = inspected_request_in(&plane, &setup).await?;
     orphan.fault(Fault::on("Reset", Action::DropBefore));
     request.confirm(orphan.uuid()).await?;
     let status = request.reaches(ReclaimPhase::Failed).await?;
@@ -106,7 +117,8 @@ async fn a_reset_that_was_recorded_but_not_observed_is_not_repeated() -> Result<
     ensure!(text.contains("recorded, not observed; ask again"), "{text}");
     ensure_eq!((cluster.resets(), orphan.in_maintenance()), (1, false));
     orphan.clear_faults();
-    Request::create(&alice().await?, orphan.address(), "broken-before")
+    let alice = operator(&plane, "alice").await?;
+    Request::create(&alice, orphan.address(), "broken-before")
         .await?
         .confirm_and_finish(orphan.uuid())
         .await?;
@@ -167,22 +179,13 @@ async fn the_response_is_stored_if_the_request_was_changed() -> Result<()> {
 /// look for the machine. If it returns later, the request is done.
 #[tokio::test]
 async fn an_overdue_machine_is_reported_and_can_still_return() -> Result<()> {
-    // The machine stays off long enough for the test to power it off.
-    let timings = Timings {
-        down: 5000,
-        ..Timings::default()
-    };
-    let setup = ClusterSetup {
-        timings,
-        ..ClusterSetup::new("overdue")
-    };
-    let (cluster, orphan, request) = inspected_request_in(&setup).await?;
+    let (plane, options) = World::exclusive(ichor()).await?;
+    let options = options.with("--reclaim-overdue", "8s");
+    let _controller = Controller::start(&plane, &options).await?;
+    let setup = ClusterSetup::new("overdue");
+    let (cluster, orphan, request) = inspected_request_in(&plane, &setup).await?;
+    orphan.hold_restart(true);
     request.confirm(orphan.uuid()).await?;
-    eventually("the reset to begin", async || {
-        Ok((orphan.stage() != Stage::Running).then_some(()))
-    })
-    .await?;
-    orphan.fault(Fault::always(Action::CloseConnections));
     let status = request
         .until("the condition Overdue", |status| {
             has_condition(status, OVERDUE, reason::OVERDUE)
@@ -200,7 +203,7 @@ async fn an_overdue_machine_is_reported_and_can_still_return() -> Result<()> {
         ensure!(output.message.contains(part), "{part}: {}", output.message);
     }
     ensure!(!status.phase.is_final(), "{status:?}");
-    orphan.clear_faults();
+    orphan.hold_restart(false);
     let done = request.reaches(ReclaimPhase::Done).await?;
     ensure!(!has_condition(&done, OVERDUE, reason::OVERDUE), "{done:?}");
     ensure_eq!((orphan.in_maintenance(), cluster.resets()), (true, 1));

@@ -101,6 +101,7 @@ async fn a_forged_status_causes_no_wipe_and_no_node_deletion() -> Result<()> {
         })
         .await?;
     }
+    world.options = world.options.with("--reclaim-observe-timeout", "3s");
     world.controller = Controller::start(&world.plane, &world.options).await?;
 
     requests[0].reaches(ReclaimPhase::Failed).await?;

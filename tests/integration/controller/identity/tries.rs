@@ -171,7 +171,7 @@ async fn a_permanent_rejection_ends_the_request_at_once() -> Result<()> {
 #[tokio::test]
 async fn a_controller_restart_does_not_reset_the_number_of_attempts() -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
-    let options = options.with("--recheck-interval", "3s");
+    let options = options.with("--recheck-interval", "15s");
     let mut controller = Controller::start(&plane, &options).await?;
     let setup = ClusterSetup::new("restarted");
     let cluster = GroundCluster::start(&plane, &plane, &setup).await?;
@@ -191,5 +191,5 @@ async fn a_controller_restart_does_not_reset_the_number_of_attempts() -> Result<
         controller = Controller::start(&plane, &options).await?;
     }
     request.reaches(ReclaimPhase::Failed).await?;
-    check_resets(&orphan, 3, Duration::from_secs(3))
+    check_resets(&orphan, 3, Duration::from_secs(15))
 }

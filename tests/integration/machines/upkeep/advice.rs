@@ -1,9 +1,10 @@
 //! Tests that a person who pastes the first command of `ichor status` repeats no harm, and gets a cluster that converges [remedies-are-values].
 
 use crate::common;
-use crate::machines::{NewCluster, ground};
+use crate::machines::{NewCluster, ground, own_ground};
 use anyhow::{Context as _, Result, ensure};
 use ichor_crds::conditions::machine::{NETWORK_TRY_FAILED, REBOOT_REQUIRED};
+use ichor_ground::controller::SHORT_DEADLINE;
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::{ensure_eq, eventually};
 use ichor_simulator::{Action, Fault, Mode};
@@ -31,7 +32,7 @@ async fn paste(line: &str) -> Result<String> {
     Ok(output.out.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
-/// Returns the items of the status. Other tests have Nodes in the same Kubernetes API, and this cluster has no backup.
+/// Returns the items of the status. The Kubernetes API has a Node of no machine, and this cluster has no backup.
 /// Its machines run an older Talos from the start, which counts only when nothing else is left.
 async fn items() -> Result<Vec<Value>> {
     let status: Value = serde_json::from_str(&run("ichor status advised -o json").await?.out)?;
@@ -184,6 +185,7 @@ async fn a_cancelled_installation_holds_nothing(cluster: &NewCluster) -> Result<
 #[tokio::test]
 async fn the_first_advice_works_after_a_lockout_during_reboots_and_after_a_cancelled_upgrade()
 -> Result<()> {
+    let _ground = own_ground("--machine-try-timeout", SHORT_DEADLINE).await?;
     let cluster =
         NewCluster::with_kubernetes(NAME, &["advised-cp-1", "advised-cp-2", "advised-cp-3"])
             .await?;

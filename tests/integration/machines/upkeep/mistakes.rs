@@ -2,14 +2,14 @@
 
 use super::{has, sysctl};
 use crate::common;
-use crate::machines::{NewCluster, ground, machine};
+use crate::machines::{NewCluster, ground, machine, own_ground};
 use anyhow::{Context as _, Result, ensure};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use ichor_crds::conditions::machine::{
     AWAITING_ACCEPTANCE, BUNDLE_DIFFERS, CONVERGED, NETWORK_TRY_FAILED,
 };
-use ichor_ground::controller::NAMESPACE;
+use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::kubectl::CommandOutput;
 use ichor_ground::{ensure_eq, eventually};
 use ichor_simulator::{Mode, NodeHandle, NodeSpec, Subnet};
@@ -321,6 +321,7 @@ impl NewCluster {
 
 #[tokio::test]
 async fn a_firewall_that_locks_ichor_out_is_reverted_and_stops_the_rollout() -> Result<()> {
+    let _ground = own_ground("--machine-try-timeout", SHORT_DEADLINE).await?;
     let hosts = ["locked-cp", "locked-worker-1", "locked-worker-2"];
     let cluster = NewCluster::converged("locked", &hosts).await?;
     let nodes = cluster.fleet.nodes();

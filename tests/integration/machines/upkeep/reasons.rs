@@ -196,9 +196,7 @@ type Row = (NodeHandle, &'static str, bool);
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn record_0060_only_what_time_can_fix_is_tried_again() -> Result<()> {
     let (plane, options) = World::exclusive(common::ichor()).await?;
-    let options = options
-        .with("--machine-watch-interval", "500ms")
-        .with("--machine-settle-time", "1s");
+    let options = options.with("--machine-watch-interval", "500ms");
     let mut controller = Controller::start(&plane, &options).await?;
     let others = ["cp-1", "cp-2", "cp-3", "cp-4", OLD].into_iter();
     let names = others.chain(FAILURES.map(|(name, ..)| name));

@@ -3,30 +3,61 @@
 use super::has;
 use super::mistakes::sent;
 use super::reasons::wait_for_readings;
-use crate::machines::NewCluster;
+use crate::machines::{NewCluster, own_ground};
 use anyhow::{Context as _, Result, ensure};
-use ichor_crds::conditions::CHANGE_FAILED;
+use ichor_crds::TalosMachine;
 use ichor_crds::conditions::machine::{
     CHANGE_UNDONE, CONVERGED, REBOOT_REQUIRED, TRYING_API_SERVER, TRYING_KUBELET, UNHEALTHY,
 };
+use ichor_crds::conditions::{CHANGE_FAILED, READY};
+use ichor_ground::controller::SHORT_DEADLINE;
 use ichor_ground::ensure_eq;
-use ichor_simulator::Mode;
+use ichor_ground::wait::TIMEOUT;
+use ichor_simulator::{Mode, NodeHandle};
+use kube::runtime::wait::await_condition;
 use serde_json::json;
 
 fn flag(name: &str) -> String {
     format!("{{apiVersion: v1alpha1, kind: KubeAPIServerConfig, extraArgs: {{{name}: \"2\"}}}}")
 }
 
+/// Patches the control plane, and waits until its condition `Ready` has this reason. The watch begins first, because a try ends by itself.
+async fn patch_until(
+    cluster: &NewCluster,
+    node: &NodeHandle,
+    patch: &str,
+    reason: &str,
+) -> Result<()> {
+    let name = node.uuid().to_lowercase();
+    let watching = tokio::sync::Notify::new();
+    let has_reason = |machine: Option<&TalosMachine>| {
+        watching.notify_one();
+        let status = machine.and_then(|machine| machine.status.as_ref());
+        let mut conditions = status.into_iter().flat_map(|status| &status.conditions);
+        conditions.any(|condition| condition.type_ == READY && condition.reason == reason)
+    };
+    let seen = Box::pin(async {
+        let watch = Box::pin(await_condition(cluster.machines.clone(), &name, has_reason));
+        let ended = tokio::time::timeout(TIMEOUT, watch).await;
+        ended.with_context(|| format!("waited {TIMEOUT:?} for: {reason}"))??;
+        anyhow::Ok(())
+    });
+    let patched = Box::pin(async {
+        watching.notified().await;
+        cluster.patch_role("controlplane", patch).await
+    });
+    tokio::try_join!(seen, patched)?;
+    Ok(())
+}
+
 #[tokio::test]
 async fn a_bad_flag_of_the_only_api_server_is_reverted_and_a_good_one_stays() -> Result<()> {
+    let _ground = own_ground("--machine-api-try-timeout", SHORT_DEADLINE).await?;
     let cluster = NewCluster::with_kubernetes("lone", &["lone-cp"]).await?;
     let node = cluster.fleet.node("lone-cp")?;
     cluster.set(&json!({"kubernetesAccess": "self"})).await?;
     cluster.settled().await?;
-    cluster
-        .patch_role("controlplane", &flag("no-such-flag"))
-        .await?;
-    cluster.has_reason(&node, TRYING_API_SERVER).await?;
+    patch_until(&cluster, &node, &flag("no-such-flag"), TRYING_API_SERVER).await?;
     cluster.has_reason(&node, CHANGE_UNDONE).await?;
     wait_for_readings(&[&node], 2).await?;
     // Any other call after the try would have cancelled the rollback.
@@ -61,10 +92,7 @@ async fn a_bad_flag_of_the_only_api_server_is_reverted_and_a_good_one_stays() ->
             flag(name).replace("KubeAPIServer", "Kubelet")
         )
     };
-    cluster
-        .patch_role("controlplane", &kubelet("no-such-flag"))
-        .await?;
-    cluster.has_reason(&node, TRYING_KUBELET).await?;
+    patch_until(&cluster, &node, &kubelet("no-such-flag"), TRYING_KUBELET).await?;
     cluster.has_reason(&node, CHANGE_UNDONE).await?;
     cluster
         .patch_role("controlplane", &kubelet("max-pods"))

@@ -459,6 +459,11 @@ impl NodeHandle {
         self.node.change(|state| state.promotion_held = held);
     }
 
+    /// Keeps the machine off in the middle of a reboot or a reset, or lets it boot.
+    pub fn hold_restart(&self, held: bool) {
+        self.node.change(|state| state.restart_held = held);
+    }
+
     /// Replaces its user volumes with directories on EPHEMERAL.
     pub fn set_user_directories(&self, names: Vec<String>) {
         self.node.change(|state| state.user_directories = names);

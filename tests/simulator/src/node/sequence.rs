@@ -284,6 +284,9 @@ impl Node {
         let down = ms(self.shared.timings.down);
         self.change(|state| state.on = false);
         tokio::time::sleep(down).await;
+        while self.read(|state| state.restart_held) {
+            tokio::time::sleep(Duration::from_millis(10)).await;
+        }
         let node = Arc::clone(self);
         // This task belongs to the power cycle that ends here, so the boot runs in the next one.
         tokio::spawn(async move {

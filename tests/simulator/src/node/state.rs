@@ -207,6 +207,8 @@ pub struct State {
     pub etcd_files: bool,
     /// Whether its member remains a learner.
     pub promotion_held: bool,
+    /// Whether the machine stays off when a sequence restarts it.
+    pub restart_held: bool,
     /// Whether the container runtime is healthy.
     pub runtime: bool,
     /// Offset of the clock in seconds.
@@ -314,6 +316,7 @@ impl State {
             etcd_held: false,
             etcd_files: false,
             promotion_held: false,
+            restart_held: false,
             runtime: false,
             clock_offset: 0,
             sequence_errors: Vec::new(),

@@ -146,8 +146,7 @@ async fn start_world(ichor: &Path) -> Result<World> {
         .with("--lock-duration", "12m")
         .with("--machine-probe-interval", "3s")
         .with("--machine-quiet-time", "500ms")
-        .with("--operation-silence", "1s")
-        .with("--reclaim-overdue", "30m");
+        .with("--operation-silence", "1s");
     let controller = Controller::start(&plane, &options).await?;
     Ok(World {
         plane,
