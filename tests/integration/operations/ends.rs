@@ -69,7 +69,7 @@ async fn a_pod_that_tolerates_the_cordon_is_evicted_once() -> Result<()> {
             "nodeName": worker.hostname(), "tolerations": [{"operator": "Exists"}], "containers": [{"name": "main", "image": "example.com/app"}],
         }}},
     });
-    crate::common::budget::create(&target.cluster, &set, "name").await?;
+    target.cluster.kubectl().create(&set).await?;
     let get = [
         "get",
         "pods",

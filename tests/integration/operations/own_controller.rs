@@ -295,12 +295,19 @@ async fn ichor_reboots_its_own_machine_last_and_does_not_evict_itself() -> Resul
         "securityContext": {"allowPrivilegeEscalation": false, "runAsNonRoot": true, "capabilities": {"drop": ["ALL"]}, "seccompProfile": {"type": "RuntimeDefault"}},
     });
     let pod = json!({"apiVersion": "v1", "kind": "Pod", "metadata": metadata, "spec": {"nodeName": "home-cp-1", "containers": [container]}});
-    let uid = crate::common::budget::create(&target.cluster, &pod, "uid").await?;
+    let uid = target
+        .cluster
+        .kubectl()
+        .create(&pod)
+        .await?
+        .metadata
+        .uid
+        .context("a UID")?;
     let budget = json!({
         "apiVersion": "policy/v1", "kind": "PodDisruptionBudget", "metadata": metadata,
         "spec": {"maxUnavailable": 0, "selector": {"matchLabels": labels}},
     });
-    crate::common::budget::create(&target.cluster, &budget, "name").await?;
+    target.cluster.kubectl().create(&budget).await?;
     let kubectl = target.cluster.kubectl();
     let plan =
         crate::cli::terminal::run(kubectl, &["cluster", "reboot", "home", "--dry-run"], "").await?;

@@ -50,7 +50,7 @@ async fn a_cluster_reboots_in_the_order_of_its_plan() -> Result<()> {
         "apiVersion": "v1", "kind": "Pod", "metadata": {"name": "rolled", "namespace": "default"},
         "spec": {"nodeName": "rolled-worker-3", "containers": [{"name": "main", "image": "example.com/app"}]},
     });
-    crate::common::budget::create(&target.cluster, &pod, "name").await?;
+    target.cluster.kubectl().create(&pod).await?;
     let plan = ichor("cluster reboot rolled --max-unavailable 2 --dry-run").await?;
     let words = [
         "1 rolled-cp-1 draining, rebooting, uncordoning",

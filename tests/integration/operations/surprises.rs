@@ -85,7 +85,7 @@ async fn restored_operations_and_machines_stop_and_block_nothing() -> Result<()>
             "metadata": {"name": name, "namespace": NAMESPACE, "annotations": {REQUESTED_BY: "alice"}},
             "spec": spec,
         });
-        crate::common::budget::create(&target.cluster, &copy, "name").await?;
+        target.cluster.kubectl().create(&copy).await?;
         let is_copy =
             |it: &TalosOperation| condition(it, WAITING).is_some_and(|one| one.reason == COPIED);
         target.seen(name, is_copy).await?;
