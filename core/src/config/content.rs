@@ -214,10 +214,16 @@ impl Content {
     #[must_use]
     pub fn with_replacements(self, update: &Update) -> Self {
         let edited = self.edited_paths(&update.rendered);
+        self.with_new_parts(update, |new| edited.contains(&new.path))
+    }
+
+    /// Adds the selected parts of an update, unless it has a part in their place.
+    #[must_use]
+    pub fn with_new_parts(self, update: &Update, selects: impl Fn(&Part) -> bool) -> Self {
         let Self::Parts(mut parts) = self else {
             return self;
         };
-        for new in update.parts.iter().filter(|new| edited.contains(&new.path)) {
+        for new in update.parts.iter().filter(|new| selects(new)) {
             if parts.len() < ENTRIES_MAX && parts.iter().all(|part| part.place != new.place) {
                 parts.push(new.clone());
             }

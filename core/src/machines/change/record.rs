@@ -13,7 +13,7 @@ use super::verdict::{
 use crate::config::configuration::Update;
 use crate::config::content::Content;
 use crate::machines::hold::set_condition;
-use crate::machines::{Facts, Settings, Upkeep};
+use crate::machines::{Facts, Settings, Trial, Upkeep};
 use crate::support::text::{LINE_MAX, listed, shorten};
 use crate::support::time::as_stored;
 use ichor_crds::conditions::{CHANGE_FAILED, FAILED_PATCHES, UNSAFE_TO_REBOOT, change as reason};
@@ -32,7 +32,8 @@ enum Edit {
     /// verdict stays.
     InRecovery,
     /// The machine is broken, and keeps a part of its change, so the verdict stays. Only what replaces an edited part joins the record: a
-    /// broken machine says nothing about other settings, and they would be held on other machines.
+    /// broken machine says nothing about other settings, and they would be held on other machines. During the trial of an earlier edit, the
+    /// whole update joins it, because that edit may have repaired the machine.
     BesideFailure,
     /// The machine is broken, and the update replaces its whole change. Only its parts in the same sections are recorded.
     Correction,
@@ -53,9 +54,18 @@ impl Edit {
             return Self::New;
         }
         let is_running_rest = earlier.remains_in(&update.rendered) && !earlier.comes_with(update);
+        let rest = earlier.rest_in(&update.rendered);
+        let runs_some = rest.missing_before(update) != rest;
         match failure {
             None if !is_broken(facts) => Self::New,
-            Some(Failure::Undone) if !earlier.is_in(&update.rendered) => Self::New,
+            Some(Failure::Undone) if !earlier.is_in(&update.rendered) => {
+                // What was undone may have been harmless. A trial would not keep other machines from staging the parts that still run.
+                if state == ChangeState::Unanswered && runs_some && is_silent_or_unhealthy(facts) {
+                    Self::BesideFailure
+                } else {
+                    Self::New
+                }
+            }
             // A record is either staged or on trial, so a staged update gets one when the verdict has ended.
             Some(Failure::Lost | Failure::Unhealthy)
                 if !is_silent_or_unhealthy(facts) && state != ChangeState::Staged =>
@@ -109,8 +119,11 @@ pub(crate) fn note(
             if verdict.failure().is_some() {
                 show(&mut announced, facts, verdict);
             }
+            let may_be_repaired =
+                state == ChangeState::Unanswered && matches!(facts.trial, Trial::Watched(_));
             let edited = earlier
                 .with_replacements(update)
+                .with_new_parts(update, |_| may_be_repaired)
                 .with_edits(&update.rendered, |_| state == ChangeState::Unanswered);
             // Edits are recorded only with the answer. After a lost call, they would look undone.
             if let Some((record, sum)) = accepted.unproven_change.as_mut().zip(edited.to_record())

@@ -173,7 +173,10 @@ fn is_proven(facts: &Facts, settings: &Settings) -> bool {
     let is_as_declared = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
         Some(Comparison::Unchanged) => true,
         Some(Comparison::Update(update)) => record.is_none_or(|record| {
-            !Content::of_record(record).is_touched_by(update) && !is_undone(facts, record, update)
+            let content = Content::of_record(record);
+            let is_touched =
+                content.is_touched_by(update) && !has_recovered(facts, &content, update, settings);
+            !is_touched && !is_undone(facts, record, update)
         }),
         Some(Comparison::Waits(_) | Comparison::Unreadable | Comparison::NotRendered(_)) | None => {
             false
@@ -182,7 +185,7 @@ fn is_proven(facts: &Facts, settings: &Settings) -> bool {
     let has_settled = match arrival(facts) {
         _ if record.is_none_or(|record| record.staged_on.is_none()) => true,
         Arrival::Arrived => {
-            !facts.is_awaited && elapsed(since(facts, "True"), facts.now) >= settings.settle
+            !is_return_awaited(facts) && elapsed(since(facts, "True"), facts.now) >= settings.settle
         }
         // It was reverted, but the next boot may still have it.
         Arrival::Pending => next_hash(facts) == running_hash(facts),
@@ -194,6 +197,20 @@ fn is_proven(facts: &Facts, settings: &Settings) -> bool {
         && serves
         && !is_silent_or_unhealthy(facts)
         && facts.trial == Trial::Passed
+}
+
+/// Whether the machine of a failed change has stayed healthy with all parts that its objects still have, and gets the edits of the other parts
+/// only at its next boot. That may be weeks away, and the failure would hold harmless parts on all other machines until then.
+fn has_recovered(facts: &Facts, content: &Content, update: &Update, settings: &Settings) -> bool {
+    let needs_boot = facts
+        .upkeep
+        .iter()
+        .any(|upkeep| upkeep.effect() == Effect::Reboot);
+    ChangeState::of(&facts.machine).failure().is_some()
+        && needs_boot
+        && content.remains_in(&update.rendered)
+        && !content.rest_in(&update.rendered).comes_with(update)
+        && has_stayed_healthy(facts, settings)
 }
 
 /// Whether the machine has stayed healthy with what it runs.

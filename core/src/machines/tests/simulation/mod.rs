@@ -41,6 +41,22 @@ fn a_machine_that_misses_its_second_reboot_keeps_its_change_from_the_next() {
 }
 
 #[test]
+fn a_bad_setting_that_returns_before_its_revert_is_proven_stays_held() {
+    play(7682);
+}
+
+#[test]
+fn an_edit_that_looks_undone_does_not_release_what_the_broken_machine_still_runs() {
+    play(9320);
+}
+
+#[test]
+fn a_machine_that_has_recovered_holds_nothing_while_it_waits_for_a_reboot() {
+    play(5880);
+    play(9527);
+}
+
+#[test]
 fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
     let mut world = World::new(0);
     for event in [

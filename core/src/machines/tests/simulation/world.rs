@@ -12,7 +12,7 @@ use crate::machines::change::{self, ChangeState};
 use crate::machines::tests::{cluster, configured, machine, now, ready};
 use crate::machines::{has_failed_try, is_powered_off};
 use crate::node::controllers::{self, Failed, KUBELET_SERVICE, Purpose};
-use crate::node::membership::has_joined;
+use crate::node::membership::{has_joined, is_running};
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::support::seeded_tests::Random;
 use ichor_crds::{
@@ -523,7 +523,7 @@ impl World {
         let is_correction = next
             .changed(runs)
             .any(|at| recent().any(|part| part.0 == at));
-        if index >= 3 || next == runs {
+        if index >= 3 || next == runs || runs.stall() {
             return;
         }
         let is_beside = (0..3).any(|other| other != index && self.is_rebooting(other));
@@ -642,14 +642,12 @@ impl World {
             let is_done = |index: usize| {
                 let machine = &self.machines[index];
                 let others_dead = dead - usize::from(index < 3 && machine.runs.stall());
-                let guards_quorum = (others_dead > 0 && machine.role == CONTROL_PLANE) || dead == 3;
-                let awaits_drain = self.blocked_drain.is_some()
-                    && machine
-                        .saved
-                        .changed(machine.runs)
-                        .any(|setting| setting == Setting::Env as usize);
+                let is_other_stopped =
+                    others_dead > 0 || (0..3).any(|other| other != index && self.stays_sick(other));
+                let guards_quorum =
+                    (is_other_stopped && machine.role == CONTROL_PLANE) || dead == 3;
                 let has_it = machine.saved == self.wanted(index)
-                    && (machine.runs == machine.saved || awaits_drain);
+                    && (machine.runs == machine.saved || self.awaits_drain(index));
                 machine.is_silent()
                     || guards_quorum
                     || self.awaits_boot_of_link(index)
@@ -660,6 +658,19 @@ impl World {
             }
         }
         self.require(false, "a correction does not get through");
+    }
+
+    /// Whether a machine has staged a setting that needs a reboot, while a blocked drain may hold all reboots.
+    fn awaits_drain(&self, index: usize) -> bool {
+        let machine = &self.machines[index];
+        let mut staged = machine.saved.changed(machine.runs);
+        self.blocked_drain.is_some() && staged.any(|setting| setting == Setting::Env as usize)
+    }
+
+    /// Whether a machine is out of service until such a reboot.
+    fn stays_sick(&self, index: usize) -> bool {
+        let machine = &self.machines[index];
+        machine.is_sick() && !is_running(&machine.object) && self.awaits_drain(index)
     }
 
     /// Whether a working machine waits for a link that another one has staged after a failed try, and cannot boot because of its drain.
@@ -722,8 +733,8 @@ impl World {
                 .expect("a status");
             // No policy reboots a machine that has never joined its cluster.
             let machine = &self.machines[index];
-            let is_stuck_in_first_boot =
-                machine.runs.stall() && !machine.saved.stall() && !has_joined(&machine.object);
+            let is_broken_before_joining =
+                machine.runs.harm() && !machine.saved.harm() && !has_joined(&machine.object);
             // Nor does it reboot a control plane while another one is stopped. The status asks for that reboot.
             let is_stuck_without_quorum = machine.runs.stall()
                 && !machine.saved.stall()
@@ -731,7 +742,7 @@ impl World {
                 && ready(status)
                     .2
                     .contains("etcd has no quorum. Reboot the machine");
-            if is_stuck_in_first_boot
+            if is_broken_before_joining
                 || is_stuck_without_quorum
                 || ready(status).2.contains("another machine restarted")
             {
