@@ -201,31 +201,41 @@ impl Content {
         let Self::Parts(mut parts) = self else {
             return self;
         };
+        let mut known = BTreeSet::new();
         parts.retain_mut(|part| {
             if selects(part) {
                 part.after = rendered.value(part);
             }
-            part.before != part.after
+            part.before != part.after && known.insert((part.place, part.after))
         });
         Self::Parts(parts)
     }
 
-    /// Adds the keys and list items that an update puts in the place of edited parts. They may be just as bad.
+    /// Adds the values, keys and list items that an update puts in the place of edited parts. They may be just as bad. The machine may still
+    /// run the old part, so a place can have two values.
     #[must_use]
     pub fn with_replacements(self, update: &Update) -> Self {
         let edited = self.edited_paths(&update.rendered);
         self.with_new_parts(update, |new| edited.contains(&new.path))
     }
 
-    /// Adds the selected parts of an update, unless it has a part in their place.
+    /// Adds the selected parts of an update, unless they revert one of its own.
     #[must_use]
     pub fn with_new_parts(self, update: &Update, selects: impl Fn(&Part) -> bool) -> Self {
         let Self::Parts(mut parts) = self else {
             return self;
         };
         for new in update.parts.iter().filter(|new| selects(new)) {
-            if parts.len() < ENTRIES_MAX && parts.iter().all(|part| part.place != new.place) {
-                parts.push(new.clone());
+            let mut in_place = parts.iter().filter(|part| part.place == new.place);
+            let before = in_place
+                .clone()
+                .next()
+                .map_or(new.before, |part| part.before);
+            let is_known = before == new.after || in_place.any(|part| part.after == new.after);
+            if parts.len() < ENTRIES_MAX && !is_known {
+                let mut added = new.clone();
+                added.before = before;
+                parts.push(added);
             }
         }
         Self::Parts(parts)

@@ -5,7 +5,7 @@ use super::reboot::next_hash;
 use super::record::{content, describe};
 use super::state::{ChangeState, Failure, Release, failed_patches, try_again};
 use super::tries::{has_failed_try, running_hash, try_record};
-use super::verdict::{Arrival, arrival, is_broken, is_wiped, judge};
+use super::verdict::{Arrival, arrival, has_staged_edit, is_broken, is_wiped, judge};
 use crate::config::configuration::{Rendered, Update};
 use crate::config::content::{Content, ID_LENGTH};
 use crate::machines::hold::{Hold, set_condition};
@@ -55,6 +55,7 @@ pub(crate) fn of_update(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let blocker = blocker(&facts.machine, &delivery, others(facts))?;
     // After a repair by hand, the machine needs a while to recover. It must not get its change back meanwhile.
     let was_repaired = ChangeState::of(&facts.machine).is_judged()
+        && !has_staged_edit(facts)
         && content(&facts.machine)
             .is_some_and(|own| own.rest_in(&update.rendered).comes_with(update));
     (was_repaired || !is_broken(facts)).then(|| hold(facts, blocker, settings))

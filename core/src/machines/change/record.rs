@@ -7,8 +7,8 @@ use super::state::{
 };
 use super::tries::{risks_only_api_server, risks_only_kubelet};
 use super::verdict::{
-    Arrival, arrival, has_stayed_healthy, has_verdict, is_broken, is_silent_or_unhealthy, judge,
-    revision,
+    Arrival, arrival, has_staged_edit, has_stayed_healthy, has_verdict, is_broken,
+    is_silent_or_unhealthy, judge, revision,
 };
 use crate::config::configuration::Update;
 use crate::config::content::Content;
@@ -73,6 +73,9 @@ impl Edit {
                 Self::InRecovery
             }
             Some(Failure::Unhealthy) if earlier.remains_in(&update.rendered) => Self::BesideFailure,
+            None if earlier.remains_in(&update.rendered) && has_staged_edit(facts) => {
+                Self::BesideFailure
+            }
             None | Some(_) if is_running_rest => Self::BesideFailure,
             None | Some(_) => Self::Correction,
         }
@@ -121,6 +124,8 @@ pub(crate) fn note(
             }
             let may_be_repaired =
                 state == ChangeState::Unanswered && matches!(facts.trial, Trial::Watched(_));
+            // The boot into a staged edit may end all contact, and nothing would show then which value the machine has got.
+            let stages_edit = state == ChangeState::Staged && is_broken(facts);
             let edited = earlier
                 .with_replacements(update)
                 .with_new_parts(update, |_| may_be_repaired)
@@ -128,7 +133,8 @@ pub(crate) fn note(
             // Edits are recorded only with the answer. After a lost call, they would look undone.
             if let Some((record, sum)) = accepted.unproven_change.as_mut().zip(edited.to_record())
                 && (verdict.failure() == Some(Failure::Unhealthy)
-                    || state == ChangeState::Unanswered)
+                    || state == ChangeState::Unanswered
+                    || stages_edit)
             {
                 record.parts = sum.parts;
             }

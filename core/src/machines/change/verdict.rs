@@ -1,6 +1,6 @@
 //! Judges the last change of a machine by its latest reading. What was not read leaves the state as it is.
 
-use super::reboot::{next_hash, recorded};
+use super::reboot::{self, next_hash, recorded};
 use super::state::{ChangeState, Failure, Release, try_again, unproven, was_corrected_in_part};
 use super::tries::{is_only_control_plane, is_tried, running_hash};
 use crate::config::configuration::Update;
@@ -131,17 +131,20 @@ fn is_undone(facts: &Facts, record: &UnprovenChange, update: &Update) -> bool {
     let was_edited = record.undone == Some(true) || applied == Some(update.rendered.hash());
     let differs = content.rest_in(&update.rendered).comes_with(update)
         || (was_edited && content.shares_section(update) && content.is_in(&update.rendered));
-    // If Ichor has staged a later edit, and the machine still has that, then the edit explains the difference.
-    let has_staged_edit = record.undone.is_none()
-        && recorded(facts).is_some()
-        && recorded(facts) == next_hash(facts)
-        && facts
-            .machine
-            .status
-            .iter()
-            .flat_map(|status| &status.reboot)
-            .all(|staged| staged.boot_id != record.staged_on);
-    differs && arrival(facts) == Arrival::Arrived && !has_staged_edit
+    differs && arrival(facts) == Arrival::Arrived && !has_staged_edit(facts)
+}
+
+/// Whether Ichor has staged an edit after the recorded change, and the machine still has that. This explains why it does not run all parts of
+/// its record.
+pub(super) fn has_staged_edit(facts: &Facts) -> bool {
+    let Some((record, staged)) = unproven(&facts.machine).zip(reboot::record(&facts.machine))
+    else {
+        return false;
+    };
+    let is_later = staged.boot_id != record.staged_on && recorded(facts) == next_hash(facts);
+    // If the call for a further edit was lost, the machine still has the edit before it.
+    let is_unanswered = staged.boot_id.is_none() && next_hash(facts) != running_hash(facts);
+    record.undone.is_none() && recorded(facts).is_some() && (is_later || is_unanswered)
 }
 
 /// Whether an update would repeat what was undone on this machine, so that it needs `tryAgain` [repair-by-hand-wins].
@@ -152,6 +155,12 @@ pub(crate) fn repeats_undone(facts: &Facts, update: &Update) -> bool {
     let Some(content) = unproven(&facts.machine).map(Content::of_record) else {
         return false;
     };
+    // A staged edit has left two values of a setting. While the objects have one of them, the other one must not look like a further edit.
+    let rest = content.rest_in(&update.rendered);
+    let content = content.with_edits(&update.rendered, |part| match &rest {
+        Content::Parts(kept) => kept.iter().any(|other| other.place == part.place),
+        Content::Sections { .. } => false,
+    });
     let has_trial = facts
         .upkeep
         .iter()
@@ -209,7 +218,7 @@ fn has_recovered(facts: &Facts, content: &Content, update: &Update, settings: &S
     ChangeState::of(&facts.machine).failure().is_some()
         && needs_boot
         && content.remains_in(&update.rendered)
-        && !content.rest_in(&update.rendered).comes_with(update)
+        && (has_staged_edit(facts) || !content.rest_in(&update.rendered).comes_with(update))
         && has_stayed_healthy(facts, settings)
 }
 

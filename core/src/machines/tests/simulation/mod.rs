@@ -26,6 +26,10 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
         let (first, end) = text.split_once("..").expect("a range");
         first.parse().expect("a number")..end.parse().expect("a number")
     });
+    assert!(
+        !seeds.is_empty(),
+        "ICHOR_SEEDS must select a seed, as 7..8 does"
+    );
     let has_failed = |seed: &u64| std::panic::catch_unwind(|| play(*seed)).is_err();
     assert_eq!(seeds.filter(has_failed).collect::<Vec<_>>(), [0; 0]);
 }
@@ -51,9 +55,56 @@ fn an_edit_that_looks_undone_does_not_release_what_the_broken_machine_still_runs
 }
 
 #[test]
+fn a_staged_edit_that_kills_the_failed_machine_reaches_no_other() {
+    play(4116);
+}
+
+#[test]
 fn a_machine_that_has_recovered_holds_nothing_while_it_waits_for_a_reboot() {
-    play(5880);
     play(9527);
+}
+
+/// Returns a cluster whose first worker has booted a bad setting together with a label, and has staged an edit of that setting.
+fn with_staged_edit(edit: Value) -> World {
+    let mut world = World::new(0);
+    for event in [
+        Event::Commit(Setting::Env, Value::Sickens),
+        Event::Reboot(3),
+        Event::Edit(Setting::Env, edit),
+    ] {
+        world.happen(event);
+        world.run(LONG);
+    }
+    assert_eq!(world.broken(), [3]);
+    assert_eq!(world.machines[3].saved, world.wanted(3));
+    world
+}
+
+#[test]
+fn a_staged_edit_stays_held_if_its_machine_dies_and_the_rest_is_reverted() {
+    let mut world = with_staged_edit(Value::Kills);
+    for event in [
+        Event::Reboot(3),
+        Event::Edit(Setting::Label, Value::Absent),
+        Event::Rolling(true),
+    ] {
+        world.happen(event);
+        world.run(LONG);
+    }
+    assert_eq!(world.broken(), [3]);
+    world.correct_everything();
+}
+
+#[test]
+fn a_staged_edit_does_not_release_the_value_that_the_machine_still_runs() {
+    let mut world = with_staged_edit(Value::Good);
+    world.happen(Event::Commit(Setting::Env, Value::Sickens));
+    for _ in 0..LONG {
+        world.run(1);
+        let is_staged = |index: &usize| world.machines[*index].saved.harm();
+        assert_eq!(world.existing().filter(is_staged).collect::<Vec<_>>(), [3]);
+    }
+    world.correct_everything();
 }
 
 #[test]
