@@ -104,7 +104,7 @@ test-go:
 
 .PHONY: crash
 crash: programs release ## Interrupt the controller at every point of every scenario; `make test-more` runs a sample (ICHOR_CRASH_SCENARIOS, ICHOR_CRASH_POINTS)
-	@ICHOR_CRASH_POINTS=$${ICHOR_CRASH_POINTS:-all} ICHOR_CRASH_RUNNERS=$${ICHOR_CRASH_RUNNERS:-8} ICHOR_CRASH_PROGRAM="$$(realpath "$${CARGO_TARGET_DIR:-target}/release/ichor")" \
+	@ICHOR_CRASH_POINTS=$${ICHOR_CRASH_POINTS:-all} ICHOR_CRASH_RUNNERS=$${ICHOR_CRASH_RUNNERS:-8} ICHOR_CRASH_PROGRAM="$$(realpath "$${ICHOR_CRASH_PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/ichor}")" \
 		$(DIRECT) $(INTEGRATION) crash:: -- --nocapture
 
 .PHONY: cpu
