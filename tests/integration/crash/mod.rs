@@ -61,16 +61,30 @@ const CLAIM: &str = "snapshots";
 /// Number of attempts to reach a point that every run has. On a busy machine, the process may lose its lease before that point.
 const TRIES: usize = 3;
 
+/// Leases for the runs with an interruption, which wait until they expire. If a leader loses one by accident, another leader is started.
+const SHORT_LEASES: [(&str, &str); 3] = [
+    ("--lease-duration", "5s"),
+    ("--lease-renew-deadline", "4s"),
+    ("--lock-duration", "6s"),
+];
+/// Leases for the runs that find the points. Their only leader must survive a pause of a busy machine.
+const RECORDING_LEASES: [(&str, &str); 3] = [
+    ("--lease-duration", "24s"),
+    ("--lease-renew-deadline", "22s"),
+    ("--lock-duration", "25s"),
+];
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn work_that_is_interrupted_at_any_point_sends_each_call_at_most_once() -> Result<()> {
     let scenarios = scenarios()?;
     let runners = std::env::var("ICHOR_CRASH_RUNNERS").map_or(Ok(RUNNERS), |text| text.parse());
     let runners = runners.ok().filter(|number| *number > 0);
-    let runners = runners.context("ICHOR_CRASH_RUNNERS must be a number from 1")?;
+    let number = runners.context("ICHOR_CRASH_RUNNERS must be a number from 1")?;
     let managed = Arc::default();
-    let runners = try_join_all((0..runners).map(|_| Runner::start(&managed))).await?;
-    let recorded = runners.iter().enumerate().map(|(first, runner)| {
-        let own = scenarios.iter().skip(first).step_by(runners.len());
+    let starts = (0..number).map(|_| Runner::start(&managed, &RECORDING_LEASES));
+    let mut runners = try_join_all(starts).await?;
+    let recorded = runners.iter_mut().enumerate().map(|(first, runner)| {
+        let own = scenarios.iter().skip(first).step_by(number);
         runner.record(own.copied())
     });
     let points = try_join_all(recorded).await?.concat();
@@ -177,7 +191,7 @@ struct Runner {
 }
 
 impl Runner {
-    async fn start(managed: &Arc<OnceCell<ControlPlane>>) -> Result<Self> {
+    async fn start(managed: &Arc<OnceCell<ControlPlane>>, leases: &[(&str, &str)]) -> Result<Self> {
         let program = std::env::var_os("ICHOR_CRASH_PROGRAM").map(PathBuf::from);
         let mut replicas = Replicas::start(program.as_deref().unwrap_or(common::ichor())).await?;
         let claims = replicas.plane.folder().join("claims");
@@ -185,9 +199,7 @@ impl Runner {
         let options = replicas.options.clone();
         replicas.options = options
             .with("--backup-claims-dir", &claims.display().to_string())
-            .with("--lease-duration", "5s")
-            .with("--lease-renew-deadline", "4s")
-            .with("--lock-duration", "6s")
+            .with_all(leases)
             .with("--reclaim-overdue", "20s")
             .with("--machine-watch-interval", "2s")
             .with("--machine-try-timeout", "12s")
@@ -212,8 +224,8 @@ impl Runner {
         })
     }
 
-    /// Returns the points of runs without interruptions.
-    async fn record(&self, scenarios: impl Iterator<Item = Scenario>) -> Result<Vec<Point>> {
+    /// Returns the points of runs without interruptions. Afterwards, the leader has short leases.
+    async fn record(&mut self, scenarios: impl Iterator<Item = Scenario>) -> Result<Vec<Point>> {
         let mut points = Vec::new();
         for scenario in scenarios {
             let recorded = async {
@@ -229,6 +241,10 @@ impl Runner {
             let recorded = Box::pin(recorded).await;
             recorded.with_context(|| format!("{scenario:?} without an interruption"))?;
         }
+        let replicas = &mut self.planes.replicas;
+        replicas.terminate(&mut self.leader).await?;
+        replicas.options = replicas.options.clone().with_all(&SHORT_LEASES);
+        self.leader = replicas.replica().await?;
         Ok(points)
     }
 
@@ -260,7 +276,7 @@ impl Runner {
                 Err(error) => {
                     println!("FAILED: {error:#}");
                     results.failed.push(point.to_string());
-                    Self::start(&managed).await?
+                    Self::start(&managed, &SHORT_LEASES).await?
                 }
             };
         }

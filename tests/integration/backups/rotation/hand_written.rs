@@ -53,7 +53,7 @@ async fn a_hand_written_cluster_keeps_its_encryption_through_a_rotation_a_restor
         ("--operation-silence", "1s"),
         ("--machine-watch-interval", "1s"),
     ];
-    let world = World::start_with(ichor(), &flags).await?;
+    let world = World::start_with(ichor(), &[&flags[..], &super::LEASES].concat()).await?;
     let machines = [ExistingMachine::new("cp-1", "v1.14", "v1.14.0", &[])];
     let cluster = ExistingCluster::start_beating(&world.plane, "home", &machines).await?;
     cluster.fleet.set_etcd_data("home", world.plane.etcd())?;

@@ -27,6 +27,13 @@ use std::time::Duration;
 
 const LONG: Duration = Duration::from_mins(5);
 
+/// Leases that outlast the restart of Ichor's own API server with a new CA. On a busy machine, that takes a minute.
+const LEASES: [(&str, &str); 3] = [
+    ("--lease-duration", "150s"),
+    ("--lease-renew-deadline", "140s"),
+    ("--lock-duration", "160s"),
+];
+
 /// An adopted cluster with a backup. With `start`, Ichor runs in it.
 struct Home {
     world: World,
@@ -42,7 +49,7 @@ impl Home {
             ("--machine-watch-interval", "1s"),
             ("--machine-probe-interval", "5s"),
         ];
-        let world = World::start_with(ichor(), &flags).await?;
+        let world = World::start_with(ichor(), &[&flags[..], &LEASES].concat()).await?;
         let cluster = ExistingCluster::start_beating(&world.plane, "home", machines).await?;
         cluster.fleet.set_etcd_data("home", world.plane.etcd())?;
         Self::adopt(world, cluster, machines.len()).await
