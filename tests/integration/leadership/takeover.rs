@@ -183,7 +183,8 @@ async fn the_lock_is_held_after_its_request_is_deleted() -> Result<()> {
 /// Only an operation from before the first leader may be one that Ichor 0.1.0 has stored without carrying it out.
 #[tokio::test]
 async fn an_upgrade_that_is_created_between_two_leaders_needs_no_resume() -> Result<()> {
-    let replicas = replicas(&[]).await?;
+    // The lease must expire. A new one would make the second leader look like the first.
+    let replicas = replicas(&SHORT_LEASES).await?;
     let first = replicas.replica().await?;
     first.leads().await?;
     let _second = replicas.replica().await?;
@@ -198,7 +199,6 @@ async fn an_upgrade_that_is_created_between_two_leaders_needs_no_resume() -> Res
         kubectl.apply(&upgrade.to_string()).await.map(Some)
     })
     .await?;
-    delete_leader_lease(&replicas.plane).await?;
     let get = [
         "get",
         "talosoperation",
