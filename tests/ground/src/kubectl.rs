@@ -257,7 +257,12 @@ impl Kubectl {
             Some(namespace) => Api::namespaced_with(client, &namespace, &kind),
             None => Api::all_with(client, &kind),
         };
-        let created = write(async || api.create(&PostParams::default(), &object).await).await;
+        // Ichor takes any other manager for a tool that applies files.
+        let how = PostParams {
+            field_manager: Some("kubectl-create".to_owned()),
+            ..PostParams::default()
+        };
+        let created = write(async || api.create(&how, &object).await).await;
         created.with_context(|| format!("create {}", object.name_any()))
     }
 
