@@ -134,6 +134,28 @@ impl Home {
         found.await.map_err(|it| self.world.controller.explain(&it))
     }
 
+    /// Waits until the rotation is paused because of a machine, and returns its stage.
+    async fn paused_for(&self, machine: &str) -> Result<String> {
+        self.until(|status| {
+            let waiting = status.conditions.iter().find(|it| it.type_ == WAITING)?;
+            let is_so = status.phase == OperationPhase::Paused && waiting.message.contains(machine);
+            status.stage.clone().filter(|_| is_so)
+        })
+        .await
+    }
+
+    /// Waits until a worker accepts the new Kubernetes CA, and keeps the next pass from it until its faults are cleared. Its calls cannot be
+    /// counted for that: while the rotation waits for an API server, a worker may get a pass as a correction, which has a dry run.
+    async fn hold_after_fourth_pass(&self, worker: &NodeHandle) -> Result<()> {
+        self.until(|_| {
+            let config = Config::parse(&worker.config()?).ok()?;
+            config.trust(ClusterCa::Kubernetes)?.accepted.pop()
+        })
+        .await?;
+        worker.fault(Fault::on("ApplyConfiguration", Action::Hold));
+        Ok(())
+    }
+
     async fn completed(&self) -> Result<()> {
         self.until(|it| (it.phase == OperationPhase::Completed).then_some(()))
             .await
@@ -155,7 +177,7 @@ impl Home {
     /// Kills the controller when the first control plane has carried out this many passes, before it answers.
     async fn crash_in_pass(&mut self, number: usize) -> Result<()> {
         let first = self.node("cp-1")?;
-        self.until(|_| (first.applies().len() >= number).then_some(()))
+        self.until(|_| (passes(&first) >= number).then_some(()))
             .await?;
         self.restart_controller().await
     }
@@ -168,6 +190,8 @@ impl Home {
             self.crash_in_pass(number).await?;
         }
         first.clear_faults();
+        let worker = self.node("worker-1")?;
+        self.hold_after_fourth_pass(&worker).await?;
         let is_at = |stage| {
             move |it: &TalosOperationStatus| (it.stage.as_deref() == Some(stage)).then_some(())
         };
@@ -177,7 +201,7 @@ impl Home {
             "the controller has lost its lease"
         );
         lose_answers(&first);
-        self.node("worker-1")?.clear_faults();
+        worker.clear_faults();
         self.crash_in_pass(5).await?;
         self.crash_in_pass(6).await?;
         first.clear_faults();
@@ -198,7 +222,7 @@ impl Home {
             self.ok(&format!("ichor operation resume {name}")).await?;
         }
         self.completed().await?;
-        ensure_eq!(first.applies().len(), 6);
+        ensure_eq!(passes(&first), 6);
         Ok(())
     }
 
@@ -292,9 +316,10 @@ fn lose_answers(node: &NodeHandle) {
     node.fault(Fault::on("ApplyConfiguration", Action::LoseAnswer));
 }
 
-/// Keeps a rotation in the stage in which this machine begins to issue with the new Kubernetes CA, until its faults are cleared.
-fn hold_fifth_pass(node: &NodeHandle) {
-    node.fault(Fault::on("ApplyConfiguration", Action::Hold).after(4));
+/// Returns how many configurations a machine has got, without dry runs.
+fn passes(node: &NodeHandle) -> usize {
+    let applies = node.applies().into_iter();
+    applies.filter(|(_, is_dry_run)| !is_dry_run).count()
 }
 
 /// [rotate-in-passes]
@@ -333,7 +358,6 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
     home.ok("kubectl delete node stray").await?;
     home.node("worker-2")?.power_off();
     lose_answers(&home.node("cp-1")?);
-    hold_fifth_pass(&home.node("worker-1")?);
     let started = home.desk.sh(rotate, "home\n").await?;
     check_output(&started, 0, &["NOT ENCRYPTED", "new/kubeconfig"])?;
     ensure_eq!(
@@ -343,13 +367,7 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
     );
 
     home.crash_in_pass(1).await?;
-    let names_worker = |it: &TalosOperationStatus| {
-        let waiting = it.conditions.iter().find(|it| it.type_ == WAITING)?;
-        (it.phase == OperationPhase::Paused && waiting.message.contains("worker-2"))
-            .then(|| it.stage.clone())
-    };
-    let stage = home.until(names_worker).await?;
-    ensure_eq!(stage.as_deref(), Some("talos-accept"));
+    ensure_eq!(home.paused_for("worker-2").await?, "talos-accept");
     check_output(
         &home.desk.sh(&format!("{rotate} --yes"), "").await?,
         1,
@@ -618,17 +636,13 @@ async fn a_deleted_rotation_is_continued_and_that_of_another_tool_is_taken_over(
     )?;
 
     // The worker misses the second pass, and gets it as a correction.
-    let first = home.node("cp-1")?;
-    hold_fifth_pass(&first);
     home.ok(&format!("{rotate} --out new")).await?;
-    let is_at = |stage: &'static str| {
-        move |it: &TalosOperationStatus| (it.stage.as_deref() == Some(stage)).then_some(())
-    };
-    home.until(is_at("api-servers")).await?;
-    worker.power_off();
-    first.clear_faults();
-    home.until(|it| (it.phase == OperationPhase::Paused).then_some(()))
+    home.hold_after_fourth_pass(&worker).await?;
+    home.until(|it| it.stage.clone().filter(|it| it != "kubernetes-accept"))
         .await?;
+    worker.power_off();
+    worker.clear_faults();
+    ensure_eq!(home.paused_for("worker-1").await?, "kubernetes-issue");
     home.ok(&format!(
         "kubectl delete talosoperations --all -n {NAMESPACE}"
     ))
