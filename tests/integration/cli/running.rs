@@ -97,8 +97,9 @@ pub async fn user_behind_proxy(user: &str, gate: Gate) -> Result<(Kubectl, Proxy
             "subjects": [{"kind": "ServiceAccount", "name": user, "namespace": NAMESPACE}]}),
         );
     }
-    let list = json!({"apiVersion": "v1", "kind": "List", "items": objects});
-    admin.apply(&list.to_string()).await?;
+    for object in &objects {
+        admin.create(object).await?;
+    }
     let subject = format!("system:serviceaccount:{NAMESPACE}:{user}");
     for resource in ["secrets", "machinereclaims"] {
         admin.granted(&subject, &[], "get", resource).await?;

@@ -743,8 +743,11 @@ fn gate(count: usize) -> (Gate, Arc<Notify>) {
 #[tokio::test]
 async fn the_note_the_diff_and_the_controller_agree_that_a_migration_reboots_nothing() -> Result<()>
 {
-    let migrations = ["v1.9", "v1.10", "v1.11", "v1.12", "v1.13"].map(migrate_default_cluster);
-    futures::future::try_join_all(migrations).await.map(drop)
+    // Five adoptions at once could exceed the time limit of admission on a busy machine.
+    for contract in ["v1.9", "v1.10", "v1.11", "v1.12", "v1.13"] {
+        Box::pin(migrate_default_cluster(contract)).await?;
+    }
+    Ok(())
 }
 
 async fn migrate_default_cluster(contract: &'static str) -> Result<()> {
