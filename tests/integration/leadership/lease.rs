@@ -134,11 +134,13 @@ async fn no_call_is_sent_after_the_deadline_of_the_lease_while_watching_a_machin
 /// again.
 #[tokio::test]
 async fn no_reset_is_sent_after_the_lock_is_lost() -> Result<()> {
-    // The lock must expire before the held call does, which takes 10 s. The leader's lease must be shorter than the lock.
+    // A holder may act for two thirds of the lock's duration. That must end before the held call times out, which takes 10 s. The leader's
+    // lease must be shorter than the lock.
     let flags = [
-        ("--lease-duration", "7s"),
-        ("--lease-renew-deadline", "6s"),
-        ("--lock-duration", "8s"),
+        ("--lease-duration", "14s"),
+        ("--lease-renew-deadline", "13s"),
+        ("--lease-retry", "500ms"),
+        ("--lock-duration", "15s"),
     ];
     let replicas = replicas(&flags).await?;
     let alice = replicas.operator("alice").await?;
@@ -155,13 +157,13 @@ async fn no_reset_is_sent_after_the_lock_is_lost() -> Result<()> {
     let request = Request::create(&alice, orphan.address(), "lost-lock").await?;
     request.inspected().await?;
     orphan.fault(Fault::on("EtcdMemberList", Action::Hold).times(1));
+    leader.interceptor.stall_locks();
     request.confirm(orphan.uuid()).await?;
     eventually("the held reading after the lock was taken", async || {
         let held = orphan.faults().iter().all(|fault| fault.times == Some(0));
         Ok(held.then_some(()))
     })
     .await?;
-    leader.interceptor.stall_locks();
     let leases: Api<Lease> = Api::namespaced(replicas.plane.client().await?, NAMESPACE);
     eventually("the lock to expire", async || {
         let lease = leases.get("ichor-disruption-lost-lock").await?;

@@ -5,8 +5,8 @@ use super::addresses::unused_address;
 use super::has_reason;
 use crate::common::{ichor, world};
 use anyhow::{Context, Result, ensure};
-use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::{OVERDUE, reclaim as reason};
+use ichor_crds::{MachineReclaim, ReclaimPhase};
 use ichor_ground::controller::{NAMESPACE, SHORT_DEADLINE};
 use ichor_ground::request::has_condition;
 use ichor_ground::world::operator;
@@ -15,7 +15,9 @@ use ichor_ground::{
     oracle, promptly,
 };
 use ichor_simulator::{Action, Fault, NodeHandle, Role, Stage};
-use serde_json::Value;
+use kube::Api;
+use kube::api::{DeleteParams, Patch, PatchParams};
+use serde_json::{Value, json};
 
 /// Starts a cluster with an orphan and creates a request, which is inspected.
 async fn inspected_request(name: &str) -> Result<(GroundCluster, NodeHandle, Request)> {
@@ -153,20 +155,13 @@ async fn a_reset_that_a_busy_machine_rejected_is_repeated() -> Result<()> {
 async fn the_response_is_stored_if_the_request_was_changed() -> Result<()> {
     let (cluster, orphan, request) = inspected_request("labelled").await?;
     orphan.fault(Fault::on("Reset", Action::Hold));
+    let requests: Api<MachineReclaim> = Api::namespaced(cluster.kubernetes().clone(), NAMESPACE);
     request.confirm(orphan.uuid()).await?;
-    eventually("the reset to be sent", async || {
-        Ok((cluster.resets() == 1).then_some(()))
-    })
-    .await?;
-    let label = [
-        "label",
-        "machinereclaim",
-        &request.name,
-        "-n",
-        NAMESPACE,
-        "seen=yes",
-    ];
-    cluster.kubectl().run(&label).await?;
+    promptly("the reset to be sent", || cluster.resets() == 1).await?;
+    let label = Patch::Merge(json!({"metadata": {"labels": {"seen": "yes"}}}));
+    requests
+        .patch(&request.name, &PatchParams::default(), &label)
+        .await?;
     orphan.clear_faults();
     let done = request.reaches(ReclaimPhase::Done).await?;
     let record = done.reset.context("a record")?;
@@ -225,16 +220,14 @@ fn refusal(code: i32, message: &str) -> Fault {
 async fn the_deletion_of_a_request_after_its_reset_is_reported() -> Result<()> {
     let (cluster, orphan, request) = inspected_request("deleted").await?;
     orphan.fault(Fault::on("Reset", Action::Hold));
+    let requests: Api<MachineReclaim> = Api::namespaced(cluster.kubernetes().clone(), NAMESPACE);
     request.confirm(orphan.uuid()).await?;
-    eventually("the reset to be sent", async || {
-        Ok((cluster.resets() == 1).then_some(()))
-    })
-    .await?;
-    let kubectl = cluster.kubectl();
-    kubectl
-        .run(&["delete", "machinereclaim", &request.name, "-n", NAMESPACE])
+    promptly("the reset to be sent", || cluster.resets() == 1).await?;
+    requests
+        .delete(&request.name, &DeleteParams::default())
         .await?;
     orphan.clear_faults();
+    let kubectl = cluster.kubectl();
     let of_request = format!("--field-selector=involvedObject.name={}", request.name);
     eventually("the Event", async || {
         let text = kubectl

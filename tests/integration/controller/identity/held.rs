@@ -27,7 +27,6 @@ async fn reclaim_behind_proxy(
     name: &str,
     gate: Gate,
     orphan: impl FnOnce(NodeHandle),
-    meanwhile: impl AsyncFnOnce(&Request, &GroundCluster) -> Result<()>,
 ) -> Result<()> {
     let (plane, options) = World::exclusive(ichor()).await?;
     let proxy = Proxy::start(&plane, gate).await?;
@@ -43,7 +42,6 @@ async fn reclaim_behind_proxy(
     let request = Request::create(&alice, node.address(), name).await?;
     request.inspected().await?;
     request.confirm(node.uuid()).await?;
-    meanwhile(&request, &cluster).await?;
     let done = request.reaches(ReclaimPhase::Done).await?;
     ensure_eq!((node.in_maintenance(), cluster.resets()), (true, 1));
     let record = done.reset.context("a record")?;
@@ -79,7 +77,7 @@ async fn the_reset_does_not_wait_for_events() -> Result<()> {
         })
     };
     let orphan = |orphan| drop(node.set(orphan));
-    reclaim_behind_proxy("untold", gate, orphan, async |_, _| Ok(())).await?;
+    reclaim_behind_proxy("untold", gate, orphan).await?;
     let resets = resets.lock().unwrap_or_else(PoisonError::into_inner);
     ensure_eq!(*resets, [1]);
     Ok(())
@@ -88,25 +86,30 @@ async fn the_reset_does_not_wait_for_events() -> Result<()> {
 /// The record is stored, but the response of the API server arrives after the reading has expired.
 #[tokio::test]
 async fn no_reset_is_sent_after_an_outdated_reading() -> Result<()> {
+    let node: Arc<OnceLock<NodeHandle>> = Arc::default();
+    // Whether the first status that reports this still has the record, and the number of resets before it. The next attempt follows by itself.
+    let removal: Arc<OnceLock<(bool, usize)>> = Arc::default();
     let late = Arc::new(AtomicBool::new(false));
-    let gate: Gate = Arc::new(move |seen: Seen| {
-        let recorded = seen.when == When::After && record(&seen).is_some();
-        let hold = recorded && !late.swap(true, Ordering::SeqCst);
-        Box::pin(async move {
-            if hold {
-                tokio::time::sleep(Duration::from_secs(11)).await;
+    let gate: Gate = {
+        let (node, removal) = (Arc::clone(&node), Arc::clone(&removal));
+        Arc::new(move |seen: Seen| {
+            let status = serde_json::from_value(seen.json()["status"].take());
+            if status.is_ok_and(|it| has_reason(&it, reason::RESET_NOT_SENT))
+                && let Some(node) = node.get()
+            {
+                removal.get_or_init(|| (record(&seen).is_some(), node.calls_of("Reset").len()));
             }
-            Verdict::Pass
-        })
-    });
-    reclaim_behind_proxy("late", gate, drop, async |request, cluster| {
-        let status = request
-            .until("the removal of the record", |status| {
-                has_reason(status, reason::RESET_NOT_SENT)
+            let recorded = seen.when == When::After && record(&seen).is_some();
+            let hold = recorded && !late.swap(true, Ordering::SeqCst);
+            Box::pin(async move {
+                if hold {
+                    tokio::time::sleep(Duration::from_secs(11)).await;
+                }
+                Verdict::Pass
             })
-            .await?;
-        ensure_eq!((status.reset.is_some(), cluster.resets()), (false, 0));
-        Ok(())
-    })
-    .await
+        })
+    };
+    reclaim_behind_proxy("late", gate, |orphan| drop(node.set(orphan))).await?;
+    ensure_eq!(removal.get(), Some(&(false, 0)));
+    Ok(())
 }
