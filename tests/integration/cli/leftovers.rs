@@ -81,7 +81,7 @@ async fn a_request_whose_creation_was_sent_twice_is_followed() -> Result<()> {
             Verdict::Pass
         }
     });
-    let (person, _proxy) = user_behind_proxy("lost-answer", gate).await?;
+    let (person, _proxy) = user_behind_proxy("lost-request", gate).await?;
     let output = run(&person, &args, "").await?;
     let words = [
         "it is not known whether machinereclaim/reclaim-",

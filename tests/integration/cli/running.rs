@@ -98,7 +98,7 @@ pub async fn user_behind_proxy(user: &str, gate: Gate) -> Result<(Kubectl, Proxy
         );
     }
     for object in &objects {
-        admin.create(object).await?;
+        admin.put(object).await?;
     }
     let subject = format!("system:serviceaccount:{NAMESPACE}:{user}");
     for resource in ["secrets", "machinereclaims"] {
