@@ -1,4 +1,4 @@
-# An image that contains only the static program and its licences, and runs as user 65532: docker build -t ichor:v0.8.0 .
+# An image that contains only the static program and its licences, and runs as user 65532: docker build -t ichor:v0.9.0 .
 # `make dist` builds the same image without a container engine.
 FROM --platform=$BUILDPLATFORM node:22-alpine AS page
 WORKDIR /src/web
