@@ -1,0 +1,52 @@
+# Each month, one pull request for each ecosystem has its minor and patch updates. A major update gets its own.
+version: 2
+updates:
+- package-ecosystem: cargo
+  directory: /
+  schedule: {interval: monthly}
+  groups:
+    crates: {update-types: [minor, patch]}
+  # Types of these crates are in the public API of Ichor's libraries, so a breaking version would break their users (CONTRIBUTING.md).
+  ignore:
+  - {dependency-name: ipnet, update-types: ["version-update:semver-major"]}
+  - {dependency-name: kube, update-types: ["version-update:semver-major"]}
+  - {dependency-name: rustls-pki-types, update-types: ["version-update:semver-major"]}
+  - {dependency-name: schemars, update-types: ["version-update:semver-major"]}
+  - {dependency-name: serde, update-types: ["version-update:semver-major"]}
+  - {dependency-name: serde_json, update-types: ["version-update:semver-major"]}
+  - {dependency-name: tokio, update-types: ["version-update:semver-major"]}
+  - {dependency-name: zeroize, update-types: ["version-update:semver-major"]}
+  # Before 1.0, a minor version is breaking, too.
+  - {dependency-name: axum, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
+  - {dependency-name: futures, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
+  - {dependency-name: jiff, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
+  - {dependency-name: k8s-openapi, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
+  - {dependency-name: prometheus-client, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
+  - {dependency-name: rustls, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
+  - {dependency-name: tokio-util, update-types: ["version-update:semver-major", "version-update:semver-minor"]}
+- package-ecosystem: npm
+  directory: /web
+  schedule: {interval: monthly}
+  groups:
+    npm: {update-types: [minor, patch]}
+- package-ecosystem: gomod
+  directory: /tests/go
+  schedule: {interval: monthly}
+  groups:
+    go: {update-types: [minor, patch]}
+  # The modules of Kubernetes move together with their `replace` lines in go.mod.
+  ignore:
+  - dependency-name: k8s.io/*
+- package-ecosystem: github-actions
+  directories: [/, /.github/actions/*]
+  schedule: {interval: monthly}
+  groups:
+    actions: {update-types: [minor, patch]}
+- package-ecosystem: docker
+  directory: /
+  schedule: {interval: monthly}
+  groups:
+    images: {update-types: [minor, patch]}
+  # This image has the version in rust-toolchain.toml.
+  ignore:
+  - dependency-name: rust
