@@ -71,12 +71,16 @@ test-all: ## Run both tiers, the audit of the permissions and `make check`, then
 	@scripts/tools linux cargo go cc npm chromium curl zstd shellcheck readelf skopeo
 	@scripts/steps -- test test-more test-rights check acceptance-simulated test-dist limits soak crash
 
-.PHONY: lint clippy
-lint: ## Check the format and the lints of Rust, Go, TypeScript and shell code, and of the API; warnings are errors
-	@scripts/tools linux cargo go cc npm shellcheck
-	@$(MAKE) --silent web/node_modules
+.PHONY: formats lint clippy
+formats: ## Check the format of Rust, Go and TypeScript code, which compiles nothing
+	@scripts/tools cargo go npm
 	@cargo fmt --all --check
 	@unformatted=$$(gofmt -l tests/go); [ -z "$$unformatted" ] || { echo "run gofmt -w $$unformatted"; exit 1; }
+	@$(MAKE) --silent web/node_modules
+	@cd web && node_modules/.bin/prettier --check . --log-level warn
+lint: ## Check the format and the lints of Rust, Go, TypeScript and shell code, and of the API; warnings are errors
+	@scripts/tools linux cargo go cc npm shellcheck
+	@$(MAKE) formats
 	@shellcheck .ci/run scripts/*
 	@$(GO) go -C tests/go vet ./...
 	@npm --prefix web run --silent lint
@@ -174,7 +178,9 @@ conformance: ## Install the chart and test every rule, on the cluster in CONFORM
 	@mkdir -p $(LOGS)
 	@$(INTEGRATION) conformance:: -- --nocapture | tee $(LOGS)/conformance.log && status=0 || status=$$?; \
 		scripts/conformance-summary $(LOGS)/conformance.log; exit $$status
-conformance-go: dist-go
+conformance-go:
+	@$(GO) scripts/kubernetes kubectl
+	@$(GO) scripts/go-build helm
 ifeq ($(CONFORMANCE_KUBECONFIG),)
 	@$(MAKE) demo-go
 endif
@@ -193,18 +199,23 @@ acceptance-simulated:
 	@$(MAKE) acceptance ACCEPTANCE_TALOSCONFIG= ACCEPTANCE_CHAPTERS= ACCEPTANCE_ICHOR= ACCEPTANCE_SPARE= ACCEPTANCE_KUBERNETES= ACCEPTANCE_TALOS=
 
 PLATFORM := linux-$(subst x86_64,amd64,$(subst aarch64,arm64,$(shell uname -m)))
-.PHONY: dist dist-go static
+.PHONY: dist dist-tools static
 static:
 	@scripts/tools linux cargo cc npm
 	@$(MAKE) --silent page
 	@scripts/static
 dist: ## Build the release for this machine's architecture in target/dist: archive, image, chart, install.yaml (IMAGE=REGISTRY/ichor)
 	@scripts/tools linux cargo go cc npm readelf
-	@$(MAKE) --jobs static dist-go
+	@$(MAKE) --jobs static dist-tools
 	@scripts/dist $(PLATFORM)=target/static/ichor
-dist-go:
+dist-tools:
 	@$(GO) scripts/kubernetes kubectl
-	@$(GO) scripts/go-build helm
+	@$(GO) scripts/prebuilt helm
+
+.PHONY: sbom
+sbom: ## Write a CycloneDX file of the Rust and npm dependencies to target/dist (needs syft or micromamba)
+	@scripts/tools linux
+	@scripts/sbom
 
 .PHONY: test-dist
 test-dist: programs dist ## Run the demo with the binary of the archive and with that of `cargo install --git`, and check the image (needs skopeo)
