@@ -18,9 +18,9 @@ jobs:
       # talosctl numbers the control planes from 10.5.0.2, and then the workers. Only workers get the second disk, and the spare must have one disk.
       ACCEPTANCE_SPARE: 10.5.0.5
     steps:
-    - uses: actions/checkout@v5
+    - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
     - uses: ./.github/actions/prepare
-    - uses: mamba-org/setup-micromamba@v3
+    - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
     - name: Install QEMU and talosctl
       run: |
         sudo apt-get update && sudo apt-get install --yes qemu-system-x86 ovmf
@@ -43,7 +43,7 @@ jobs:
     - name: Show the report
       if: always()
       run: cat target/acceptance/report.md >>"$GITHUB_STEP_SUMMARY"
-    - uses: actions/upload-artifact@v6
+    - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
       if: failure()
       with:
         name: acceptance

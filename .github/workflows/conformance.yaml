@@ -19,7 +19,7 @@ jobs:
       CONFORMANCE_KUBECONFIG: ${{ github.workspace }}/kind.kubeconfig
       CONFORMANCE_SIMULATOR_IMAGE: localhost/ichor-simulator:conformance
     steps:
-    - uses: actions/checkout@v5
+    - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
     - uses: ./.github/actions/prepare
     - name: Create a cluster with Kubernetes ${{ matrix.kubernetes }}
       run: |
@@ -38,7 +38,7 @@ jobs:
     - name: Export the logs
       if: failure()
       run: kind export logs kind-logs
-    - uses: actions/upload-artifact@v6
+    - uses: actions/upload-artifact@b7c566a772e6b6bfb58ed0dc250532a479d7789f # v6.0.0
       if: failure()
       with:
         name: kind-logs-${{ matrix.kubernetes }}
@@ -48,6 +48,6 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-    - uses: actions/checkout@v5
+    - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
     - run: docker build -t ichor .
     - run: docker run --rm ichor --version

@@ -9,7 +9,7 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-    - uses: actions/checkout@v5
+    - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
     - uses: ./.github/actions/prepare
     - run: make advisories
   make:
@@ -23,6 +23,8 @@ jobs:
       CARGO_INCREMENTAL: "0" # each clone is built only once
       COMPILE_KUBERNETES: "1"
     steps:
-    - uses: actions/checkout@v5
+    - uses: actions/checkout@fbc6f3992d24b796d5a048ff273f7fcc4a7b6c09 # v5.1.0
     - uses: ./.github/actions/prepare
+      with:
+        key: ${{ matrix.target }}
     - run: make --keep-going ${{ matrix.target }}
