@@ -18,10 +18,11 @@ use ichor_core::overview::{
     Assessment, Dialog, FailedChange, Inventory, Item, Level, Standing, Step, awaits_approval,
     cause_log,
 };
+use ichor_core::support::requester::user_name;
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
     AUTOMATIC, Acceptance, CaRotation, MachineOperationPhase, MachineOperationStatus,
-    MachineReclaim, REQUESTED_BY, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine,
+    MachineReclaim, TalosAccessRequest, TalosCluster, TalosConfigPatch, TalosMachine,
     TalosOperation,
 };
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
@@ -333,7 +334,7 @@ pub fn operation(operation: &TalosOperation) -> Summary {
         paused: operation.spec.paused == Some(true),
         resume_warning: operation::resume_warning(operation).unwrap_or_default(),
         failure_reason: visible(operation::failure(operation).unwrap_or_default()),
-        requester: text(operation.annotations().get(REQUESTED_BY)),
+        requester: text(user_name(&operation.metadata).as_ref()),
         create_time: time(operation.metadata.creation_timestamp.as_ref()),
         machines: machines.collect(),
         ..api::Operation::default()

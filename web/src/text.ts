@@ -36,9 +36,9 @@ export function titleOf(operation: Operation, machines: Machine[]): string {
 }
 
 /** Who has asked for an operation. Anybody can copy the label of a policy, so a person's name counts first. */
-export function requesterOf({ requester, automatic }: Operation): string {
+export function requesterOf({ requester, automatic, kind }: Operation): string {
   const account = /^system:serviceaccount:[^:]+:(.+)$/.exec(requester)?.[1];
-  if (automatic && (account || !requester)) return "the cluster's policy";
+  if (automatic && (account || !requester)) return kind === "shutdown" ? "the power-cut policy" : "the cluster's policy";
   return account ? `service account ${account}` : requester || "an unknown user";
 }
 

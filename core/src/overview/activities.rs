@@ -3,9 +3,10 @@
 use super::minute;
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::operations::{Class, NodeAction, Request, holds_back, is_over, step_label};
+use crate::support::requester::Requester;
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Pending, Stopped};
 use ichor_crds::conditions::{POWERED_OFF, reclaim::UNREACHABLE};
-use ichor_crds::{MachineOperationStatus, REQUESTED_BY, TalosOperation};
+use ichor_crds::{MachineOperationStatus, TalosOperation};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
@@ -146,8 +147,9 @@ fn read(
         _ => None,
     };
     if let Some(time) = stopped_at {
-        let user = operation.annotations().get(REQUESTED_BY);
-        let user = user.map(|it| format!(" by {it}")).unwrap_or_default();
+        let user = Requester::of(&operation.metadata)
+            .map(|requester| format!(" by {}", requester.in_words()))
+            .unwrap_or_default();
         let when = minute(time.0);
         let lacks_response = request.is_shutdown() && entry.accepted_at.is_none();
         let message = if lacks_response {

@@ -10,6 +10,7 @@ pub(crate) mod next;
 pub(crate) mod notice;
 pub(crate) mod parsed;
 pub(crate) mod recorded;
+pub mod requester;
 pub mod schema;
 #[cfg(test)]
 pub(crate) mod seeded_tests;

@@ -2,11 +2,12 @@
 
 pub mod rows;
 
+use ichor_core::support::requester::Requester;
 pub use ichor_core::support::text::ichor_command;
+use ichor_crds::TalosMachine;
 use ichor_crds::text::{escape, escape_lines};
-use ichor_crds::{AUTOMATIC, TalosMachine};
 use kube::ResourceExt as _;
-use std::collections::BTreeMap;
+use kube::core::ObjectMeta;
 use std::time::Duration;
 
 /// Width of a line of text.
@@ -23,16 +24,10 @@ pub fn machine_words(machine: &TalosMachine) -> String {
     }
 }
 
-/// Says who has created an object with these labels. Anybody can copy the label of a policy, so a person's name counts first.
-pub fn requester(user: &str, labels: &BTreeMap<String, String>) -> String {
-    match user
-        .strip_prefix("system:serviceaccount:")
-        .and_then(|account| account.split_once(':'))
-    {
-        Some(_) if labels.contains_key(AUTOMATIC) => "the cluster's policy".to_owned(),
-        Some((_, name)) => format!("service account {}", escape(name)),
-        None => escape(user).into_owned(),
-    }
+/// Says who has created an object, if that is known.
+pub fn requester(metadata: &ObjectMeta) -> Option<String> {
+    let words = Requester::of(metadata)?.in_words();
+    Some(escape(&words).into_owned())
 }
 
 /// Wraps a text to lines of at most `width` columns. If a paragraph with a command is too long, the command gets its own line. It is

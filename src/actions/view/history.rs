@@ -2,9 +2,10 @@
 
 use crate::actions::api::object::{self, of_cluster};
 use crate::actions::operation::{about, word};
+use crate::actions::text::requester;
 use crate::actions::text::rows::{Row, Values, visible};
 use ichor_core::overview::minute;
-use ichor_crds::{MachineOperationPhase, REQUESTED_BY, TalosMachine, TalosOperation};
+use ichor_crds::{MachineOperationPhase, TalosMachine, TalosOperation};
 use kube::{Client, ResourceExt as _};
 
 /// Number of operations that are shown.
@@ -40,10 +41,7 @@ fn entry(machine: &str, operation: &TalosOperation) -> Option<(String, String)> 
     }
     let started = own.and_then(|it| it.started_at.clone());
     let time = minute(started.or(operation.creation_timestamp())?.0);
-    let user = operation.annotations().get(REQUESTED_BY);
-    let user = user.map_or("an unknown user".to_owned(), |user| {
-        crate::actions::text::requester(user, operation.labels())
-    });
+    let user = requester(&operation.metadata).unwrap_or_else(|| "an unknown user".to_owned());
     let text = format!("{time}, by {user}, {}", word(operation));
     Some((operation.name_any(), visible(&text)))
 }
@@ -51,6 +49,7 @@ fn entry(machine: &str, operation: &TalosOperation) -> Option<(String, String)> 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ichor_crds::REQUESTED_BY;
     use serde_json::json;
 
     #[test]

@@ -26,7 +26,6 @@ use crate::actions::text::requester;
 use crate::actions::text::rows::{Row, paragraph, row, visible};
 use ichor_core::overview::{Assessment, Level, Standing, Step};
 use ichor_core::support::text::without_repetition;
-use ichor_crds::REQUESTED_BY;
 use ichor_crds::conditions::{
     CHANGE_ASSESSED, CHANGE_FAILED, CILIUM, DISK_PRESSURE, FAILED_CHECKS, FAILED_PATCHES,
     HAD_NO_NAME_SERVER, HEALTHY, LOCKED_OUT, MAINS_POWER, NEEDS_REBOOT, PAUSED, POWERED_OFF, READY,
@@ -38,8 +37,8 @@ use kube::ResourceExt;
 /// Returns the name of an object, and who created it: `prod, created by alice`
 fn name_and_creator(object: &impl ResourceExt) -> String {
     let name = object.name_any();
-    match object.annotations().get(REQUESTED_BY) {
-        Some(user) => format!("{name}, created by {}", requester(user, object.labels())),
+    match requester(object.meta()) {
+        Some(requester) => format!("{name}, created by {requester}"),
         None => name,
     }
 }

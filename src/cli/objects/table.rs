@@ -5,14 +5,13 @@ use crate::actions::api::object::Namespaced;
 use crate::actions::text::{columns, requester};
 use http::HeaderValue;
 use http::header::ACCEPT;
-use ichor_crds::REQUESTED_BY;
+use ichor_core::support::requester::user_name;
 use ichor_crds::text::escape;
 use kube::Client;
 use kube::api::ListParams;
-use kube::core::Request;
+use kube::core::{ObjectMeta, Request};
 use serde::Deserialize;
 use serde_json::Value;
-use std::collections::BTreeMap;
 
 /// Media type of a list as a table.
 const TABLE: &str = "application/json;as=Table;g=meta.k8s.io;v=v1";
@@ -45,16 +44,7 @@ struct Row {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 struct RowObject {
-    metadata: RowMetadata,
-}
-
-#[derive(Debug, Default, Deserialize)]
-#[serde(default, rename_all = "camelCase")]
-struct RowMetadata {
-    /// In UTC and with a fixed width, so the order of the texts is that of the times.
-    creation_timestamp: Option<String>,
-    annotations: BTreeMap<String, String>,
-    labels: BTreeMap<String, String>,
+    metadata: ObjectMeta,
 }
 
 impl Table {
@@ -120,14 +110,11 @@ impl Table {
             priority: 0,
         });
         for row in self.rows.iter_mut().flatten() {
-            let user = row.object.metadata.annotations.get(REQUESTED_BY);
-            let user = user.map(|user| {
-                if in_words {
-                    requester(user, &row.object.metadata.labels)
-                } else {
-                    user.clone()
-                }
-            });
+            let user = if in_words {
+                requester(&row.object.metadata)
+            } else {
+                user_name(&row.object.metadata)
+            };
             row.cells.resize(position, Value::Null);
             row.cells.push(user.map_or(Value::Null, Value::String));
         }
@@ -277,6 +264,7 @@ fn text(cell: Option<&Value>) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use ichor_crds::REQUESTED_BY;
     use serde_json::json;
 
     #[test]

@@ -10,6 +10,7 @@ use super::{is_over, was_withdrawn};
 use crate::cluster::ups::{Supply, UpsError, UpsReading};
 use crate::cluster::ups_warning;
 use crate::support::automatic::automatic;
+use crate::support::requester::POWER_CUT_PREFIX;
 use crate::support::time::{format_duration, in_words, parse_duration};
 use ichor_crds::conditions::{MAINS_POWER, UPS_WARNING, cluster as reason};
 use ichor_crds::{
@@ -20,7 +21,6 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::time::{Duration, Instant};
 
-const PREFIX: &str = "power-cut-";
 /// Time that the battery must have left beyond the deadline, for the machines to finish stopping.
 const MARGIN: Duration = Duration::from_mins(1);
 
@@ -195,7 +195,12 @@ pub fn decide(facts: &Facts<'_>, watch: &mut Watch) -> Option<TalosOperation> {
         .operations
         .iter()
         .any(|earlier| earlier.metadata.name == watch.shutdown && !was_withdrawn(earlier));
-    (!watch.is_spent).then(|| operation(facts, if is_again { AGAIN_PREFIX } else { PREFIX }))
+    let prefix = if is_again {
+        AGAIN_PREFIX
+    } else {
+        POWER_CUT_PREFIX
+    };
+    (!watch.is_spent).then(|| operation(facts, prefix))
 }
 
 /// Returns the status of the cluster with the state of its UPS. `refusal` says why the shutdown could not be created.
@@ -326,6 +331,9 @@ fn are_all_off(operation: &TalosOperation) -> bool {
     })
 }
 
+/// Returns the shutdown. Both webhooks skip its creation, because it has a deadline and the
+/// automatic label. It must get none of admission's annotations: the policy `ichor-copies` would
+/// take it for a copy from a backup, which starts nothing.
 fn operation(facts: &Facts<'_>, prefix: &str) -> TalosOperation {
     let cluster = facts.cluster;
     let mut spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::Shutdown);

@@ -5,6 +5,9 @@
 #
 # A namespace can be deleted with its objects even if the webhook was removed first. The policy ichor-deletions checks other
 # deletions by the accounts in matchConditions.
+#
+# The controller's shutdown for a power cut skips both webhooks, because a battery does not wait for their repair. The rules of the
+# CRD and the policies still apply to it.
 apiVersion: admissionregistration.k8s.io/v1
 kind: MutatingWebhookConfiguration
 metadata:
@@ -138,6 +141,12 @@ webhooks:
     resources: [talosoperations]
     operations: [CREATE, UPDATE]
     scope: Namespaced
+  matchConditions:
+  - name: not-the-shutdown-for-a-power-cut
+    expression: >-
+      request.operation != 'CREATE' || request.userInfo.username != 'system:serviceaccount:ichor-system:ichor-controller' ||
+      object.spec.kind != 'shutdown' || !object.spec.?shutdown.?within.hasValue() ||
+      !('ichor.maesh.dev/automatic' in object.metadata.?labels.orValue({}))
   failurePolicy: Fail
   matchPolicy: Equivalent
   reinvocationPolicy: IfNeeded # reverts changes of the recorded annotations by other webhooks
@@ -300,6 +309,12 @@ webhooks:
     resources: [talosoperations]
     operations: [CREATE, UPDATE]
     scope: Namespaced
+  matchConditions:
+  - name: not-the-shutdown-for-a-power-cut
+    expression: >-
+      request.operation != 'CREATE' || request.userInfo.username != 'system:serviceaccount:ichor-system:ichor-controller' ||
+      object.spec.kind != 'shutdown' || !object.spec.?shutdown.?within.hasValue() ||
+      !('ichor.maesh.dev/automatic' in object.metadata.?labels.orValue({}))
   failurePolicy: Fail
   matchPolicy: Equivalent
   sideEffects: None

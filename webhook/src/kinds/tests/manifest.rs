@@ -12,13 +12,25 @@ const HEAD: &str = "# Ichor's admission webhooks: one mutating and one validatin
 #
 # A namespace can be deleted with its objects even if the webhook was removed first. The policy ichor-deletions checks other
 # deletions by the accounts in matchConditions.
+#
+# The controller's shutdown for a power cut skips both webhooks, because a battery does not wait for their repair. The rules of the
+# CRD and the policies still apply to it.
 ";
 
-const CONDITIONS: &str = "  matchConditions:
+const EXCEPT_END_OF_NAMESPACE: &str = "  matchConditions:
   - name: not-by-the-end-of-the-namespace
     expression: >-
       request.operation != 'DELETE' || !(request.userInfo.username in
       ['system:serviceaccount:kube-system:namespace-controller', 'system:kube-controller-manager'])
+";
+
+/// [shutdown-fits-a-battery]
+const EXCEPT_POWER_CUT: &str = "  matchConditions:
+  - name: not-the-shutdown-for-a-power-cut
+    expression: >-
+      request.operation != 'CREATE' || request.userInfo.username != 'system:serviceaccount:ichor-system:ichor-controller' ||
+      object.spec.kind != 'shutdown' || !object.spec.?shutdown.?within.hasValue() ||
+      !('ichor.maesh.dev/automatic' in object.metadata.?labels.orValue({}))
 ";
 
 const REINVOCATION: &str = "  reinvocationPolicy: IfNeeded # reverts changes of the recorded annotations by other webhooks\n";
@@ -35,15 +47,25 @@ fn configuration(kind: &str, webhook: fn(&Webhooks) -> String) -> String {
 fn mutating(kind: &Webhooks) -> String {
     let (resource, path) = (kind.paths.resource, kind.paths.mutate);
     let name = format!("{resource}.mutate");
-    webhook([&name, path, resource, "CREATE, UPDATE", "", REINVOCATION])
+    let operations = "CREATE, UPDATE";
+    let conditions = conditions_of_writes(resource);
+    webhook([&name, path, resource, operations, conditions, REINVOCATION])
+}
+
+fn conditions_of_writes(resource: &str) -> &'static str {
+    if resource == "talosoperations" {
+        EXCEPT_POWER_CUT
+    } else {
+        ""
+    }
 }
 
 fn validating(kind: &Webhooks) -> String {
     let (resource, path) = (kind.paths.resource, kind.paths.validate);
     let (operations, conditions) = if kind.deletions {
-        ("CREATE, UPDATE, DELETE", CONDITIONS)
+        ("CREATE, UPDATE, DELETE", EXCEPT_END_OF_NAMESPACE)
     } else {
-        ("CREATE, UPDATE", "")
+        ("CREATE, UPDATE", conditions_of_writes(resource))
     };
     webhook([resource, path, resource, operations, conditions, ""])
 }

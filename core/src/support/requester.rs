@@ -1,0 +1,99 @@
+//! Says who has created an object.
+
+use ichor_crds::{AUTOMATIC, REQUESTED_BY};
+use kube::core::ObjectMeta;
+
+/// The beginning of the name of each shutdown that `spec.powerCut` creates.
+pub(crate) const POWER_CUT_PREFIX: &str = "power-cut-";
+
+/// Who has created an object. The names are not escaped.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Requester<'a> {
+    /// The controller, for `spec.powerCut`.
+    PowerCutPolicy,
+    /// The controller, for another policy of the cluster.
+    ClusterPolicy,
+    /// Another service account, by its name without the namespace.
+    ServiceAccount(&'a str),
+    /// Any other user.
+    User(&'a str),
+}
+
+impl<'a> Requester<'a> {
+    /// Reads the requester that admission has recorded. Anybody can copy the label of a policy, so
+    /// the name of a person counts first. The shutdown for a power cut skips the webhook, and so
+    /// has only its label.
+    pub fn of(metadata: &'a ObjectMeta) -> Option<Self> {
+        let mut labels = metadata.labels.iter();
+        let is_automatic = labels.any(|labels| labels.contains_key(AUTOMATIC));
+        let name = metadata.name.as_deref().unwrap_or_default();
+        let is_for_power_cut = is_automatic && name.starts_with(POWER_CUT_PREFIX);
+        let Some(user) = recorded_user(metadata) else {
+            return is_for_power_cut.then_some(Self::PowerCutPolicy);
+        };
+        let account = user
+            .strip_prefix("system:serviceaccount:")
+            .and_then(|account| account.split_once(':'));
+        Some(match account {
+            Some(_) if is_for_power_cut => Self::PowerCutPolicy,
+            Some(_) if is_automatic => Self::ClusterPolicy,
+            Some((_namespace, name)) => Self::ServiceAccount(name),
+            None => Self::User(user),
+        })
+    }
+
+    /// Returns the requester as a part of a sentence, such as `service account flux`.
+    pub fn in_words(self) -> String {
+        match self {
+            Self::PowerCutPolicy => "the power-cut policy".to_owned(),
+            Self::ClusterPolicy => "the cluster's policy".to_owned(),
+            Self::ServiceAccount(name) => format!("service account {name}"),
+            Self::User(name) => name.to_owned(),
+        }
+    }
+}
+
+/// Returns the Kubernetes user who has created an object, for programs. Only the controller can
+/// create an operation that skips the webhook.
+pub fn user_name(metadata: &ObjectMeta) -> Option<String> {
+    if let Some(user) = recorded_user(metadata) {
+        return Some(user.to_owned());
+    }
+    let namespace = metadata.namespace.as_deref()?;
+    (Requester::of(metadata) == Some(Requester::PowerCutPolicy))
+        .then(|| format!("system:serviceaccount:{namespace}:ichor-controller"))
+}
+
+fn recorded_user(metadata: &ObjectMeta) -> Option<&str> {
+    Some(metadata.annotations.as_ref()?.get(REQUESTED_BY)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn the_shutdown_for_a_power_cut_has_a_requester_without_admission() {
+        const ICHOR: Option<&str> = Some("system:serviceaccount:lab:ichor-controller");
+        const ALICE: Option<&str> = Some("alice");
+        #[rustfmt::skip]
+        let cases = [
+            ("power-cut-1", AUTOMATIC, None, Some("the power-cut policy"), ICHOR),
+            ("power-cut-1", AUTOMATIC, ICHOR, Some("the power-cut policy"), ICHOR),
+            ("power-cut-1", AUTOMATIC, ALICE, ALICE, ALICE),
+            ("power-cut-1", "other", None, None, None),
+            ("reboot-1", AUTOMATIC, None, None, None),
+            ("reboot-1", AUTOMATIC, ICHOR, Some("the cluster's policy"), ICHOR),
+            ("reboot-1", "other", ICHOR, Some("service account ichor-controller"), ICHOR),
+        ];
+        for (name, label, recorded, words, user) in cases {
+            let annotations = recorded.map(|user| json!({REQUESTED_BY: user}));
+            let metadata = json!({"name": name, "namespace": "lab", "labels": {label: "true"}, "annotations": annotations});
+            let metadata: ObjectMeta = serde_json::from_value(metadata).expect("metadata");
+            let requester = Requester::of(&metadata).map(Requester::in_words);
+            assert_eq!(requester.as_deref(), words, "{metadata:?}");
+            assert_eq!(user_name(&metadata).as_deref(), user, "{metadata:?}");
+        }
+    }
+}
