@@ -29,6 +29,12 @@ spec:
       annotations:
         summary: Ichor has more than one leader
         description: "{{ $value }} replicas report that they are the leader. Only the holder of the Lease can act, but this state must not last. Check the clocks of their machines."
+    - alert: IchorWebhookUnreachable
+      expr: max(ichor_webhook_unreachable{job="ichor"}) > 0 # the leader has already waited for a minute
+      labels: {severity: critical}
+      annotations:
+        summary: The API server cannot reach Ichor's webhook
+        description: Nobody can create or edit Ichor's objects, and no automatic upgrade or reboot starts. ichor status -n ichor-system shows the error, and docs/guides/troubleshooting.md#failed-calling-webhook has the usual causes.
     - alert: IchorAdmissionErrors
       expr: >-
         sum by (webhook) (rate(controller_runtime_webhook_requests_total{job="ichor", code=~"5.."}[5m])) > 0

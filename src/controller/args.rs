@@ -70,6 +70,9 @@ pub struct ControllerArgs {
     /// Time between two attempts when a failure may resolve itself, for example when a node does not respond.
     #[arg(long, value_name = "DURATION", default_value = "30s", value_parser = duration::parse)]
     pub recheck_interval: Duration,
+    /// Time between two checks that the API server can reach the webhook. Five failures in a row are reported.
+    #[arg(long, value_name = "DURATION", default_value = "15s", value_parser = duration::parse)]
+    pub webhook_check_interval: Duration,
     /// Time after which the disruption lock of a cluster expires if it is not renewed; must be longer than --lease-duration. The holder
     /// renews it four times as often, and stops acting after two thirds of the time. The default is 60s, or twice --lease-duration if that
     /// is 60s or more.

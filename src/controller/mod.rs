@@ -25,6 +25,7 @@ mod sources;
 mod storages;
 mod taints;
 mod ups;
+mod webhook_check;
 
 pub use args::{ControllerArgs, LogFormat, WebhookArgs};
 

@@ -3,6 +3,7 @@
 use crate::controller::reconcilers::{GRACE, ReconcilerMetrics, Reconcilers};
 use crate::controller::services::Settings;
 use crate::controller::serving::{self, Certificates, Webhook};
+use crate::controller::webhook_check::{self, WebhookCheck};
 use crate::controller::{ControllerArgs, WebhookArgs};
 use crate::kit::{Stores, WATCH_SECONDS, Watched as _};
 use crate::runtime::admin::{self, Admin};
@@ -51,6 +52,7 @@ pub async fn run(
     roots.update(&config, Vec::new())?;
     let client = client(config.clone(), Connections::Probed, &roots, &metrics)?;
     let webhook_metrics = ichor_webhook::Metrics::register(&mut registry);
+    let unreachable = webhook_check::register_metric(&mut registry);
     let mut supervisor = Supervisor::default();
     let stop = supervisor.stop();
     supervisor.spawn("log filter", filter.follow(stop.clone()));
@@ -121,6 +123,14 @@ pub async fn run(
         // The lease is renewed until the reconcilers have finished.
         let drained = CancellationToken::new();
         supervisor.spawn("leader", runtime.run(holder.lead(leading, drained.clone())));
+        let check = WebhookCheck {
+            machines: Api::namespaced(client.clone(), &args.namespace),
+            leases: Api::namespaced(client.clone(), &args.namespace),
+            process: process.clone(),
+            interval: controller.webhook_check_interval,
+            unreachable,
+        };
+        supervisor.spawn("webhook check", check.run(led.clone(), stop.clone()));
         let reconcilers = Reconcilers {
             client,
             namespace: args.namespace.clone(),

@@ -22,6 +22,7 @@ mod versions;
 pub mod vip;
 pub mod volumes;
 pub mod warnings;
+pub mod webhook_check;
 pub mod workloads;
 
 pub use health::{add_health, affects_health};

@@ -1,6 +1,8 @@
-//! Tells from the Lease of the leader whether the controller runs. No status has a heartbeat, because an idle cluster causes no writes.
+//! Tells from the Lease of the leader whether the controller runs, and whether the API server
+//! reaches the webhook. No status has a heartbeat, because an idle cluster causes no writes.
 
 use super::{Assessment, Level, minute};
+use crate::cluster::webhook_check::Outage;
 use crate::support::time::elapsed;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::jiff::Timestamp;
@@ -14,8 +16,53 @@ const TAKEOVER: Duration = Duration::from_secs(45);
 /// Time that Ichor may need after a restart of the only control plane. Kubernetes delays a Pod that has failed by up to five minutes.
 const RETURN: Duration = Duration::from_mins(10);
 
-/// Assesses the controller by its Lease. `now` should be the time of the API server, because the clock of a laptop may be wrong.
-pub fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp) -> Assessment {
+/// How Ichor itself is.
+#[derive(Clone, Debug)]
+pub struct Installation {
+    /// Whether the controller runs.
+    pub controller: Assessment,
+    /// Present while a running controller reports that the API server cannot reach the webhook.
+    pub webhook_outage: Option<Assessment>,
+}
+
+impl Installation {
+    /// Assesses Ichor by the Lease of its leader. `now` should be the time of the API server,
+    /// because the clock of a laptop may be wrong.
+    pub fn of(lease: Option<&Lease>, namespace: &str, now: Timestamp) -> Self {
+        let controller = controller(lease, namespace, now);
+        let outage = if controller.level == Level::Working {
+            lease.and_then(Outage::of)
+        } else {
+            None
+        };
+        Self {
+            controller,
+            webhook_outage: outage.as_ref().map(webhook_outage),
+        }
+    }
+
+    /// Assesses an installation whose Lease cannot be read.
+    pub fn not_known(why: &str) -> Self {
+        Self {
+            controller: controller_not_known(why),
+            webhook_outage: None,
+        }
+    }
+}
+
+fn webhook_outage(outage: &Outage) -> Assessment {
+    let text = format!(
+        "The API server has been unable to reach Ichor's webhook since {} ({}). Nobody can create or edit Ichor's objects, \
+         and no automatic upgrade or reboot starts. Only the shutdown for a power cut starts without the webhook. \
+         To find the cause, see docs/guides/troubleshooting.md#failed-calling-webhook",
+        minute(outage.since),
+        outage.cause
+    );
+    Assessment::new(Level::Broken, "WebhookUnreachable", text)
+}
+
+/// Assesses the controller by its Lease.
+pub(super) fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp) -> Assessment {
     let spec = lease.and_then(|it| it.spec.as_ref());
     let pods = format!("To see why: kubectl get pods -n {namespace}");
     let Some(renewed) = spec.and_then(|it| it.renew_time.as_ref()) else {

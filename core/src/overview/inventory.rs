@@ -3,7 +3,7 @@
 use super::cluster::{ClusterDigest, ORPHANS, Surroundings, assess_by_machines};
 use super::machine::{MachineDigest, UNREACHABLE};
 use super::warnings::Warning;
-use super::{Activities, Agenda, Assessment, Item, Level, Step};
+use super::{Activities, Agenda, Assessment, Installation, Item, Level, Step};
 use crate::operations::Class;
 use crate::support::text::listed;
 use ichor_crds::conditions::{READY, UNMANAGED_NODES, machine::OPERATION_IN_PROGRESS};
@@ -39,6 +39,8 @@ pub enum Digest {
 pub struct Inventory {
     /// How the controller is, by its Lease alone.
     pub leader: Assessment,
+    /// Present while the API server cannot reach the webhook. It changes no other state.
+    webhook_outage: Option<Assessment>,
     /// The coming work.
     pub agenda: Agenda,
     pub(super) clusters: BTreeMap<String, ClusterDigest>,
@@ -64,6 +66,7 @@ impl Inventory {
     pub fn new(leader: Assessment) -> Self {
         Self {
             leader,
+            webhook_outage: None,
             agenda: Agenda::default(),
             clusters: BTreeMap::new(),
             machines: BTreeMap::new(),
@@ -75,6 +78,12 @@ impl Inventory {
             reclaimed: BTreeMap::new(),
             forbidden: BTreeSet::new(),
         }
+    }
+
+    /// Sets how the controller and the webhook are.
+    pub fn set_installation(&mut self, installation: Installation) {
+        self.leader = installation.controller;
+        self.webhook_outage = installation.webhook_outage;
     }
 
     /// Adds or replaces an object.
@@ -413,6 +422,9 @@ impl Inventory {
             assessment,
         };
         let mut all = vec![about("Controller", "Ichor", self.controller())];
+        if let Some(outage) = &self.webhook_outage {
+            all.push(about("Webhook", "Ichor's webhook", outage.clone()));
+        }
         // Viewers may not read patches, and the machines show their faults.
         let unread = self
             .forbidden

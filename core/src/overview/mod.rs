@@ -26,7 +26,7 @@ pub use activities::Activities;
 pub use agenda::{Agenda, Appointment};
 pub use brief::{Brief, briefs};
 pub use cluster::{ClusterDigest, SpecMatch};
-pub use controller::{LEADER_LEASE, controller, controller_not_known};
+pub use controller::{Installation, LEADER_LEASE, controller_not_known};
 pub use failed_change::FailedChange;
 pub use inventory::{Digest, Inventory};
 pub use machine::{MachineDigest, awaits_approval, cause_log};
@@ -169,7 +169,7 @@ fn spaced(name: &str) -> String {
 /// An entry in the list of everything that is not simply working.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Item {
-    /// The kind of the objects, or `Controller`.
+    /// The kind of the objects, or `Controller` or `Webhook`.
     pub kind: &'static str,
     /// The names of the objects. The machines of a cluster share an item if they have the same state and reason.
     pub names: Vec<String>,

@@ -1,3 +1,4 @@
+use super::controller::controller;
 use super::tests::{cluster, condition, inventory, machine, now, other};
 use super::*;
 use ichor_crds::{TalosConfigPatch, TalosOperation};

@@ -1,3 +1,4 @@
+use super::controller::controller;
 use super::*;
 use Level::{Broken, InProgress, Inactive, NotKnown, PoweredOff, Waiting, Working};
 use ichor_crds::{EXTERNAL_BACKUP, REQUESTED_BY};
@@ -427,13 +428,33 @@ fn the_lease_says_whether_the_controller_runs() {
 fn nothing_is_working_without_the_controller() {
     let mut all = inventory(cluster(), &[machine("a", "Converged")]);
     assert_eq!(reasons(&all), [""; 0]);
-    all.leader = controller(None, "lab", now());
+    all.set_installation(Installation::of(None, "lab", now()));
     assert_eq!(all.machine("a", now()).level, NotKnown);
     assert_eq!(all.cluster("prod", now()).level, NotKnown);
     assert_eq!(reasons(&all), ["NotRunning"]);
     all.leader = controller_not_known("forbidden");
     assert_eq!(all.machine("a", now()).level, Working);
     assert_eq!(reasons(&all), ["NotKnown"]);
+}
+
+#[test]
+fn an_unreachable_webhook_is_one_broken_item_while_the_controller_runs() {
+    let outage = json!({"since": now(), "cause": "no endpoints", "checkedBy": "a"}).to_string();
+    for (renewed, want, cluster_level) in [
+        (now(), "WebhookUnreachable", Working),
+        (Timestamp::UNIX_EPOCH, "NotRunning", NotKnown),
+    ] {
+        let lease = serde_json::from_value(json!({
+            "metadata": {"annotations": {"ichor.maesh.dev/webhook-unreachable": outage}},
+            "spec": {"holderIdentity": "a", "renewTime": renewed},
+        }));
+        let lease = lease.expect("a Lease");
+        let mut all = inventory(cluster(), &[machine("a", "Converged")]);
+        all.set_installation(Installation::of(Some(&lease), "lab", now()));
+        assert_eq!(reasons(&all), [want]);
+        assert_eq!(all.items(now())[0].assessment.level, Broken);
+        assert_eq!(all.cluster("prod", now()).level, cluster_level);
+    }
 }
 
 #[test]

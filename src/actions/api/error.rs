@@ -1,5 +1,6 @@
 //! Errors of requests to the API server.
 
+use ichor_core::cluster::webhook_check::failed_call;
 use kube::client::AuthError;
 use kube::core::dynamic::ParseDynamicObjectError;
 use std::error::Error;
@@ -146,11 +147,10 @@ pub fn failed_request(error: &anyhow::Error) -> Option<&kube::Error> {
 
 /// Explains the error of an API server that cannot reach Ichor's webhook; `None` for other errors.
 pub fn explain_silent_webhook(message: &str) -> Option<String> {
-    let (_, cause) = message.split_once("failed calling webhook \"")?;
-    let (name, cause) = cause.split_once("\": ")?;
-    name.ends_with("ichor.maesh.dev").then(|| {
-        format!("Ichor's webhook does not respond, so this request was not stored ({cause}). To see whether the controller runs: ichor status")
-    })
+    let cause = failed_call(message)?;
+    Some(format!(
+        "Ichor's webhook does not respond, so this request was not stored ({cause}). To see whether the controller runs: ichor status"
+    ))
 }
 
 /// Runs one request with a time limit, because an API server may accept connections and never answer.

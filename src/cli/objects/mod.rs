@@ -269,10 +269,10 @@ pub async fn show_operation(args: &ShowArgs) -> anyhow::Result<Outcome> {
     let Some(operation) = describable::<TalosOperation>(&client, &args.view, &found).await? else {
         return Ok(Outcome::Done);
     };
-    let controller = overview::read_controller(&client, namespace).await;
+    let installation = overview::read_installation(&client, namespace).await;
     let planned = planned_machines(&client, &operation).await;
     let view = operation_view(&operation, &planned, clock::now());
-    describe(&view, &controller)
+    describe(&view, &installation.controller)
 }
 
 /// Lists objects, or only those of a cluster. If there are none, it prints the next step.

@@ -3,14 +3,14 @@
 use super::table::{Key, Table};
 use crate::actions::api::error::ActionError;
 use crate::actions::machine::discovery;
-use crate::actions::view::overview::{Assessed, read_controller};
+use crate::actions::view::overview::{Assessed, read_installation};
 use crate::runtime::clock;
 use crate::ui::error::failed;
 use crate::ui::summary::{self, Summary};
 use connectrpc::{ConnectError, ErrorCode};
 use futures::stream::{BoxStream, StreamExt as _, select_all};
 use ichor_core::Parsed;
-use ichor_core::overview::{Assessment, Digest, Inventory, controller_not_known};
+use ichor_core::overview::{Digest, Installation, Inventory, controller_not_known};
 use ichor_core::setup::discovery::{ENDPOINT, Reason};
 use ichor_crds::NodeAddress;
 use k8s_openapi::NamespaceResourceScope;
@@ -55,7 +55,7 @@ enum Change {
     ListBegan,
     Set(Arc<str>, Option<Content>),
     ListEnded,
-    Controller(Assessment),
+    Controller(Installation),
     Failed(ConnectError),
 }
 
@@ -127,7 +127,7 @@ fn controller(client: &Client, namespace: &str) -> Changes {
     let start = (client.clone(), namespace.to_owned(), Duration::ZERO);
     let readings = futures::stream::unfold(start, |(client, namespace, pause)| async move {
         tokio::time::sleep(pause).await;
-        let change = Change::Controller(read_controller(&client, &namespace).await);
+        let change = Change::Controller(read_installation(&client, &namespace).await);
         Some(((LEASE, change), (client, namespace, LEASE_INTERVAL)))
     });
     readings.boxed()
@@ -225,9 +225,9 @@ impl Progress {
                     false
                 }
                 Change::Set(name, content) => self.set(table, (kind, name), content),
-                Change::Controller(controller) => {
+                Change::Controller(installation) => {
                     self.listed.insert(kind);
-                    self.inventory.leader = controller;
+                    self.inventory.set_installation(installation);
                     false
                 }
                 Change::ListEnded => self.end_list(table, kind, None),

@@ -64,6 +64,10 @@ var cases = map[string]struct{ fires, quiet []string }{
 		fires: []string{at("a", leader) + `1x60` + "\n" + at("b", leader) + `1x60`},
 		quiet: []string{at("a", leader) + `1x60` + "\n" + at("b", leader) + `0x20 1 0x60`},
 	},
+	"IchorWebhookUnreachable": {
+		fires: []string{`ichor_webhook_unreachable{job="ichor", instance="a"} 0x20 1 0x60` + "\n" + `ichor_webhook_unreachable{job="ichor", instance="b"} 0x60`},
+		quiet: []string{`ichor_webhook_unreachable{job="ichor"} 0x60`},
+	},
 	"IchorAdmissionErrors": {
 		fires: []string{`controller_runtime_webhook_requests_total{job="ichor", webhook="/validate/machinereclaims", code="500"} 0+1x60`,
 			`ichor_admission_decisions_total{job="ichor", resource="machinereclaims", operation="CREATE", decision="denied", reason="InternalError"} 0+1x60`},

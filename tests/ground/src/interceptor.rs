@@ -191,7 +191,8 @@ impl Interceptor {
 
     fn is_held(&self, seen: &Seen) -> bool {
         let mut record = self.record();
-        if seen.when == When::Before && !["GET", "HEAD"].contains(&seen.method.as_str()) {
+        let is_write = !["GET", "HEAD"].contains(&seen.method.as_str()) && !seen.is_dry_run();
+        if seen.when == When::Before && is_write {
             record.requests.push(seen.clone());
         }
         if !seen.is_step() {

@@ -46,14 +46,20 @@ pub struct Seen {
 
 impl Seen {
     /// Returns whether the request makes a lasting change that matters for the crash matrix. This excludes periodic renewals of leases,
-    /// Events, reviews and the periodic reports of patches, and includes taking and releasing a disruption lock.
+    /// dry runs, Events, reviews and the periodic reports of patches, and includes taking and releasing a disruption lock.
     pub fn is_step(&self) -> bool {
         let writes =
             [Method::POST, Method::PUT, Method::PATCH, Method::DELETE].contains(&self.method);
         let noise = ["/events", "reviews", "/talosconfigpatches/"];
         writes
+            && !self.is_dry_run()
             && !noise.iter().any(|part| self.path.contains(part))
             && (!self.path.contains("/leases") || self.takes_or_releases_lock())
+    }
+
+    /// Returns whether the API server stores nothing for the request.
+    pub fn is_dry_run(&self) -> bool {
+        self.path.contains("dryRun=All")
     }
 
     /// Returns whether the request takes or renews the leader's lease.

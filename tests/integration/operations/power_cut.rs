@@ -7,10 +7,10 @@ use crate::common::{self, budget::run_needed_pod};
 use anyhow::{Context as _, Result, bail, ensure};
 use ichor_core::cluster::mains_power;
 use ichor_crds::conditions::{COMPLETE, WAITING};
-use ichor_crds::{OperationPhase, TalosCluster, TalosOperation};
-use ichor_ground::controller::NAMESPACE;
+use ichor_crds::{AUTOMATIC, OperationPhase, TalosCluster, TalosOperation};
+use ichor_ground::controller::{NAMESPACE, free_address};
 use ichor_ground::{
-    ClusterSetup, ControlPlane, Controller, GroundCluster, World, ensure_eq, eventually,
+    ClusterSetup, ControlPlane, Controller, GroundCluster, Kubectl, World, ensure_eq, eventually,
 };
 use ichor_simulator::{Action, Fault, NodeHandle};
 use kube::api::ListParams;
@@ -129,6 +129,107 @@ async fn every_living_machine_is_asked_although_the_api_server_dies_with_the_mai
         &["Not asked to shut down, so still running unless already off: rack-cp-1"],
     )?;
     ensure_eq!(controller.get("/readyz").await?.0, 200);
+    Ok(())
+}
+
+/// [notice-an-unreachable-webhook]
+#[tokio::test]
+async fn without_the_webhook_a_low_battery_stops_the_cluster_and_the_status_says_why() -> Result<()>
+{
+    let (plane, options) = World::exclusive(common::ichor()).await?;
+    let options = options
+        .with("--ups-interval", "200ms")
+        .with("--webhook-check-interval", "500ms");
+    let controller = Controller::start(&plane, &options).await?;
+    let setup = ClusterSetup {
+        workers: 1,
+        orphans: 0,
+        ..ClusterSetup::new("rack")
+    };
+    let mut rack = Rack::start(&plane, &setup).await?;
+    rack.ups.play("mains")?;
+    rack.set(json!({"ups": rack.ups.address, "within": "3m"}))
+        .await?;
+    rack.only_reports("OnMains").await?;
+    let kubectl = plane.kubectl();
+    let status_is = async |is_broken: bool| {
+        eventually("the state of the webhook", async || {
+            let status = run(&kubectl, &["status"], "").await?;
+            let (_, metrics) = controller.get("/metrics").await?;
+            let is_counted = metrics.contains("ichor_webhook_unreachable 1");
+            let is_shown = status.out.contains("Ichor's webhook");
+            Ok((is_counted == is_broken && is_shown == is_broken).then_some(status))
+        })
+        .await
+    };
+
+    point_webhooks_at(&kubectl, free_address()?.port()).await?;
+    let words = [
+        "Cluster rack: healthy",
+        "BROKEN Ichor's webhook",
+        "troubleshooting.md#failed-calling-webhook",
+    ];
+    check_output(&status_is(true).await?, 1, &words)?;
+    only_the_shutdown_of_the_policy_is_admitted(&kubectl).await?;
+
+    rack.ups.play("low battery")?;
+    let name = rack.shuts_down().await?;
+    let nodes: Vec<_> = rack.target.cluster.fleet.nodes().iter().collect();
+    let stopped = are_off(&nodes).await;
+    stopped.map_err(|error| controller.explain(&error))?;
+    ensure_eq!(rack.calls(), [1, 1]);
+    let shutdown = rack.target.operations.get(&name).await?;
+    ensure_eq!(shutdown.metadata.annotations, None);
+    let shown = run(&kubectl, &["operation", "show", &name], "").await?;
+    check_output(&shown, 0, &["created by the power-cut policy"])?;
+
+    point_webhooks_at(&kubectl, options.webhook.port()).await?;
+    status_is(false).await.map(drop)
+}
+
+/// Makes the API server call Ichor's webhooks at this port.
+async fn point_webhooks_at(kubectl: &Kubectl, port: u16) -> Result<()> {
+    for kind in ["mutating", "validating"] {
+        let object = format!("{kind}webhookconfiguration/ichor");
+        let replace = |index| {
+            let path = format!("/webhooks/{index}/clientConfig/service/port");
+            json!({"op": "replace", "path": path, "value": port})
+        };
+        let patch: Value = (0..ichor_crds::all_crds().len()).map(replace).collect();
+        let patch = patch.to_string();
+        kubectl
+            .run(&["patch", &object, "--type=json", "-p", &patch])
+            .await?;
+    }
+    Ok(())
+}
+
+/// Tries the shutdown of the policy, and each request that differs from it in one point.
+async fn only_the_shutdown_of_the_policy_is_admitted(kubectl: &Kubectl) -> Result<()> {
+    const ACCOUNT: &str = "system:serviceaccount:ichor-system:ichor-controller";
+    const UNREACHABLE: Option<&str> = Some("failed calling webhook");
+    let deadline = |within| json!({"kind": "shutdown", "shutdown": {"within": within}});
+    let reboot = json!({"kind": "reboot", "node": {"name": "rack-worker-1"}});
+    for (user, label, mut spec, refusal) in [
+        (ACCOUNT, AUTOMATIC, deadline("3m"), None),
+        (ACCOUNT, AUTOMATIC, deadline("soon"), Some("is invalid")),
+        ("alice", AUTOMATIC, deadline("3m"), UNREACHABLE),
+        (ACCOUNT, "other", deadline("3m"), UNREACHABLE),
+        (ACCOUNT, AUTOMATIC, json!({"kind": "shutdown"}), UNREACHABLE),
+        (ACCOUNT, AUTOMATIC, reboot, UNREACHABLE),
+    ] {
+        spec["clusterRef"] = json!({"name": "rack"});
+        let operation = json!({
+            "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
+            "metadata": {"name": "tried", "namespace": NAMESPACE, "labels": {label: "true"}}, "spec": spec,
+        });
+        let user = format!("--as={user}");
+        let group = "--as-group=system:masters";
+        let create = ["create", "--dry-run=server", &user, group, "-f", "-"];
+        let output = kubectl.pipe(&create, &operation.to_string()).await?;
+        let is_expected = refusal.map_or(output.ok, |text| output.err.contains(text));
+        ensure!(is_expected, "{user} {operation}: {output:?}");
+    }
     Ok(())
 }
 

@@ -149,6 +149,7 @@ function advise(task: Task, live: Live): Advice {
     about,
     button: open(href, label, title),
   });
+  if (kind === "Webhook") return { title: `${subject} is unreachable`, about: explain(item) };
   const operation = live.operations.find((it) => kind === "TalosOperation" && it.name === name);
   if (operation) {
     const about = sentence(operation.state?.cause || `Requested by ${requesterOf(operation)}`);

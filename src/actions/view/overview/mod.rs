@@ -9,5 +9,5 @@ pub use digest::{
     Assessed, assess_access, assess_backup, assess_operation, assess_patch, assess_reclaim,
 };
 pub use read::{
-    awaited_command, of_kind, of_machine, of_namespace, of_one_cluster, read_controller,
+    awaited_command, of_kind, of_machine, of_namespace, of_one_cluster, read_installation,
 };

@@ -8,9 +8,7 @@ use crate::actions::machine::discovery;
 use crate::runtime::clock;
 use http_body_util::BodyExt as _;
 use ichor_core::Parsed;
-use ichor_core::overview::{
-    Assessment, Inventory, LEADER_LEASE, Level, briefs, controller, controller_not_known, sentences,
-};
+use ichor_core::overview::{Installation, Inventory, LEADER_LEASE, Level, briefs, sentences};
 use ichor_core::setup::discovery::Reason;
 use ichor_core::support::text::listed;
 use ichor_crds::{
@@ -28,8 +26,8 @@ use std::collections::HashSet;
 /// Number of objects that are in memory at once.
 const PAGE: u32 = 500;
 
-/// Says how the controller is. An error only makes that unknown.
-pub async fn read_controller(client: &Client, namespace: &str) -> Assessment {
+/// Says how the controller and the webhook are. An error only makes that unknown.
+pub async fn read_installation(client: &Client, namespace: &str) -> Installation {
     let answer = async {
         let request = Request::new(Lease::url_path(&(), Some(namespace)));
         let request = request.get(LEADER_LEASE, &GetParams::default());
@@ -39,19 +37,19 @@ pub async fn read_controller(client: &Client, namespace: &str) -> Assessment {
     };
     let (head, body) = match bounded("reading the Lease", answer).await {
         Ok(answer) => answer,
-        Err(error) => return controller_not_known(&error.to_string()),
+        Err(error) => return Installation::not_known(&error.to_string()),
     };
     let now = server_time(&head.headers).unwrap_or_else(clock::now);
     match head.status.as_u16() {
         200 => match serde_json::from_slice(&body) {
-            Ok(lease) => controller(Some(&lease), namespace, now),
-            Err(error) => controller_not_known(&error.to_string()),
+            Ok(lease) => Installation::of(Some(&lease), namespace, now),
+            Err(error) => Installation::not_known(&error.to_string()),
         },
-        404 => controller(None, namespace, now),
-        403 => controller_not_known(
+        404 => Installation::of(None, namespace, now),
+        403 => Installation::not_known(
             "you may not get it. The role ichor-viewer of this release allows that",
         ),
-        _ => controller_not_known(&format!("the API server responds {}", head.status)),
+        _ => Installation::not_known(&format!("the API server responds {}", head.status)),
     }
 }
 
@@ -201,7 +199,9 @@ struct Reader<'a> {
 
 impl<'a> Reader<'a> {
     async fn new(client: &'a Client, namespace: &'a str) -> Self {
-        let inventory = Inventory::new(read_controller(client, namespace).await);
+        let installation = read_installation(client, namespace).await;
+        let mut inventory = Inventory::new(installation.controller.clone());
+        inventory.set_installation(installation);
         Self {
             client,
             namespace,

@@ -1,0 +1,108 @@
+//! Checks on the leader that the API server can reach the webhook, and reports a lasting failure on
+//! the leader's Lease and in a metric. `ichor_core::cluster::webhook_check` decides.
+
+use crate::runtime::clock;
+use ichor_core::cluster::webhook_check::{Checks, Outage, Reach, probe};
+use ichor_core::overview::LEADER_LEASE;
+use ichor_crds::TalosMachine;
+use k8s_openapi::api::coordination::v1::Lease;
+use kube::Api;
+use kube::api::PostParams;
+use prometheus_client::metrics::gauge::Gauge;
+use prometheus_client::registry::Registry;
+use std::convert::Infallible;
+use std::time::Duration;
+use tokio::sync::watch;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+
+/// Time limit for a request. The API server gives each of the two webhooks five seconds.
+const PATIENCE: Duration = Duration::from_secs(20);
+
+/// Registers the metric that is 1 during an outage.
+pub(super) fn register_metric(registry: &mut Registry) -> Gauge {
+    let unreachable = Gauge::default();
+    registry.register(
+        "ichor_webhook_unreachable",
+        "Whether the API server keeps failing to call the webhook; reported by the leader",
+        unreachable.clone(),
+    );
+    unreachable
+}
+
+/// The task that checks the webhook.
+pub(super) struct WebhookCheck {
+    pub(super) machines: Api<TalosMachine>,
+    pub(super) leases: Api<Lease>,
+    /// The name of this process in the Lease.
+    pub(super) process: String,
+    /// Time between two checks.
+    pub(super) interval: Duration,
+    pub(super) unreachable: Gauge,
+}
+
+impl WebhookCheck {
+    /// Waits until this process is the leader, then checks the webhook until `stop`.
+    pub(super) async fn run(
+        self,
+        mut led: watch::Receiver<bool>,
+        stop: CancellationToken,
+    ) -> anyhow::Result<()> {
+        let machine: TalosMachine = serde_json::from_value(probe())?;
+        tokio::select! {
+            () = stop.cancelled() => return Ok(()),
+            led = led.wait_for(|leading| *leading) => { led?; }
+        }
+        stop.run_until_cancelled(Box::pin(self.keep_checking(&machine)))
+            .await;
+        Ok(())
+    }
+
+    async fn keep_checking(&self, machine: &TalosMachine) -> Infallible {
+        let mut checks = loop {
+            match timeout(PATIENCE, self.leases.get(LEADER_LEASE)).await {
+                Ok(Ok(lease)) => break Checks::new(&self.process, &lease),
+                Ok(Err(_)) | Err(_) => sleep(self.interval).await,
+            }
+        };
+        loop {
+            let was_out = checks.outage().is_some();
+            checks.add(self.dry_run(machine).await, clock::now());
+            self.unreachable.set(checks.outage().is_some().into());
+            match (was_out, checks.outage()) {
+                (false, Some(Outage { cause, .. })) => {
+                    tracing::warn!(cause, "the API server cannot reach the webhook");
+                }
+                (true, None) => tracing::info!("the API server reaches the webhook again"),
+                (true, Some(_)) | (false, None) => {}
+            }
+            // The write conflicts if the Lease is renewed in between. The next check repeats it.
+            if !matches!(timeout(PATIENCE, self.report(&checks)).await, Ok(Ok(()))) {
+                tracing::debug!("the state of the webhook could not be noted on the Lease");
+            }
+            sleep(self.interval).await;
+        }
+    }
+
+    async fn dry_run(&self, machine: &TalosMachine) -> Reach {
+        let dry_run = PostParams {
+            dry_run: true,
+            ..PostParams::default()
+        };
+        match timeout(PATIENCE, self.machines.create(&dry_run, machine)).await {
+            Ok(Ok(_)) => Reach::Reached,
+            Ok(Err(kube::Error::Api(status))) => Reach::of_error(status.code, &status.message),
+            Ok(Err(_)) | Err(_) => Reach::NotKnown,
+        }
+    }
+
+    async fn report(&self, checks: &Checks) -> Result<(), kube::Error> {
+        let lease = self.leases.get(LEADER_LEASE).await?;
+        if let Some(updated) = checks.update(&lease) {
+            self.leases
+                .replace(LEADER_LEASE, &PostParams::default(), &updated)
+                .await?;
+        }
+        Ok(())
+    }
+}
