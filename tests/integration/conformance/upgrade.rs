@@ -12,7 +12,12 @@ use serde_json::json;
 /// [removal-changes-no-machine]
 #[tokio::test(flavor = "multi_thread")]
 async fn an_upgrade_of_the_chart_and_a_removal_change_no_machine() -> Result<()> {
-    Box::pin(upgrade_and_remove("0.7.0", "684ca9d4")).await
+    Box::pin(upgrade_and_remove("0.8.0", "bbba5e9c")).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_upgrade_of_the_seventh_chart_changes_no_machine() -> Result<()> {
+    Box::pin(upgrade_and_discard("0.7.0", "684ca9d4")).await
 }
 
 #[tokio::test(flavor = "multi_thread")]

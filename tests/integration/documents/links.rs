@@ -6,9 +6,11 @@ use ichor_ground::paths::workspace;
 use std::path::Path;
 
 /// Pages and headings that released programs and manifests name.
-const RELEASED: [&str; 20] = [
+const RELEASED: [&str; 23] = [
+    "docs/guides/accept-changes.md#change-the-endpoint",
     "docs/guides/add-existing-cluster.md#protect-machines-in-use",
     "docs/guides/add-extension.md",
+    "docs/guides/add-volumes.md",
     "docs/guides/alerts.md",
     "docs/guides/cilium.md",
     "docs/guides/create-cluster.md",
@@ -19,6 +21,7 @@ const RELEASED: [&str; 20] = [
     "docs/guides/reclaim.md",
     "docs/guides/restrict-webhook.md",
     "docs/guides/rotate-cas.md#update-git",
+    "docs/guides/troubleshooting.md",
     "docs/guides/try-with-qemu.md",
     "docs/guides/validate.md",
     "docs/guides/web-page.md",

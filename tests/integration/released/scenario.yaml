@@ -91,7 +91,7 @@ assessed:
   - - {kind: TalosCluster, spec: *running}
   - - {kind: TalosConfigPatch, spec: {patch: 'machine: {env: {STAGED: "yes"}, udev: {rules: [a]}}'}}
 
-# The migration from contract v1.11 waits for a reboot. The patch is the one that "ichor config migrate" writes.
+# The migration from contract v1.11, which releases before 0.8.0 stage for a reboot. The patch is the one that "ichor config migrate" writes.
 migrated:
   machines: {cp: null}
   cluster: &old {<<: *new, versionContract: v1.11}
@@ -171,6 +171,41 @@ pruned:
       spec: {patch: 'machine: {sysctls: {vm.swappiness: "0"}}'}
   - - {kind: TalosConfigPatch, metadata: {name: "${cluster}-a"}, delete: true}
     - {kind: TalosConfigPatch, metadata: {name: "${cluster}-b"}, delete: true}
+
+# The cluster has two patches that no tool owns.
+declared:
+  machines: {cp: null}
+  cluster: *new
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - &declared
+    - {kind: TalosConfigPatch, metadata: {name: "${cluster}-a"}, spec: {patch: 'machine: {sysctls: {vm.max_map_count: "262144"}}'}}
+    - {kind: TalosConfigPatch, metadata: {name: "${cluster}-b"}, spec: {patch: 'machine: {sysctls: {vm.swappiness: "0"}}'}}
+
+# A person has deleted both patches at once, and the machine keeps their settings.
+deleted:
+  machines: {cp: ApplyConfiguration}
+  cluster: *new
+  awaits: pruning
+  steps:
+  - - {kind: TalosCluster, spec: *running}
+  - *declared
+  - - {kind: TalosConfigPatch, metadata: {name: "${cluster}-a"}, delete: true}
+    - {kind: TalosConfigPatch, metadata: {name: "${cluster}-b"}, delete: true}
+
+# A person has accepted subnets for the worker's kubelet that select none of its addresses.
+outside:
+  machines: {cp: null, worker: null}
+  cluster: *new
+  steps:
+  - - kind: TalosCluster
+      spec:
+        <<: *running
+        accept: [{setting: endpoint, value: "${endpoint}"}, {setting: outsideSubnets, value: validSubnets=192.0.2.0/24}]
+  - - kind: TalosConfigPatch
+      spec:
+        target: {role: worker}
+        patch: '{apiVersion: v1alpha1, kind: KubeNodeConfig, nodeIP: {validSubnets: [192.0.2.0/24]}}'
 
 rolling:
   machines: {cp: Reboot}

@@ -31,7 +31,7 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 
 /// Only the work of this version makes the controller report every released metric.
 const WITH_ALL_CASES: &str = "0.4.0";
-const LAST_VERSION: &str = "0.7.0";
+const LAST_VERSION: &str = "0.8.0";
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_of_the_first_version_open_whole_and_their_work_continues() -> Result<()> {
@@ -65,6 +65,11 @@ async fn objects_of_the_sixth_version_open_whole_and_their_work_continues() -> R
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn objects_of_the_seventh_version_open_whole_and_their_work_continues() -> Result<()> {
+    Box::pin(upgrade_from("0.7.0", 1)).await
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn objects_of_the_eighth_version_open_whole_and_their_work_continues() -> Result<()> {
     Box::pin(upgrade_from(LAST_VERSION, 1)).await
 }
 

@@ -202,6 +202,7 @@ mod conditions {
         UPS_WARNING, UUID_MISMATCH, VERSIONS_DIFFER, WAITING};
     use ichor_crds::conditions::{CHANGE_ASSESSED, FAILED_PATCHES, MACHINE_OFF, POWERED_OFF, SERVERS_UNREACHABLE};
     use ichor_crds::conditions::{CONTROLLER_WARNING, FAILED_CHECKS, HAD_NO_NAME_SERVER, LINK_MISSING};
+    use ichor_crds::conditions::{DISK_PRESSURE, OUTSIDE_SUBNETS, PULL_KEEPS_FAILING, VOLUME_FAILED, WORKER_FIRST};
 }
 
 mod conditions_access {
@@ -219,6 +220,7 @@ mod conditions_change {
 }
 
 mod conditions_cluster {
+    use ichor_crds::conditions::cluster::{ALL_DELETED, DECLARED};
     use ichor_crds::conditions::cluster::{BATTERY_UNRELIABLE, BOOTSTRAP_LOST, BUNDLE_DIFFERS, CILIUM_DIFFERS, CILIUM_INSTALLED,
         CILIUM_NOT_MANAGED, CILIUM_PENDING, CONFLICT, CONTRADICTORY_FLAGS, DISCHARGING_ON_MAINS, HANDOVER_PLANNED, HANDOVER_UNCONFIRMED,
         LOW_BATTERY_TOO_EARLY, MANIFESTS_DIFFER, ON_BATTERY, ON_MAINS, OWNED_BY_GIT, PAUSED, POWER_CUT, PRUNED, READY, RESTORE_DELETED,
@@ -260,6 +262,14 @@ mod conditions_reclaim {
 
 mod conditions_storage {
     use ichor_crds::conditions::storage::SIZE_DIFFERS;
+}
+
+mod conditions_volume {
+    use ichor_crds::conditions::volume::{VOLUMES_NOT_READ, VOLUME_FAILED};
+}
+
+mod subnets {
+    use ichor_crds::subnets_select;
 }
 
 mod text {
