@@ -35,6 +35,7 @@ spec:
       - maxSkew: 1
         topologyKey: kubernetes.io/hostname
         whenUnsatisfiable: ScheduleAnyway
+        matchLabelKeys: [pod-template-hash] # if the old Pods of a rollout counted, both new ones could get the same machine
         labelSelector:
           matchLabels:
             app.kubernetes.io/name: ichor

@@ -67,6 +67,7 @@ spec:
         - maxSkew: 1
           topologyKey: kubernetes.io/hostname
           whenUnsatisfiable: ScheduleAnyway
+          matchLabelKeys: [pod-template-hash] # if the old Pods of a rollout counted, both new ones could get the same machine
           labelSelector:
             matchLabels:
               {{- include "ichor.selector" . | nindent 14 }}

@@ -131,6 +131,7 @@ func TestValues(t *testing.T) {
 		{"nodeSelector.a=b", "nodeSelector:\n        a: b", ""},
 		{"tolerations[0].key=a", "tolerations:\n        - key: a", ""},
 		{"affinity.nodeAffinity.a=b", "affinity:\n        nodeAffinity:", ""},
+		{"topologySpreadConstraints=null", "matchLabelKeys: [pod-template-hash]", ""},
 		{"topologySpreadConstraints[0].topologyKey=zone", "- topologyKey: zone", "kubernetes.io/hostname"},
 		{"strategy.type=Recreate", "strategy:\n    type: Recreate", "maxSurge"},
 		{"revisionHistoryLimit=0", "revisionHistoryLimit: 0", ""},
