@@ -52,7 +52,7 @@ func TestRepeatedApply(t *testing.T) {
 		}
 	}
 	t.Run("policies pass the API server's type check", func(t *testing.T) {
-		plane.Kubectl(t, "wait", "validatingadmissionpolicies", "--all", "--for=jsonpath={.status.observedGeneration}", "--timeout=60s")
+		repeatTypeCheck(t, plane)
 		warnings := plane.Kubectl(t, "get", "validatingadmissionpolicies",
 			"-o", "jsonpath={.items[*].status.typeChecking.expressionWarnings}")
 		if warnings != "" {
@@ -71,6 +71,29 @@ func TestRepeatedApply(t *testing.T) {
 			t.Errorf("caBundle is %q", kept)
 		}
 	})
+}
+
+// repeatTypeCheck makes Kubernetes check all policies against the schemas of the CRDs. It checks each generation only once, and an
+// installation creates the policies just after the CRDs. If their schemas are not published by then, the check reports params as undeclared.
+func repeatTypeCheck(t *testing.T, plane *planetest.Plane) {
+	t.Helper()
+	kinds := strings.Fields(plane.Kubectl(t, "get", "crds", "-o", "jsonpath={.items[*].spec.names.kind}"))
+	planetest.Eventually(t, func() (string, bool) {
+		schemas, failure, _ := plane.KubectlOutcome(t, "", "get", "--raw", "/openapi/v3/apis/ichor.maesh.dev/v1alpha1")
+		for _, kind := range kinds {
+			if !strings.Contains(schemas, `"dev.maesh.ichor.v1alpha1.`+kind+`":`) {
+				return "the schema of " + kind + " is not published. " + failure, false
+			}
+		}
+		return "", true
+	})
+	awaitCheck := func() {
+		plane.Kubectl(t, "wait", "validatingadmissionpolicies", "--all", "--for=jsonpath={.status.observedGeneration}", "--timeout=60s")
+	}
+	awaitCheck() // a first check that is still running would overwrite the cleared status
+	policies := strings.Fields(plane.Kubectl(t, "get", "validatingadmissionpolicies", "-o", "name"))
+	plane.Kubectl(t, append([]string{"patch", "--subresource=status", "--type=merge", "-p", `{"status":null}`}, policies...)...)
+	awaitCheck()
 }
 
 // The policies apply without the webhook, for every way to identify a user and to send a change.
