@@ -124,6 +124,18 @@ fn a_local_address_ends_the_request_unless_allowed() {
 }
 
 #[test]
+fn the_refusal_of_wrong_keys_names_a_wipe_that_needs_none() {
+    use crate::node::calls::{Cause, ReadFailure};
+    let step = Step::from(ReadFailure::new(Cause::WrongCa, "another CA"));
+    assert_eq!(ends(&step), Some(reason::TALOS_CONNECT_FAILED));
+    let text = format!("{step:?}");
+    assert!(
+        text.contains("reset to maintenance mode in its boot menu"),
+        "{text}"
+    );
+}
+
+#[test]
 fn a_second_reclaim_of_the_address_is_refused() {
     let mut second = snapshot(|_| {});
     let mut older = request();

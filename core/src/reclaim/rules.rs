@@ -166,7 +166,9 @@ fn approved_machine_uses_remove_node(case: &Case) -> Option<Verdict> {
             abandon()
         )
     } else {
-        format!(", so check the address. Use Remove node: ichor machine remove {name}{flag}")
+        format!(
+            ", so check the address. Use Remove node only if you mean to wipe {name}: ichor machine remove {name}{flag}"
+        )
     };
     Some(Verdict::Refuse(format!(
         "{address} is the approved machine {} ({name}) of cluster {cluster}{instead}",

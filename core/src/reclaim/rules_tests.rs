@@ -99,7 +99,7 @@ fn record_0136_an_approved_machine_is_refused_with_remove_node_and_not_with_adop
         assert_eq!(
             said.refusals,
             [format!(
-                "10.5.0.7 is the approved machine {uuid} (worker-3) of cluster prod, so check the address. Use Remove node: ichor machine remove worker-3"
+                "10.5.0.7 is the approved machine {uuid} (worker-3) of cluster prod, so check the address. Use Remove node only if you mean to wipe worker-3: ichor machine remove worker-3"
             )]
         );
         let all = format!("{:?}{:?}", said.refusals, said.warnings);
@@ -177,7 +177,9 @@ fn a_machine_with_the_uuid_or_the_hardware_of_an_approved_one_is_refused() {
         (
             "the other byte order",
             with_uuid(SWAPPED),
-            vec!["Use Remove node: ichor machine remove worker-3"],
+            vec![
+                "Use Remove node only if you mean to wipe worker-3: ichor machine remove worker-3",
+            ],
             false,
         ),
         (

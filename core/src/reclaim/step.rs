@@ -44,7 +44,9 @@ impl From<ReadFailure> for Step {
             Cause::WrongCa => Ending::refused(
                 reason::TALOS_CONNECT_FAILED,
                 format!(
-                    "{text}. It is not a machine of the cluster whose credentials were given; nothing was sent"
+                    "{text}. It is not a machine of the cluster whose credentials were given; nothing was sent. \
+                     Check the address and the credentials. If the keys of its cluster are lost, restart the machine and choose the reset to \
+                     maintenance mode in its boot menu, which wipes STATE and EPHEMERAL"
                 ),
             ),
             Cause::Maintenance => {

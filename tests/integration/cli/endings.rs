@@ -27,7 +27,7 @@ async fn refusals_exit_with_code_1_and_name_a_remedy() -> Result<()> {
             worker.address(),
             worker.uuid()
         ),
-        "Use Remove node: ichor machine remove refusing-worker-1",
+        "Use Remove node only if you mean to wipe refusing-worker-1: ichor machine remove refusing-worker-1",
     ]
     .map(ToString::to_string);
     check_output(&output, 1, &words.each_ref().map(String::as_str))?;
