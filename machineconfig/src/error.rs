@@ -195,6 +195,11 @@ pub enum Error {
         /// The line.
         line: usize,
     },
+    /// The text describes a whole cluster for another tool.
+    #[error(
+        "a file with clusterName and nodes, such as talhelper's talconfig.yaml, describes a cluster and is not a patch; to let Ichor manage that cluster, use ichor adopt"
+    )]
+    ClusterDescription,
     /// `$patch: delete` is not allowed here.
     #[error("$patch: delete is not allowed at {path}{}: {reason}", at(*.line))]
     BadDelete {

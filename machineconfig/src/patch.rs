@@ -62,9 +62,13 @@ impl Patch {
     /// Like [`Self::parse`], for a patch that may have these unknown kinds and fields.
     pub fn parse_allowing(text: &str, allowed: &Allowed) -> Result<Self, Error> {
         let nodes = yaml::parse(text, MAX_PATCH_NODES)?;
+        let is_cluster = nodes.iter().any(describes_cluster);
         let escaped = nodes.iter().find_map(delete::escaped);
         // After a typo, the name of an unknown field may be a part of a password.
         Self::read(nodes, allowed).map_err(|error| {
+            if is_cluster {
+                return Error::ClusterDescription;
+            }
             let escaped = escaped.map(|line| Error::EscapedDelete { line });
             escaped.or_else(|| Typos::of(text).first()).unwrap_or(error)
         })
@@ -195,6 +199,12 @@ impl Patch {
             Form::Json(operations) => operations.apply(config, missing),
         }
     }
+}
+
+/// Whether a document is talhelper's `talconfig.yaml`. A document of Talos with such fields would have a kind.
+fn describes_cluster(document: &Node) -> bool {
+    let has = |field| document.get(field).is_some();
+    has("clusterName") && has("nodes") && !has("kind")
 }
 
 /// Finds the document of a deletion.

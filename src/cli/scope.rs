@@ -70,12 +70,15 @@ pub fn parse(
     {
         return Ok(matches);
     }
-    if let Some(meant) = args
+    let meant = args
         .get(position)
         .and_then(|word| near_miss(command.get_name(), word.to_str()?))
-    {
+        .map(str::to_owned)
+        .or_else(|| machine_as_flag(&program, &args));
+    if let Some(meant) = meant {
         return program.try_get_matches_from(args).map_err(|mut error| {
             error.remove(ContextKind::SuggestedSubcommand);
+            error.remove(ContextKind::SuggestedArg);
             error.insert(
                 ContextKind::Suggested,
                 ContextValue::StyledStrs(vec![meant.into()]),
@@ -145,8 +148,34 @@ fn near_miss(group: &str, word: &str) -> Option<&'static str> {
         | ("operation", "accept") => Some(
             "ichor cluster accept is for a risky change, ichor operation confirm for a held operation, and ichor operation resume for a paused or failed one",
         ),
+        ("ichor", "get" | "list" | "describe" | "show")
+        | ("machine" | "node" | "cluster" | "operation", "get" | "describe") => Some(
+            "the subcommands are list and show, as in ichor machine list, ichor cluster show and ichor operation list",
+        ),
         _ => None,
     }
+}
+
+/// Returns the advice for a command line that names its machine with a flag of talosctl, and would be right without that flag.
+fn machine_as_flag(program: &Command, args: &[OsString]) -> Option<String> {
+    let (command, position) = subcommand(program, args);
+    let group = args.get(1)?;
+    if group != "machine" && group != "node" {
+        return None;
+    }
+    let flag = (position..args.len()).find(|at| args[*at] == "-n" || args[*at] == "--nodes")?;
+    let mut corrected = args.to_vec();
+    corrected.remove(flag);
+    program.clone().try_get_matches_from(corrected).ok()?;
+    let verb = command.get_name();
+    let argument = command
+        .get_positionals()
+        .next()?
+        .get_value_names()?
+        .first()?;
+    Some(format!(
+        "-n is the namespace of Ichor. Pass the machine or its address as an argument: ichor machine {verb} {argument}"
+    ))
 }
 
 /// Returns the subcommand that the first words name, and the position of the word after them.
@@ -293,6 +322,7 @@ mod tests {
             "status -n lab lab",
             "etcd status lab",
             "adopt lab --yes",
+            "machine reboot -n lab worker-7 --cluster lab",
             "access list lab",
             "backup list --cluster lab",
         ] {
@@ -309,6 +339,11 @@ mod tests {
             ("operation accept a", "operation confirm"),
             ("cluster resume a", "spec.paused"),
             ("upgrade talos lab", "--cluster lab"),
+            ("get machines", "ichor machine list"),
+            ("machine get", "ichor machine list"),
+            ("machine reboot -n 10.5.0.7", "ichor machine reboot NAME"),
+            ("machine reboot -n worker-7", "ichor machine reboot NAME"),
+            ("node logs --nodes 10.5.0.7 etcd", "ichor machine logs"),
         ] {
             assert!(
                 parsed(line).expect_err(line).to_string().contains(want),
