@@ -143,7 +143,7 @@ impl<'a> Commit<'a> {
                     self.old,
                     was,
                     may_be_solved,
-                    format!("in OLD, {error}"),
+                    format!("in the old objects, {error}"),
                 );
             }
         };

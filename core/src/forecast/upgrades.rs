@@ -160,7 +160,7 @@ impl<'a> Upgrades<'a> {
                 .map(|part| format!("the new image has {}", public(part)))
                 .collect();
             return Err(
-                "what the new image lacks, because OLD has no schematic. A loss holds the upgrade"
+                "what the new image lacks, because the old objects have no schematic. A loss holds the upgrade"
                     .to_owned(),
             );
         }

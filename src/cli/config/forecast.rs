@@ -20,7 +20,7 @@ pub(super) async fn forecast(args: &DiffArgs) -> Result<ExitCode> {
     );
     let mut schemas = Schemas::default();
     let mut read = |paths: &[PathBuf]| State::of_paths(paths, &mut schemas, &connect.namespace);
-    let new = read(&args.objects).context("NEW (--objects) cannot be used")?;
+    let new = read(&args.objects).context("the files in --objects cannot be used")?;
     // A commit may empty a folder.
     if !args.against.is_empty() && !args.objects.iter().all(|path| path.is_dir()) {
         new.require_objects()?;
@@ -31,7 +31,7 @@ pub(super) async fn forecast(args: &DiffArgs) -> Result<ExitCode> {
             client.context("without --against, the files are compared with the stored objects")?;
         State::of_cluster(&client, &connect.namespace, &new).await?
     } else {
-        read(&args.against).context("OLD (--against) cannot be used")?
+        read(&args.against).context("the files in --against cannot be used")?
     };
     let mut settings = Settings::new(&connect.namespace);
     settings.allow_local_addresses = args.allow_local_addresses;

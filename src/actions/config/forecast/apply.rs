@@ -10,7 +10,7 @@ use ichor_webhook::{DryRun, Settings};
 use serde::Deserialize as _;
 use serde_json::Value;
 
-const PRUNED: &str = "objects that NEW lacks count as pruned, so NEW must be the whole folder. To take a machine out of Git, first commit the annotation \
+const PRUNED: &str = "objects that the files lack count as pruned, so --objects must name the whole folder. To take a machine out of Git, first commit the annotation \
     kustomize.toolkit.fluxcd.io/prune: disabled, or Prune=false for Argo CD";
 
 /// Returns the objects that are stored afterwards, and reports what admission says.
@@ -143,7 +143,7 @@ fn prune<'a>(
     }
     if !kept.is_empty() {
         report.notes.insert(format!(
-            "NEW lacks these objects, which stay: {}",
+            "the files lack these objects, which stay: {}",
             listed(&kept)
         ));
     }
@@ -158,7 +158,7 @@ fn prune<'a>(
     if old.is_stored && !pruned.is_empty() {
         let names: Vec<String> = pruned.iter().copied().map(called).collect();
         report.notes.insert(format!(
-            "NEW lacks these objects, which Flux or Argo CD would prune: {}",
+            "the files lack these objects, which Flux or Argo CD would prune: {}",
             names.join(", ")
         ));
     }

@@ -67,7 +67,7 @@ pub async fn forecast(
 ) -> Result<Report> {
     ensure!(
         old.is_stored || old.of_kind(state::CLUSTER).next().is_some(),
-        "OLD has no TalosCluster; check the path, and name the whole folder of the cluster. Check a new cluster with ichor config validate{}",
+        "the old objects have no TalosCluster; check the path, and name the whole folder of the cluster. Check a new cluster with ichor config validate{}",
         old.hints()
     );
     let mut report = Report {

@@ -199,7 +199,11 @@ fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeS
             } else {
                 let text =
                     ichor_webhook::patch_text(reference, secret(state, &reference.name)?.as_ref());
-                patch.spec.patch = text.context(if is_new { "in NEW" } else { "in OLD" })?;
+                patch.spec.patch = text.context(if is_new {
+                    "in the new objects"
+                } else {
+                    "in the old objects"
+                })?;
             }
         }
     }

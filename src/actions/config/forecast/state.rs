@@ -164,7 +164,7 @@ impl State {
     pub fn require_objects(&self) -> Result<()> {
         ensure!(
             !self.objects.is_empty() || !self.requests.is_empty(),
-            "NEW has no object of Ichor; check the path or the pipe{}",
+            "the files in --objects have no object of Ichor; check the path or the pipe{}",
             self.hints()
         );
         Ok(())
@@ -196,7 +196,7 @@ impl State {
         }
         report
             .assumptions
-            .push("the machines are healthy, and run OLD".to_owned());
+            .push("the machines are healthy, and run the old objects".to_owned());
         for cluster in of_kind::<TalosCluster>(self.objects.values(), CLUSTER)? {
             let name = cluster.name_any();
             for object in self
@@ -237,7 +237,7 @@ fn guess_contract<'a>(
         .find(|one| *one == newest || Some(*one) == named)
         .unwrap_or(newest);
     if named.is_some() {
-        report.unknown.insert(format!("whether {name} has the contract {contract} today, because only NEW names one. Compare without --against"));
+        report.unknown.insert(format!("whether {name} has the contract {contract} today, because only the new files name one. Compare without --against"));
     } else {
         report.assumptions.push(format!("{name} has the contract {contract}; to be sure, copy spec.versionContract from the stored TalosCluster"));
     }

@@ -204,8 +204,8 @@ fn machines_and_errors() {
         ("a typo", nothing, typo, 2, &[r#"did you mean "sysctls"?"#]),
         ("a wrong cluster", nothing, |files| files.patch("a", NO_PRISM)["clusterRef"] = json!({"name": "prd"}), 2, &["no TalosCluster has this name"]),
         ("a copy", nothing, |files| _ = files.patch("a", "machine: {certSANs: [a.example.com]}"), 2, &["a and names are equal"]),
-        ("a broken OLD", typo, nothing, 2, &["error: in OLD, TalosConfigPatch a"]),
-        ("an empty OLD", |files| files.0.clear(), |files| *files = Files::prod(), 2, &["OLD has no TalosCluster"]),
+        ("a broken OLD", typo, nothing, 2, &["error: in the old objects, TalosConfigPatch a"]),
+        ("an empty OLD", |files| files.0.clear(), |files| *files = Files::prod(), 2, &["the old objects have no TalosCluster"]),
     ]);
 }
 
@@ -261,6 +261,9 @@ fn only_a_whole_folder_lacks_stored_objects() {
             Ok(state)
         };
         let report = compare_with(read, &old.sources(), &new.sources()).expect("a report");
-        assert_eq!(text(&report).contains("NEW lacks"), is_whole);
+        assert_eq!(
+            text(&report).contains("the files lack these objects"),
+            is_whole
+        );
     }
 }
