@@ -20,7 +20,7 @@ pub(super) fn lost_claims(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding
         Err(why) => why,
     };
     if facts.request().restore().is_some() {
-        return as_recorded(&readings.snapshots);
+        return as_recorded(&readings.snapshots, why);
     }
     let hold = match wipe.fate {
         Fate::Reset | Fate::Removed => Hold::UntilConfirmed(vec![UNKNOWN.to_owned()]),
@@ -43,13 +43,14 @@ pub fn of_impact(impact: &Impact) -> Vec<Finding> {
 }
 
 /// Describes a restore by the newest record of these snapshots. The controller looks again if Kubernetes answers by then.
-pub fn as_recorded(snapshots: &[Snapshot]) -> Vec<Finding> {
+/// `why_unread` says why the claims were not read from Kubernetes.
+pub fn as_recorded(snapshots: &[Snapshot], why_unread: &str) -> Vec<Finding> {
     let newest = snapshots
         .iter()
         .find_map(|snapshot| Some((&snapshot.name, snapshot.lost_in_restore.as_ref()?)));
     let Some(((name, claims), impact)) = newest.zip(Impact::as_recorded(snapshots)) else {
         return vec![Finding::unknown(format!(
-            "{NOT_KNOWN}: Kubernetes does not respond, and no snapshot has a record of them"
+            "{NOT_KNOWN}: no snapshot has a record of them, and Kubernetes was not read ({why_unread})"
         ))];
     };
     let loss = named(MAY_BE_LOST, claims);
@@ -80,4 +81,18 @@ fn named(fate: &str, claims: &[String]) -> Option<String> {
     let more = (!rest.is_empty()).then(|| format!(" and {} more", rest.len()));
     (!claims.is_empty())
         .then(|| format!("{fate}: {}{}", shown.join(", "), more.unwrap_or_default()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operations::preflight::texts;
+
+    #[test]
+    fn a_restore_without_a_record_says_why_kubernetes_was_not_read() {
+        let text = texts(&as_recorded(&[], "an earlier run has begun the restore")).concat();
+        let want = "Kubernetes was not read (an earlier run has begun the restore)";
+        assert!(text.contains(want), "{text}");
+        assert!(!text.contains("respond"), "{text}");
+    }
 }

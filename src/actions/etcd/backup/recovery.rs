@@ -232,7 +232,10 @@ impl Recovery {
     /// Says which claims the restore destroys: by the running cluster, or else by the record of the snapshot.
     pub async fn data_loss(&self) -> Vec<String> {
         let impact = async {
-            let wipe = self.wipe.as_ref().context("the restore has begun")?;
+            let wipe = self
+                .wipe
+                .as_ref()
+                .context("an earlier run has begun the restore")?;
             let name = self.state.cluster.name_any();
             let kubernetes = Nodes::new(self.client().await?, &name, Vec::new());
             let drivers = &self.state.cluster.spec.external_storage_drivers;
@@ -240,12 +243,13 @@ impl Recovery {
         };
         let findings = match in_time(VOLUMES, impact).await {
             Ok(impact) => preflight::of_impact(&impact),
-            Err(_) => preflight::as_recorded(
+            Err(why) => preflight::as_recorded(
                 self.snapshot
                     .record
                     .clone()
                     .map(|record| record.snapshot)
                     .as_slice(),
+                &why,
             ),
         };
         let texts = preflight::texts(&findings);
