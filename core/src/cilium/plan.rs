@@ -232,6 +232,11 @@ fn for_talos(request: Request<'_>, running: Option<&BTreeMap<String, String>>) -
             .flat_map(|it| &it.pod_cidrs)
             .any(|it| !it.contains(':'));
         (values["ipv4"], values["ipv6"]) = (json!({"enabled": has_v4}), json!({"enabled": true}));
+        if !has_v4 {
+            // Cilium 1.18 and 1.19 would tunnel over IPv4. Older charts ignore the value, but it
+            // stays in the base for their upgrade.
+            values["underlayProtocol"] = "ipv6".into();
+        }
     }
     values
 }

@@ -148,6 +148,33 @@ fn cilium_reaches_the_api_without_kube_proxy() {
 }
 
 #[test]
+fn only_a_new_installation_without_ipv4_gets_an_ipv6_underlay() {
+    let (ipv4, ipv6) = ("10.244.0.0/16", "fd00:10:244::/56");
+    for (words, pod_cidrs, want) in [
+        ("", vec![ipv6], Some("ipv6")),
+        ("", vec![ipv6, ipv4], None),
+        ("", vec![ipv4], None),
+        ("", vec![], None),
+        ("own begun", vec![ipv6], None),
+        ("helm", vec![ipv6], None),
+        ("manifest", vec![ipv6], None),
+    ] {
+        let mut cluster = cluster("automatic");
+        cluster.spec.network.get_or_insert_default().pod_cidrs =
+            pod_cidrs.iter().map(ToString::to_string).collect();
+        let (found, control_plane) = seen(words);
+        let request = Request {
+            cluster: &cluster,
+            control_plane: &control_plane,
+            version: "v1.18.2",
+        };
+        let values = plan(request, &found).expect("a plan").base.values;
+        let got = values["underlayProtocol"].as_str();
+        assert_eq!(got, want, "{words} {pod_cidrs:?}");
+    }
+}
+
+#[test]
 #[rustfmt::skip]
 fn ichor_starts_only_an_installation_without_a_network_or_a_handover_of_today() {
     for (words, handover, is_known, want) in [
