@@ -1,4 +1,4 @@
-import { create, dialog, expect, follow, inspect, kubectl, press, test } from "./ground";
+import { create, dialog, expect, follow, inspect, kubectl, press, section, test } from "./ground";
 
 test("after a failed change, the first button of each page leads to the revert", async ({ alice: page, local }) => {
   create("TalosConfigPatch", "typo", { spec: { clusterRef: { name: "prod" }, patch: "machine: {kubelet: {extraConfig: {maxPod: 200}}}" } });
@@ -22,7 +22,20 @@ test("after a failed change, the first button of each page leads to the revert",
     await expect(page.getByRole("button", { name: /^Review( the change)?$/ })).toHaveCount(0);
     if (process.env.SCREENSHOTS || name === "cluster") await inspect(page, `failed-${name}`);
   }
+  const conditions = section(page, "Conditions");
+  await expect(conditions).toContainText("Change failed");
+  await expect(conditions).not.toContainText(/Failed (checks|patches)/);
   expect(await causes(note)).toBe(1);
+  expect(await causes(page.locator("main"))).toBe(1);
+
+  const size = page.viewportSize();
+  await page.setViewportSize({ width: 390, height: 844 });
+  await expect(first).toBeVisible();
+  await expect(note.getByText("These machines wait")).toBeHidden();
+  await press(note, "Expand");
+  await expect(note.getByText("These machines wait")).toBeVisible();
+  await page.setViewportSize(size);
+
   await press(page, "Reboot");
   await press(dialog(page), "Review");
   await expect(dialog(page)).toContainText("may not come back");
@@ -30,6 +43,11 @@ test("after a failed change, the first button of each page leads to the revert",
   await press(page, "Close the dialog");
   await follow(note, "Show the error");
   await expect(page.getByRole("group", { name: "Lines" })).toContainText("maxPod");
+  await expect(page.getByLabel("Search")).toHaveValue("k8s.KubeletSpecController");
+  await expect(page.getByText(/\d of \d+ lines/)).toBeVisible();
+  if (process.env.SCREENSHOTS) await inspect(page, "failed-log");
+  await page.getByLabel("Search").fill("");
+  await expect(page.getByText(/^\d+ lines$/)).toBeVisible();
 
   await press(note, "Send the failed change again");
   await expect(dialog(page)).toContainText("this breaks more machines");

@@ -47,6 +47,15 @@ export function sentence(text: string): string {
   return text.replace(/^(?!etcd)[a-z]+(?= )/, words).replace(/(?<=[^.\n])$/, ".");
 }
 
+/** Leaves out the parts of a message, between colons or full stops, that were `said` already. */
+export function withoutRepetition(message: string, said: string[]): string {
+  const partsOf = (text: string): string[] => text.split(/(?<=[:.] )/);
+  const bare = (part: string): string => part.replace(/[:. ]+$/, "").toLowerCase();
+  const known = new Set(said.flatMap(partsOf).map(bare));
+  const rest = partsOf(message).filter((part) => !known.has(bare(part)));
+  return rest.join("").replace(/[: ]+$/, "");
+}
+
 /** `At 02:00, only on Saturday (UTC)`, or the expression itself if the library cannot read it. */
 export function scheduleOf(cron: string, timeZone: string): string {
   const zone = timeZone || "UTC";

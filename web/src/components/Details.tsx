@@ -3,7 +3,7 @@ import { Fragment, type JSX, type ReactNode } from "react";
 import type { Fact, GetObjectResponse } from "../api/client";
 import { useNow } from "../api/hooks";
 import { useLive } from "../api/live";
-import { duration, sentence, words } from "../text";
+import { duration, sentence, withoutRepetition, words } from "../text";
 import { Row, Section } from "./Page";
 
 export function Facts({ facts }: { facts: Pick<Fact, "label" | "values">[] }): ReactNode {
@@ -146,9 +146,17 @@ export function List<T extends { name: string }>({
   );
 }
 
-export function Conditions({ details }: { details: GetObjectResponse }): JSX.Element {
-  // These two repeat Ready for other tools.
-  const shown = details.conditions.filter((it) => !["Reconciling", "Stalled"].includes(it.type));
+/** The first two repeat Ready for other tools. The others only store data for the controller. */
+const FOR_PROGRAMS = ["Reconciling", "Stalled", "ChangeAssessed", "FailedChecks", "FailedPatches", "HadNoNameServer"];
+
+/** A condition repeats neither the texts that the page has `said` above, nor an earlier condition. */
+export function Conditions({ details, said }: { details: GetObjectResponse; said: string[] }): JSX.Element {
+  const shown = details.conditions
+    .filter(({ type }) => !FOR_PROGRAMS.includes(type))
+    .map((condition, at, all) => {
+      const earlier = all.slice(0, at).map(({ message }) => message);
+      return { ...condition, message: withoutRepetition(condition.message, [...said, ...earlier]) };
+    });
   return (
     <Section title="Conditions">
       <div className="rows">

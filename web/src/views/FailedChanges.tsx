@@ -1,5 +1,5 @@
 import { Button, Code, Group, Stack, Text } from "@mantine/core";
-import type { JSX, ReactNode } from "react";
+import { useState, type JSX, type ReactNode } from "react";
 import { Link, useLocation } from "wouter";
 import { api, type FailedChange, type Step } from "../api/client";
 import { useLive } from "../api/live";
@@ -12,21 +12,32 @@ import { sentence } from "../text";
 /** Stands above every page, so that the first button always leads to the revert. */
 export function FailedChanges(): ReactNode {
   const { overview, clusters } = useLive();
-  return overview?.failedChanges.map((change) => (
-    <section key={change.cluster} aria-label={`Failed change in ${change.cluster}`}>
+  return overview?.failedChanges.map((change) => <Banner key={change.cluster} change={change} namesCluster={clusters.length > 1} />);
+}
+
+/** On a phone, the whole banner would fill the screen. So it shows only its title and the revert until a person expands it. */
+function Banner({ change, namesCluster }: { change: FailedChange; namesCluster: boolean }): JSX.Element {
+  const [isExpanded, setExpanded] = useState(false);
+  return (
+    <section aria-label={`Failed change in ${change.cluster}`} className={isExpanded ? undefined : "collapsed"}>
       <Note tone="failed">
         <Stack gap="xs">
-          <b>{clusters.length > 1 ? `${change.cluster} · ${change.title}` : change.title}</b>
-          <div>
+          <b>{namesCluster ? `${change.cluster} · ${change.title}` : change.title}</b>
+          <div className="collapsible">
             {change.paragraphs.map((text, index) => (
               <div key={index}>{sentence(text)}</div>
             ))}
           </div>
-          <Buttons change={change} />
+          <Group gap="xs">
+            <Buttons change={change} />
+            <Button className="narrow" variant="default" aria-expanded={isExpanded} onClick={() => setExpanded(!isExpanded)}>
+              {isExpanded ? "Collapse" : "Expand"}
+            </Button>
+          </Group>
         </Stack>
       </Note>
     </section>
-  ));
+  );
 }
 
 function Buttons({ change: { cluster, steps, machines } }: { change: FailedChange }): JSX.Element {
@@ -38,7 +49,7 @@ function Buttons({ change: { cluster, steps, machines } }: { change: FailedChang
   const others = steps.filter((step) => !opensPatch(step) && step.dialog !== "accept");
   const help = reverts.length > 0 ? "More steps" : "How to revert";
   return (
-    <Group gap="xs">
+    <>
       {reverts.map((step) => (
         <Revert key={step.subject} step={step} />
       ))}
@@ -54,15 +65,17 @@ function Buttons({ change: { cluster, steps, machines } }: { change: FailedChang
           </Stack>
         </Action>
       )}
-      {machine && (
-        <Button component={Link} href={`/machines/${machine.name}/logs?log=${machine.causeLog}`} variant="default">
-          Show the error
-        </Button>
-      )}
-      {acceptances.map(({ subject }) => (
-        <Action key={subject} {...(subject === "tryAgain" ? tryAgainOf(cluster) : acceptanceOf(cluster))} />
-      ))}
-    </Group>
+      <div className="collapsible contents">
+        {machine && (
+          <Button component={Link} href={`/machines/${machine.name}/logs?log=${machine.causeLog}&cause`} variant="default">
+            Show the error
+          </Button>
+        )}
+        {acceptances.map(({ subject }) => (
+          <Action key={subject} {...(subject === "tryAgain" ? tryAgainOf(cluster) : acceptanceOf(cluster))} />
+        ))}
+      </div>
+    </>
   );
 }
 

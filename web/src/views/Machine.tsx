@@ -1,6 +1,6 @@
 import { lazy, Suspense, type JSX, type ReactNode } from "react";
 import { Link, Redirect } from "wouter";
-import { Health, type Machine } from "../api/client";
+import { Health, type GetObjectResponse, type Machine } from "../api/client";
 import { useDetails } from "../api/hooks";
 import { useLive } from "../api/live";
 import { Action } from "../components/Action";
@@ -22,7 +22,8 @@ export function MachinePage({ name, tab: wanted }: { name: string; tab?: string 
   const { machines, overview } = useLive();
   const machine = machines.find((it) => it.name === name);
   // The note above the page has its cause and its next steps.
-  const hasFailedChange = overview?.failedChanges.some((change) => change.machines.includes(name));
+  const failedChange = overview?.failedChanges.find((change) => change.machines.includes(name));
+  const hasFailedChange = Boolean(failedChange);
   const { details, error } = useDetails("TalosMachine", name, machine);
   const isMember = machine?.approval === "Approved";
   const isLive = isMember && !machine.awaitsApproval && machine.state?.health !== Health.POWERED_OFF;
@@ -76,14 +77,14 @@ export function MachinePage({ name, tab: wanted }: { name: string; tab?: string 
                 <Section title="Details">
                   {machine && details.machine && <Description machine={machine} details={details.machine} />}
                 </Section>
-                <Conditions details={details} />
+                <Conditions details={details} said={failedChange?.paragraphs ?? [machine?.state?.cause ?? ""]} />
               </div>
             </>
           )}
           {tab === "services" && <Services name={name} vitals={vitals} />}
           {tab === "logs" && (
             <Suspense fallback={<Loading />}>
-              <Logs name={name} />
+              <Logs name={name} causeSearch={causeSearchOf(details)} />
             </Suspense>
           )}
           {tab === "configuration" && machine && <Configuration machine={machine} />}
@@ -96,10 +97,19 @@ export function MachinePage({ name, tab: wanted }: { name: string; tab?: string 
   );
 }
 
+/** Returns the text in the log of Talos's controllers that selects the lines about the fault of a machine. */
+function causeSearchOf({ conditions }: GetObjectResponse): string {
+  const checks = conditions.find(({ type }) => type === "FailedChecks")?.message.split(", ") ?? [];
+  const [controller, ...others] = checks.filter((check) => check !== "nameServers");
+  if (controller && others.length === 0) return controller;
+  return controller || conditions.some(({ type }) => type === "ControllerWarning") ? "controller failed" : "";
+}
+
 function Next({ machine, text, vitals: { latest } }: { machine: Machine; text: string; vitals: Vitals }): ReactNode {
+  const query = machine.causeLog ? `log=${machine.causeLog}&cause` : "log=kernel";
   return (
     <Note tone="inactive">
-      {text} {latest && <To href={`/machines/${machine.name}/logs?log=${machine.causeLog || "kernel"}`}>See what the machine logs</To>}
+      {text} {latest && <To href={`/machines/${machine.name}/logs?${query}`}>See what the machine logs</To>}
     </Note>
   );
 }

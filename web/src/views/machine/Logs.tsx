@@ -21,14 +21,16 @@ function rowsOf(line: string, columns: number): number {
   return Math.max(1, Math.ceil((line.length + (line.match(/[^ -ɏ]/g)?.length ?? 0)) / columns));
 }
 
-export default function Logs({ name }: { name: string }): JSX.Element {
+/** With the parameter `cause` in the address, the log opens with a search for `causeSearch`. */
+export default function Logs({ name, causeSearch }: { name: string; causeSearch: string }): JSX.Element {
   const [query, setQuery] = useSearchParams();
   const log = query.get("log") ?? "kernel";
   const [logs, setLogs] = useState(["kernel"]);
   const [received, setReceived] = useState({ log, lines: [] as string[] });
   // The lines that stay in place while a person reads them.
   const [held, setHeld] = useState<string[]>();
-  const [search, setSearch] = useState("");
+  const [typed, setTyped] = useState("");
+  const search = query.has("cause") ? causeSearch : typed;
   const interruption = useStream(
     `${name} ${log}`,
     (signal) => api.inspection.followLog({ machine: name, log, tail: TAIL }, { signal }),
@@ -45,6 +47,10 @@ export default function Logs({ name }: { name: string }): JSX.Element {
   const choose = (other: string): void => {
     setHeld(undefined);
     setQuery({ log: other }, { replace: true });
+  };
+  const setSearch = (text: string): void => {
+    setTyped(text);
+    if (query.has("cause")) setQuery({ log }, { replace: true });
   };
   return (
     <>
