@@ -314,6 +314,10 @@ pub mod cluster {
     pub const DECLARED: &str = "Declared";
     /// All of them were deleted at once.
     pub const ALL_DELETED: &str = "AllDeleted";
+    /// At least two of them come from applied files, and only those count.
+    pub const DECLARED_IN_FILES: &str = "DeclaredInFiles";
+    /// All of those were deleted at once.
+    pub const FILES_DELETED: &str = "FilesDeleted";
     /// A rollout has failed, and waits for a resume.
     pub const ROLLOUT_FAILED: &str = "RolloutFailed";
     /// The preflight holds a rollout.
