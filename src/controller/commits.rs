@@ -7,10 +7,11 @@ use crate::runtime::clock;
 use ichor_core::git::pruned::{Count, is_new_and_failed};
 use ichor_core::git::quiet::Burst;
 use ichor_core::git::tools::Tool;
+use ichor_core::support::applied::is_applied;
 use ichor_crds::{
     ALLOW_UNKNOWN, LocalReference, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };
-use kube::ResourceExt as _;
+use kube::{Resource, ResourceExt as _};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -100,25 +101,27 @@ pub fn count_declared(
     patches: &Store<TalosConfigPatch>,
     storages: &Store<TalosStorage>,
 ) -> Count {
-    let patches = patches.all();
-    let storages = storages.all();
-    let failed = patches
-        .iter()
-        .filter(|patch| patch.spec.cluster_ref.name == cluster && is_new_and_failed(patch))
-        .count();
-    let patches = patches
-        .iter()
-        .map(|patch| (&patch.spec.cluster_ref, &patch.metadata));
-    let storages = storages
-        .iter()
-        .map(|storage| (&storage.spec.cluster_ref, &storage.metadata));
-    let own = patches
-        .chain(storages)
-        .filter(|(own, _)| own.name == cluster);
-    Count {
-        failed,
-        all: own.clone().count(),
-        from_git: own.filter(|(_, meta)| Tool::of(meta).is_some()).count(),
+    let mut count = Count::default();
+    for patch in patches.all() {
+        if patch.spec.cluster_ref.name == cluster {
+            add(&mut count, &**patch, is_new_and_failed(&patch));
+        }
+    }
+    for storage in storages.all() {
+        if storage.spec.cluster_ref.name == cluster {
+            add(&mut count, &**storage, false);
+        }
+    }
+    count
+}
+
+fn add(count: &mut Count, object: &impl Resource, has_failed: bool) {
+    count.all += 1;
+    count.from_git += usize::from(Tool::of(object.meta()).is_some());
+    count.failed += usize::from(has_failed);
+    if is_applied(object) {
+        count.applied += 1;
+        count.applied_and_failed += usize::from(has_failed);
     }
 }
 

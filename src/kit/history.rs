@@ -69,7 +69,7 @@ impl<K: Kind> History<K> {
                 tracing::warn!(kind = K::NAME, request = name, api_server = %now, %here, "an ended request is old only by the clock of this controller, so it is kept");
                 continue;
             }
-            // Stores drop the metadata that shows whether a tool has applied the request.
+            // The store may not show yet that a tool has applied the request.
             let live = self.requests.get_opt(&name).await?;
             if live.is_none_or(|live| !is_old(&live, now)) {
                 continue;

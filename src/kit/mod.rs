@@ -32,13 +32,16 @@ pub use store::Store;
 pub use stores::{Stores, Watched};
 
 use ichor_core::git::tools::Tool;
+use ichor_core::support::applied::{LAST_APPLIED, is_applied};
 use ichor_crds::GROUP;
 use kube::Resource;
 use std::error::Error;
 use std::future::Future;
 
 /// Removes metadata that no reconciler reads, and that may be larger than all the rest: managed fields, and annotations of other programs.
+/// Empty annotations still show which tool manages the object, and whether it is applied.
 fn trim(object: &mut impl Resource) {
+    let was_applied = is_applied(&*object);
     let metadata = object.meta_mut();
     let tool = Tool::of(metadata);
     metadata.managed_fields = None;
@@ -53,6 +56,12 @@ fn trim(object: &mut impl Resource) {
             .annotations
             .get_or_insert_default()
             .insert(tool.marks[0].to_owned(), String::new());
+    }
+    if was_applied {
+        metadata
+            .annotations
+            .get_or_insert_default()
+            .insert(LAST_APPLIED.to_owned(), String::new());
     }
 }
 

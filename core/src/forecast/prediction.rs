@@ -66,7 +66,8 @@ impl Predictor {
             Count {
                 from_git: 1,
                 all: 1,
-                failed: 0,
+                applied: 1,
+                ..Count::default()
             },
         )
     }

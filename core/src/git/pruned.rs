@@ -17,6 +17,84 @@ pub struct Count {
     pub all: usize,
     /// Those for which [`is_new_and_failed`] holds.
     pub failed: usize,
+    /// Those that come from an applied file.
+    pub applied: usize,
+    /// Those that are both applied and failed.
+    pub applied_and_failed: usize,
+}
+
+impl Count {
+    fn of(self, scope: Scope) -> usize {
+        match scope {
+            Scope::Git => self.from_git,
+            Scope::Applied => self.applied,
+            Scope::All => self.all,
+        }
+    }
+}
+
+/// The patches and storages that count as the folder of a cluster.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Scope {
+    /// Those that Flux or Argo CD owns.
+    Git,
+    /// Those that come from an applied file. A patch from `ichor config patch` does not.
+    Applied,
+    /// All of them.
+    All,
+}
+
+impl Scope {
+    /// Returns the scope that the status of a cluster records.
+    pub fn of(cluster: &TalosCluster) -> Self {
+        record(cluster).map_or(Self::All, Self::of_record)
+    }
+
+    /// Says that the folder is gone.
+    pub fn loss(self) -> &'static str {
+        match self {
+            Self::Git => "all patches and TalosStorages that Flux or Argo CD owned are gone",
+            Self::Applied => {
+                "all patches and TalosStorages from applied files were deleted at once"
+            }
+            Self::All => "all patches and TalosStorages were deleted at once",
+        }
+    }
+
+    fn of_record(record: &Condition) -> Self {
+        match record.reason.as_str() {
+            reason::OWNED_BY_GIT | reason::PRUNED => Self::Git,
+            reason::DECLARED_IN_FILES | reason::FILES_DELETED => Self::Applied,
+            _ => Self::All,
+        }
+    }
+
+    /// Returns the reason and the message of the condition.
+    fn describe(self, is_gone: bool) -> (&'static str, String) {
+        let lost = || {
+            format!(
+                "{}. Machines keep their settings until the objects return, or you accept the loss",
+                self.loss()
+            )
+        };
+        match (self, is_gone) {
+            (Self::Git, true) => (reason::PRUNED, lost()),
+            (Self::Applied, true) => (reason::FILES_DELETED, lost()),
+            (Self::All, true) => (reason::ALL_DELETED, lost()),
+            (Self::Git, false) => (
+                reason::OWNED_BY_GIT,
+                "Flux or Argo CD owns patches or TalosStorages".to_owned(),
+            ),
+            (Self::Applied, false) => (
+                reason::DECLARED_IN_FILES,
+                "the cluster has patches or TalosStorages from applied files".to_owned(),
+            ),
+            (Self::All, false) => (
+                reason::DECLARED,
+                "the cluster has patches or TalosStorages".to_owned(),
+            ),
+        }
+    }
 }
 
 /// Whether the objects of a cluster may still be changing [whole-commits].
@@ -42,11 +120,7 @@ pub enum Folder {
 impl Folder {
     /// Judges a cluster that has so many patches and storages now.
     pub fn of(cluster: &TalosCluster, count: Count) -> Self {
-        let left = if is_from_git(cluster) {
-            count.from_git
-        } else {
-            count.all
-        };
+        let left = count.of(Scope::of(cluster));
         let (Some(record), 0) = (record(cluster), left) else {
             return Self::Intact;
         };
@@ -73,13 +147,6 @@ pub fn is_new_and_failed(patch: &TalosConfigPatch) -> bool {
         && conditions.any(|one| one.type_ == READY && one.reason == CHANGE_FAILED)
 }
 
-/// Whether only the objects of Flux or Argo CD count.
-pub fn is_from_git(cluster: &TalosCluster) -> bool {
-    record(cluster).is_some_and(|record| {
-        [reason::OWNED_BY_GIT, reason::PRUNED].contains(&record.reason.as_str())
-    })
-}
-
 /// Updates the condition `Pruned`. It stays while one object is left, because the objects are deleted one by one. Without a tool, it stays so
 /// only until the edits stop: a person who deletes the last patch later means just that patch.
 pub fn report(
@@ -90,33 +157,30 @@ pub fn report(
     now: Timestamp,
 ) {
     let is_gone = Folder::of(cluster, count) != Folder::Intact;
-    let may_be_going = count.all == 1 && edits == Edits::Ongoing && record(cluster).is_some();
-    let (reason, text) = if is_gone && is_from_git(cluster) {
-        (
-            reason::PRUNED,
-            "all patches and TalosStorages that Flux or Argo CD owned are gone. Machines keep their settings until the objects return, or you accept the loss",
-        )
-    } else if is_gone {
-        (
-            reason::ALL_DELETED,
-            "all patches and TalosStorages were deleted at once. Machines keep their settings until the objects return, or you accept the loss",
-        )
-    } else if count.from_git >= 2 || (count.from_git == 1 && is_from_git(cluster)) {
-        (
-            reason::OWNED_BY_GIT,
-            "Flux or Argo CD owns patches or TalosStorages",
-        )
-    } else if (count.all >= 2 && count.failed < count.all) || may_be_going {
-        (reason::DECLARED, "the cluster has patches or TalosStorages")
+    let recorded = record(cluster).map(Scope::of_record);
+    let is_edited = edits == Edits::Ongoing;
+    let scope = if is_gone {
+        Scope::of(cluster)
+    } else if count.from_git >= 2 || (count.from_git == 1 && recorded == Some(Scope::Git)) {
+        Scope::Git
+    } else if (count.applied >= 2 && count.applied_and_failed < count.applied)
+        || (count.applied == 1 && is_edited && recorded == Some(Scope::Applied))
+    {
+        Scope::Applied
+    } else if (count.all >= 2 && count.failed < count.all)
+        || (count.all == 1 && is_edited && recorded.is_some())
+    {
+        Scope::All
     } else {
         return status.conditions.retain(|one| one.type_ != PRUNED);
     };
+    let (reason, text) = scope.describe(is_gone);
     condition(
         &mut status.conditions,
         PRUNED,
         is_gone,
         reason,
-        text,
+        &text,
         cluster.metadata.generation,
         as_stored(now),
     );
@@ -125,7 +189,10 @@ pub fn report(
 /// Whether the record in this status ends when the edits stop.
 pub fn ends_with_edits(status: &TalosClusterStatus, count: Count) -> bool {
     let mut conditions = status.conditions.iter();
-    count.all == 1 && conditions.any(|one| one.type_ == PRUNED && one.reason == reason::DECLARED)
+    let record = conditions.find(|one| one.type_ == PRUNED);
+    record
+        .map(Scope::of_record)
+        .is_some_and(|scope| scope != Scope::Git && count.of(scope) == 1)
 }
 
 fn record(cluster: &TalosCluster) -> Option<&Condition> {

@@ -1,6 +1,8 @@
 use super::pruned::{Count, Edits, Folder};
 use super::quiet::Burst;
 use super::*;
+use crate::overview::operation::State;
+use crate::overview::{revert, sentences};
 use crate::support::applied::LAST_APPLIED;
 use ichor_crds::TalosCluster;
 use k8s_openapi::jiff::Timestamp;
@@ -80,7 +82,8 @@ fn each_loss_of_a_folder_needs_its_own_acceptance() {
         let owned = Count {
             from_git,
             all: from_git + 2,
-            failed: 0,
+            applied: from_git,
+            ..Count::default()
         };
         assert_eq!(
             Folder::of(&cluster, owned) != Folder::Intact,
@@ -130,9 +133,8 @@ fn without_a_tool_only_the_loss_of_all_objects_at_once_is_held() {
         for (all, edits) in history.iter().copied().chain([(0, Ongoing)]) {
             let mut status = cluster.status.clone().unwrap_or_default();
             let count = Count {
-                from_git: 0,
                 all,
-                failed: 0,
+                ..Count::default()
             };
             pruned::report(&mut status, &cluster, count, edits, Timestamp::UNIX_EPOCH);
             assert_eq!(
@@ -147,6 +149,66 @@ fn without_a_tool_only_the_loss_of_all_objects_at_once_is_held() {
             is_held,
             "{what}"
         );
+    }
+}
+
+#[test]
+fn patches_of_commands_do_not_hide_the_loss_of_the_applied_ones() {
+    use Edits::{Ongoing, Stopped};
+    // Each step has the numbers of applied objects, of failed ones among them, and of others.
+    #[rustfmt::skip]
+    let rows = [
+        ("two at once", &[(2, 0, 1, Stopped), (0, 0, 1, Ongoing)][..], true),
+        ("one after the other", &[(2, 0, 2, Stopped), (1, 0, 2, Ongoing), (0, 0, 2, Ongoing)], true),
+        ("the last one later", &[(2, 0, 2, Stopped), (1, 0, 2, Stopped), (0, 0, 2, Ongoing)], false),
+        ("the only one", &[(1, 0, 2, Ongoing), (1, 0, 2, Ongoing), (0, 0, 2, Ongoing)], false),
+        ("the only one, with all others", &[(1, 0, 1, Stopped), (0, 0, 0, Ongoing)], true),
+        ("the others", &[(2, 0, 2, Stopped), (2, 0, 0, Ongoing)], false),
+        ("a command after the loss", &[(2, 0, 0, Stopped), (0, 0, 0, Stopped), (0, 0, 2, Stopped)], true),
+        ("one returns", &[(2, 0, 1, Stopped), (0, 0, 1, Stopped), (1, 0, 1, Ongoing)], false),
+        ("all have failed", &[(2, 0, 1, Stopped), (2, 2, 1, Stopped), (1, 1, 1, Ongoing), (0, 0, 1, Ongoing)], false),
+        ("one has failed", &[(2, 1, 1, Stopped), (0, 0, 1, Ongoing)], true),
+    ];
+    for (what, history, is_held) in rows {
+        let mut cluster = cluster();
+        let mut count = Count::default();
+        for &(applied, failed, others, edits) in history {
+            count = Count {
+                from_git: 0,
+                all: applied + others,
+                failed,
+                applied,
+                applied_and_failed: failed,
+            };
+            let mut status = cluster.status.clone().unwrap_or_default();
+            pruned::report(&mut status, &cluster, count, edits, Timestamp::UNIX_EPOCH);
+            let ends = pruned::ends_with_edits(&status, count);
+            cluster.status = Some(status);
+            let is_last = applied == 1 && pruned::Scope::of(&cluster) == pruned::Scope::Applied;
+            assert!(ends || !is_last, "{what}");
+        }
+        let folder = Folder::of(&cluster, count);
+        assert_eq!(matches!(folder, Folder::Pruned(_)), is_held, "{what}");
+    }
+}
+
+#[test]
+fn the_record_of_an_earlier_release_adds_no_hold_and_loses_none() {
+    for (reason, status, all, is_held) in [
+        ("Declared", "False", 2, false),
+        ("Declared", "False", 0, true),
+        ("AllDeleted", "True", 0, true),
+        ("AllDeleted", "True", 1, false),
+    ] {
+        let record = json!({"type": "Pruned", "status": status, "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"});
+        let mut cluster = cluster();
+        cluster.status = serde_json::from_value(json!({"conditions": [record]})).expect("a status");
+        let count = Count {
+            all,
+            ..Count::default()
+        };
+        let folder = Folder::of(&cluster, count);
+        assert_eq!(folder != Folder::Intact, is_held, "{reason} {all}");
     }
 }
 
@@ -168,9 +230,9 @@ fn the_revert_of_the_first_patches_is_no_loss_of_a_folder() {
         ] {
             let mut status = cluster.status.clone().unwrap_or_default();
             let count = Count {
-                from_git: 0,
                 all: 2,
                 failed,
+                ..Count::default()
             };
             pruned::report(
                 &mut status,
@@ -187,6 +249,35 @@ fn the_revert_of_the_first_patches_is_no_loss_of_a_folder() {
             "{generations:?}"
         );
     }
+}
+
+#[test]
+fn the_advice_for_an_applied_object_names_its_file() {
+    for (manager, generation, want) in [
+        ("kubectl", 2, "in its file, and apply that again."),
+        (
+            "kubectl",
+            1,
+            "correct its file before the next apply: kubectl delete",
+        ),
+        ("kubectl-create", 2, "kubectl edit"),
+        ("ichor-cli", 2, "kubectl edit"),
+    ] {
+        let metadata =
+            json!({"name": "a", "generation": generation, "managedFields": [{"manager": manager}]});
+        let patch =
+            json!({"metadata": metadata, "spec": {"clusterRef": {"name": "prod"}, "patch": "{}"}});
+        let step = revert(&serde_json::from_value(patch).expect("a patch"));
+        let advice = sentences(&[step], "ichor-system");
+        assert!(advice.contains(want), "{manager}: {advice}");
+    }
+    let copy = json!({
+        "metadata": {"name": "a", "managedFields": [{"manager": "argocd-controller"}]},
+        "spec": {"clusterRef": {"name": "prod"}, "kind": "shutdown"},
+    });
+    let advice = State::Copied.next(&serde_json::from_value(copy).expect("an operation"));
+    let want = "Remove its file from Git. To carry it out instead: kubectl annotate";
+    assert!(advice.contains(want), "{advice}");
 }
 
 fn entry(manager: &str, operation: &str, spec: &Value) -> Value {

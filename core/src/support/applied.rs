@@ -3,10 +3,10 @@
 use kube::ResourceExt;
 
 /// The annotation of `kubectl apply`.
-pub(crate) const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
+pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
 /// Whether a tool has applied the object. Ichor's programs and the other commands of kubectl create an object only once.
-pub(crate) fn is_applied(object: &impl ResourceExt) -> bool {
+pub fn is_applied(object: &impl ResourceExt) -> bool {
     let fields = object.managed_fields().iter();
     let mut managers = fields.filter_map(|fields| fields.manager.as_deref());
     let is_tool =

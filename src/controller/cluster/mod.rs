@@ -28,6 +28,7 @@ use ichor_core::machines::is_powered_off;
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::{blocked, is_over, reboot_policy};
 use ichor_core::policies::{self, POLICIES};
+use ichor_core::support::applied::is_applied;
 use ichor_core::support::text::remote;
 use ichor_crds::{
     ManifestObject, TalosCluster, TalosClusterStatus, TalosConfigPatch, TalosMachine,
@@ -140,7 +141,7 @@ pub fn add(_: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Se
 }
 
 fn tool_changed<K: Resource>(before: &K, now: &K) -> bool {
-    Tool::of(before.meta()) != Tool::of(now.meta())
+    Tool::of(before.meta()) != Tool::of(now.meta()) || is_applied(before) != is_applied(now)
 }
 
 /// Whether a machine has another health, runs other versions, keys, virtual addresses or manifests, should run another image or reboot, or reports another database of etcd.

@@ -15,6 +15,10 @@ async fn kubectl_takes_over_fields_and_a_deleted_folder_changes_no_machine() -> 
     git.ichor(patch, "machine: {sysctls: {vm.a: '1'}}", &[])
         .await?;
     git.take_over().await?;
+    // This patch is in no file, so it outlives the folder.
+    let outside = "config patch plain-outside - --cluster plain --yes --role controlplane";
+    git.ichor(outside, "machine: {sysctls: {vm.a: '1'}}", &[])
+        .await?;
     let spec = &mut git.file("plain-own")?["spec"];
     remove(spec, "target");
     spec["patch"] = json!("machine: {sysctls: {vm.a: '1'}} # edited");
@@ -28,7 +32,7 @@ async fn kubectl_takes_over_fields_and_a_deleted_folder_changes_no_machine() -> 
         let cluster = git.stored("TalosCluster", "plain").await?;
         Ok(cluster["status"]
             .to_string()
-            .contains("Declared")
+            .contains("DeclaredInFiles")
             .then_some(()))
     })
     .await?;

@@ -4,7 +4,7 @@ use super::acceptance::accept_command;
 use super::record::content;
 use crate::config::configuration::Update;
 use crate::config::risks::change;
-use crate::git::pruned::{Folder, is_from_git};
+use crate::git::pruned::{Folder, Scope};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings};
 use crate::node::membership::ready;
@@ -42,16 +42,14 @@ pub(crate) fn unjudged(facts: &Facts) -> Option<Hold> {
 /// `AwaitingAcceptance` for a first configuration, and for an update that takes settings away, after the folder was pruned.
 pub(crate) fn pruned(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let cluster = facts.cluster.as_ref().ok()?;
-    let (cause, remedy) = if is_from_git(cluster) {
-        (
-            "all patches and TalosStorages that Flux or Argo CD owned are gone, and the machine would lack their settings",
-            "Restore them in Git",
-        )
-    } else {
-        (
-            "all patches and TalosStorages were deleted at once, and the machine would lack their settings",
-            "Apply them again",
-        )
+    let scope = Scope::of(cluster);
+    let cause = format!(
+        "{}, and the machine would lack their settings",
+        scope.loss()
+    );
+    let remedy = match scope {
+        Scope::Git => "Restore them in Git",
+        Scope::Applied | Scope::All => "Apply them again",
     };
     let hold = match Folder::of(cluster, facts.declared) {
         Folder::Intact => return None,

@@ -27,7 +27,7 @@ fn after_prune(mut facts: Facts, from_git: usize) -> Facts {
         pruned::Count {
             from_git,
             all: 2,
-            failed: 0,
+            ..pruned::Count::default()
         },
         pruned::Count::default(),
     ] {

@@ -28,6 +28,8 @@ pub(super) const FROM_GIT: pruned::Count = pruned::Count {
     from_git: 2,
     all: 2,
     failed: 0,
+    applied: 2,
+    applied_and_failed: 0,
 };
 
 const ROUND: Duration = Duration::from_secs(35);
