@@ -8,10 +8,13 @@ use crate::actions::api::object::of_kind;
 use anyhow::{Context as _, Result, ensure};
 use ichor_core::forecast::{Side, forecast, running_status};
 use ichor_core::git::pruned::{Count, Folder};
+use ichor_core::support::applied::is_applied;
 use ichor_core::support::text::{hash, listed};
 use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosMachine};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
+use kube::core::DynamicObject;
+use serde::Deserialize as _;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -110,11 +113,19 @@ fn side(
         sealed: BTreeMap::new(),
         unlisted: BTreeSet::new(),
         declared: Count {
-            failed: 0,
             all: declared.clone().count(),
+            applied: declared
+                .clone()
+                .filter(|object| is_from_git(object) || was_applied(object))
+                .count(),
             from_git: declared.filter(|object| is_from_git(object)).count(),
+            ..Count::default()
         },
     })
+}
+
+fn was_applied(object: &Value) -> bool {
+    DynamicObject::deserialize(object).is_ok_and(|object| is_applied(&object))
 }
 
 /// Assumes that new objects are those of a deleted folder, whose settings the machines have kept [pruning-changes-nothing]. Returns whether
