@@ -4,7 +4,7 @@
 use crate::answer::{Answer, status};
 use crate::bounds::{self, BoundsError};
 use crate::copies::{self, ADMISSION_RECORDS};
-use crate::denial::Denial;
+use crate::denial::{Denial, FailedLookup};
 use crate::evaluate::{Verdict, evaluate, gather};
 use crate::field::FieldError;
 use crate::git;
@@ -16,7 +16,7 @@ use crate::review::{Operation, Request, shorten};
 use crate::state::WebhookState;
 use crate::stored::Stored;
 use crate::threads::run_blocking;
-use ichor_crds::{GROUP, REQUEST_ID, is_request_id};
+use ichor_crds::{COPIED, GROUP, REQUEST_ID, YES, is_request_id};
 use serde_json::value::RawValue;
 use tokio::time::Instant;
 use tracing::field::Empty;
@@ -79,7 +79,16 @@ async fn mutate<K: AdmissionKind>(state: &WebhookState, request: Request<'_>) ->
             match collect_facts::<K>(state, &request, Some(&object), old.as_ref()) {
                 // The schema in the API server and the validating webhook reject a spec that cannot be read.
                 Err(_) => json_patch::Patch::default(),
-                Ok(facts) => {
+                Ok(mut facts) => {
+                    if let Err(unknown) = mark_repeat(state, &request, &mut facts).await {
+                        let denial = Denial::from(unknown);
+                        let status = denial.status(K::KIND, &facts.name);
+                        return Outcome {
+                            answer: Answer::denied(request.uid, status),
+                            decision: "denied",
+                            reason: denial.reason(),
+                        };
+                    }
                     let defaults = default_values(state, &request, &facts).await;
                     let owners = git::handed_over(&request, &object).filter(|_| !K::IS_ACTION);
                     mutate::patch(&facts, defaults, owners, &object, old.as_ref())
@@ -104,6 +113,19 @@ async fn mutate<K: AdmissionKind>(state: &WebhookState, request: Request<'_>) ->
             InvalidRequest::BadRequest(why).outcome::<K>(request)
         }
     }
+}
+
+/// Treats a repeated request as if it had arrived with the mark of a copy [git-repeats-nothing].
+async fn mark_repeat<K: AdmissionKind>(
+    state: &WebhookState,
+    request: &Request<'_>,
+    facts: &mut Facts<K>,
+) -> Result<(), FailedLookup> {
+    let lookups = Lookups::new(&state.0, &request.user_info, &request.namespace);
+    if K::is_repeated(facts, &lookups).await? {
+        facts.annotations.insert(COPIED.to_owned(), YES.to_owned());
+    }
+    Ok(())
 }
 
 /// The defaults that admission sets in the spec. An unchanged spec is not modified, even if it was stored before this
@@ -402,6 +424,7 @@ fn collect_facts<K: AdmissionKind>(
         requested_at: created
             .and_then(Stored::changed_at)
             .map(|at| at.to_string()),
+        origin: created.map(Stored::origin),
         namespace: request.namespace.clone(),
         // The API server sends a review without a name for each object when a collection is deleted.
         name: match (&change, old) {

@@ -10,6 +10,7 @@ use ichor_crds::{BUNDLE_KEY, GROUP, VERSION};
 use k8s_openapi::api::authorization::v1::{
     ResourceAttributes, SubjectAccessReview, SubjectAccessReviewSpec, SubjectAccessReviewStatus,
 };
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::{Namespace, Node, Secret};
 use kube::api::{Api, GetParams, ListParams, PostParams, Request};
 use kube::{Client, Error};
@@ -211,6 +212,12 @@ impl References for LiveCluster {
         api.get_opt(name).await.map_err(|e| failure("secret", &e))
     }
 
+    async fn lease(&self, namespace: &str, name: &str) -> Result<Option<Lease>, LookupError> {
+        let api: Api<Lease> = Api::namespaced(self.client.clone(), namespace);
+        let found = api.get_opt(name).await;
+        found.map_err(|error| failure("lease", &error))
+    }
+
     async fn node_system_uuid(&self, name: &str) -> Result<Option<String>, LookupError> {
         let api: Api<Node> = Api::all(self.client.clone());
         let found = api.get_opt(name).await.map_err(|e| failure("node", &e))?;
@@ -285,6 +292,7 @@ mod tests {
                 .err(),
             cluster.secret_type("n", "pasted").await.err(),
             cluster.bundle("n", "bundle").await.err(),
+            cluster.lease("n", "record").await.err(),
             cluster.node_system_uuid("worker-7").await.err(),
             cluster.is_terminating("n").await.err(),
         ]

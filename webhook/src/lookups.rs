@@ -15,6 +15,7 @@ use ichor_certs::bundle::ValueError;
 use ichor_core::{InPart, Parsed};
 use ichor_crds::{COPIED, GROUP, LocalReference, TalosCluster};
 use k8s_openapi::api::authentication::v1::UserInfo;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1 as core;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ObjectMeta;
 use kube::core::PartialObjectMeta;
@@ -492,6 +493,12 @@ impl<'a> Lookups<'a> {
     /// The system UUID of a Node in Ichor's own cluster.
     pub(crate) async fn node_system_uuid(&self, name: &str) -> Result<Option<String>, LookupError> {
         let request = self.state.references.node_system_uuid(name);
+        self.request(request).await
+    }
+
+    /// Reads a Lease from the API server.
+    pub(crate) async fn lease(&self, name: &str) -> Result<Option<Lease>, LookupError> {
+        let request = self.state.references.lease(self.namespace, name);
         self.request(request).await
     }
 

@@ -30,6 +30,7 @@ pub fn check_new_cluster(
         applied_annotations: BTreeSet::new(),
         blank_fields: Vec::new(),
         old_blank_fields: Vec::new(),
+        origin: None,
         is_restored: false,
         is_exported: false,
         labels: BTreeMap::new(),

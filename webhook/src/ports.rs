@@ -5,6 +5,7 @@ use async_trait::async_trait;
 use ichor_certs::BundleError;
 use ichor_certs::bundle::ValueError;
 use k8s_openapi::api::authentication::v1::UserInfo;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 use serde_json::value::RawValue;
@@ -205,6 +206,11 @@ pub trait References: Send + Sync {
 
     /// Reads the Secret `name`, for the text of a patch; `None` if it does not exist, which is the default.
     async fn secret(&self, _namespace: &str, _name: &str) -> Result<Option<Secret>, LookupError> {
+        Ok(None)
+    }
+
+    /// Reads the Lease `name`; `None` if it does not exist, which is the default.
+    async fn lease(&self, _namespace: &str, _name: &str) -> Result<Option<Lease>, LookupError> {
         Ok(None)
     }
 

@@ -481,6 +481,7 @@ where
         labels: std::collections::BTreeMap::new(),
         blank_fields: Vec::new(),
         old_blank_fields: Vec::new(),
+        origin: None,
         is_restored: false,
         is_exported: false,
         relabels: false,

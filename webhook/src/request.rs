@@ -110,6 +110,15 @@ pub(crate) trait AdmissionKind:
         std::future::ready(None)
     }
 
+    /// Whether the request creates an action again that Flux or Argo CD has created before.
+    /// Admission then marks it as a copy [git-repeats-nothing].
+    fn is_repeated(
+        _: &Facts<Self>,
+        _: &Lookups<'_>,
+    ) -> impl Future<Output = Result<bool, FailedLookup>> + Send {
+        std::future::ready(Ok(false))
+    }
+
     /// Audit annotations besides the decision.
     fn audit(facts: &Facts<Self>) -> Vec<(&'static str, String)>;
 }
@@ -139,6 +148,17 @@ pub(crate) enum Change<K: AdmissionKind> {
     },
 }
 
+/// Where a new object comes from.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Origin {
+    /// Flux or Argo CD applies it.
+    Git,
+    /// Another program applies it, such as `kubectl apply`.
+    AppliedFile,
+    /// A command creates it once.
+    Command,
+}
+
 /// The facts about a request that require no lookup.
 #[allow(
     clippy::struct_excessive_bools,
@@ -153,6 +173,8 @@ pub(crate) struct Facts<K: AdmissionKind> {
     pub(crate) caller_uid: Option<String>,
     /// Time of the request, if it creates an object that requests an action.
     pub(crate) requested_at: Option<String>,
+    /// Its origin, if the request creates an object that requests an action.
+    pub(crate) origin: Option<Origin>,
     /// Namespace of the object.
     pub(crate) namespace: String,
     /// Name of the object; empty with `generateName`.

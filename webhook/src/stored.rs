@@ -1,7 +1,12 @@
 //! An object in a review, of which only the required parts are decoded.
 
+use crate::request::Origin;
 use ichor_core::config::target::blank;
+use ichor_core::git::tools::Tool;
+use ichor_core::support::applied::{LAST_APPLIED, is_applied};
 use jiff::Timestamp;
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
+use kube::core::DynamicObject;
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 use serde_json::Value;
@@ -9,8 +14,6 @@ use serde_json::value::RawValue;
 use std::borrow::Cow;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-/// The annotation in which kubectl apply stores the applied file.
-const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 /// The limit of the API server for all annotations of an object.
 const ANNOTATIONS_MAX: usize = 256 << 10;
 /// The prefix of Ichor's annotations.
@@ -171,6 +174,31 @@ impl<'a> Stored<'a> {
         managers.filter_map(|manager| manager.time).max()
     }
 
+    /// Whether the object comes from Git or from another applied file.
+    pub(crate) fn origin(&self) -> Origin {
+        let entries = self.managers().into_iter().map(|entry| ManagedFieldsEntry {
+            manager: entry.name,
+            ..ManagedFieldsEntry::default()
+        });
+        let object = DynamicObject {
+            types: None,
+            metadata: ObjectMeta {
+                labels: Some(self.labels()),
+                annotations: self.annotations().cloned(),
+                managed_fields: Some(entries.collect()),
+                ..ObjectMeta::default()
+            },
+            data: Value::Null,
+        };
+        if Tool::of(&object.metadata).is_some() {
+            Origin::Git
+        } else if is_applied(&object) {
+            Origin::AppliedFile
+        } else {
+            Origin::Command
+        }
+    }
+
     /// The entries of the managed fields.
     pub(crate) fn managed_fields(&self) -> Vec<Value> {
         let entries = self.metadata.managed_fields.map_or("[]", RawValue::get);
@@ -201,6 +229,8 @@ struct AppliedMetadata {
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Manager<'a> {
+    #[serde(rename = "manager")]
+    name: Option<String>,
     #[serde(borrow)]
     operation: Cow<'a, str>,
     time: Option<Timestamp>,

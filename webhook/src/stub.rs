@@ -9,7 +9,9 @@ use crate::ports::{
 };
 use async_trait::async_trait;
 use k8s_openapi::api::authentication::v1::UserInfo;
+use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::api::core::v1::Secret;
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -41,7 +43,7 @@ pub struct Stub {
     pub lookup: Result<(), LookupError>,
     /// Index of a lookup that fails, if any.
     pub fails: Option<usize>,
-    /// Ichor's objects by resource, and the `secrets` that contain patches.
+    /// Ichor's objects by resource, the `secrets` that contain patches, and `leases`.
     pub objects: BTreeMap<&'static str, Vec<Value>>,
     /// Types of the Secrets by name.
     pub secrets: BTreeMap<String, String>,
@@ -148,6 +150,18 @@ impl Stub {
         self.wait().await?;
         self.lookup.clone()
     }
+
+    async fn named<T: DeserializeOwned>(
+        &self,
+        resource: &str,
+        name: &str,
+    ) -> Result<Option<T>, LookupError> {
+        self.look().await?;
+        let mut all = self.objects.get(resource).into_iter().flatten();
+        let found = all.find(|object| object["metadata"]["name"] == name);
+        let found = found.cloned().map(serde_json::from_value).transpose();
+        found.map_err(|_| LookupError::Unreadable)
+    }
 }
 
 #[async_trait]
@@ -207,11 +221,11 @@ impl References for Stub {
     }
 
     async fn secret(&self, _: &str, name: &str) -> Result<Option<Secret>, LookupError> {
-        self.look().await?;
-        let mut all = self.objects.get("secrets").into_iter().flatten();
-        let found = all.find(|secret| secret["metadata"]["name"] == name);
-        let found = found.cloned().map(serde_json::from_value).transpose();
-        found.map_err(|_| LookupError::Unreadable)
+        self.named("secrets", name).await
+    }
+
+    async fn lease(&self, _: &str, name: &str) -> Result<Option<Lease>, LookupError> {
+        self.named("leases", name).await
     }
 
     async fn node_system_uuid(&self, name: &str) -> Result<Option<String>, LookupError> {

@@ -159,6 +159,9 @@ impl TestWebhook {
             let patched = self
                 .send_review("mutate", operation, &object, old, user)
                 .await;
+            if patched["allowed"] == false {
+                return self.response(&patched, object);
+            }
             if let Some(patch) = patched["patch"].as_str() {
                 let patch = base64::engine::general_purpose::STANDARD
                     .decode(patch)
@@ -188,6 +191,10 @@ impl TestWebhook {
         let answer = self
             .send_review("validate", operation, &object, old, user)
             .await;
+        self.response(&answer, object)
+    }
+
+    fn response(&self, answer: &Value, object: Value) -> TestResponse {
         let warnings = answer["warnings"].as_array().cloned().unwrap_or_default();
         let texts = warnings
             .iter()

@@ -4,6 +4,7 @@ pub mod edit;
 pub mod fields;
 pub mod pruned;
 pub mod quiet;
+pub mod repeats;
 #[cfg(test)]
 mod tests;
 pub mod tools;

@@ -1,5 +1,6 @@
 # Shuts down the whole cluster: first drains and stops the workers, then all control planes at once. The operation
 # completes after a person has powered on every machine. Delete it to stop waiting for machines that do not return.
+# Remove this file first, or the next kubectl apply shuts the cluster down again.
 apiVersion: ichor.maesh.dev/v1alpha1
 kind: TalosOperation
 metadata:

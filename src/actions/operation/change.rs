@@ -4,11 +4,13 @@ use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::object::{patch_params, siblings};
 use crate::actions::text::rows::visible;
 use ichor_core::backup::wiped::EtcdState;
+use ichor_core::git::repeats::is_harmful;
 use ichor_core::git::tools::Tool;
 use ichor_core::node::calls::Method;
 use ichor_core::operations::preflight::{unaccepted, unconfirmed_claims};
 use ichor_core::operations::{Kind, wipe};
 use ichor_core::overview::operation::failure;
+use ichor_core::support::applied::is_applied;
 use ichor_core::support::text::listed;
 use ichor_crds::MachineOperationPhase;
 use ichor_crds::{PreflightFinding, RETRY, TalosOperation, YES};
@@ -29,10 +31,25 @@ pub fn resume_warning(operation: &TalosOperation) -> Option<String> {
 
 /// Says what the deletion of an operation leaves unfinished, or starts again.
 pub fn deletion_warnings(operation: &TalosOperation) -> Vec<String> {
-    let again = Tool::of(&operation.metadata).map(|tool| {
-        format!("{} would create this operation again, and Ichor would carry it out anew. Remove it from Git first.", tool.name)
-    });
+    let again = created_again(operation);
     again.into_iter().chain(unfinished(operation)).collect()
+}
+
+fn created_again(operation: &TalosOperation) -> Option<String> {
+    let is_harmful = is_harmful(operation.spec.kind);
+    let Some(tool) = Tool::of(&operation.metadata) else {
+        let text = "The next apply of its file would create this operation again, and Ichor would carry it out anew. Remove that file first.";
+        return (is_harmful && is_applied(operation)).then(|| text.to_owned());
+    };
+    let effect = if is_harmful {
+        "as a copy that starts nothing"
+    } else {
+        "and Ichor would carry it out anew"
+    };
+    Some(format!(
+        "{} would create this operation again, {effect}. Remove it from Git first.",
+        tool.name
+    ))
 }
 
 fn unfinished(operation: &TalosOperation) -> Option<String> {
@@ -171,13 +188,14 @@ mod tests {
     #[test]
     fn a_cancellation_names_a_lost_member_and_a_tool_that_would_undo_it() {
         let flux = json!({"kustomize.toolkit.fluxcd.io/name": "lab"});
-        for (labels, member, want) in [
-            (json!({}), None, ""),
-            (json!({}), Some("a1"), "left etcd"),
-            (flux, None, "Remove it from Git"),
+        for (labels, manager, member, want) in [
+            (json!({}), "ichor-cli", None, ""),
+            (json!({}), "ichor-cli", Some("a1"), "left etcd"),
+            (flux, "other", None, "starts nothing. Remove it from Git"),
+            (json!({}), "kubectl", None, "anew. Remove that file"),
         ] {
             let operation = json!({
-                "metadata": {"name": "remove-1", "labels": labels},
+                "metadata": {"name": "remove-1", "labels": labels, "managedFields": [{"manager": manager}]},
                 "spec": {"clusterRef": {"name": "prod"}, "kind": "remove", "node": {"name": "cp-1"}},
                 "status": {"machines": [{"name": "a", "phase": "InProgress", "etcdMemberID": member}]},
             });

@@ -2,6 +2,7 @@
 
 use super::args::OperationArgs;
 use super::metrics::OperationMetrics;
+use super::repeats::Repeats;
 use crate::controller::lock::Purpose;
 use crate::controller::runner::Runner;
 use crate::controller::services::Services;
@@ -42,6 +43,8 @@ pub struct Context {
     pub leads_since: Timestamp,
     /// Reads the Lease of the leader.
     pub leases: Api<Lease>,
+    /// Records the requests that Flux and Argo CD must not repeat.
+    pub repeats: Arc<Repeats>,
     /// Writes Events.
     pub events: Events,
     /// Metrics.
@@ -68,6 +71,7 @@ impl Context {
             locked: FirstSeen::default(),
             leads_since: clock::now(),
             leases: Api::namespaced(manager.client.clone(), &manager.namespace),
+            repeats: Repeats::watch(manager),
             events: manager.events.clone(),
             metrics,
             settings: Settings {

@@ -1,14 +1,17 @@
 //! Tests operations on machines that are not as their objects say.
 
+use crate::cli::terminal::check_output;
 use crate::operations::{Target, condition, failure, phase};
 use anyhow::{Result, ensure};
 use ichor_crds::conditions::WAITING;
 use ichor_crds::conditions::operation::COPIED;
 use ichor_crds::{OperationPhase, REQUESTED_BY, TalosOperation};
 use ichor_ground::controller::NAMESPACE;
-use ichor_ground::{ensure_eq, eventually, promptly};
+use ichor_ground::kubectl::retry_if_late;
+use ichor_ground::{ensure_eq, eventually, paths, promptly};
 use ichor_simulator::{Action, Fault, KubernetesNode, NodeHandle, Subnet};
 use serde_json::json;
+use tokio::process::Command;
 
 /// Flags of kubectl to write a status.
 const AS_CONTROLLER: [&str; 3] = [
@@ -104,6 +107,45 @@ async fn restored_operations_and_machines_stop_and_block_nothing() -> Result<()>
     let methods = ["Reboot", "Reset", "Shutdown", "Bootstrap"];
     ensure_eq!(methods.map(|method| calls(&target, method)), [1, 0, 0, 0]);
     Ok(())
+}
+
+/// [git-repeats-nothing]
+#[tokio::test]
+async fn a_reset_from_flux_runs_once_although_its_object_is_deleted() -> Result<()> {
+    let target = Target::start("repeated", 1, 1).await?;
+    let (kubectl, worker) = (target.cluster.kubectl(), target.cluster.node("worker-1")?);
+    let name = worker.hostname();
+    let reset = json!({
+        "apiVersion": "ichor.maesh.dev/v1alpha1", "kind": "TalosOperation",
+        "metadata": {"name": "repeated", "namespace": NAMESPACE},
+        "spec": {"clusterRef": {"name": "repeated"}, "kind": "reset", "node": {"name": name, "confirm": name}},
+    });
+    let (flux, commit) = (paths::gitops()?, json!({"new": [reset]}).to_string());
+    let sync = async || {
+        let output = retry_if_late(|| kubectl.exec(Command::new(&flux), &["sync"], &commit));
+        check_output(&output.await?, 0, &[])
+    };
+    sync().await?;
+    target.completed("repeated").await?;
+    ensure_eq!(calls(&target, "Reset"), 1);
+
+    let delete = ["delete", "talosoperation", "repeated", "-n", NAMESPACE];
+    let deleted = kubectl.try_run(&delete).await?;
+    check_output(&deleted, 0, &["Warning: ", "Remove that file, too"])?;
+    for _ in 0..2 {
+        sync().await?;
+        target.says("repeated", "Remove its file from Git").await?;
+    }
+    let copy = target.operations.get("repeated").await?;
+    ensure!(ichor_crds::is_copied(&copy), "{copy:?}");
+    ensure_eq!(phase(&copy), OperationPhase::Pending);
+    ensure_eq!(calls(&target, "Reset"), 1);
+
+    // A person can start it, and Flux does not bring the mark back.
+    let start = json!({"metadata": {"annotations": {ichor_crds::COPIED: null}}});
+    target.change("repeated", &start).await?;
+    sync().await?;
+    target.completed("repeated").await.map(drop)
 }
 
 /// [never-by-name-alone]

@@ -185,3 +185,44 @@ metadata:
 spec:
   policyName: ichor-restore-warning
   validationActions: [Warn]
+---
+# Only warns about the deletion of a wipe or a shutdown that an applied file would create again. The kinds are those of
+# core/src/git/repeats.rs, and "applied" is as in core/src/support/applied.rs.
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicy
+metadata:
+  name: ichor-repeat-warning
+spec:
+  failurePolicy: Fail
+  matchConstraints:
+    matchPolicy: Equivalent
+    namespaceSelector: # the only namespace of Ichor
+      matchLabels:
+        kubernetes.io/metadata.name: ichor-system
+    objectSelector: {}
+    resourceRules:
+    - apiGroups: [ichor.maesh.dev]
+      apiVersions: ["*"]
+      resources: [talosoperations]
+      operations: [DELETE]
+      scope: Namespaced
+  matchConditions:
+  - name: wipe-or-shutdown
+    expression: oldObject.spec.kind in ['reset', 'remove', 'replaceControlPlane', 'etcdRestore', 'powerOff', 'shutdown']
+  - name: applied
+    expression: >-
+      'kubectl.kubernetes.io/last-applied-configuration' in oldObject.metadata.?annotations.orValue({}) ||
+      dyn(oldObject.metadata).?managedFields.orValue([]).exists(entry, has(entry.manager) && !entry.manager.matches('^(ichor|kubectl)-'))
+  validations:
+  - expression: "false"
+    message: >-
+      this request comes from an applied file. Remove that file, too: the next apply creates the request again, and unless Flux or
+      Argo CD applies it, Ichor carries it out again
+---
+apiVersion: admissionregistration.k8s.io/v1
+kind: ValidatingAdmissionPolicyBinding
+metadata:
+  name: ichor-repeat-warning
+spec:
+  policyName: ichor-repeat-warning
+  validationActions: [Warn]

@@ -61,7 +61,7 @@ rules:
   resources: [secrets]
   resourceNames: [ichor-webhook-tls]
   verbs: [update]
-# The leader's Lease ichor-controller, and one disruption Lease for each cluster.
+# The leader's Lease ichor-controller, one disruption Lease for each cluster, and the record ichor-requests.
 - apiGroups: [coordination.k8s.io]
   resources: [leases]
   verbs: [get, create, update]

@@ -19,8 +19,9 @@ use crate::lookups::{ClusterLookup, Found, Lookups, Permission, Secret};
 use crate::object_names::{machine_name, named};
 use crate::paths::{Paths, paths};
 use crate::ports::Selector;
-use crate::request::{AdmissionKind, DefaultValue, FieldRule, Rule, WarningRule, warnings};
+use crate::request::{AdmissionKind, DefaultValue, FieldRule, Origin, Rule, WarningRule, warnings};
 use candidates::Candidates;
+use ichor_core::git::repeats;
 use ichor_core::operations::{Kind, Request, Verb, wipe};
 use ichor_crds::{
     MachineTarget, OperationKind, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
@@ -85,6 +86,7 @@ impl AdmissionKind for TalosOperation {
         warning::snapshot,
         warning::retry,
         warning::retry_value,
+        warning::applied,
         upgrade::installer,
         copies::copied,
     ];
@@ -163,6 +165,23 @@ impl AdmissionKind for TalosOperation {
             return None;
         };
         Some(("/node/machine", Value::from(one.metadata.name.as_deref())))
+    }
+
+    async fn is_repeated(facts: &Facts, lookups: &Lookups<'_>) -> Result<bool, FailedLookup> {
+        let Some(spec) = facts.created() else {
+            return Ok(false);
+        };
+        let may_be_recorded = facts.origin == Some(Origin::Git)
+            && repeats::is_harmful(spec.kind)
+            && facts.is_in_ichor_namespace();
+        if !may_be_recorded {
+            return Ok(false);
+        }
+        let lease = lookups
+            .lease(repeats::LEASE)
+            .await
+            .map_err(|error| error.about("whether this request has run before"))?;
+        Ok(lease.is_some_and(|lease| repeats::is_recorded(&lease, &facts.name, spec)))
     }
 
     fn audit(facts: &Facts) -> Vec<(&'static str, String)> {

@@ -2,7 +2,9 @@
 
 use super::{Snapshot, kind_name};
 use crate::common::short;
+use crate::request::Origin;
 use ichor_core::cluster::warnings::Planned;
+use ichor_core::git::repeats;
 use ichor_core::operations::{Kind, NodeAction, Request, waits_for};
 use ichor_crds::{MachineRole, OperationPhase, RETRY, TalosOperation, YES};
 
@@ -86,6 +88,16 @@ pub(super) fn retry_value(snapshot: &Snapshot) -> Option<String> {
             "{RETRY}: {} is ignored; only \"{YES}\" starts a retry",
             short(value)
         )
+    })
+}
+
+/// Warns about a wipe or a shutdown in a file that kubectl may apply again. A script may intend the
+/// repeat, so it is not marked as a copy [git-repeats-nothing].
+pub(super) fn applied(snapshot: &Snapshot) -> Option<String> {
+    let facts = &snapshot.facts;
+    let is_harmful = repeats::is_harmful(facts.created()?.kind);
+    (is_harmful && facts.origin == Some(Origin::AppliedFile)).then(|| {
+        "this request comes from an applied file. If its object is deleted, the next apply runs it again. Remove the file afterwards, or use kubectl create".to_owned()
     })
 }
 

@@ -1,9 +1,11 @@
 //! Objects from a backup or an export start nothing [copies-start-nothing].
 
 use super::lookups::{CP, OTHER, operation, stub};
-use crate::ports::Access;
+use crate::ports::{Access, LookupError};
 use crate::stub::Stub;
 use crate::test_webhook::{create, object, update, with};
+use ichor_core::git::repeats;
+use k8s_openapi::api::coordination::v1::Lease;
 use serde_json::{Value, json};
 
 const NOW: &str = "2026-11-29T12:00:00Z";
@@ -99,6 +101,58 @@ async fn a_new_object_with_annotations_of_admission_is_marked() {
             assert!(response.warnings.iter().all(|text| text.len() <= 256));
         }
     }
+}
+
+fn written_by(manager: &str, object: Value) -> Value {
+    let entry = json!({"manager": manager, "operation": "Apply", "time": NOW});
+    with(object, &[("/metadata/managedFields", json!([entry]))])
+}
+
+/// [git-repeats-nothing]
+#[tokio::test]
+async fn a_recorded_request_from_git_is_a_copy_and_one_from_kubectl_gets_a_warning() {
+    const FLUX: &str = "kustomize-controller";
+    const COPY: &str = "Remove its file from Git. To start it instead: kubectl annotate";
+    const APPLIED: &str = "the next apply runs it again";
+    let first = serde_json::from_value(written_by(FLUX, shutdown())).expect("an operation");
+    let mut lease = Lease::default();
+    assert!(repeats::record(&mut lease, [&first]));
+    let changed = |pointer, value| with(shutdown(), &[(pointer, value)]);
+    let hurried = changed("/spec/shutdown", json!({"within": "3m"}));
+    let renamed = changed("/metadata/name", json!("op-2"));
+    let elsewhere = changed("/spec/clusterRef/name", json!("lab"));
+    for (what, manager, object, want) in [
+        ("the same", FLUX, shutdown(), COPY),
+        ("Argo CD", "argocd-controller", shutdown(), COPY),
+        ("another spec", FLUX, hurried, COPY),
+        ("another name", FLUX, renamed, ""),
+        ("another cluster", FLUX, elsewhere, ""),
+        ("another kind", FLUX, on_machine("powerOff"), ""),
+        ("kubectl apply", "kubectl", shutdown(), APPLIED),
+        ("a reboot", "kubectl", on_machine("reboot"), ""),
+        ("kubectl create", "kubectl-create", shutdown(), ""),
+    ] {
+        let mut stub = stub();
+        stub.objects.insert("leases", vec![json!(lease)]);
+        let clusters = ["prod", "lab"].map(crate::stub::cluster);
+        stub.objects.insert("talosclusters", clusters.to_vec());
+        let response = create(stub, &written_by(manager, object)).await;
+        response.check_warning(want);
+        let mark = &response.object["metadata"]["annotations"][COPIED];
+        assert_eq!(mark == "true", want == COPY, "{what}");
+    }
+}
+
+/// [failed-lookups-deny]
+#[tokio::test]
+async fn a_request_from_git_is_denied_if_the_record_cannot_be_read() {
+    let failing = Stub {
+        lookup: Err(LookupError::Deadline),
+        ..stub()
+    };
+    let object = written_by("kustomize-controller", shutdown());
+    let response = create(failing, &object).await;
+    response.check("cannot check whether this request has run before");
 }
 
 /// Objects that declare a state can be restored: they have no mark.

@@ -105,6 +105,7 @@ pub(super) fn snapshot(change: Change) -> Snapshot {
         labels: std::collections::BTreeMap::new(),
         blank_fields: Vec::new(),
         old_blank_fields: Vec::new(),
+        origin: None,
         is_restored: false,
         is_exported: false,
         relabels: false,
