@@ -6,6 +6,7 @@ use super::shutdown::Deadline;
 use super::withdrawal::{is_automatic, is_withdrawn};
 use super::{CONSENT, Halt, OperationFacts, Report, in_progress};
 use crate::Next;
+use crate::git::tools::Tool;
 use crate::support::applied::is_applied;
 use crate::support::time::{elapsed, in_words};
 use ichor_crds::OperationKind::{
@@ -108,9 +109,12 @@ fn is_under_way(status: &TalosOperationStatus) -> bool {
 
 /// A copy from a backup or an export starts nothing [copies-start-nothing].
 fn copied(snapshot: &OperationFacts) -> Report {
-    let text = format!(
-        "the operation is a copy, for example from a backup, so Ichor does not carry it out. To start it, remove its annotation {COPIED}"
-    );
+    let advice = if Tool::of(&snapshot.operation.metadata).is_some() {
+        "the operation is a copy of an earlier request, so Ichor does not carry it out. Remove its file from Git. To start it instead"
+    } else {
+        "the operation is a copy, for example from a backup, so Ichor does not carry it out. To start it"
+    };
+    let text = format!("{advice}, remove its annotation {COPIED}");
     let draft = snapshot.draft().halted(Halt::wait(reason::COPIED, text));
     draft.report(Next::OnEvent)
 }

@@ -19,6 +19,7 @@ use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::waiting_reason;
 use crate::operations::steps::{IF_IT_HANGS, pull};
 use crate::operations::{Class, wipe};
+use crate::support::applied::is_applied;
 use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
@@ -549,10 +550,16 @@ pub fn revert(patch: &TalosConfigPatch) -> Step {
         Some(secret) => Step::say(format!("{text} in Secret {}{}", secret.name, in_git(tool))),
         None if tool.is_some() => Step::say(format!("{text}{}", in_git(tool))),
         None if is_new(patch) => Step::kubectl(
-            format!("Revert patch {name}"),
+            if is_applied(patch) {
+                format!("Revert patch {name}, and correct its file before the next apply")
+            } else {
+                format!("Revert patch {name}")
+            },
             format!("delete talosconfigpatch {name}"),
         )
         .opens(Dialog::DeletePatch(name)),
+        // After `kubectl edit`, the next server-side apply of the field would fail with a conflict.
+        None if is_applied(patch) => Step::say(format!("{text} in its file, and apply that again")),
         None => {
             Step::kubectl(text, format!("edit talosconfigpatch {name}")).opens(Dialog::Patch(name))
         }
@@ -653,7 +660,11 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
         }
         State::Failed(_) => return after_failure,
         State::Copied => Step::kubectl(
-            "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all",
+            if Tool::of(&object.metadata).is_some() {
+                "It repeats an earlier request, so Ichor does not carry it out. Remove its file from Git. To carry it out instead"
+            } else {
+                "It comes from a backup or an export, so Ichor does not carry it out. To carry it out after all"
+            },
             format!("annotate talosoperation {name} {COPIED}-"),
         ),
         State::Completed if operation::has_remarks(object) => {
@@ -663,7 +674,7 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
     }]
 }
 
-/// A tool would create a deleted operation again, and that would count as a new consent.
+/// A tool would create a deleted operation again.
 fn cancel(operation: &TalosOperation) -> Step {
     const TEXT: &str = "It has destroyed nothing so far. To cancel it";
     match Tool::of(&operation.metadata) {

@@ -13,6 +13,7 @@ mod execute;
 mod look;
 mod metrics;
 mod preflight;
+mod repeats;
 mod run;
 mod shutdown;
 mod storage;
@@ -179,6 +180,10 @@ async fn reconcile(context: &Context, name: &str) -> anyhow::Result<Next> {
 
 /// The steps of a reconcile.
 async fn steps(context: &Context, snapshot: &mut OperationFacts) -> anyhow::Result<Next> {
+    // A request must be on record before it has any effect [git-repeats-nothing].
+    if snapshot.operation.status.is_none() {
+        context.repeats.record(&[&snapshot.operation]).await?;
+    }
     loop {
         match entry(snapshot) {
             Entry::Continue => break,

@@ -55,6 +55,11 @@ const POLICIES: &[Policy] = &[
         message: "this restore has begun to wipe etcd, and deleting it does not undo that",
     },
     Policy {
+        name: "ichor-repeat-warning",
+        rule: "deleting an applied TalosOperation of kind reset, remove, replaceControlPlane, etcdRestore, powerOff or shutdown draws a warning; this policy refuses nothing",
+        message: "this request comes from an applied file. Remove that file, too",
+    },
+    Policy {
         name: "ichor-bundles",
         rule: "the secrets bundle of a TalosCluster cannot be deleted unless the cluster is abandoned or not ready, or the namespace is being deleted; the Secret of a rotated CA also stays while the cluster is not ready",
         message: "and cannot be deleted",
@@ -253,8 +258,14 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     (
         "TalosOperation",
         "copied",
-        "a copy from a backup or an export",
+        "a copy from a backup or an export; a wipe, power-off or shutdown that Flux or Argo CD creates again gets a similar warning",
         COPIED,
+    ),
+    (
+        "TalosOperation",
+        "applied",
+        "a wipe, power-off or shutdown that kubectl applies",
+        "this request comes from an applied file. If its object is deleted, the next apply runs it again. Remove the file afterwards, or use kubectl create",
     ),
     (
         "TalosOperation",
