@@ -69,6 +69,7 @@ pub struct ClusterDigest {
     /// The name of the Secret with its bundle.
     pub(super) bundle: String,
     pub(super) cilium_version: String,
+    pub(super) running_cilium: Option<String>,
     /// The flags of `rotate-ca` for the CAs whose rotation is not finished.
     pub(super) rotating: Vec<String>,
     /// The tool that applies it from Git.
@@ -182,6 +183,10 @@ impl ClusterDigest {
             cilium_version: cilium::settings(cluster)
                 .and_then(|settings| settings.version.clone())
                 .unwrap_or_default(),
+            running_cilium: cluster
+                .status
+                .as_ref()
+                .and_then(|status| status.cilium_version.clone()),
             rotating,
             full_nodes: pressure::nodes(cluster),
             tool: Tool::of(&cluster.metadata),

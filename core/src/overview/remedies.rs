@@ -412,13 +412,7 @@ impl Inventory {
                 "",
                 name,
             ),
-            cause::CILIUM_DIFFERS => upgrade(
-                "When the spec is right, apply it",
-                OperationKind::CiliumUpgrade,
-                "cilium",
-                &cluster.cilium_version,
-                name,
-            ),
+            cause::CILIUM_DIFFERS => return cilium_row(name, cluster),
             kind => return self.warning_row(name, kind),
         };
         vec![step]
@@ -729,6 +723,25 @@ fn if_it_hangs() -> Step {
 
 fn not_known() -> Step {
     Step::ichor("To see why its state is not known", "status")
+}
+
+/// `ichor upgrade cilium` leaves the spec as it is, so applying an older spec would undo the upgrade.
+fn cilium_row(name: &str, cluster: &ClusterDigest) -> Vec<Step> {
+    let wanted = &cluster.cilium_version;
+    let apply = |text| upgrade(text, OperationKind::CiliumUpgrade, "cilium", wanted, name);
+    match cluster.running_cilium.as_deref() {
+        Some(running) if is_plain(running) && is_older(wanted, running) => {
+            let mut steps = vec![Step::say(format!(
+                "Set spec.cni.cilium.version of the TalosCluster to {running}{}",
+                in_git(cluster.tool)
+            ))];
+            if crate::cilium::step_error(running, wanted).is_none() {
+                steps.push(apply("To go back to the older version instead"));
+            }
+            steps
+        }
+        Some(_) | None => vec![apply("When the spec is right, apply it")],
+    }
 }
 
 fn upgrade(text: &str, kind: OperationKind, product: &str, version: &str, cluster: &str) -> Step {

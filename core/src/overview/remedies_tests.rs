@@ -262,6 +262,24 @@ fn a_difference_of_versions_leads_to_its_upgrade_or_to_the_spec() {
 }
 
 #[test]
+#[rustfmt::skip]
+fn a_cilium_that_is_newer_than_the_spec_leads_to_the_spec_first() {
+    let command = "ichor upgrade cilium v1.18.2 --cluster prod";
+    let set = |version: &str| format!("Set spec.cni.cilium.version of the TalosCluster to {version}.");
+    for (running, want) in [
+        ("v1.19.1", format!("{}\nTo go back to the older version instead: {command}", set("v1.19.1"))),
+        ("v1.20.0", set("v1.20.0")),
+        ("v1.18.2", format!("When the spec is right, apply it: {command}")),
+        ("v1.17.9", format!("When the spec is right, apply it: {command}")),
+    ] {
+        let mut prod = with(cluster(), &[condition("Cilium", "False", "CiliumDiffers", "")]);
+        prod["spec"]["cni"] = json!({"provider": "cilium", "cilium": {"version": "v1.18.2"}});
+        prod["status"]["ciliumVersion"] = running.into();
+        assert_eq!(status(&inventory(prod, &[machine("a", "Converged")]))[0].1, want);
+    }
+}
+
+#[test]
 fn a_name_from_a_machine_adds_nothing_to_a_command() {
     let mut sick = machine("a", "Unhealthy");
     sick["status"]["nodeName"] = "a; reboot".into();
