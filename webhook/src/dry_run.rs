@@ -14,7 +14,7 @@ use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{Request, header};
 use ichor_core::support::schema::Mistake;
-use ichor_core::support::warning::Warning;
+use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::GROUP;
 use prometheus_client::registry::Registry;
 use serde_json::{Value, json};
@@ -92,9 +92,10 @@ impl DryRun {
         let answer = self
             .review(paths.validate, paths.resource, old, object)
             .await;
-        let (answer, warnings) = answer.ok_or_else(unanswered)?;
+        let (answer, mut warnings) = answer.ok_or_else(unanswered)?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         if answer["allowed"] == true {
+            warnings.retain(|warning| warning.kind != WarningKind::Variable);
             return Ok(warnings);
         }
         let status = &answer["status"];

@@ -9,6 +9,7 @@ pub mod content;
 pub mod encryption;
 pub mod etcd_quota;
 pub mod fleet;
+pub mod ignored;
 pub mod image;
 pub mod install_settings;
 pub mod lifetime;

@@ -19,6 +19,9 @@ pub struct Warning {
 pub enum WarningKind {
     /// The request probably has a mistake.
     Mistake,
+    /// A value is wrong unless a tool such as Flux replaces its `${…}`. Only the API server has the
+    /// final text, so a check of files leaves this out.
+    Variable,
     /// It would be a refusal, if the object were not restored or adopted.
     Excused,
     /// A healthy cluster may keep it for ever.

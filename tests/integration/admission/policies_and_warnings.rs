@@ -425,6 +425,18 @@ pub const WARNINGS: &[(&str, &str, &str, &str)] = &[
     ),
     (
         "TalosConfigPatch",
+        "value",
+        "a [value that Talos accepts and then ignores](patches.md#ignored-values)",
+        "… has a value that Talos accepts, but that has no effect; each must be …",
+    ),
+    (
+        "TalosConfigPatch",
+        "schematic",
+        "an installer image with another schematic than the specs name, or else than a machine runs",
+        "upgrades ignore the schematic of the installer in this patch; remove the image, and choose extensions in spec.schematic of the TalosCluster or spec.install.schematic of the TalosMachine",
+    ),
+    (
+        "TalosConfigPatch",
         "cluster_missing",
         "a cluster that does not exist yet",
         "spec.clusterRef.name: TalosCluster … does not exist yet in namespace …; this … waits for it",

@@ -6,6 +6,7 @@
 mod first;
 mod installed;
 mod installer;
+mod patched;
 mod record;
 mod schematic;
 mod shared;
@@ -16,6 +17,7 @@ mod upgrade;
 
 pub use first::{check_first, first_installer, schematic_to_register};
 pub use installer::{Installer, Origin, PUBLIC_FACTORY, running_schematic, same_image};
+pub use patched::has_other_schematic;
 pub use record::{is_complete, update_record};
 pub use schematic::{EMPTY_SCHEMATIC, Schematic};
 pub use shared::shared_schematic;

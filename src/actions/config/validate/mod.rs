@@ -303,7 +303,7 @@ async fn warn(
                 Severity::Warning
             }
             // A healthy cluster must pass `--strict`.
-            WarningKind::Lasting | WarningKind::ApiAccess => Severity::Note,
+            WarningKind::Lasting | WarningKind::ApiAccess | WarningKind::Variable => Severity::Note,
             // Files have no Secrets, and the others repeat another finding.
             WarningKind::NoPatchSecret | WarningKind::AsBefore | WarningKind::BreaksOther => {
                 continue;

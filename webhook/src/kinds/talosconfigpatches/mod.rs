@@ -1,6 +1,7 @@
 //! Admission of talosconfigpatches [patches-keep-trust]. A patch gives root access to the node; RBAC controls who may
 //! write one.
 
+mod ignored;
 mod installer;
 mod render;
 mod roles;
@@ -63,6 +64,8 @@ impl AdmissionKind for TalosConfigPatch {
         render::empty_item,
         render::findings,
         installer::installer,
+        ignored::value,
+        ignored::schematic,
         cluster_missing,
     ];
 

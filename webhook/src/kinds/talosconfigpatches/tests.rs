@@ -418,6 +418,50 @@ async fn an_installer_that_is_not_published_causes_a_warning() {
 }
 
 #[tokio::test]
+async fn an_ignored_value_causes_a_warning_that_does_not_repeat_it() {
+    let ignored = "machine.network.nameservers has a value that Talos accepts";
+    let servers = |list: &str| format!("machine: {{network: {{nameservers: [{list}]}}}}");
+    let operation = "[{op: add, path: /machine/network, value: {nameservers: [sentinel]}}]";
+    for (text, online, is_warned_offline) in [
+        (servers("192.0.2.53"), "", false),
+        (servers("sentinel"), ignored, true),
+        (servers("'${sentinel}'"), ignored, false),
+        (servers("'${DNS}', sentinel"), "(and 1 more)", true),
+        (operation.to_owned(), ignored, true),
+    ] {
+        let mut object = patch(&text);
+        let old = with(
+            crate::stub::cluster("prod"),
+            &[("/spec/versionContract", json!("v1.11"))],
+        );
+        let mut stub = Stub::default();
+        stub.objects.insert("talosclusters", vec![old.clone()]);
+        let response = create(stub, &object).await;
+        response.check_warning(online);
+        assert!(!response.warnings.concat().contains("sentinel"), "{text}");
+        let files = crate::DryRun::new(crate::Settings::new("ichor-system"), [&old]);
+        let offline = files.create(&mut object).await.expect("admitted").concat();
+        assert_eq!(offline.contains(ignored), is_warned_offline, "{text}");
+    }
+    let early = [("/spec/clusterRef/name", json!("later"))];
+    let early = with(patch(&servers("192.168.1")), &early);
+    create(Stub::default(), &early).await.check_warning(ignored);
+}
+
+#[tokio::test]
+async fn an_installer_with_another_schematic_causes_a_warning() {
+    let image = |id: &str| format!("factory.talos.dev/installer/{}:v1.13.5", id.repeat(64));
+    let text = format!("machine: {{install: {{image: '{}'}}}}", image("a"));
+    for (named, want) in [("a", ""), ("b", "spec.schematic of the TalosCluster")] {
+        let change = [("/spec/installImage", json!(image(named)))];
+        let prod = with(crate::stub::cluster("prod"), &change);
+        let mut stub = Stub::default();
+        stub.objects.insert("talosclusters", vec![prod]);
+        create(stub, &patch(&text)).await.check_warning(want);
+    }
+}
+
+#[tokio::test]
 async fn a_patch_that_changes_no_machine_causes_a_warning() {
     for (bootstrap, is_warned) in [(true, false), (false, true)] {
         let change = [("/spec/bootstrap", json!(bootstrap))];
