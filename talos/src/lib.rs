@@ -45,8 +45,8 @@ pub use model::{
 pub use observer::{Observer, Unobserved};
 pub use options::{Clock, DialerOptions, PORT};
 pub use reads::{
-    Addresses, ApiServer, ControllerEvent, Diagnostic, LinkNames, Load, Mount, Readiness,
-    ServiceState,
+    Addresses, ApiServer, ControllerEvent, Diagnostic, LinkAddress, LinkNames, Load, Mount,
+    Readiness, ServiceState,
 };
 #[allow(deprecated)]
 pub use released::{Pool, RebootMode};

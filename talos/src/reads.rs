@@ -13,7 +13,7 @@ mod servers;
 mod storage;
 mod vitals;
 
-pub use addresses::Addresses;
+pub use addresses::{Addresses, LinkAddress};
 pub use controllers::ControllerEvent;
 pub use hardware::LinkNames;
 pub(crate) use health::STATIC_PODS;

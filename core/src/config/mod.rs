@@ -23,6 +23,7 @@ pub mod repeats;
 pub mod risks;
 pub mod rotation;
 pub mod sections;
+mod static_addresses;
 pub mod subnets;
 pub mod target;
 pub(crate) mod tested;

@@ -5,11 +5,18 @@
 
 use super::lookup::{MAIN, find};
 use super::reach::{POD_SUBNETS, SERVICES, outside_subnets, texts};
+use super::static_addresses::StaticAddress;
+use crate::node::links::{Address, Network};
 use ichor_crds::{Acceptance, subnets_select};
 use ichor_machineconfig::Config;
 use ichor_machineconfig::network::{self, Link};
 use ipnet::IpNet;
 use std::net::IpAddr;
+
+const SERVICE_SUBNETS: [(&str, &str); 2] = [
+    (MAIN, "/cluster/network/serviceSubnets"),
+    ("KubeNetworkConfig", "/serviceSubnets"),
+];
 
 /// A list of subnets in the configuration that a machine is about to get.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -20,8 +27,10 @@ pub struct SubnetList {
     pub(super) is_new: bool,
     subnets: Vec<String>,
     /// The static addresses of that configuration.
-    assigned: Vec<IpAddr>,
-    /// The addresses that the machine loses, its VIPs, and the pod network.
+    assigned: Vec<StaticAddress>,
+    /// Whether only routed addresses count, unlike a cloud's external ones and those of `SideroLink`.
+    needs_routed: bool,
+    /// The addresses that the machine loses, its VIPs, and the pod and service networks.
     excluded: Vec<IpNet>,
 }
 
@@ -42,24 +51,22 @@ impl SubnetList {
         if adds_dhcp(&old_links, &links) || (has_ipv6 && adds_bare_link(&old_links, &links)) {
             return Vec::new();
         }
-        let assigned: Vec<IpAddr> = static_addresses(&links).collect();
+        let assigned = StaticAddress::all(running, next);
         let earlier = static_addresses(&old_links)
             .chain(network::virtual_addresses(running))
             .chain(replaced);
-        let lost = earlier.filter(|address| !assigned.contains(address));
+        let lost = earlier.filter(|address| assigned.iter().all(|kept| kept.ip != *address));
         let mut excluded: Vec<IpNet> = lost
             .chain(network::virtual_addresses(next))
             .map(IpNet::from)
             .collect();
-        excluded.extend(
-            texts(next, POD_SUBNETS)
-                .iter()
-                .filter_map(|text| text.parse::<IpNet>().ok()),
-        );
+        excluded.extend(kubernetes_networks(next));
         let old_lists = used_lists(running);
         let judged = lists.iter().map(|list @ (field, subnets)| Self {
             field,
-            is_new: !old_lists.contains(list),
+            is_new: !old_lists.contains(list)
+                || (needs_routed(next, field) && !needs_routed(running, field)),
+            needs_routed: needs_routed(next, field),
             subnets: subnets.iter().copied().map(str::to_owned).collect(),
             assigned: assigned.clone(),
             excluded: excluded.clone(),
@@ -67,15 +74,33 @@ impl SubnetList {
         judged.collect()
     }
 
-    /// Whether it will select an address of a machine that has these addresses now.
-    pub fn selects_any(&self, live: &[IpAddr]) -> bool {
-        live.iter().chain(&self.assigned).any(|address| {
-            !self
-                .excluded
+    /// Whether it will select an address of a machine that has this network now.
+    pub fn selects_any(&self, live: &Network) -> bool {
+        let has_present = live
+            .addresses
+            .iter()
+            .any(|address| self.is_usable(address, live) && self.selects(address.ip));
+        has_present
+            || self
+                .assigned
                 .iter()
-                .any(|network| network.contains(address))
-                && subnets_select(self.subnets.iter().map(String::as_str), *address)
-        })
+                .any(|address| self.selects(address.ip) && address.may_be_usable(live))
+    }
+
+    /// Talos leaves out the addresses of links without a carrier (`network/node_address.go`).
+    fn is_usable(&self, address: &Address, live: &Network) -> bool {
+        let Some(name) = &address.link else {
+            return !self.needs_routed;
+        };
+        let link = live.links.iter().flatten().find(|link| link.name == *name);
+        link.is_none_or(|link| link.has_carrier == Some(true))
+    }
+
+    fn selects(&self, address: IpAddr) -> bool {
+        let is_excluded = network::is_link_local(address)
+            || (self.needs_routed && is_of_siderolink(address))
+            || self.excluded.iter().any(|range| range.contains(&address));
+        !is_excluded && subnets_select(self.subnets.iter().map(String::as_str), address)
     }
 
     pub(super) fn acceptance(&self) -> Acceptance {
@@ -98,6 +123,39 @@ fn used_lists(config: &Config) -> Vec<(&'static str, Vec<&str>)> {
         (is_used && !subnets.is_empty()).then_some((field, subnets))
     });
     lists.collect()
+}
+
+/// etcd may advertise any address, but listens only on routed ones. Without `listenSubnets`, it takes
+/// those from `advertisedSubnets` too (`ListenSubnets` in `pkg/machinery/config/types/v1alpha1`).
+fn needs_routed(config: &Config, field: &str) -> bool {
+    let has_listen_subnets = used_lists(config)
+        .iter()
+        .any(|(used, _)| *used == "listenSubnets");
+    field != "advertisedSubnets" || !has_listen_subnets
+}
+
+/// Returns the pod and service networks, with Talos's defaults (`k8s/address_filter.go`).
+fn kubernetes_networks(config: &Config) -> Vec<IpNet> {
+    let mut networks = Vec::new();
+    for (places, default) in [
+        (POD_SUBNETS, "10.244.0.0/16"),
+        (SERVICE_SUBNETS, "10.96.0.0/12"),
+    ] {
+        let mut subnets = texts(config, places);
+        if subnets.is_empty() {
+            subnets.push(default);
+        }
+        networks.extend(subnets.iter().filter_map(|text| text.parse::<IpNet>().ok()));
+    }
+    networks
+}
+
+/// Talos marks these addresses with their eighth byte (`pkg/machinery/resources/network/ula.go`).
+fn is_of_siderolink(address: IpAddr) -> bool {
+    match address {
+        IpAddr::V4(_) => false,
+        IpAddr::V6(address) => matches!(address.octets(), [0xfd, _, _, _, _, _, _, 3, ..]),
+    }
 }
 
 /// Without any link in its configuration, Talos uses DHCP.

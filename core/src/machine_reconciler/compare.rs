@@ -73,7 +73,7 @@ pub async fn add_upkeep<R: Reader>(
     if needs_subnet_check(facts)
         && let Some(upkeep) = &mut facts.upkeep
     {
-        upkeep.addresses = Some(process.addresses(read).await?);
+        upkeep.addresses = Some(process.network(read).await?);
     }
     if let Some(rendered) = converged(facts) {
         process.memory().machines.note(uid(&facts.machine), |it| {

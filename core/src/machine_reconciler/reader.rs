@@ -10,7 +10,7 @@ use crate::machines::{
 use crate::node::calls::ReadFailure;
 use crate::node::controllers::Subnets;
 use crate::node::health::Health;
-use crate::node::links::Links;
+use crate::node::links::{Links, Network};
 use crate::node::volumes::Volumes;
 use async_trait::async_trait;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
@@ -85,6 +85,9 @@ pub trait Reader: Process {
 
     /// Reads the addresses that a machine has now, including virtual ones.
     async fn addresses(&self, connection: &Self::Running) -> Result<Vec<IpAddr>, Unread>;
+
+    /// Reads the addresses and links from which Talos picks the addresses of the kubelet and of etcd.
+    async fn network(&self, connection: &Self::Running) -> Result<Network, Unread>;
 
     /// Reads the hash of the configuration for the next boot; `None` if Talos does not return it.
     async fn next_configuration(

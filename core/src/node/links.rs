@@ -1,6 +1,7 @@
 //! Compares the links of a machine with those in its configuration.
 
 use ichor_machineconfig::{Config, network};
+use std::net::IpAddr;
 
 /// A link of a machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -11,6 +12,33 @@ pub struct Link {
     pub aliases: Vec<String>,
     /// Whether it is a network card. Pods have many other links.
     pub is_physical: bool,
+    /// Whether it has a carrier; `None` if it is switched off.
+    pub has_carrier: Option<bool>,
+}
+
+impl Link {
+    /// Whether a configuration can refer to it by this name.
+    pub(crate) fn is_called(&self, name: &str) -> bool {
+        self.name == name || self.aliases.iter().any(|alias| alias == name)
+    }
+}
+
+/// The addresses and links that a machine has now.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Network {
+    /// Its global addresses, including those that a program such as kube-vip or a VPN has added.
+    pub addresses: Vec<Address>,
+    /// Its links; `None` if they could not be read.
+    pub links: Option<Vec<Link>>,
+}
+
+/// An address of a machine.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Address {
+    /// The address.
+    pub ip: IpAddr,
+    /// The name of its link; `None` for a public address that a cloud translates.
+    pub link: Option<String>,
 }
 
 /// The links of a machine, compared with its configuration.
@@ -31,17 +59,17 @@ impl Links {
         let mut wanted = addressed
             .map(|link| link.name)
             .chain(virtual_links.map(|(_, name)| name));
-        let has = |name: &str| {
-            let mut all = links.iter();
-            all.any(|link| link.name == name || link.aliases.iter().any(|alias| alias == name))
-        };
-        // Talos shortens the name of a VLAN if its parent has a long one.
-        let exists =
-            |name: &str| has(name) || name.rsplit_once('.').is_some_and(|(parent, _)| has(parent));
-        if wanted.all(|name| name.contains('=') || exists(&name)) {
+        if wanted.all(|name| may_exist(&name, links)) {
             return Self::Complete;
         }
         let cards = links.iter().filter(|link| link.is_physical);
         Self::Incomplete(cards.map(|link| link.name.clone()).collect())
     }
+}
+
+/// Whether a link of a configuration may be one of these links. A selector is not evaluated.
+pub(crate) fn may_exist(name: &str, links: &[Link]) -> bool {
+    let has = |name: &str| links.iter().any(|link| link.is_called(name));
+    // Talos shortens the name of a VLAN if its parent has a long one.
+    name.contains('=') || has(name) || name.rsplit_once('.').is_some_and(|(parent, _)| has(parent))
 }

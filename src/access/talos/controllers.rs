@@ -1,11 +1,14 @@
 //! Reads which controllers of Talos fail, and what the next boot of a machine would bring [ask-talos-about-use].
 
+use super::failure::ReadError;
 use super::machines::{Machine, Machines};
 use crate::access::clusters::Managed;
 use ichor_core::config::risks::subnet_lists_of_boot;
 use ichor_core::config::subnets::SubnetList;
 use ichor_core::machines::ControllerLog;
 use ichor_core::node::controllers::{self, Event, Failed, NextBoot, Subnets};
+use ichor_core::node::links::{Address, Link, Network};
+use ichor_core::support::text::field;
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_talos::{Connection, TalosError};
@@ -30,6 +33,11 @@ impl Machine {
             &subnet_lists_of_boot(machine, &running, Some(&running)),
         )
         .await
+    }
+
+    /// Reads the addresses and links that the machine has now.
+    pub async fn network(&self) -> Result<Network, ReadError> {
+        Ok(read_network(&self.connection).await?)
     }
 
     /// Reads the log of the controllers.
@@ -112,11 +120,9 @@ async fn judge_subnets(connection: &Connection, lists: &[SubnetList]) -> Subnets
         return Subnets::NoProblemFound;
     }
     // The limit of all readings would end a hanging call without a hold.
-    let Ok(Ok(addresses)) = timeout(LIMIT / 3, connection.addresses()).await else {
+    let Ok(Ok(live)) = timeout(LIMIT / 3, read_network(connection)).await else {
         return Subnets::Unread;
     };
-    // Talos also uses an address that another program has added, such as that of a VPN.
-    let live = [addresses.own, addresses.floating].concat();
     let outside = lists.iter().filter(|list| !list.selects_any(&live));
     let fields: Vec<_> = outside.map(|list| list.field).collect();
     if fields.is_empty() {
@@ -124,6 +130,31 @@ async fn judge_subnets(connection: &Connection, lists: &[SubnetList]) -> Subnets
     } else {
         Subnets::WithoutAddress(fields)
     }
+}
+
+/// The links are optional, so a call for them that fails or hangs must not lose the addresses.
+async fn read_network(connection: &Connection) -> Result<Network, TalosError> {
+    let links = timeout(LIMIT / 4, read_links(connection));
+    let (addresses, links) = tokio::join!(connection.link_addresses(), links);
+    let addresses = addresses?.into_iter().map(|address| Address {
+        ip: address.ip,
+        link: address.link,
+    });
+    Ok(Network {
+        addresses: addresses.collect(),
+        links: links.ok().and_then(Result::ok),
+    })
+}
+
+pub(super) async fn read_links(connection: &Connection) -> Result<Vec<Link>, TalosError> {
+    let read = connection.link_names().await?;
+    let links = read.into_iter().map(|link| Link {
+        name: field(&link.name, 64).unwrap_or_default(),
+        aliases: link.aliases,
+        is_physical: link.is_physical,
+        has_carrier: link.has_carrier,
+    });
+    Ok(links.collect())
 }
 
 async fn failed(connection: &Connection) -> Result<Vec<Failed>, TalosError> {

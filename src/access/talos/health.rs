@@ -1,5 +1,6 @@
 //! Reads what the health check of a machine needs [one-health-check].
 
+use super::controllers::read_links;
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
 use crate::access::AccessRefused;
@@ -10,7 +11,7 @@ use futures::future::join_all;
 use ichor_core::cluster::nodes::Capacity;
 use ichor_core::machines::{NameServers, Servers};
 use ichor_core::node::health::{ApiServer, Etcd, Health, Node};
-use ichor_core::node::links::{Link, Links};
+use ichor_core::node::links::Links;
 use ichor_core::node::readyz::{Probe, Question};
 use ichor_core::support::text::{field, listed};
 use ichor_crds::{MachineRole, TalosMachine};
@@ -45,14 +46,7 @@ impl Machine {
 
     /// Compares the links of the machine with those in its configuration.
     pub async fn links(&self) -> Result<Option<Links>, ReadError> {
-        let read = self.connection.link_names().await?.into_iter();
-        let links: Vec<Link> = read
-            .map(|link| Link {
-                name: field(&link.name, 64).unwrap_or_default(),
-                aliases: link.aliases,
-                is_physical: link.is_physical,
-            })
-            .collect();
+        let links = read_links(&self.connection).await?;
         let configuration = self.current_configuration().await?;
         Ok(configuration.map(|(_, config)| Links::of(&config, &links)))
     }

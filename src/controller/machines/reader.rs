@@ -14,7 +14,7 @@ use ichor_core::machines::{
 };
 use ichor_core::node::controllers::Subnets;
 use ichor_core::node::health::Health;
-use ichor_core::node::links::Links;
+use ichor_core::node::links::{Links, Network};
 use ichor_core::node::volumes::Volumes;
 use ichor_core::operations::beside::operation_on;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
@@ -92,6 +92,10 @@ impl Reader for Context {
 
     async fn subnets(&self, connection: &Machine, machine: &TalosMachine) -> Subnets {
         connection.subnets(machine).await
+    }
+
+    async fn network(&self, connection: &Machine) -> Result<Network, Unread> {
+        Ok(connection.network().await?)
     }
 
     async fn volumes(&self, connection: &Machine) -> Volumes {

@@ -33,6 +33,16 @@ pub struct Addresses {
     pub floating: Vec<IpAddr>,
 }
 
+/// A global address of a machine, with its link.
+#[derive(Clone, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct LinkAddress {
+    /// The address.
+    pub ip: IpAddr,
+    /// The name of its link; `None` for a public address that a cloud translates.
+    pub link: Option<String>,
+}
+
 impl Connection {
     /// The global addresses that the machine has now.
     pub async fn addresses(&self) -> Result<Addresses, TalosError> {
@@ -40,6 +50,25 @@ impl Connection {
         let statuses = self.list(STATUSES, |_, status| status);
         let (assigned, statuses) = futures::future::try_join(assigned, statuses).await?;
         Ok(Addresses::of(&assigned, statuses))
+    }
+
+    /// The same addresses as [`Self::addresses`], each with its link.
+    pub async fn link_addresses(&self) -> Result<Vec<LinkAddress>, TalosError> {
+        let statuses = self.list(STATUSES, |_, status| LinkAddress::of(status));
+        Ok(statuses.await?.into_iter().flatten().collect())
+    }
+}
+
+impl LinkAddress {
+    fn of(status: specs::AddressStatus) -> Option<Self> {
+        if status.scope != GLOBAL {
+            return None;
+        }
+        let ip = status.address?.ip;
+        Some(Self {
+            ip: address(&specs::Ip { ip })?,
+            link: (status.link_name != EXTERNAL).then_some(status.link_name),
+        })
     }
 }
 
@@ -100,6 +129,9 @@ mod tests {
                 flags,
                 ..specs::AddressStatus::default()
             };
+            let placed = LinkAddress::of(status.clone()).map(|placed| placed.link.is_some());
+            let has_link = (scope == GLOBAL).then_some(link != EXTERNAL);
+            assert_eq!(placed, has_link, "{case}");
             let found = Addresses::of(&assigned, vec![status]);
             assert_eq!((found.own.len(), found.floating.len()), want, "{case}");
         }

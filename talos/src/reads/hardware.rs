@@ -13,6 +13,12 @@ const UNKNOWN: &str = "unknown content";
 const EPHEMERAL: &str = "EPHEMERAL";
 /// Maximum number of aliases that are kept of a link. It usually has three.
 const ALIASES_MAX: usize = 16;
+/// `ARPHRD_ETHER` of Linux.
+const ETHERNET: i32 = 1;
+/// `IFF_UP` of Linux.
+const SWITCHED_ON: u32 = 1;
+/// `IF_OPER_UNKNOWN` and `IF_OPER_UP` of Linux. Loopback, dummy and tunnel links report the first.
+const WORKING: [i32; 2] = [0, 6];
 
 /// The names of a link.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -24,6 +30,9 @@ pub struct LinkNames {
     pub aliases: Vec<String>,
     /// Whether it is a network card.
     pub is_physical: bool,
+    /// Whether it has a carrier, without which Talos does not use its addresses. `None` if the link
+    /// is switched off, because Linux then does not detect one.
+    pub has_carrier: Option<bool>,
 }
 
 impl Connection {
@@ -32,6 +41,7 @@ impl Connection {
         let names = |name: String, link: specs::LinkStatus| LinkNames {
             name,
             is_physical: physical_mac(&link).is_ok(),
+            has_carrier: has_carrier(&link),
             aliases: [link.alias]
                 .into_iter()
                 .chain(link.alt_names)
@@ -70,6 +80,15 @@ impl Connection {
         };
         Ok((hardware, current))
     }
+}
+
+/// Follows `network/node_address.go` in Talos's controllers.
+fn has_carrier(link: &specs::LinkStatus) -> Option<bool> {
+    let is_card = link.r#type == ETHERNET && link.kind.is_empty();
+    if WORKING.contains(&link.operational_state) && (link.link_state || !is_card) {
+        return Some(true);
+    }
+    (link.flags & SWITCHED_ON != 0).then_some(false)
 }
 
 /// Adds the use of each disk: what Talos discovered, and other partitions that Linux found. Mirrors, encrypted devices
@@ -169,6 +188,32 @@ mod tests {
             content: content.to_owned(),
             label: label.to_owned(),
             ..DiscoveredVolume::default()
+        }
+    }
+
+    #[test]
+    fn a_link_has_a_carrier_if_talos_uses_its_addresses() {
+        let [unknown, up] = WORKING;
+        let down = 2;
+        #[rustfmt::skip]
+        let cases = [
+            ("a card with a cable", "", SWITCHED_ON, up, true, Some(true)),
+            ("a card without a cable", "", SWITCHED_ON, down, false, Some(false)),
+            ("a driver that reports no state", "", SWITCHED_ON, unknown, false, Some(false)),
+            ("a card that is switched off", "", 0, down, false, None),
+            ("a tunnel", "wireguard", SWITCHED_ON, unknown, false, Some(true)),
+            ("a bond without members", "bond", SWITCHED_ON, down, false, Some(false)),
+        ];
+        for (case, kind, flags, operational_state, link_state, want) in cases {
+            let link = specs::LinkStatus {
+                r#type: ETHERNET,
+                kind: kind.to_owned(),
+                flags,
+                operational_state,
+                link_state,
+                ..specs::LinkStatus::default()
+            };
+            assert_eq!(has_carrier(&link), want, "{case}");
         }
     }
 

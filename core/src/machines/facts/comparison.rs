@@ -2,9 +2,9 @@
 
 use crate::config::configuration::{Rendered, Update};
 use crate::node::disks::{Disk, selects_system_disk};
+use crate::node::links::Network;
 use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_machineconfig::{Effect, effect};
-use std::net::IpAddr;
 use std::time::Duration;
 
 /// Facts about the configuration of a running machine.
@@ -18,8 +18,8 @@ pub struct Upkeep {
     pub objects: String,
     /// Whether the machine has the address of the endpoint, or a VIP. It is false if that was not read.
     pub holds_endpoint: bool,
-    /// The addresses that the machine has now. They are read only for a new list of subnets.
-    pub addresses: Option<Vec<IpAddr>>,
+    /// The addresses and links that the machine has now. They are read only for a new list of subnets.
+    pub addresses: Option<Network>,
     /// The outcome of the change on the machines that received it.
     pub outcome: Option<Outcome>,
     /// Hash of the configuration for the next boot. `None` if it was not read, or if Talos does not return it.

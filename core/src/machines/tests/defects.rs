@@ -487,6 +487,7 @@ fn an_address_on_a_missing_link_warns_with_the_links_of_the_machine() {
         name: name.to_owned(),
         aliases: vec![alias.to_owned()],
         is_physical,
+        has_carrier: Some(true),
     };
     let links = [
         link("enp1s0", "lan", true),

@@ -5,12 +5,48 @@ use super::upkeep::{SYSCTL, joined, member, outcome, spec, upkeep};
 use super::*;
 use crate::config::risks::subnet_lists_of_boot;
 use crate::node::controllers::Subnets;
+use crate::node::links::{Address, Link, Network};
 use ichor_crds::Acceptance;
 use ichor_crds::conditions::OUTSIDE_SUBNETS;
 use ichor_machineconfig::Config;
 
-/// The dialled address, that of another link, a VIP, and one in the pod network.
-const LIVE: [&str; 4] = ["10.5.0.1", "10.7.0.1", "10.8.0.100", "10.244.0.1"];
+/// The network of the machine. `eth2` and `bond0` have no carrier, and `eth3` is switched off.
+fn live() -> Network {
+    let addresses = [
+        ("10.5.0.1", Some("eth0")),
+        ("10.7.0.1", Some("eth1")),
+        ("10.8.0.100", Some("eth0")),
+        ("10.244.0.1", Some("cni0")),
+        ("10.100.0.6", Some("eth0")),
+        ("10.12.0.1", Some("eth2")),
+        ("10.13.0.1", Some("eth3")),
+        ("10.14.0.1", Some("unlisted")),
+        ("169.254.0.7", Some("eth0")),
+        ("fdae:41e4:649b:9303::7", Some("siderolink")),
+        ("203.0.113.8", None),
+    ];
+    let addresses = addresses.map(|(ip, link)| Address {
+        ip: ip.parse().expect("an address"),
+        link: link.map(str::to_owned),
+    });
+    let links = [
+        ("eth0", "ichor0", Some(true)),
+        ("eth1", "lan", Some(true)),
+        ("eth2", "spare", Some(false)),
+        ("eth3", "", None),
+        ("bond0", "", Some(false)),
+    ];
+    let links = links.map(|(name, alias, has_carrier)| Link {
+        name: name.to_owned(),
+        aliases: vec![alias.to_owned()],
+        has_carrier,
+        ..Link::default()
+    });
+    Network {
+        addresses: addresses.into(),
+        links: Some(links.into()),
+    }
+}
 
 fn kubelet(subnets: &str) -> String {
     format!("machine: {{kubelet: {{nodeIP: {{validSubnets: [{subnets}]}}}}}}")
@@ -19,7 +55,7 @@ fn kubelet(subnets: &str) -> String {
 /// Reads the addresses as the reconciler does, and returns whether the machine waits for `outsideSubnets`.
 fn is_held(facts: &mut Facts) -> bool {
     if needs_subnet_check(facts) {
-        upkeep(facts).addresses = Some(LIVE.map(|text| text.parse().expect("an address")).into());
+        upkeep(facts).addresses = Some(live());
     }
     let Plan::Report(report) = plan(facts) else {
         return false;
@@ -35,6 +71,13 @@ fn a_new_list_must_select_an_address() {
         ("10.7.0.1", false),
         ("10.5.1.0/24", true),
         ("10.244.0.0/16", true),
+        ("10.100.0.0/24", true),
+        ("10.12.0.0/24", true),
+        ("10.13.0.0/24", true),
+        ("10.14.0.0/24", false),
+        ("169.254.0.0/16", true),
+        ("'fdae::/16'", true),
+        ("203.0.113.0/24", true),
         ("'!10.7.0.0/24'", true),
         ("10.0.0.0/8, '!10.7.0.0/24'", false),
         ("10.5.0.0/24, '!10.5.0.1'", true),
@@ -79,6 +122,95 @@ fn the_addresses_of_the_same_change_count() {
         let mut facts = member(joined("controlplane"), before, &patch);
         assert_eq!(is_held(&mut facts), want, "{before} to {patch}");
     }
+}
+
+#[test]
+fn an_address_on_a_missing_link_holds_a_later_list() {
+    let link = "{apiVersion: v1alpha1, kind: LinkConfig, name: enp9s0, addresses: [{address: 10.9.0.5/24}]}";
+    let patch = format!("{}\n---\n{link}", kubelet("10.9.0.0/24"));
+    assert!(is_held(&mut member(joined("worker"), link, &patch)));
+}
+
+/// Returns whether each list selects an address when the machine boots the `next` configuration.
+fn boots(running: &str, next: &str, live: &Network) -> bool {
+    let [running, next] = [running, next].map(|text| Config::parse(text).expect(text));
+    let lists = subnet_lists_of_boot(&joined("controlplane"), &running, Some(&next));
+    assert!(!lists.is_empty(), "nothing was judged");
+    lists.iter().all(|list| list.selects_any(live))
+}
+
+#[test]
+fn a_static_address_needs_a_link_with_a_carrier() {
+    let main = |interface: &str| {
+        format!(
+            "machine: {{kubelet: {{nodeIP: {{validSubnets: [10.9.0.0/24, 10.12.0.0/24]}}}}, network: {{interfaces: [{{interface: eth0, dhcp: true}}, {interface}]}}}}"
+        )
+    };
+    let old = |fields: &str| main(&format!("{{{fields}, addresses: [10.9.0.5/24]}}"));
+    let vlan = |parent: &str, address: &str| {
+        main(&format!(
+            "{{interface: {parent}, vlans: [{{vlanId: 9, addresses: [{address}]}}]}}"
+        ))
+    };
+    let none = main("");
+    let new = |kind: &str, fields: &str| {
+        format!(
+            "{none}\n---\n{{apiVersion: v1alpha1, kind: {kind}, {fields}, addresses: [{{address: 10.9.0.5/24}}]}}"
+        )
+    };
+    let card = |name: &str| new("LinkConfig", &format!("name: {name}"));
+    let bond = |member: &str| new("BondConfig", &format!("name: bond0, links: [{member}]"));
+    let aliased = |name: &str| {
+        let alias =
+            "{apiVersion: v1alpha1, kind: LinkAliasConfig, name: spare, selector: {match: 'true'}}";
+        format!("{}\n---\n{alias}", card(name))
+    };
+    let unplugged = main("{deviceSelector: {driver: igb}, addresses: [10.12.0.1/24]}");
+    #[rustfmt::skip]
+    let cases = [
+        ("a carrier", &none, card("eth1"), true),
+        ("a carrier, by its alias", &none, card("lan"), true),
+        ("no carrier", &none, card("eth2"), false),
+        ("no carrier, by its alias", &none, card("spare"), false),
+        ("no carrier, in the main document", &none, old("interface: eth2"), false),
+        ("a missing link", &none, card("enp9s0"), false),
+        ("a link that stays missing", &card("enp9s0"), card("enp9s0"), false),
+        ("a link that is switched on", &none, card("eth3"), true),
+        ("a link that is switched off", &none, new("LinkConfig", "name: eth1, up: false"), false),
+        ("a new alias", &none, aliased("spare"), true),
+        ("an old alias", &aliased("spare"), aliased("spare"), false),
+        ("a new alias of another link", &none, aliased("eth2"), false),
+        ("a selector", &none, old("deviceSelector: {driver: igb}"), true),
+        ("a selector whose address shows its link", &unplugged, unplugged.clone(), false),
+        ("a new dummy link", &none, new("DummyLinkConfig", "name: own"), true),
+        ("a new bond in the main document", &none, old("interface: bond1, bond: {interfaces: [eth1]}"), true),
+        ("an old bond without a carrier", &bond("eth2"), bond("eth2"), false),
+        ("a bond with other members", &bond("eth2"), bond("eth1"), true),
+        ("a new VLAN", &none, vlan("eth1", "10.9.0.5/24"), true),
+        ("a VLAN that Talos may have renamed", &vlan("lan", "10.9.0.5/24"), vlan("lan", "10.9.0.5/24"), true),
+        ("an old VLAN of a missing link", &vlan("enp9s0", "10.9.0.5/24"), vlan("enp9s0", "10.9.0.5/24"), false),
+        ("a VLAN address that Talos drops", &none, vlan("eth1", "10.9.0.5"), false),
+    ];
+    for (case, running, next, want) in cases {
+        assert_eq!(boots(running, &next, &live()), want, "{case}");
+    }
+    let unread = Network {
+        links: None,
+        ..live()
+    };
+    assert!(boots(&none, &none, &unread));
+    let missing = card("enp9s0").replace(", 10.12.0.0/24", "");
+    assert!(boots(&missing, &missing, &unread));
+}
+
+#[test]
+fn etcd_may_advertise_an_external_address_if_it_listens_on_another() {
+    let advertised = "advertisedSubnets: [203.0.113.0/24]";
+    let etcd = |fields: &str| format!("cluster: {{etcd: {{{fields}}}}}");
+    let alone = etcd(advertised);
+    let both = etcd(&format!("{advertised}, listenSubnets: [10.5.0.0/24]"));
+    assert!(!is_held(&mut member(joined("controlplane"), "", &both)));
+    assert!(is_held(&mut member(joined("controlplane"), &both, &alone)));
 }
 
 #[test]

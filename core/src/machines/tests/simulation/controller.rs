@@ -12,7 +12,7 @@ use crate::machines::*;
 use crate::node::calls::Answer;
 use crate::node::controllers::Subnets;
 use crate::node::health::Health;
-use crate::node::links::Links;
+use crate::node::links::{Links, Network};
 use crate::node::volumes::Volumes;
 use crate::operations::beside::operation_on;
 use crate::{Next, Parsed};
@@ -220,6 +220,10 @@ impl Reader for Controller<'_, '_> {
     }
 
     async fn subnets(&self, _: &Self::Running, _: &TalosMachine) -> Subnets {
+        panic!("no patch has subnets")
+    }
+
+    async fn network(&self, _: &Self::Running) -> Result<Network, Unread> {
         panic!("no patch has subnets")
     }
 

@@ -1,0 +1,169 @@
+//! Decides whether Talos would use a static address of the configuration that a machine gets next.
+
+use super::lookup::{MAIN, find};
+use crate::node::links::{Network, may_exist};
+use ichor_machineconfig::{Config, Document, network};
+use serde_json::Value;
+use std::net::IpAddr;
+
+/// The kinds of documents that create a link.
+const VIRTUAL_KINDS: [&str; 9] = [
+    "BondConfig",
+    "BridgeConfig",
+    "DummyLinkConfig",
+    "MacVLANConfig",
+    "VLANConfig",
+    "VRFConfig",
+    "VXLANConfig",
+    "VethConfig",
+    "WireguardConfig",
+];
+/// The fields with which an interface of the main document creates a link.
+const VIRTUAL_FIELDS: [&str; 4] = ["bond", "bridge", "dummy", "wireguard"];
+
+/// A static address of the next configuration.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct StaticAddress {
+    pub(super) ip: IpAddr,
+    /// The name, the alias or the selector of its link.
+    link: String,
+    /// Whether the running configuration has it on the same link.
+    is_kept: bool,
+    /// Whether the change creates its link, or builds it from other links than before.
+    is_link_new: bool,
+    /// Whether the change may give an alias to another link.
+    aliases_change: bool,
+}
+
+impl StaticAddress {
+    /// Returns the addresses of `next`, without those that Talos drops or whose link it switches off.
+    pub(super) fn all(running: &Config, next: &Config) -> Vec<Self> {
+        let old_links = network::links(running);
+        let old_virtual = virtual_links(running);
+        let mut new_virtual = virtual_links(next);
+        new_virtual.retain(|link| !old_virtual.contains(link));
+        let aliases_change = aliases(running) != aliases(next);
+        let dropped = vlan_addresses_without_prefix(next);
+        let mut all = Vec::new();
+        for link in network::links(next) {
+            if is_switched_off(next, &link.name) {
+                continue;
+            }
+            let old = old_links.iter().find(|old| old.name == link.name);
+            for address in &link.addresses {
+                let is_single = address.prefix_len() == address.max_prefix_len();
+                if is_single && dropped.contains(&address.addr()) {
+                    continue;
+                }
+                all.push(Self {
+                    ip: address.addr(),
+                    link: link.name.clone(),
+                    is_kept: old.is_some_and(|old| old.addresses.contains(address)),
+                    is_link_new: new_virtual.iter().any(|new| new.name == link.name),
+                    aliases_change,
+                });
+            }
+        }
+        all
+    }
+
+    /// Whether nothing shows that its link is missing or lacks a carrier.
+    pub(super) fn may_be_usable(&self, live: &Network) -> bool {
+        let Some(links) = &live.links else {
+            return true;
+        };
+        let is_name = links.iter().any(|link| link.name == self.link);
+        if self.is_link_new || (self.aliases_change && !is_name) {
+            return true;
+        }
+        let mut found = links.iter().find(|link| link.is_called(&self.link));
+        if found.is_none() && self.is_kept {
+            // Talos has assigned the address already, which shows the link that a selector means.
+            let present = live.addresses.iter().find(|address| address.ip == self.ip);
+            let name = present.and_then(|address| address.link.as_ref());
+            found = links.iter().find(|link| Some(&link.name) == name);
+        }
+        match found {
+            // The change switches its links on, so one that is off now may get a carrier.
+            Some(link) => link.has_carrier != Some(false),
+            None => may_exist(&self.link, links),
+        }
+    }
+}
+
+/// A link that a configuration creates, such as a bond or a VLAN.
+#[derive(PartialEq)]
+struct VirtualLink {
+    name: String,
+    /// Its settings apart from addresses and routes. With other ones, it may get a carrier.
+    settings: Value,
+}
+
+fn virtual_links(config: &Config) -> Vec<VirtualLink> {
+    let mut links = Vec::new();
+    let mut add = |name: Option<&str>, definition: &Value| {
+        let Some(name) = name.map(str::to_owned) else {
+            return;
+        };
+        let mut settings = definition.clone();
+        if let Some(fields) = settings.as_object_mut() {
+            for field in ["addresses", "cidr", "routes", "vlans"] {
+                fields.remove(field);
+            }
+        }
+        links.push(VirtualLink { name, settings });
+    };
+    for document in config.documents() {
+        if VIRTUAL_KINDS.contains(&document.kind()) {
+            let value = document.value();
+            add(document.name(), value);
+            add(value["peer"]["name"].as_str(), value);
+        }
+    }
+    for interface in interfaces(config) {
+        let name = interface["interface"].as_str();
+        let is_set = |field: &str| interface[field].is_object() || interface[field] == true;
+        if VIRTUAL_FIELDS.into_iter().any(is_set) {
+            add(name, interface);
+        }
+        for vlan in items(&interface["vlans"]) {
+            let name = name.map(|parent| format!("{parent}.{}", vlan["vlanId"]));
+            add(name.as_deref(), vlan);
+        }
+    }
+    links
+}
+
+fn aliases(config: &Config) -> Vec<&Value> {
+    config
+        .documents()
+        .iter()
+        .filter(|document| document.kind() == "LinkAliasConfig")
+        .map(Document::value)
+        .collect()
+}
+
+fn is_switched_off(config: &Config, link: &str) -> bool {
+    let mut documents = config.documents().iter();
+    documents.any(|document| document.name() == Some(link) && document.value()["up"] == false)
+}
+
+/// Talos drops these, although it accepts the same form on other links (`network/address_config.go`).
+fn vlan_addresses_without_prefix(config: &Config) -> Vec<IpAddr> {
+    interfaces(config)
+        .iter()
+        .flat_map(|interface| items(&interface["vlans"]))
+        .flat_map(|vlan| items(&vlan["addresses"]).iter().chain([&vlan["cidr"]]))
+        .filter_map(|address| address.as_str()?.parse().ok())
+        .collect()
+}
+
+fn interfaces(config: &Config) -> &[Value] {
+    find(config, MAIN, "/machine/network/interfaces")
+        .map(items)
+        .unwrap_or_default()
+}
+
+fn items(value: &Value) -> &[Value] {
+    value.as_array().map(Vec::as_slice).unwrap_or_default()
+}
