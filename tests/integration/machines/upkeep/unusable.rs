@@ -257,26 +257,33 @@ async fn subnets_without_an_address_hold_their_patch_and_then_the_reboot() -> Re
     let cluster = NewCluster::joined_with("subnets", &["subnets-cp", "subnets-worker"]).await?;
     let node = cluster.fleet.node("subnets-worker")?;
     cluster.settled().await?;
+    // The machine has no link eth7, so its address must not count.
+    let link = "{apiVersion: v1alpha1, kind: LinkConfig, name: eth7, addresses: [{address: 198.51.100.7/24}]}";
+    let dhcp = "{apiVersion: v1alpha1, kind: DHCPv4Config, name: eth0}";
+    let links = format!("{link}\n---\n{dhcp}");
+    cluster.patch_role("worker", &links).await?;
+    cluster.condition_says(&node, LINK_MISSING, "eth0").await?;
+    cluster.settled().await?;
     let patch = |subnet: &str| {
         format!(
-            "{{apiVersion: v1alpha1, kind: KubeNodeConfig, nodeIP: {{validSubnets: [{subnet}]}}}}"
+            "{links}\n---\n{{apiVersion: v1alpha1, kind: KubeNodeConfig, nodeIP: {{validSubnets: [{subnet}]}}}}"
         )
     };
     let wrong = "198.51.100.0/24";
-    cluster.patch(&patch(wrong)).await?;
+    cluster.patch_role("worker", &patch(wrong)).await?;
     cluster.wait_for_message(&node, "outsideSubnets").await?;
     ensure!(!has(&node, wrong)?, "the list was sent");
 
     let accept = json!([{"setting": "outsideSubnets", "value": format!("validSubnets={wrong}")}]);
     cluster.set(&json!({"accept": accept})).await?;
-    cluster.all_have(wrong).await?;
+    eventually("the list", async || Ok(has(&node, wrong)?.then_some(()))).await?;
     cluster.settled().await?;
     let boot = node.boot_id();
     cluster.request_reboot(&node).await?;
     cluster.operation_says("validSubnets selects none").await?;
     ensure_eq!(node.boot_id(), boot);
 
-    cluster.patch(&patch("127.0.0.0/8")).await?;
+    cluster.patch_role("worker", &patch("127.0.0.0/8")).await?;
     eventually("the reboot", async || {
         Ok((node.boot_id() != boot).then_some(()))
     })
