@@ -108,9 +108,13 @@ pub fn downgrade(name: &str, runs: Minor) -> String {
 
 /// Says that a version is too far ahead of the minor release that runs.
 pub fn skip(name: &str, runs: Minor) -> String {
+    let next = runs.next();
+    let known = TALOS_STEPS
+        .into_iter()
+        .find(|step| name == Product::Talos.name() && Minor::of(step) == Some(next));
+    let version = known.map_or_else(|| format!("{next}.0"), str::to_owned);
     format!(
-        "skips a minor release after the running {name} {runs}: upgrade one minor release at a time, first to {}",
-        runs.next()
+        "skips a minor release after the running {name} {runs}: upgrade one minor release at a time, first to {version} or a later patch release"
     )
 }
 

@@ -335,7 +335,7 @@ async fn a_cluster_follows_its_spec_although_the_controller_is_killed_at_each_st
         .concat(),
     )?;
     let refused = home.ichor("upgrade kubernetes 1.34.0 --dry-run").await?;
-    check_output(&refused, 1, &["first to v1.33"])?;
+    check_output(&refused, 1, &["first to v1.33.0 or"])?;
 
     // A version that is reverted before its window upgrades nothing.
     let never = json!([{"schedule": "0 0 29 2 *", "duration": "1m"}]);

@@ -165,10 +165,16 @@ impl Plan {
 /// Reads a version as people write it.
 pub fn version(text: &str) -> Result<String, String> {
     let version = format!("v{}", text.trim().trim_start_matches('v'));
-    let is_valid = Minor::of(&version).is_some();
-    is_valid
-        .then_some(version)
-        .ok_or_else(|| "must be a version with three numbers, such as v1.14.3".to_owned())
+    if Minor::of(&version).is_some() {
+        return Ok(version);
+    }
+    let example = match Minor::of_release(&version) {
+        Some(minor) => format!("{minor}.0"),
+        None => "v1.14.3".to_owned(),
+    };
+    Err(format!(
+        "must be a version with three numbers, such as {example}"
+    ))
 }
 
 /// Returns the names of the objects that are no longer in the bootstrap manifests.

@@ -348,7 +348,7 @@ async fn version_edits_follow_the_rules_of_upgrades() {
                 talos("v1.14.0"),
                 &[("/spec/kubernetesVersion", json!("v1.37.0"))],
             ),
-            "spec.kubernetesVersion: Invalid value: \"v1.37.0\": skips a minor release after the running Kubernetes v1.35: upgrade one minor release at a time, first to v1.36; to upgrade machines, use ichor upgrade kubernetes",
+            "spec.kubernetesVersion: Invalid value: \"v1.37.0\": skips a minor release after the running Kubernetes v1.35: upgrade one minor release at a time, first to v1.36.0 or a later patch release; to upgrade machines, use ichor upgrade kubernetes",
         ),
         // The spec is updated after two upgrades.
         (
