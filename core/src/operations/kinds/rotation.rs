@@ -158,7 +158,8 @@ impl Planner for Stage<'_> {
         let each: Vec<_> = each.collect();
         let secret = &self.block.secret_ref.name;
         let result = format!(
-            "{} Keep Secret {secret}, which has the new keys",
+            "{} If the secrets bundle is in Git, replace it, or a namespace that is rebuilt from Git has no key for the machines \
+             (docs/guides/rotate-cas.md#update-git). Keep Secret {secret}, which has the new keys",
             each.join(" ")
         );
         let mut noted = machines
