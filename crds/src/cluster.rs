@@ -148,7 +148,7 @@ pub struct TalosClusterSpec {
         )
     )]
     pub external_storage_drivers: Vec<String>,
-    /// Pauses the work on the machines of the cluster (default false): Ichor starts no change of a machine, but still reads and reports its state. It completes what it has begun, such as a reboot. Reclaims continue.
+    /// Pauses the work on the machines of the cluster (default false): Ichor starts no change of a machine, but still reads and reports its state. It completes what it has begun, such as a reboot, but a reset, removal or replacement stops if it has destroyed nothing yet. Reclaims continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
     /// Changes that a person has accepted although they could cut off the cluster, such as another endpoint. "ichor cluster accept" shows and adds them. Entries from status.findings of an operation apply to all operations that a policy starts. Requires the verb "approve".

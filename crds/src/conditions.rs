@@ -75,6 +75,9 @@ pub const VOLUME_FAILED: &str = "VolumeFailed";
 pub const DISK_PRESSURE: &str = "DiskPressure";
 /// A TalosOperation has failed to pull an image for five minutes, and keeps trying. Only present while it is true.
 pub const PULL_KEEPS_FAILING: &str = "PullKeepsFailing";
+/// A TalosOperation waits for something that needs a person, and keeps checking. It is false while
+/// the cause may still pass by itself.
+pub const NEEDS_MANUAL_ACTION: &str = "NeedsManualAction";
 /// Ichor has powered off this worker, and has not seen it since. Only present while it is true.
 pub const POWERED_OFF: &str = "PoweredOff";
 /// The reason of a machine, patch or storage that waits only for a worker that is off on purpose. Flux and Argo CD need not wait for it.
@@ -196,6 +199,16 @@ pub mod operation {
     pub const COPIED: &str = "Copied";
     /// `paused` is set in the spec.
     pub const PAUSED: &str = "Paused";
+    /// `paused` is set in the TalosCluster.
+    pub const CLUSTER_PAUSED: &str = "ClusterPaused";
+    /// `paused` is set in a TalosMachine of the operation.
+    pub const MACHINE_PAUSED: &str = "MachinePaused";
+    /// A policy may not reboot one of two control planes, because etcd would lose its quorum.
+    pub const TWO_CONTROL_PLANES: &str = "TwoControlPlanes";
+    /// A control plane may not reboot, because another member of etcd is not healthy.
+    pub const MEMBER_UNHEALTHY: &str = "MemberUnhealthy";
+    /// No maintenance window of the cluster ever opens.
+    pub const NO_WINDOW: &str = "NoMaintenanceWindow";
     /// An older rollout that has waited for the maintenance window goes first.
     pub const QUEUED: &str = "Queued";
     /// A registry or an Image Factory is not available. Ichor tries again.

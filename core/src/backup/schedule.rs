@@ -160,9 +160,6 @@ fn requested(own: Vec<&TalosEtcdBackup>) -> Before<'_> {
     };
     Before::Request(
         own.into_iter().filter(is_idle).collect(),
-        Wait {
-            reason: AWAITING_SNAPSHOT,
-            message,
-        },
+        Wait::new(AWAITING_SNAPSHOT, message),
     )
 }

@@ -8,6 +8,11 @@ pub fn addresses(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
     declared(machine).chain(found_at(machine))
 }
 
+/// Returns the host of a URL, unless that is an IP address.
+pub fn dns_name(url: &str) -> Option<&str> {
+    Some(host_of(url)).filter(|host| host.parse::<std::net::IpAddr>().is_err())
+}
+
 /// Whether the host of a URL is an own address of the machine, or its host name. A VIP moves on to another machine.
 pub fn is_host_of(machine: &TalosMachine, url: &str) -> bool {
     let mut vips = machine

@@ -17,6 +17,8 @@ pub enum Halt {
 pub struct Wait {
     /// Reason of the condition.
     pub reason: &'static str,
+    /// The same as `reason`, or a more exact one if that also stands for other waits.
+    pub cause: &'static str,
     /// The message, in Ichor's own words.
     pub message: String,
 }
@@ -26,8 +28,15 @@ impl Wait {
     pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
         Self {
             reason,
+            cause: reason,
             message: message.into(),
         }
+    }
+
+    /// Sets a cause that is more exact than the reason.
+    #[must_use]
+    pub fn because(self, cause: &'static str) -> Self {
+        Self { cause, ..self }
     }
 }
 

@@ -3,6 +3,7 @@
 //! Ichor may be unable to reach an API server that works, for example behind a firewall. So a missing answer counts only where an answer came
 //! before. The status of each control plane records this.
 
+use crate::node::address::dns_name;
 use crate::node::membership::{has_joined, is_in_maintenance};
 use crate::support::text::listed;
 use ichor_crds::{
@@ -176,6 +177,14 @@ impl Probe {
                 listed(checks)
             )),
             Answer::Missing(_) if !self.question.needs_answer => None,
+            Answer::Missing(cause)
+                if let Server::Endpoint(url) = &self.question.server
+                    && let Some(record) = dns_name(url) =>
+            {
+                Some(format!(
+                    "{server} does not respond: {cause}. Check where the DNS record {record} points"
+                ))
+            }
             Answer::Missing(cause) => Some(format!("{server} does not respond: {cause}")),
         }
     }

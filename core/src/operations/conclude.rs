@@ -4,7 +4,7 @@ use super::kinds::{Kind, NodeAction, Request, all_steps, next_stage, planner};
 use super::reboot_policy::{is_policy_reboot, is_rolling};
 use super::record::recorded;
 use super::status::Draft;
-use super::{Halt, OperationFacts, Report, Settings};
+use super::{Halt, OperationFacts, Report, Settings, Wait};
 use crate::node::calls::Order;
 use crate::operations::steps::{Progress, Purpose, State, Step, pull};
 use crate::support::text::{LINE_MAX, shorten};
@@ -135,7 +135,10 @@ fn noted(entry: &mut MachineOperationStatus, halt: Halt) -> Halt {
     if entry.recorded_at.is_some() {
         entry.message = before;
     }
-    Halt::wait(wait.reason, shorten(&text, LINE_MAX))
+    Halt::Wait(Wait {
+        message: shorten(&text, LINE_MAX),
+        ..wait
+    })
 }
 
 /// Returns the message of a machine with its name.

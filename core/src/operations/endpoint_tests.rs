@@ -6,7 +6,8 @@ use super::{OperationFacts, Procedure, Turn, next};
 use crate::cluster::vip;
 use crate::operations::{awaits_endpoint, holds_configurations};
 use ichor_crds::{
-    AccessMode, DriftPolicy, OperationKind, TalosMachine, TalosOperationSpec, condition,
+    AccessMode, DriftPolicy, MachineRole, OperationKind, TalosMachine, TalosOperationSpec,
+    condition,
 };
 use ichor_machineconfig::{Inventory, sample};
 use serde_json::{Value, from_value, json};
@@ -238,6 +239,21 @@ fn one_rule_protects_an_own_address_from_each_wipe() {
             edit(&mut facts);
             assert_eq!(verdict(&facts, last.clone()), want, "{kind}: {what}");
         }
+    }
+}
+
+#[test]
+fn the_plan_asks_where_a_dns_name_points_before_a_control_plane_leaves() {
+    let named = "https://api.example:6443";
+    for (kind, role, want) in [
+        ("remove", MachineRole::ControlPlane, "warns"),
+        ("reset", MachineRole::ControlPlane, "warns"),
+        ("remove", MachineRole::Worker, "passes"),
+        ("reboot", MachineRole::ControlPlane, "passes"),
+    ] {
+        let mut facts = grown(on_a(kind, "none"), named);
+        facts.machines[0].spec.role = Some(role);
+        assert_eq!(verdict(&facts, runs(named)), want, "{kind} {role:?}");
     }
 }
 

@@ -19,6 +19,7 @@ mod entry;
 #[cfg(test)]
 mod guard_tests;
 mod kinds;
+pub mod manual_action;
 mod notices;
 pub mod policy;
 pub mod power_policy;

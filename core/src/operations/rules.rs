@@ -2,8 +2,9 @@
 
 use super::kinds::{Kind, Request, is_member};
 use super::reboot_policy::is_policy_reboot;
-use super::{Halt, OperationFacts, in_progress};
+use super::{Halt, OperationFacts, Wait, in_progress, wipe};
 use ichor_crds::MachineOperationPhase;
+use ichor_crds::conditions::operation::{CLUSTER_PAUSED, MACHINE_PAUSED};
 use ichor_crds::conditions::{machine::PAUSED, reclaim::CLUSTER_NOT_FOUND};
 use kube::ResourceExt;
 
@@ -95,35 +96,40 @@ fn wipe_is_confirmed(snapshot: &OperationFacts) -> Option<Halt> {
     (!is_confirmed).then(|| Halt::Fail(text.to_owned()))
 }
 
-/// No machine is started while it or its cluster is paused. What has begun is completed.
+/// No machine is started while it or its cluster is paused. What has begun is completed, except
+/// for a wipe that has destroyed nothing yet [a-pause-stops-a-wipe].
 fn is_paused(snapshot: &OperationFacts) -> Option<Halt> {
+    let operation = &snapshot.operation;
     let cluster = snapshot
         .cluster
         .iter()
-        .filter(|it| it.spec.paused == Some(true));
+        .filter(|cluster| cluster.spec.paused == Some(true))
+        .map(|cluster| (CLUSTER_PAUSED, format!("cluster {}", cluster.name_any())));
     // The reboot policy selects no machine that is paused.
     let machines = snapshot
         .machines
         .iter()
-        .filter(|it| it.spec.paused == Some(true) && !is_policy_reboot(&snapshot.operation));
-    let mut paused = cluster
-        .map(|it| format!("cluster {}", it.name_any()))
-        .chain(machines.map(|it| format!("machine {}", it.label())));
-    let text = format!("{} is paused", paused.next()?);
-    let has_begun = snapshot
-        .operation
-        .status
-        .iter()
-        .flat_map(in_progress)
-        .next()
-        .is_some();
-    (!has_begun && !super::is_restoring(&snapshot.operation)).then(|| Halt::wait(PAUSED, text))
+        .filter(|machine| machine.spec.paused == Some(true) && !is_policy_reboot(operation))
+        .map(|machine| (MACHINE_PAUSED, format!("machine {}", machine.label())));
+    let (cause, paused) = cluster.chain(machines).next()?;
+    let begun = operation.status.iter().flat_map(in_progress).next();
+    if super::is_restoring(operation) || (begun.is_some() && !wipe::stops_for_pause(operation)) {
+        return None;
+    }
+    let text = match begun {
+        Some(entry) if entry.cordoned == Some(true) => {
+            format!("{paused} is paused, so nothing is wiped. The Node stays cordoned")
+        }
+        Some(_) | None => format!("{paused} is paused"),
+    };
+    Some(Halt::Wait(Wait::new(PAUSED, text).because(cause)))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::operations::tests::{begun, snapshot};
+    use crate::operations::tests::{SETTINGS, begun, requests, snapshot};
+    use crate::operations::{CONSENT, Entry, Turn, entry, manual_action, next};
     use ichor_crds::{Approval, OperationKind};
 
     type Change = fn(&mut OperationFacts);
@@ -194,13 +200,67 @@ mod tests {
         assert_eq!(after(own), None);
     }
 
+    fn pause_cluster(snapshot: &mut OperationFacts) {
+        snapshot.cluster.as_mut().expect("a cluster").spec.paused = Some(true);
+    }
+
     #[test]
-    fn what_has_begun_is_completed_on_a_paused_machine() {
-        let begun = |it: &mut OperationFacts| {
-            pause_machine(it);
-            let status = it.operation.status.get_or_insert_default();
-            status.machines = vec![begun("resetting")];
-        };
-        assert_eq!(after(begun), None);
+    #[rustfmt::skip]
+    fn a_pause_stops_a_wipe_until_its_first_call_and_nothing_else_that_has_begun() {
+        use OperationKind::{CaRotation, EtcdRestore, PowerOff, Reboot, Remove, ReplaceControlPlane, Reset};
+        for (kind, stage, step, call, stops) in [
+            (Reset, None, "checking the volumes", None, true),
+            (Reset, None, "draining", None, true),
+            (Remove, None, "leaving etcd", None, true),
+            (Remove, None, "resetting", None, true),
+            (ReplaceControlPlane, Some("leave"), "draining", None, true),
+            (Remove, None, "resetting", Some("EtcdRemoveMemberByID"), false),
+            (Reset, None, "resetting", Some("Reset"), false),
+            (Remove, None, "deleting the Node", None, false),
+            (Reboot, None, "draining", None, false),
+            (PowerOff, None, "draining", None, false),
+            (EtcdRestore, Some("check"), "checking", None, false),
+            (CaRotation, Some("check"), "checking", None, false),
+        ] {
+            for pause in [pause_machine as Change, pause_cluster] {
+                let mut snapshot = snapshot(kind);
+                if !kind.is_of_one_machine() {
+                    let mut specs = requests().into_iter().map(|(_, spec)| spec);
+                    snapshot.operation.spec = specs.find(|spec| spec.kind == kind).expect("a request");
+                }
+                let mut entry = begun(step);
+                entry.recorded_request = call.map(str::to_owned);
+                let status = snapshot.operation.status.get_or_insert_default();
+                status.stage = stage.map(str::to_owned);
+                status.machines = vec![entry];
+                pause(&mut snapshot);
+                assert_eq!(is_paused(&snapshot).is_some(), stops, "{kind:?} {step} {call:?}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_paused_drain_gets_its_time_again_unless_the_consent_expires() {
+        for (pause, expires) in [(CONSENT / 2, false), (CONSENT, true)] {
+            let mut facts = snapshot(OperationKind::Reset);
+            let mut draining = begun("draining");
+            draining.cordoned = Some(true);
+            facts.operation.status.get_or_insert_default().machines = vec![draining];
+            pause_machine(&mut facts);
+            let Turn::Report(report) = next(&facts, &SETTINGS) else {
+                panic!("the drain goes on");
+            };
+            facts.operation.status = report.status;
+            let wait = manual_action::awaited(&facts.operation).expect("a wait for a person");
+            assert!(wait.message.ends_with("stays cordoned"), "{wait:?}");
+
+            facts.now += pause;
+            facts.machines[0].spec.paused = None;
+            assert_eq!(entry(&facts) != Entry::Continue, expires);
+            let Turn::Continue(tasks) = next(&facts, &SETTINGS) else {
+                panic!("the drain does not go on");
+            };
+            assert_eq!(tasks[0].waited, std::time::Duration::ZERO);
+        }
     }
 }

@@ -2,15 +2,15 @@
 
 use super::consent::Consent;
 use super::kinds::{Kind, Request, all_steps};
-use super::{Halt, Report, Settings, Wait};
+use super::{Halt, Report, Settings, Wait, manual_action};
 use crate::Next;
 use crate::operations::steps::{Purpose, Step, pull};
 use crate::support::earlier;
 use crate::support::text::{LINE_MAX, listed, shorten};
-use ichor_crds::conditions::PULL_KEEPS_FAILING;
 use ichor_crds::conditions::machine::DRAIN_BLOCKED;
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::conditions::{COMPLETE, FAILED, SHUTDOWN, UNMANAGED_NODES, WAITING};
+use ichor_crds::conditions::{NEEDS_MANUAL_ACTION, PULL_KEEPS_FAILING};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, OperationPhase, PreflightFinding,
     TalosOperation, TalosOperationStatus, condition,
@@ -107,6 +107,14 @@ impl Draft {
         if !self.status.machines.iter().any(pull::is_repeated) {
             self.clear(PULL_KEEPS_FAILING);
         }
+        if self
+            .status
+            .conditions
+            .iter()
+            .all(|one| one.type_ != WAITING)
+        {
+            self.clear(NEEDS_MANUAL_ACTION);
+        }
         self.status
     }
 
@@ -172,9 +180,12 @@ impl Draft {
         {
             self.set(PULL_KEEPS_FAILING, true, wait.reason, &wait.message);
         }
-        // A wait for a window or a shutdown has no limit, and does not count towards that of a step.
+        // A wait for a window, a shutdown or the end of a pause does not count towards the limit
+        // of a step.
+        let is_paused = [reason::CLUSTER_PAUSED, reason::MACHINE_PAUSED].contains(&wait.cause);
         for machine in &mut self.status.machines {
-            let restarts = self.is_rollout || machine.step.as_deref() == Some(Step::Join.id());
+            let restarts =
+                self.is_rollout || is_paused || machine.step.as_deref() == Some(Step::Join.id());
             // A drain that is blocked has used its time.
             if restarts
                 && wait.reason != DRAIN_BLOCKED
@@ -188,6 +199,7 @@ impl Draft {
         let is_limited = self.consent.limits(wait.reason);
         let conditions = &mut self.status.conditions;
         conditions.retain(|one| one.type_ != WAITING || self.consent.runs_since(one) == is_limited);
+        manual_action::note_wait(conditions, wait, self.generation, self.now);
         self.set(WAITING, true, wait.reason, &wait.message);
         self.set(COMPLETE, false, wait.reason, &wait.message);
         self

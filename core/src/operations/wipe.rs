@@ -41,6 +41,12 @@ pub fn is_ahead(operation: &TalosOperation) -> bool {
     }
 }
 
+/// Whether the pause of its machine or cluster stops an operation in the middle of its steps. That
+/// is so for a reset, a removal or a replacement that has destroyed nothing yet.
+pub fn stops_for_pause(operation: &TalosOperation) -> bool {
+    Kind::of(&operation.spec).machine().is_some() && is_ahead(operation)
+}
+
 /// Says what a resume destroys, such as `wipe machine worker-7`. Hidden characters are not escaped.
 pub fn of_resume(operation: &TalosOperation) -> Option<String> {
     let spec = &operation.spec;

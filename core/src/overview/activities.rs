@@ -2,14 +2,16 @@
 
 use super::minute;
 use crate::operations::reboot_policy::is_policy_reboot;
-use crate::operations::{Class, NodeAction, Request, holds_back, is_over, step_label};
+use crate::operations::{
+    Class, NodeAction, Request, holds_back, is_over, is_restoring, step_label, wipe,
+};
 use crate::support::requester::Requester;
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Pending, Stopped};
 use ichor_crds::conditions::{POWERED_OFF, reclaim::UNREACHABLE};
 use ichor_crds::{MachineOperationStatus, TalosOperation};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Time that a member gets to start its services. An API server may need minutes.
 pub(super) const RESTART: SignedDuration = SignedDuration::from_mins(5);
@@ -25,6 +27,8 @@ pub struct Activities {
     restarts_kubernetes: bool,
     /// The classes of the requests that are refused meanwhile.
     pub(super) holds_back: Vec<Class>,
+    /// The names of the machines that it finishes even if they are paused.
+    pub(super) passes_pause: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -108,6 +112,7 @@ impl Activities {
             holds_back: classes
                 .filter(|class| holds_back(operation, *class))
                 .collect(),
+            passes_pause: passes_pause(operation),
         }
     }
 
@@ -130,6 +135,17 @@ impl Activities {
             .get(machine)
             .or(planned.map(|(_, activity)| activity))
     }
+}
+
+fn passes_pause(operation: &TalosOperation) -> BTreeSet<String> {
+    if is_over(operation) || wipe::stops_for_pause(operation) {
+        return BTreeSet::new();
+    }
+    let entries = operation.status.iter().flat_map(|status| &status.machines);
+    entries
+        .filter(|entry| entry.phase == InProgress || is_restoring(operation))
+        .map(|entry| entry.name.clone())
+        .collect()
 }
 
 fn read(

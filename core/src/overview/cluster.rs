@@ -8,6 +8,7 @@ use crate::cluster::database::{is_nearly_full, percent_of_quota};
 use crate::cluster::defragment::CORRUPT;
 use crate::cluster::{declares_versions, pressure, runs_ichor};
 use crate::git::tools::Tool;
+use crate::node::address::dns_name;
 use crate::support::text::listed;
 use crate::{cilium, setup::discovery};
 use ichor_crds::conditions::{
@@ -70,6 +71,8 @@ pub struct ClusterDigest {
     pub(super) bundle: String,
     pub(super) cilium_version: String,
     pub(super) running_cilium: Option<String>,
+    /// The host of its endpoint, unless that is an IP address.
+    pub(super) endpoint_name: Option<String>,
     /// The flags of `rotate-ca` for the CAs whose rotation is not finished.
     pub(super) rotating: Vec<String>,
     /// The tool that applies it from Git.
@@ -106,6 +109,8 @@ pub(super) struct Surroundings<'a> {
     /// `None` if the backups cannot be read.
     pub(super) has_backup: Option<bool>,
     pub(super) has_unfinished_operation: bool,
+    /// An operation that goes on with one of its paused machines.
+    pub(super) passes_pause: Option<&'a str>,
 }
 
 impl ClusterDigest {
@@ -187,6 +192,7 @@ impl ClusterDigest {
                 .status
                 .as_ref()
                 .and_then(|status| status.cilium_version.clone()),
+            endpoint_name: dns_name(&cluster.spec.endpoint).map(str::to_owned),
             rotating,
             full_nodes: pressure::nodes(cluster),
             tool: Tool::of(&cluster.metadata),
@@ -293,10 +299,16 @@ impl ClusterDigest {
         };
         let paused = labels(|it| it.is_paused);
         if !paused.is_empty() {
+            let effect = match around.passes_pause {
+                Some(operation) => format!(
+                    "but the pause does not stop operation {operation}, which has gone too far"
+                ),
+                None => "so Ichor changes nothing there".to_owned(),
+            };
             all.push(waiting(
                 MACHINES_PAUSED,
                 format!(
-                    "{} {} paused, so Ichor changes nothing there",
+                    "{} {} paused, {effect}",
                     listed(&paused),
                     if paused.len() == 1 { "is" } else { "are" }
                 ),

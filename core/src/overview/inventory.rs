@@ -6,7 +6,8 @@ use super::warnings::Warning;
 use super::{Activities, Agenda, Assessment, Installation, Item, Level, Step};
 use crate::operations::Class;
 use crate::support::text::listed;
-use ichor_crds::conditions::{READY, UNMANAGED_NODES, machine::OPERATION_IN_PROGRESS};
+use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, OPERATION_IN_PROGRESS};
+use ichor_crds::conditions::{READY, UNMANAGED_NODES};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,6 +17,9 @@ pub(super) const OPERATION: &str = "TalosOperation";
 const BACKUP: &str = "TalosEtcdBackup";
 pub(super) const RECLAIM: &str = "MachineReclaim";
 pub(super) const PATCH: &str = "TalosConfigPatch";
+
+/// The reason of a control plane whose change waits for another one that is powered off.
+pub(super) const CONTROL_PLANE_OFF: &str = "ControlPlaneOff";
 
 /// What is kept of an object.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -220,7 +224,7 @@ impl Inventory {
         let Some(machine) = self.machines.get(name) else {
             return not_read(MACHINE);
         };
-        let mut last = machine.assess(name, self.activities.values(), now);
+        let mut last = self.assess(name, machine, now);
         // It stays ready, and its cluster has the item.
         if last.level == Level::Working
             && last.reason == READY
@@ -236,6 +240,42 @@ impl Inventory {
         } else {
             last
         }
+    }
+
+    /// Assesses a machine among the others. A control plane that is off on purpose is no fault, so
+    /// nothing else would say that the changes of the other control planes need a person.
+    fn assess(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Assessment {
+        let own = machine.assess(name, self.activities.values(), now);
+        if !machine.is_control_plane
+            || own.level != Level::InProgress
+            || own.reason != CLUSTER_TRANSITIONING
+        {
+            return own;
+        }
+        let off = self.members(&machine.cluster).find(|(name, other)| {
+            other.is_control_plane
+                && other.assess(name, self.activities.values(), now).level == Level::PoweredOff
+        });
+        let Some((_, off)) = off else {
+            return own;
+        };
+        let text = format!(
+            "its change waits for control plane {}, which is powered off",
+            off.label
+        );
+        Assessment::new(Level::Waiting, CONTROL_PLANE_OFF, text)
+    }
+
+    /// Returns an operation that goes on with a paused machine of a cluster.
+    fn passes_pause(&self, cluster: &str) -> Option<&str> {
+        let is_paused = |name: &String| {
+            let machine = self.machines.get(name);
+            machine.is_some_and(|machine| machine.is_paused && machine.cluster == cluster)
+        };
+        self.activities
+            .iter()
+            .find(|(_, activities)| activities.passes_pause.iter().any(is_paused))
+            .map(|(operation, _)| operation.as_str())
     }
 
     /// Returns the warning about a machine that is not in its own conditions.
@@ -398,6 +438,7 @@ impl Inventory {
             warnings: self.warnings_in(name),
             has_backup: (!self.forbidden.contains(BACKUP)).then_some(has_backup),
             has_unfinished_operation: has(OPERATION, |level| level < Level::Working),
+            passes_pause: self.passes_pause(name),
         };
         let mut all = cluster.advise(&around, now);
         let orphans = self.orphans(name);
@@ -462,7 +503,7 @@ impl Inventory {
     fn machine_items(&self, now: Timestamp) -> Vec<Item> {
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (name, machine) in &self.machines {
-            let assessment = machine.assess(name, self.activities.values(), now);
+            let assessment = self.assess(name, machine, now);
             if assessment.level < Level::Working {
                 let key = (
                     &machine.cluster,
@@ -498,10 +539,7 @@ impl Inventory {
         now: Timestamp,
     ) -> Vec<(&'a MachineDigest, Level)> {
         let level = |(name, machine): (&String, &'a MachineDigest)| {
-            (
-                machine,
-                machine.assess(name, self.activities.values(), now).level,
-            )
+            (machine, self.assess(name, machine, now).level)
         };
         self.members(cluster).map(level).collect()
     }

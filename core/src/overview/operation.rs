@@ -5,9 +5,9 @@ use crate::operations::preflight::{losses, unaccepted, unconfirmed_claims};
 use crate::operations::queue::{is_scheduled, waiting_reason};
 use crate::operations::shutdown::is_incomplete;
 use crate::operations::steps::pull;
-use crate::operations::{Request, was_withdrawn};
+use crate::operations::{Request, manual_action, was_withdrawn};
 use ichor_crds::conditions::operation::COMPLETED;
-use ichor_crds::conditions::{COMPLETE, SHUTDOWN, WAITING};
+use ichor_crds::conditions::{COMPLETE, PULL_KEEPS_FAILING, SHUTDOWN, WAITING};
 use ichor_crds::{OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
 
@@ -51,9 +51,7 @@ impl<'a> State<'a> {
 /// Returns the word for the state of an operation. Its phase says less: `Paused` and `Completed` each stand for several states.
 pub fn word(operation: &TalosOperation) -> &'static str {
     match State::of(operation) {
-        State::Working if is_scheduled(operation) && pull::lasting_failure(operation).is_none() => {
-            SCHEDULED
-        }
+        State::Working if is_scheduled(operation) && impasse(operation).is_none() => SCHEDULED,
         State::Working if waiting_reason(operation).is_some() => "Delayed",
         State::Working if phase(operation) == OperationPhase::Pending => "Pending",
         State::Working => "InProgress",
@@ -67,6 +65,29 @@ pub fn word(operation: &TalosOperation) -> &'static str {
         State::Completed if has_no_machine(operation) => "NothingToDo",
         State::Completed => COMPLETED,
     }
+}
+
+/// A wait that only a person can end. The operation then goes on without a resume.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Impasse<'a> {
+    /// The cause, in one word.
+    pub reason: &'a str,
+    /// What the controller says about it. Hidden characters are not escaped.
+    pub message: &'a str,
+}
+
+/// Returns why an operation in the state [`State::Working`] needs a person [waits-ask-for-help].
+pub fn impasse(operation: &TalosOperation) -> Option<Impasse<'_>> {
+    if let Some(condition) = manual_action::awaited(operation) {
+        return Some(Impasse {
+            reason: &condition.reason,
+            message: &condition.message,
+        });
+    }
+    Some(Impasse {
+        reason: PULL_KEEPS_FAILING,
+        message: pull::lasting_failure(operation)?,
+    })
 }
 
 /// Whether a reboot or an upgrade of Talos has found no machine to work on.

@@ -6,7 +6,7 @@ use super::cluster::{
     CA_EXPIRES, ETCD_FULL, ETCD_NEARLY_FULL, IMAGES_DIFFER, MACHINES_PAUSED, NO_BACKUP,
     NO_CONTROL_PLANE, NO_MACHINES, ORPHANS, PARTLY_POWERED_OFF, QUORUM_LOST, ROTATION_UNFINISHED,
 };
-use super::inventory::{CLUSTER, MACHINE, OPERATION, PATCH, RECLAIM};
+use super::inventory::{CLUSTER, CONTROL_PLANE_OFF, MACHINE, OPERATION, PATCH, RECLAIM};
 use super::machine::{AWAITS_APPROVAL, Awaits, UNREACHABLE, UNREPORTED};
 use super::operation::{self, State};
 use super::warnings::Warning;
@@ -17,19 +17,25 @@ use super::{
 use crate::git::tools::Tool;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::waiting_reason;
-use crate::operations::steps::{IF_IT_HANGS, pull};
-use crate::operations::{Class, wipe};
+use crate::operations::steps::IF_IT_HANGS;
+use crate::operations::{Class, Request, wipe};
 use crate::support::applied::is_applied;
 use crate::support::version::{Minor, is_older};
-use ichor_crds::conditions::operation::STEP_FAILED;
+use ichor_crds::conditions::operation::{
+    CLUSTER_PAUSED, MACHINE_PAUSED, MEMBER_UNHEALTHY, NO_WINDOW, STEP_FAILED, TWO_CONTROL_PLANES,
+};
+use ichor_crds::conditions::reclaim::{AWAITING_CONFIRMATION, KUBERNETES_UNAVAILABLE};
 use ichor_crds::conditions::{
-    CHANGE_FAILED, LOCKED_OUT, POWERED_OFF, READY, cluster as cause, machine as reason,
+    CHANGE_FAILED, LOCKED_OUT, POWERED_OFF, PULL_KEEPS_FAILING, READY, cluster as cause,
+    machine as reason,
 };
 use ichor_crds::{
     Acceptance, BUNDLE_KEY, COPIED, OperationKind, RETRY, TalosConfigPatch, TalosOperation, YES,
 };
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
+
+const GOES_ON: &str = "Ichor keeps trying, so the operation needs no resume";
 
 impl Inventory {
     /// Returns the steps for an item. Those for machines are about the first.
@@ -40,14 +46,23 @@ impl Inventory {
         match (item.kind, state.reason.as_str()) {
             (CLUSTER, _) => self.cluster_row(name, state),
             (MACHINE, _) => self.machine_item_row(name, state, now),
+            (OPERATION, KUBERNETES_UNAVAILABLE)
+                if let Some(cluster) = self.clusters.get(&item.cluster)
+                    && let Some(record) = &cluster.endpoint_name =>
+            {
+                vec![Step::say(format!(
+                    "Check that the DNS record {record} points to a running control plane. {GOES_ON}"
+                ))]
+            }
             (OPERATION, _) => self.own_steps(OPERATION, name),
             (PATCH, CHANGE_FAILED) => self.own_steps(PATCH, name),
             (RECLAIM, _) => {
-                let purpose = if state.level == Level::Waiting {
-                    "To review and confirm it"
-                } else {
-                    "To follow it"
-                };
+                let purpose =
+                    if state.level == Level::Waiting && state.reason == AWAITING_CONFIRMATION {
+                        "To review and confirm it"
+                    } else {
+                        "To follow it"
+                    };
                 vec![Step::ichor(
                     purpose,
                     format!("machine reclaim --request {name}"),
@@ -149,6 +164,7 @@ impl Inventory {
             reason::REJECTED => self.approval(name, "Ichor does nothing with this machine. To approve it after all"),
             LOCKED_OUT => Step::say("If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md)"),
             reason::PAUSED => self.unpause(machine),
+            CONTROL_PLANE_OFF => Step::say("Power on that control plane, or remove it if it is gone for good"),
             _ if needs_person && (machine.has_failed_change || machine.awaits == Awaits::FailedChange) => {
                 return self.failed_change_row(machine);
             }
@@ -606,9 +622,9 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
     let mut after_failure = Vec::from_iter(wipe::is_ahead(object).then(|| cancel(object)));
     after_failure.push(resume);
     vec![match state {
-        State::Working if pull::lasting_failure(object).is_some() => Step::say(
-            "Check the registry, the image and the free disk space of the machine. Ichor keeps trying, so the operation needs no resume",
-        ),
+        State::Working if let Some(impasse) = operation::impasse(object) => {
+            return impasse_row(impasse.reason, object);
+        }
         State::Working => match waiting_reason(object) {
             Some(UNREACHABLE) => step(
                 "The machine is unreachable, so check its power and its console. To cancel",
@@ -666,6 +682,75 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
         }
         State::Completed => Step::say("Nothing to do"),
     }]
+}
+
+/// Returns the way out of a wait that only a person can end.
+fn impasse_row(cause: &str, object: &TalosOperation) -> Vec<Step> {
+    let cluster = &object.spec.cluster_ref.name;
+    let repair = |text: &str| Step::say(format!("{text}. {GOES_ON}"));
+    vec![match cause {
+        TWO_CONTROL_PLANES => return by_hand_row(object),
+        CLUSTER_PAUSED => return paused_row(CLUSTER, object),
+        MACHINE_PAUSED => return paused_row(MACHINE, object),
+        PULL_KEEPS_FAILING => {
+            repair("Check the registry, the image and the free disk space of the machine")
+        }
+        KUBERNETES_UNAVAILABLE => repair(
+            "Check the API servers, and that spec.endpoint of the TalosCluster, or its DNS record, points to a running control plane",
+        ),
+        MEMBER_UNHEALTHY => Step::ichor(
+            "Power on, repair or remove the control plane of that member. To see the members",
+            format!("etcd status {cluster}"),
+        ),
+        NO_WINDOW => Step::ichor(
+            "Correct the windows. To start it without one",
+            format!("operation resume --now {}", object.name_any()),
+        ),
+        reason::DRAIN_BLOCKED => {
+            repair("Unblock the drain (docs/guides/troubleshooting.md#a-drain-is-blocked)")
+        }
+        reason::HEALTH_CHECK_FAILED => repair(
+            "Unless it is still recovering, repair what the message names, or correct the check",
+        ),
+        UNREACHABLE => repair("The machine is unreachable, so check its power and its console"),
+        _ => repair("Fix the cause in the message"),
+    }]
+}
+
+/// A policy never interrupts etcd, but a person may.
+fn by_hand_row(object: &TalosOperation) -> Vec<Step> {
+    let cluster = &object.spec.cluster_ref.name;
+    let cancel = Step::ichor(
+        "Ichor does not reboot one of two control planes by itself. Add a third one, or cancel the operation",
+        format!("operation cancel {}", object.name_any()),
+    );
+    let by_hand = if let Request::TalosUpgrade(block) = Request::of(&object.spec) {
+        upgrade(
+            "After the cancellation, upgrade by hand. Kubernetes is down while a control plane reboots",
+            OperationKind::TalosUpgrade,
+            "talos",
+            &block.version,
+            cluster,
+        )
+    } else {
+        Step::ichor(
+            "After the cancellation, reboot by hand. Kubernetes is down while a control plane reboots",
+            format!("cluster reboot {cluster} --required"),
+        )
+    };
+    vec![cancel, by_hand]
+}
+
+/// The end of the pause may start a wipe, so its cancellation comes first.
+fn paused_row(kind: &str, object: &TalosOperation) -> Vec<Step> {
+    let unpause = format!("remove spec.paused from the {kind}");
+    match wipe::of_resume(object) {
+        Some(effect) if wipe::is_ahead(object) => vec![
+            cancel(object),
+            Step::say(format!("To continue, and {effect}, {unpause}")),
+        ],
+        Some(_) | None => vec![Step::say(format!("To continue, {unpause}"))],
+    }
 }
 
 /// A tool would create a deleted operation again.

@@ -503,3 +503,79 @@ fn a_setting_that_several_machines_lack_is_one_item() {
     assert_eq!(all.items(now()).len(), 1);
     assert!(status(&all)[0].1.contains("narrow spec.target"));
 }
+
+#[test]
+#[rustfmt::skip]
+fn a_wait_that_needs_a_person_has_a_way_out() {
+    let upgrade = json!({"kind": "talosUpgrade", "talosUpgrade": {"version": "v1.14.3"}});
+    let reboot = json!({"kind": "reboot", "rollingReboot": {}});
+    let reset = json!({"kind": "reset", "node": {"name": "a", "machine": "a"}});
+    for (spec, cause, want) in [
+        (&upgrade, "TwoControlPlanes", vec!["ichor operation cancel x", "ichor upgrade talos v1.14.3 --cluster prod"]),
+        (&reboot, "TwoControlPlanes", vec!["ichor operation cancel x", "ichor cluster reboot prod --required"]),
+        (&reset, "MachinePaused", vec!["ichor operation cancel x", "wipe machine a with its local volumes, remove spec.paused from the TalosMachine"]),
+        (&upgrade, "ClusterPaused", vec!["To continue, remove spec.paused from the TalosCluster"]),
+        (&upgrade, "MemberUnhealthy", vec!["ichor etcd status prod"]),
+        (&reset, "KubernetesUnavailable", vec!["the DNS record api.example points"]),
+        (&reboot, "OfALaterRelease", vec!["Fix the cause"]),
+    ] {
+        let mut object = json!({
+            "metadata": {"name": "x"}, "spec": spec,
+            "status": {"phase": "Paused", "conditions": [condition("NeedsManualAction", "True", cause, "why")]},
+        });
+        object["spec"]["clusterRef"] = json!({"name": "prod"});
+        let object: TalosOperation = serde_json::from_value(object).expect("an operation");
+        let mut item = other("TalosOperation", Level::Waiting);
+        item.assessment.reason = operation::impasse(&object).expect("an impasse").reason.to_owned();
+        let mut named = cluster();
+        named["spec"]["endpoint"] = "https://api.example:6443".into();
+        let mut all = inventory(named, &[machine("a", "Converged")]);
+        let steps = operation_steps(operation::State::of(&object), &object);
+        all.insert("x", Digest::Operation(item.clone(), Activities::default(), steps));
+        let advice = sentences(&all.steps(&item, now()), "ichor-system");
+        assert_eq!(advice.lines().count(), want.len(), "{advice}");
+        assert!(advice.lines().zip(want).all(|(line, part)| line.contains(part)), "{advice}");
+    }
+}
+
+#[test]
+fn a_pause_promises_no_change_unless_a_wipe_has_gone_too_far() {
+    let mut paused = machine("a", "Converged");
+    paused["spec"]["paused"] = true.into();
+    for (call, want) in [
+        (None, "Ichor changes nothing there"),
+        (Some("Reset"), "does not stop operation x"),
+    ] {
+        let mut all = inventory(cluster(), std::slice::from_ref(&paused));
+        let entry = json!({"name": "a", "phase": "InProgress", "step": "resetting", "recordedRequest": call});
+        add_operation(
+            &mut all,
+            json!({"kind": "reset", "node": {"name": "a", "machine": "a"}}),
+            &json!({"phase": "InProgress", "machines": [entry]}),
+        );
+        let advice = all.advice("prod", now());
+        assert!(
+            advice.iter().any(|advice| advice.message.contains(want)),
+            "{advice:?}"
+        );
+    }
+}
+
+#[test]
+fn a_change_that_waits_for_a_control_plane_that_is_off_needs_a_person() {
+    let machines = [
+        machine("a", "ClusterTransitioning"),
+        machine("b", "CurrentConfigUnavailable"),
+    ];
+    let mut all = inventory(cluster(), &machines);
+    assert_eq!(all.machine("a", now()).level, Level::InProgress);
+    let off = json!({"name": "b", "phase": "Stopped", "bootID": "boot-1", "stoppedAt": now()});
+    add_operation(
+        &mut all,
+        json!({"kind": "powerOff", "node": {"name": "b", "machine": "b"}}),
+        &json!({"phase": "Completed", "machines": [off]}),
+    );
+    assert_eq!(all.machine("a", now()).level, Level::Waiting);
+    let advice = sentences(&all.machine_steps("a", now()), "ichor-system");
+    assert!(advice.starts_with("Power on"), "{advice}");
+}

@@ -106,7 +106,7 @@ pub struct TalosMachineSpec {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     #[schemars(with = "DriftPolicy")]
     pub drift_policy: Option<DriftPolicy>,
-    /// Pauses the work on this machine (default false): Ichor starts no change of it, but still reads and reports its state. It completes what it has begun, such as a reboot. Reclaims continue.
+    /// Pauses the work on this machine (default false): Ichor starts no change of it, but still reads and reports its state. It completes what it has begun, such as a reboot, but a reset, removal or replacement stops if it has destroyed nothing yet. Reclaims continue.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub paused: Option<bool>,
     /// Reason to exclude this machine from upgrades. Empty or absent to include it.

@@ -106,12 +106,10 @@ impl<'a> Runner<'a> {
         // If the secrets cannot be read, the first step reports that.
         let cluster = machines.visited(self.cluster).await.ok()?;
         let problem = machines.outage_beside(&cluster, &task.machine).await?;
-        Some(Wait {
-            reason: KUBERNETES_UNAVAILABLE,
-            message: format!(
-                "{problem}. No healthy machine is changed until it works, except by a reboot with --no-drain"
-            ),
-        })
+        let text = format!(
+            "{problem}. No healthy machine is changed until it works, except by a reboot with --no-drain"
+        );
+        Some(Wait::new(KUBERNETES_UNAVAILABLE, text))
     }
 
     /// Acquires the disruption lock of the cluster, or keeps it.

@@ -1,6 +1,8 @@
 //! Tests that each step ends when its effect is there, and that a deleted operation leaves nothing in the way.
 
 use super::{Target, condition, failure};
+use crate::cli::terminal::{check_output, run};
+use crate::common::budget::run_needed_pod;
 use anyhow::{Result, ensure};
 use ichor_crds::TalosOperation;
 use ichor_crds::conditions::WAITING;
@@ -225,5 +227,50 @@ async fn a_machine_that_starts_again_is_not_reported_as_powered_off() -> Result<
     target.retry("wakes").await?;
     target.completed("wakes").await?;
     ensure!(!worker.is_on(), "{:?}", worker.stage());
+    Ok(())
+}
+
+/// [a-pause-stops-a-wipe]
+#[tokio::test]
+async fn a_reset_that_is_paused_in_its_drain_wipes_nothing_until_the_pause_ends() -> Result<()> {
+    let target = Target::start("halted", 1, 1).await?;
+    let kubectl = target.cluster.kubectl();
+    let worker = target.cluster.node("worker-1")?;
+    let name = worker.hostname();
+    let pause = async |is_paused: bool| {
+        let change = json!({"spec": {"paused": is_paused}});
+        let machine = worker.uuid().to_lowercase();
+        let merged = kubectl
+            .merge("talosmachine", &machine, &change, &[])
+            .await?;
+        ensure!(merged.ok, "{merged:?}");
+        Ok(())
+    };
+    run_needed_pod(&target.cluster, &name).await?;
+    let reset = json!({"kind": "reset", "node": {"name": name, "confirm": name}});
+    target.request("halted", reset).await?;
+    target
+        .seen("halted", says("PodDisruptionBudget halted"))
+        .await?;
+    pause(true).await?;
+    target.waits("halted", "Paused", "machine").await?;
+
+    // Nothing blocks the drain any more. The pause of the cluster shows that Ichor has looked since.
+    kubectl
+        .run(&["delete", "pdb", "halted", "-n", "default"])
+        .await?;
+    target.set(json!({"paused": true})).await?;
+    target.waits("halted", "Paused", "cluster").await?;
+    let status = run(kubectl, &["status", "--cluster", "halted"], "").await?;
+    let words = ["The Node stays cordoned", "ichor operation cancel halted"];
+    check_output(&status, 3, &words)?;
+    ensure!(target.is_cordoned(&worker).await?, "it is not cordoned");
+    ensure_eq!(worker.calls_of("Reset").len(), 0);
+
+    pause(false).await?;
+    target.set(json!({"paused": false})).await?;
+    target.completed("halted").await?;
+    ensure_eq!(worker.calls_of("Reset").len(), 1);
+    ensure!(worker.in_maintenance(), "{:?}", worker.stage());
     Ok(())
 }

@@ -1,8 +1,8 @@
 //! Tests upgrades of Talos.
 
 use super::{Target, failure};
-use crate::cli::terminal::{check_order, check_output, run};
-use anyhow::{Result, ensure};
+use crate::cli::terminal::{check_order, check_output, one_line, run};
+use anyhow::{Context as _, Result, ensure};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{ClusterSetup, ensure_eq, eventually, promptly};
 use ichor_simulator::{Action, Fault, NodeHandle, NodeSpec};
@@ -242,6 +242,50 @@ async fn an_installation_that_may_have_finished_is_not_repeated_by_a_new_operati
     };
     target.seen("once-held", says_so).await?;
     ensure!(!target.is_cordoned(&worker).await?, "it stays cordoned");
+    Ok(())
+}
+
+/// [waits-ask-for-help]
+#[tokio::test]
+async fn the_printed_advice_completes_the_automatic_upgrade_of_two_control_planes() -> Result<()> {
+    let target = start("twins", 2, 0, |node| {
+        node.talos_version = "v1.13.9".to_owned();
+    })
+    .await?;
+    let kubectl = target.cluster.kubectl();
+    let ichor =
+        async |line: &str| run(kubectl, &line.split(' ').collect::<Vec<_>>(), "twins\n").await;
+    let policy = json!({"upgradePolicy": "automatic", "talosVersion": "v1.14.3"});
+    target.set(policy).await?;
+    let item = eventually("the advice", async || {
+        let status = ichor("status --cluster twins -o json").await?;
+        let status: Value = serde_json::from_str(&status.out)?;
+        let mut items = status["items"].as_array().into_iter().flatten();
+        Ok(items
+            .find(|item| item["reason"] == "TwoControlPlanes")
+            .cloned())
+    })
+    .await?;
+    ensure_eq!(item["state"], json!("Waiting"));
+    let status = ichor("status --cluster twins").await?;
+    check_output(&status, 3, &["etcd would lose its quorum"])?;
+    ensure_eq!(target.reboots(), [0, 0]);
+
+    for step in item["next"].as_array().context("the steps")? {
+        let command = step["command"].as_str().context("a command")?;
+        ensure!(one_line(&status).contains(command), "{status:?}");
+        let output = ichor(command.trim_start_matches("ichor ")).await?;
+        check_output(&output, 0, &[])?;
+    }
+    eventually("the end of the upgrade", async || {
+        let status = ichor("status --cluster twins").await?;
+        check_order(&status, &["healthy, up to date"]).map(Some)
+    })
+    .await?;
+    for node in target.cluster.fleet.nodes() {
+        ensure_eq!(node.talos_version(), "v1.14.3");
+    }
+    ensure_eq!(target.reboots(), [1, 1]);
     Ok(())
 }
 

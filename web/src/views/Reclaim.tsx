@@ -41,7 +41,7 @@ export function ReclaimPage({ name }: { name: string }): JSX.Element {
       state={state}
       actions={
         <>
-          {state?.health === Health.WAITING && (
+          {state?.health === Health.WAITING && reclaim.phase === "AwaitingConfirmation" && (
             <Action
               label="Wipe"
               title={`Wipe ${inspection?.hostname || reclaim.address}`}

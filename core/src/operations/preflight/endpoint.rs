@@ -2,7 +2,7 @@
 
 use super::{Facts, Finding, Hold, Readings, RunningEndpoint, judge};
 use crate::cluster::vip::can_hold;
-use crate::node::address::{has_host, is_host_of};
+use crate::node::address::{dns_name, has_host, is_host_of};
 use crate::node::membership::{has_joined, is_in_maintenance, is_ready};
 use crate::operations::endpoint::{
     self, Departure, Manner, has_failed_endpoint, is_down, may_go_back,
@@ -65,6 +65,21 @@ pub(super) fn in_spec(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         })
     });
     Vec::from_iter(finding)
+}
+
+/// Ichor cannot see where a DNS name leads, unless it is the machine's own name.
+pub(super) fn behind_name(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+    let endpoint = &facts.cluster.spec.endpoint;
+    let (Some(departure), Some(record)) = (facts.departure(), dns_name(endpoint)) else {
+        return Vec::new();
+    };
+    if !is_control_plane(departure.machine) || is_host_of(departure.machine, endpoint) {
+        return Vec::new();
+    }
+    vec![Finding::unknown(format!(
+        "the endpoint is the DNS name {record}. Check where it points: if it leads only to {}, point it to another control plane first",
+        departure.machine.label()
+    ))]
 }
 
 pub(super) fn on_machines(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {

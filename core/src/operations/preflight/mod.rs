@@ -32,7 +32,7 @@ use ichor_crds::Acceptance;
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
 /// The checks, in the order of a plan. The data comes last, next to the question.
-const CHECKS: [Check; 26] = [
+const CHECKS: [Check; 27] = [
     request::downgrade,
     kubernetes::removed_apis,
     kubernetes::components,
@@ -40,6 +40,7 @@ const CHECKS: [Check; 26] = [
     request::etcd,
     endpoint::in_spec,
     endpoint::on_machines,
+    endpoint::behind_name,
     request::surprises,
     gates::window,
     gates::health_checks,

@@ -111,10 +111,7 @@ impl<'a> Check<'a> {
 /// Returns what a rollout waits for if the check at this index does not pass.
 pub fn failed(index: usize, why: &str) -> Wait {
     let message = format!("spec.healthChecks[{index}] of the TalosCluster does not pass: {why}");
-    Wait {
-        reason: HEALTH_CHECK_FAILED,
-        message: shorten(&message, LINE_MAX),
-    }
+    Wait::new(HEALTH_CHECK_FAILED, shorten(&message, LINE_MAX))
 }
 
 fn compile(source: &str) -> Result<IdedExpr, String> {

@@ -4,6 +4,7 @@ use crate::node::halt::Wait;
 use crate::support::time::cron::Schedule;
 use crate::support::time::parse_duration;
 use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
+use ichor_crds::conditions::operation::NO_WINDOW;
 use ichor_crds::{MaintenanceWindow, TalosCluster, TalosOperationSpec};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
@@ -21,19 +22,18 @@ pub fn binding<'a>(
 
 /// Returns what a rollout waits for if the cluster has maintenance windows and none is open. A window that is not valid never opens.
 pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
-    let message = match next_start(windows, now) {
-        _ if windows.is_empty() => return None,
-        Some(start) if start.timestamp() <= now => return None,
+    match next_start(windows, now) {
+        _ if windows.is_empty() => None,
+        Some(start) if start.timestamp() <= now => None,
         Some(start) => {
-            format!("the next maintenance window opens on {}", in_words(&start))
+            let text = format!("the next maintenance window opens on {}", in_words(&start));
+            Some(Wait::new(OUTSIDE_WINDOW, text))
         }
         None => {
-            "no maintenance window ever opens; correct spec.maintenanceWindows of the TalosCluster"
-                .to_owned()
+            let text = "no maintenance window ever opens; correct spec.maintenanceWindows of the TalosCluster";
+            Some(Wait::new(OUTSIDE_WINDOW, text).because(NO_WINDOW))
         }
-    };
-    let reason = OUTSIDE_WINDOW;
-    Some(Wait { reason, message })
+    }
 }
 
 /// `Sat 2026-12-26 22:00 CET`

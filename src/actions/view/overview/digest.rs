@@ -3,13 +3,13 @@
 use crate::actions::api::conditions::{find, if_true};
 use crate::actions::machine::reclaim;
 use crate::actions::operation;
-use ichor_core::operations::steps::pull;
+use ichor_core::overview::operation::impasse;
 use ichor_core::overview::{
     Activities, Agenda, Assessment, ClusterDigest, Digest, Item, Level, MachineDigest, SCHEDULED,
     operation_steps, revert,
 };
 use ichor_core::{InPart, cluster::access};
-use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF, PULL_KEEPS_FAILING};
+use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF, OVERDUE, reclaim as cause};
 use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
 use ichor_crds::{
     MachineReclaim, OperationPhase, ReclaimPhase, TalosAccessRequest, TalosCluster,
@@ -190,8 +190,8 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
     );
     let word = operation::word(object);
     let assessment = match State::of(object) {
-        State::Working if let Some(why) = pull::lasting_failure(object) => {
-            Assessment::new(Level::Waiting, PULL_KEEPS_FAILING, why)
+        State::Working if let Some(impasse) = impasse(object) => {
+            Assessment::new(Level::Waiting, impasse.reason, impasse.message)
         }
         State::Working if phase == OperationPhase::Paused => {
             Assessment::new(Level::InProgress, "Waiting", message)
@@ -255,6 +255,21 @@ pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
         reclaim::Next::End(_) => Level::Broken,
     };
     let waits = if_true(&status.conditions, WAITING).filter(|_| level == Level::InProgress);
+    // These waits have no time limit [waits-ask-for-help]. Their messages have the way out.
+    let unlimited = [
+        cause::CLUSTER_NOT_FOUND,
+        cause::COPIED,
+        cause::CREDENTIAL_UNAVAILABLE,
+        cause::SECRETS_BUNDLE_UNAVAILABLE,
+        cause::UNREACHABLE,
+    ];
+    let endless =
+        waits.filter(|wait| status.inspection.is_none() && unlimited.contains(&&*wait.reason));
+    if level == Level::InProgress
+        && let Some(wait) = endless.or(if_true(&status.conditions, OVERDUE))
+    {
+        return Assessment::new(Level::Waiting, &wait.reason, &wait.message);
+    }
     let message = status.result.as_deref().or(reclaim::objection(request));
     let message = message.or(waits.map(|it| it.message.as_str()));
     let message = match message {
@@ -313,5 +328,30 @@ pub fn assess_access(request: &TalosAccessRequest, now: Timestamp) -> Assessment
             Assessment::new(Level::Working, "Issued", format!("valid until {end}")).called("Issued")
         }
         access::State::Ended(reason, why) => Assessment::new(Level::Inactive, reason, why),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn a_reclaim_that_waits_without_a_limit_needs_a_person() {
+        for (kind, reason, want) in [
+            (WAITING, cause::UNREACHABLE, Level::Waiting),
+            (WAITING, cause::CREDENTIAL_UNAVAILABLE, Level::Waiting),
+            (WAITING, cause::COPIED, Level::Waiting),
+            (OVERDUE, cause::OVERDUE, Level::Waiting),
+            (WAITING, cause::NOT_READY, Level::InProgress),
+        ] {
+            let condition = json!({"type": kind, "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z"});
+            let request = json!({
+                "metadata": {"name": "x"}, "spec": {"address": "10.5.0.7"},
+                "status": {"phase": ReclaimPhase::default(), "conditions": [condition]},
+            });
+            let request = serde_json::from_value(request).expect("a reclaim");
+            assert_eq!(assess_reclaim(&request).level, want, "{reason}");
+        }
     }
 }

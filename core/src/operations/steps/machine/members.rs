@@ -3,9 +3,10 @@
 use crate::cluster::etcd::Etcd;
 use crate::cluster::quorum::{self, Effect};
 use crate::node::calls::EtcdAnswer;
-use crate::node::halt::Halt;
+use crate::node::halt::{Halt, Wait};
 use crate::operations::steps::task::Terms;
 use crate::support::text::{listed, namespace_flag};
+use ichor_crds::conditions::operation::{MEMBER_UNHEALTHY, TWO_CONTROL_PLANES};
 use ichor_crds::conditions::{machine::CLUSTER_TRANSITIONING, reclaim::NOT_READY};
 
 /// A control plane reboots only while all other members are healthy. Unless a person asked for it, etcd must also keep its quorum.
@@ -19,7 +20,19 @@ pub(super) fn may_reboot(
     } else {
         etcd.unhealthy_other(namespace)
     };
-    why.map_or(Ok(()), |why| Err(Halt::wait(CLUSTER_TRANSITIONING, why)))
+    let Some(why) = why else {
+        return Ok(());
+    };
+    let is_growing = etcd.members.iter().any(|member| member.learner);
+    let cause = if etcd.unhealthy_other(namespace).is_some() {
+        MEMBER_UNHEALTHY
+    } else if is_growing {
+        CLUSTER_TRANSITIONING
+    } else {
+        TWO_CONTROL_PLANES
+    };
+    let wait = Wait::new(CLUSTER_TRANSITIONING, why).because(cause);
+    Err(Halt::Wait(wait))
 }
 
 /// Whether the machine can leave etcd in a graceful reset. Talos then hands over its virtual IP address first. If another member removes it, the
@@ -199,6 +212,20 @@ mod tests {
             may_reboot(&Etcd::default(), false, None).is_err(),
             "unknown"
         );
+    }
+
+    #[test]
+    fn a_policy_waits_for_a_person_unless_a_third_member_joins() {
+        for (kinds, want) in [
+            ("vv", TWO_CONTROL_PLANES),
+            ("vvl", CLUSTER_TRANSITIONING),
+            ("vvd", MEMBER_UNHEALTHY),
+        ] {
+            let Err(Halt::Wait(wait)) = may_reboot(&etcd(kinds), true, None) else {
+                panic!("{kinds} does not wait");
+            };
+            assert_eq!((wait.reason, wait.cause), (CLUSTER_TRANSITIONING, want));
+        }
     }
 
     #[test]

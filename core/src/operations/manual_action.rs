@@ -1,0 +1,147 @@
+//! Decides when the wait of an operation needs a person [waits-ask-for-help].
+//!
+//! The condition `NeedsManualAction` has the cause of the wait as its reason. It is false at first,
+//! so that its time says since when that cause has lasted. It changes nothing about the wait.
+
+use super::Wait;
+use super::consent::CONSENT;
+use crate::support::time::elapsed;
+use ichor_crds::conditions::{NEEDS_MANUAL_ACTION, machine, operation, reclaim};
+use ichor_crds::{TalosOperation, condition};
+use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
+use k8s_openapi::jiff::Timestamp;
+use std::time::Duration;
+
+/// Returns the condition of an operation that waits for a person.
+pub fn awaited(operation: &TalosOperation) -> Option<&Condition> {
+    let mut conditions = operation.status.as_ref()?.conditions.iter();
+    conditions.find(|one| one.type_ == NEEDS_MANUAL_ACTION && one.status == "True")
+}
+
+/// Updates the condition for the current wait.
+pub(super) fn note_wait(
+    conditions: &mut Vec<Condition>,
+    wait: &Wait,
+    generation: Option<i64>,
+    now: Timestamp,
+) {
+    conditions.retain(|one| one.type_ != NEEDS_MANUAL_ACTION || one.reason == wait.cause);
+    let Some(patience) = patience(wait.cause) else {
+        return;
+    };
+    let stored = conditions
+        .iter()
+        .find(|one| one.type_ == NEEDS_MANUAL_ACTION);
+    let needs_person = match stored {
+        Some(stored) => {
+            stored.status == "True" || elapsed(stored.last_transition_time.0, now) >= patience
+        }
+        None => patience.is_zero(),
+    };
+    condition(
+        conditions,
+        NEEDS_MANUAL_ACTION,
+        needs_person,
+        wait.cause,
+        &wait.message,
+        generation,
+        now,
+    );
+}
+
+/// Returns for how long a cause may pass by itself; `None` if this condition does not report it.
+fn patience(cause: &str) -> Option<Duration> {
+    match cause {
+        // A window opens by itself, and another request or machine reports its own problems.
+        machine::OUTSIDE_WINDOW
+        | machine::CLUSTER_LOCK_HELD
+        | machine::CLUSTER_SHUTTING_DOWN
+        | machine::CLUSTER_TRANSITIONING
+        | operation::QUEUED
+        // These have their own state or condition.
+        | operation::COPIED
+        | operation::DATA_LOSS_UNCONFIRMED
+        | operation::FINDING_UNCONFIRMED
+        | operation::PAUSED
+        | operation::PULL_FAILED => None,
+        operation::CLUSTER_PAUSED
+        | operation::MACHINE_PAUSED
+        | operation::NO_WINDOW
+        | operation::TWO_CONTROL_PLANES
+        | reclaim::CLUSTER_NOT_FOUND
+        | reclaim::CREDENTIAL_UNAVAILABLE
+        | reclaim::SECRETS_BUNDLE_UNAVAILABLE => Some(Duration::ZERO),
+        // An API server or a member of etcd restarts in this time.
+        machine::DRAIN_BLOCKED | operation::MEMBER_UNHEALTHY | reclaim::KUBERNETES_UNAVAILABLE => {
+            Some(Duration::from_mins(5))
+        }
+        // Workloads and storage recover slowly after a reboot.
+        machine::HEALTH_CHECK_FAILED => Some(Duration::from_mins(30)),
+        // The operation of a person fails by then, but that of a policy would wait without end.
+        _ => Some(CONSENT),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::operations::queue::waiting_reason;
+    use crate::operations::tests::{SETTINGS, at, snapshot};
+    use crate::operations::{Halt, OperationFacts};
+    use ichor_crds::OperationKind;
+
+    /// Reports a wait at this minute, and returns whether the operation needs a person then.
+    fn needs_person(facts: &mut OperationFacts, cause: &'static str, minute: i64) -> bool {
+        facts.now = at(minute * 60);
+        let wait = Wait::new(machine::CLUSTER_TRANSITIONING, "why").because(cause);
+        let report = facts.draft().report_halt(Halt::Wait(wait), &SETTINGS);
+        assert_eq!(report.next, crate::Next::After(SETTINGS.recheck));
+        facts.operation.status = report.status;
+        assert_eq!(
+            waiting_reason(&facts.operation),
+            Some(machine::CLUSTER_TRANSITIONING)
+        );
+        awaited(&facts.operation).is_some()
+    }
+
+    #[test]
+    fn a_wait_needs_a_person_when_its_cause_no_longer_passes_by_itself() {
+        for (cause, want) in [
+            (operation::TWO_CONTROL_PLANES, Some(0)),
+            (operation::MACHINE_PAUSED, Some(0)),
+            (operation::NO_WINDOW, Some(0)),
+            (reclaim::SECRETS_BUNDLE_UNAVAILABLE, Some(0)),
+            (reclaim::KUBERNETES_UNAVAILABLE, Some(5)),
+            (operation::MEMBER_UNHEALTHY, Some(5)),
+            (reclaim::UNREACHABLE, Some(15)),
+            (machine::HEALTH_CHECK_FAILED, Some(30)),
+            (machine::OUTSIDE_WINDOW, None),
+            (machine::CLUSTER_LOCK_HELD, None),
+        ] {
+            let mut facts = snapshot(OperationKind::Reboot);
+            for minute in 0..60 {
+                assert_eq!(
+                    needs_person(&mut facts, cause, minute),
+                    want.is_some_and(|first| minute >= first),
+                    "{cause} at minute {minute}"
+                );
+            }
+        }
+    }
+
+    #[test]
+    fn each_cause_has_its_own_time_and_progress_ends_it() {
+        let mut facts = snapshot(OperationKind::Reboot);
+        for (cause, minute, want) in [
+            (machine::OUTSIDE_WINDOW, 0, false),
+            (reclaim::KUBERNETES_UNAVAILABLE, 600, false),
+            (reclaim::KUBERNETES_UNAVAILABLE, 605, true),
+            (machine::HEALTH_CHECK_FAILED, 700, false),
+            (operation::CLUSTER_PAUSED, 701, true),
+        ] {
+            assert_eq!(needs_person(&mut facts, cause, minute), want, "{minute}");
+        }
+        facts.operation.status = Some(facts.draft().running(operation::IN_PROGRESS, "").finish());
+        assert_eq!(awaited(&facts.operation), None);
+    }
+}
