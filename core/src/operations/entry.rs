@@ -4,7 +4,7 @@ use super::consent::expired_wipe;
 use super::reboot_policy::{is_policy_reboot, is_uncordoning, revised};
 use super::shutdown::Deadline;
 use super::withdrawal::{is_automatic, is_withdrawn};
-use super::{CONSENT, Halt, OperationFacts, Report, in_progress};
+use super::{CONSENT, Halt, OperationFacts, Report, in_progress, late_return};
 use crate::Next;
 use crate::git::tools::Tool;
 use crate::support::applied::is_applied;
@@ -64,6 +64,9 @@ pub fn entry(snapshot: &OperationFacts) -> Entry {
         // It ends without another step, so it needs no consent.
         (true, _) if is_withdrawn(snapshot, &status.machines) => Entry::Continue,
         (true, _) if follows_machines(snapshot) => Entry::Continue,
+        (true, _) if let Some(draft) = late_return::advice(snapshot) => {
+            Entry::Stop(draft.report(Next::OnEvent))
+        }
         (true, _) => stop,
         // "a `true` on an operation that is not waiting on a failure is removed … without running anything".
         (false, true) => Entry::RemoveRetry,

@@ -19,6 +19,7 @@ mod entry;
 #[cfg(test)]
 mod guard_tests;
 mod kinds;
+pub mod late_return;
 pub mod manual_action;
 mod notices;
 pub mod policy;

@@ -17,7 +17,7 @@ use super::{
 use crate::git::tools::Tool;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::waiting_reason;
-use crate::operations::steps::IF_IT_HANGS;
+use crate::operations::steps::{IF_IT_HANGS, IF_IT_STAYS_DOWN};
 use crate::operations::{Class, Request, wipe};
 use crate::support::applied::is_applied;
 use crate::support::version::{Minor, is_older};
@@ -802,7 +802,7 @@ fn accept(cluster: &str) -> Step {
 
 fn if_it_hangs() -> Step {
     Step::say(format!(
-        "It has been unreachable since it installed another Talos. {IF_IT_HANGS}"
+        "It has been unreachable since it installed another Talos. {IF_IT_STAYS_DOWN}. {IF_IT_HANGS}"
     ))
 }
 

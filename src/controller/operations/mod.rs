@@ -27,9 +27,9 @@ use crate::kit::{History, Kind, Manager, Next, Reconciler, spec_changed};
 use crate::runtime::clock;
 use context::{Context, purpose};
 use ichor_core::Notice;
-use ichor_core::operations::Request;
 use ichor_core::operations::shutdown::{Deadline, TICK};
 use ichor_core::operations::{self, Entry, OperationFacts, entry, has_ended, reboot_policy};
+use ichor_core::operations::{Request, late_return};
 use ichor_crds::{
     COPIED, RETRY, TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation,
     TalosOperationStatus,
@@ -85,6 +85,13 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
                 && machine.spec.cluster_ref.as_ref() == Some(&it.spec.cluster_ref)
         });
         own.iter().map(|it| it.name_any()).collect()
+    });
+    // A failed upgrade changes its advice when its machine is back.
+    let failed = all.clone();
+    manager.wake_on::<TalosMachine>(&waker, late_return::may_have_returned, move |machine| {
+        let mut own = failed.all();
+        own.retain(|operation| late_return::is_awaited(operation, machine));
+        own.iter().map(|operation| operation.name_any()).collect()
     });
     // The cluster may have been paused.
     manager.wake_on::<TalosCluster>(&waker, spec_changed, move |cluster| {

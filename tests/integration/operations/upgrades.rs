@@ -303,7 +303,11 @@ async fn the_remedy_for_a_talos_that_hangs_keeps_the_one_that_works() -> Result<
         .await?;
     eventually("the remedy", async || {
         let shown = run(kubectl, &["machine", "show", "noboot-worker-1"], "").await?;
-        check_order(&shown, &["previous entry", "talosctl rollback"]).map(Some)
+        check_order(
+            &shown,
+            &["off and on", "previous entry", "talosctl rollback"],
+        )
+        .map(Some)
     })
     .await?;
 

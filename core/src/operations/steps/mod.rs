@@ -37,7 +37,7 @@ pub use declaration::{Declaration, Lock, Purpose};
 pub(super) use effect::is_back;
 pub use error::StepError;
 pub use kubernetes::{ApplyManifests, CheckApis, Prepare, Update};
-pub use machine::{IF_IT_HANGS, always_drains};
+pub use machine::{IF_IT_HANGS, IF_IT_STAYS_DOWN, always_drains};
 pub use reader::{
     Absence, ClusterReader, Components, Connection, Contact, Credentials, EtcdData, EtcdHost,
     Keychain, Kubelet, LastSnapshot, NewCa, NewCas, Pods, Proof, Reader, Report, RestoreImpact,

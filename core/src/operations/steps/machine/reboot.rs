@@ -2,7 +2,7 @@
 
 use super::returned::{has_returned, returned, unhealthy};
 use super::stop::{cycles_power, require_staged_boot, require_stoppable, required_boot_id};
-use super::upgrade::{IF_A_SERVICE_WAITS, IF_IT_HANGS, Software, installation};
+use super::upgrade::{IF_A_SERVICE_WAITS, IF_IT_HANGS, IF_IT_STAYS_DOWN, Software, installation};
 use crate::cluster::etcd::Etcd;
 use crate::node::calls::{Cause, EtcdAnswer, InstallCall, Method, Order, Power, Stage};
 use crate::node::effect::{Call, Effect};
@@ -176,10 +176,11 @@ impl CallingStep for Reboot {
             Effect::Away | Effect::Unknown => Pending::Away,
             Effect::Rebooted { .. } => Pending::Starting,
         };
-        let remedy = if task.terms.upgrade.is_some() && presence.is_silent() {
-            format!(". {IF_IT_HANGS}")
-        } else {
-            String::new()
+        let remedy = match task.terms.upgrade {
+            _ if !presence.is_silent() => String::new(),
+            Some(_) => format!(". {IF_IT_STAYS_DOWN}. {IF_IT_HANGS}"),
+            None if cycles_power(task) => String::new(),
+            None => format!(". {IF_IT_STAYS_DOWN}"),
         };
         pending.progress(task, &presence, &remedy)
     }

@@ -52,7 +52,7 @@ fn a_failure_says_how_long_it_took() {
         let mut task = recorded(Step::Reboot, "Reboot", Duration::from_secs(seconds));
         task.limits.overdue = task.waited;
         let why = effect(&task, &Presence::Silence, SOON);
-        assert!(why.ends_with(want), "{why}");
+        assert!(why.contains(&format!("{want}.")), "{why}");
     }
 }
 
@@ -323,7 +323,8 @@ fn only_an_upgrade_that_does_not_return_names_the_boot_menu_and_the_rollback() {
         "{got}"
     );
     assert!(
-        got.contains("boot menu. Then run talosctl rollback"),
+        got.contains("after kexec. If its console then shows")
+            && got.contains("boot menu. Then run talosctl rollback"),
         "{got}"
     );
 }

@@ -22,8 +22,12 @@ const LIFECYCLE: Minor = Minor::new(1, 13);
 const ARGUMENTS_MAX: usize = 64;
 const ARGUMENT_MAX: usize = 256;
 
+/// The way out of a board that hangs after kexec. It comes first, because it also keeps an upgrade.
+pub const IF_IT_STAYS_DOWN: &str = "If the machine stays down, switch it off and on. If that helps, set spec.powerCycle: true in its \
+                                    TalosMachine, because some boards hang after kexec";
+
 /// The way out of a new Talos that hangs before it can fall back. Its slot is still the default, so the next installer would write the other one.
-pub const IF_IT_HANGS: &str = "If its console shows that the new Talos hangs, restart the machine, and choose the previous entry of its boot menu. \
+pub const IF_IT_HANGS: &str = "If its console then shows that the new Talos hangs, restart the machine, and choose the previous entry of its boot menu. \
                                Then run talosctl rollback, which switches the default entry and reboots. Resume only when the machine boots \
                                the old version by itself, or the installer overwrites the Talos that works";
 

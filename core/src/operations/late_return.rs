@@ -1,0 +1,113 @@
+//! Replaces the advice of a failed upgrade of Talos when its machine comes back late.
+//!
+//! The failure tells a person how to roll back a Talos that hangs. If a power cycle has started the
+//! new version instead, that advice would undo an upgrade that works.
+
+use super::OperationFacts;
+use super::conclude::said;
+use super::kinds::Request;
+use super::status::Draft;
+use crate::cluster::skew::Running;
+use crate::node::membership::health;
+use crate::operations::steps::Step;
+use crate::support::text::listed;
+use ichor_crds::{MachineOperationStatus, TalosMachine, TalosOperation};
+use kube::ResourceExt as _;
+
+const RETURNED: &str =
+    "the machine has come back late, and is healthy with the new version. Resume the operation";
+
+/// Whether a change of a machine may show that it is back.
+pub fn may_have_returned(before: &TalosMachine, now: &TalosMachine) -> bool {
+    let boot_and_health = |machine: &TalosMachine| {
+        let boot = machine.status.as_ref()?.boot_id.clone();
+        Some((boot, health(machine)?.status.clone()))
+    };
+    boot_and_health(before) != boot_and_health(now)
+}
+
+/// Whether a failed upgrade has lost this machine in its reboot, and the machine is now healthy
+/// with the new version.
+pub fn is_awaited(operation: &TalosOperation, machine: &TalosMachine) -> bool {
+    let mut entries = operation.status.iter().flat_map(|status| &status.machines);
+    entries.any(|entry| has_returned(operation, entry, machine))
+}
+
+/// Returns the status with the new advice. The operation still waits for a resume (record 0095).
+pub(super) fn advice(facts: &OperationFacts) -> Option<Draft> {
+    let mut draft = facts.draft();
+    let mut has_changed = false;
+    for entry in draft.machines() {
+        let mut machines = facts.machines.iter();
+        if machines.any(|machine| has_returned(&facts.operation, entry, machine)) {
+            entry.message = Some(RETURNED.to_owned());
+            has_changed = true;
+        }
+    }
+    if !has_changed {
+        return None;
+    }
+    let failures: Vec<String> = draft
+        .machines()
+        .iter()
+        .filter(|entry| entry.failed == Some(true))
+        .map(said)
+        .collect();
+    Some(draft.failed(&listed(&failures)))
+}
+
+fn has_returned(
+    operation: &TalosOperation,
+    entry: &MachineOperationStatus,
+    machine: &TalosMachine,
+) -> bool {
+    let Request::TalosUpgrade(upgrade) = Request::of(&operation.spec) else {
+        return false;
+    };
+    let boot = machine
+        .status
+        .as_ref()
+        .and_then(|status| status.boot_id.as_ref());
+    entry.failed == Some(true)
+        && entry.name == machine.name_any()
+        && entry.step.as_deref() == Some(Step::Reboot.id())
+        && matches!((&entry.boot_id, boot), (Some(before), Some(now)) if before != now)
+        && Running::of(machine).talos == Some(upgrade.version.as_str())
+        && health(machine).is_some_and(|healthy| healthy.status == "True")
+}
+
+#[cfg(test)]
+mod tests {
+    use crate::operations::tests::{begun, snapshot};
+    use crate::operations::{Entry, entry};
+    use ichor_crds::OperationKind;
+    use serde_json::{from_value, json};
+
+    #[test]
+    fn only_a_healthy_machine_with_the_new_version_needs_just_a_resume() {
+        for (boot, version, is_healthy, want) in [
+            ("boot-2", "v1.14.3", "True", "Resume the operation"),
+            ("boot-2", "v1.14.3", "False", "talosctl rollback"),
+            ("boot-2", "v1.13.9", "True", "talosctl rollback"),
+            ("boot-1", "v1.14.3", "True", "talosctl rollback"),
+        ] {
+            let mut facts = snapshot(OperationKind::TalosUpgrade);
+            facts.operation.spec.talos_upgrade =
+                from_value(json!({"version": "v1.14.3"})).expect("a block");
+            let mut lost = begun("rebooting");
+            lost.boot_id = Some("boot-1".to_owned());
+            lost.failed = Some(true);
+            let status = json!({"phase": "Paused", "failureReason": "talosctl rollback", "machines": [lost]});
+            facts.operation.status = from_value(status).expect("a status");
+            let healthy = json!({"type": "Healthy", "status": is_healthy, "reason": "x", "message": "", "lastTransitionTime": "2026-12-01T00:00:00Z"});
+            let status = json!({"bootID": boot, "talosVersion": version, "conditions": [healthy]});
+            facts.machines[0].status = from_value(status).expect("a status");
+            let Entry::Stop(report) = entry(&facts) else {
+                panic!("the operation goes on without a resume");
+            };
+            let status = report.status.unwrap_or(facts.status());
+            let why = status.failure_reason.expect("a failure");
+            assert!(why.ends_with(want), "{boot} {version} {is_healthy}: {why}");
+        }
+    }
+}
