@@ -25,11 +25,13 @@ GO := env GOGC=400 GOFLAGS="$(GO_FLAGS) '-gcflags=all=-l -dwarf=false' -gcflags=
 help: ## List the targets
 	@awk -F ':.*## ' '/^[a-z-]+:.*## / { printf "  %-15s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
 
+# Without npm, the demo runs without the web UI.
+DEMO_WITHOUT_PAGE ?= $(if $(shell command -v npm),0,1)
 .PHONY: demo
 demo: ## Reclaim an orphan, adopt and back up a cluster, and create, change and upgrade one, with a real API server and simulated nodes, until Ctrl-C (DEMO_ONCE=1: test the README's transcripts, and end)
-	@scripts/tools linux cargo go cc npm
-	@$(MAKE) --jobs page demo-go demo-rust
-	@$(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-demo"
+	@scripts/tools linux cargo go cc
+	@$(MAKE) --jobs $(if $(filter 1,$(DEMO_WITHOUT_PAGE)),,page) demo-go demo-rust
+	@DEMO_WITHOUT_PAGE=$(DEMO_WITHOUT_PAGE) $(DIRECT) "$${CARGO_TARGET_DIR:-target}/debug/ichor-demo"
 
 .PHONY: demo-go demo-rust
 demo-go:

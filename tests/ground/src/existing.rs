@@ -34,6 +34,8 @@ pub struct ExistingMachine {
     pub patches: Vec<String>,
     /// The image that it runs. Its configuration names the stock installer.
     pub image: ImageSpec,
+    /// Changes the specification of its node before it starts.
+    pub adjust: fn(&mut NodeSpec),
 }
 
 impl ExistingMachine {
@@ -51,6 +53,7 @@ impl ExistingMachine {
             talos,
             patches: std::iter::once(hostname).chain(patches).collect(),
             image: ImageSpec::default(),
+            adjust: |_| {},
         }
     }
 }
@@ -298,7 +301,7 @@ fn node(
         let patch = patch.replace("ADDRESS", &address.to_string());
         config = Patch::parse_allowing(&patch, &Allowed::all())?.apply(&config)?;
     }
-    Ok(NodeSpec {
+    let mut node = NodeSpec {
         name: machine.name.clone(),
         address,
         mode: StartMode::Configured,
@@ -312,5 +315,7 @@ fn node(
         talos_version: machine.talos.to_owned(),
         image: machine.image.clone(),
         ..NodeSpec::default()
-    })
+    };
+    (machine.adjust)(&mut node);
+    Ok(node)
 }

@@ -2,10 +2,12 @@
 //! Talos machines (`make demo`).
 //!
 //! With `DEMO_ONCE=1`, it is a test: after the last step, it checks its own length and the README's transcripts, and ends. Otherwise, everything
-//! keeps running until Ctrl-C, for further commands of the user. `DEMO_WITHOUT_PAGE=1` accepts a binary that has no web UI.
+//! keeps running until Ctrl-C, for further commands of the user. `DEMO_WITHOUT_PAGE=1` accepts a binary that has no web UI;
+//! `make demo` sets it if npm is missing.
 
 mod adopt;
 mod backup;
+mod bad_change;
 mod kubernetes;
 mod new_cluster;
 mod operations;
@@ -20,10 +22,11 @@ mod surroundings;
 mod upkeep;
 
 use anyhow::{Context, Result, ensure};
-use ichor_ground::{Controller, ExistingCluster, GroundCluster, World};
+use ichor_ground::{Controller, ExistingCluster, World};
 use ichor_simulator::Fleet;
 use page::Page;
 use person::Person;
+use reclaim::LEFT_ORPHAN;
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
@@ -162,7 +165,7 @@ struct Stage {
     _home: ExistingCluster,
     lab: ExistingCluster,
     edge: Fleet,
-    prod: GroundCluster,
+    prod: ExistingCluster,
 }
 
 /// Runs all parts of the demo.
@@ -182,8 +185,9 @@ async fn show(world: &World, around: &Surroundings, ichor: &Path, start: Instant
     backup::run(&alice, &world.plane).await?;
     let edge = new_cluster::run(&alice, &world.plane, around).await?;
     upkeep::run(&alice, &world.plane, &edge).await?;
+    bad_change::run(&alice, &edge).await?;
     operations::run(&alice, &edge).await?;
-    result::run(&alice, &edge, &prod).await?;
+    result::run(&alice, &edge, &prod.fleet).await?;
     result::leave_a_fault(&alice, &home.fleet).await?;
     print(&format!("\nThe demo took {} s.", start.elapsed().as_secs()));
     if is_set("DEMO_ONCE") {
@@ -192,7 +196,7 @@ async fn show(world: &World, around: &Surroundings, ichor: &Path, start: Instant
             lines <= LINES_MAX,
             "the story has {lines} lines; shorten it to {LINES_MAX}"
         );
-        readme::check(&alice, &prod.node("orphan-2")?).await?;
+        readme::check(&alice, &prod.fleet.node(LEFT_ORPHAN)?).await?;
     }
     for fleet in [&home.fleet, &lab.fleet, &edge, &prod.fleet] {
         for node in fleet.nodes() {
@@ -212,9 +216,13 @@ async fn show(world: &World, around: &Surroundings, ichor: &Path, start: Instant
 
 /// Prints how the user can act as alice.
 fn print_access(alice: &Person, page: &Page, lab: &ExistingCluster) {
-    print("\nWatch in the web UI. A link works once, and the next one then appears here:");
-    print(&format!("  {}", page.link()));
-    print("\nOr use another terminal as alice, who has the role ichor-admin:");
+    if let Some(link) = page.link() {
+        print("\nWatch in the web UI. A link works once, and the next one then appears here:");
+        print(&format!("  {link}"));
+    }
+    print(
+        "\nIn another terminal, you can act as alice, who has the role ichor-admin. The talosconfig opens the cluster lab, which runs without Ichor:",
+    );
     print(&format!("  export KUBECONFIG={}", alice.kubeconfig()));
     let talosconfig = lab.talosconfig();
     print(&format!("  export TALOSCONFIG={}", talosconfig.display()));
@@ -225,18 +233,25 @@ impl Stage {
     /// Prints commands that the user can try.
     fn print_hints(&self) {
         print_access(&self.alice, &self.page, &self.lab);
-        print("\n  ichor adopt --cluster lab");
-        if let Ok(second) = self.prod.node("orphan-2") {
-            let address = second.address();
-            print(&format!("  ichor machine reclaim {address} --cluster prod"));
+        print("\nThen try these commands:");
+        let suggest = |command: &str, purpose: &str| print(&format!("  {command:54} # {purpose}"));
+        suggest("ichor status", "see what needs you, with the next steps");
+        suggest(
+            "ichor machine show home-worker-1",
+            "find out why this machine is sick",
+        );
+        suggest(
+            "ichor adopt --cluster lab",
+            "let Ichor manage lab, without changing a machine",
+        );
+        if let Ok(orphan) = self.prod.fleet.node(LEFT_ORPHAN) {
+            let reclaim = format!("ichor machine reclaim {} --cluster prod", orphan.address());
+            suggest(&reclaim, "wipe the other orphan");
         }
-        print("  ichor machine list");
-        print("  ichor machine show home-worker-1");
-        for node in self.edge.nodes().iter().filter(|it| it.in_maintenance()) {
-            let (address, fingerprint) = (node.address(), node.fingerprint());
-            print(&format!(
-                "\nThe console of the machine at {address} shows the fingerprint {fingerprint}"
-            ));
+        print("\nTo approve a machine, you need the fingerprint on its console:");
+        let nodes = self.edge.nodes().iter().chain(self.prod.fleet.nodes());
+        for node in nodes.filter(|node| node.in_maintenance()) {
+            print(&format!("  {}   {}", node.address(), node.fingerprint()));
         }
         print("\nEverything keeps running until Ctrl-C.");
     }

@@ -15,6 +15,8 @@ const NO_PAGE: &str = "without the web UI";
 /// A running `ichor ui`. It ends when this is dropped.
 pub(crate) struct Page {
     link: watch::Receiver<String>,
+    /// Whether the binary has the web UI, and not only its API.
+    has_web_ui: bool,
     _server: Child,
 }
 
@@ -28,6 +30,7 @@ impl Page {
             .kill_on_drop(true)
             .spawn()?;
         let mut lines = BufReader::new(server.stdout.take().context("no output")?).lines();
+        let mut has_web_ui = true;
         let first = loop {
             let line = lines.next_line().await?.context("ichor ui has ended")?;
             if line.starts_with("http") {
@@ -36,7 +39,10 @@ impl Page {
             if line.contains(NO_PAGE) {
                 let is_expected = crate::is_set("DEMO_WITHOUT_PAGE");
                 ensure!(is_expected, "the web UI is missing; `make page` builds it");
-                print(&line);
+                print(
+                    "The demo runs without the web UI. To get it, install Node.js with npm, and run make demo again.",
+                );
+                has_web_ui = false;
             }
         };
         let (latest, link) = watch::channel(first);
@@ -48,12 +54,13 @@ impl Page {
         });
         Ok(Self {
             link,
+            has_web_ui,
             _server: server,
         })
     }
 
-    /// Returns the link that nobody has used yet.
-    pub(crate) fn link(&self) -> String {
-        self.link.borrow().clone()
+    /// Returns the link that nobody has used yet, if there is a web UI.
+    pub(crate) fn link(&self) -> Option<String> {
+        self.has_web_ui.then(|| self.link.borrow().clone())
     }
 }

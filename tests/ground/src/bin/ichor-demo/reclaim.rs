@@ -5,8 +5,14 @@ use crate::print;
 use crate::step::Step;
 use crate::surroundings::Surroundings;
 use anyhow::{Context, Result, ensure};
-use ichor_ground::{ClusterSetup, ControlPlane, GroundCluster};
+use ichor_crds::ABANDON;
+use ichor_ground::{ControlPlane, ExistingCluster, ExistingMachine};
 use std::net::IpAddr;
+
+/// The orphan that alice wipes.
+const WIPED_ORPHAN: &str = "prod-orphan-1";
+/// The orphan that is left for the user.
+pub(crate) const LEFT_ORPHAN: &str = "prod-orphan-2";
 
 /// Lets bob create MachineReclaims without the verb `reclaim`, and lets alice act as bob.
 const BOB: [&str; 4] = [
@@ -21,7 +27,7 @@ pub(crate) async fn run(
     alice: &Person,
     plane: &ControlPlane,
     around: &Surroundings,
-) -> Result<GroundCluster> {
+) -> Result<ExistingCluster> {
     print("\n=== 1. Who may wipe a machine ===");
     for command in BOB {
         plane
@@ -29,22 +35,19 @@ pub(crate) async fn run(
             .run(&command.split(' ').collect::<Vec<_>>())
             .await?;
     }
-    let cluster = GroundCluster::start(plane, &around.prod, &setup()).await;
-    let cluster = cluster.context("the simulated cluster did not start")?;
-    around.give_factory(alice, "prod").await?;
+    let cluster = start(alice, plane, around).await?;
     plane
         .kubectl()
         .granted("bob", &[], "create", "machinereclaims")
         .await?;
-    cluster.settled().await?;
-    let orphan = cluster.node("orphan-1")?;
+    let orphan = cluster.fleet.node(WIPED_ORPHAN)?;
     let (address, uuid) = (orphan.address(), orphan.uuid());
     print(&format!(
         "\nThe machine at {address} is an orphan: it runs the configuration of the cluster prod, but has no TalosMachine."
     ));
     request(alice, address).await?;
     ensure!(
-        cluster.resets() == 0,
+        resets(&cluster) == 0,
         "a machine was reset without its UUID"
     );
     print(
@@ -67,9 +70,9 @@ pub(crate) async fn run(
         )
         .await?;
     ensure!(
-        cluster.resets() == 1,
+        resets(&cluster) == 1,
         "expected one reset, got {}",
-        cluster.resets()
+        resets(&cluster)
     );
     ensure!(
         orphan.in_maintenance(),
@@ -78,7 +81,7 @@ pub(crate) async fn run(
     let nodes = ["get", "nodes", "-o", "name"];
     let nodes = around.prod.kubectl().run(&nodes).await?;
     ensure!(
-        !nodes.contains("prod-orphan-1"),
+        !nodes.contains(WIPED_ORPHAN),
         "the Kubernetes Node was not deleted: {nodes}"
     );
     Ok(cluster)
@@ -122,20 +125,51 @@ EOF"
         .map(drop)
 }
 
-fn setup() -> ClusterSetup {
-    ClusterSetup {
-        control_planes: 3,
-        workers: 1,
-        orphans: 2,
-        access: "bundle",
+/// Starts the cluster prod, and lets Ichor manage it. Two of its workers then lose their
+/// TalosMachines, which makes them orphans.
+async fn start(
+    alice: &Person,
+    plane: &ControlPlane,
+    around: &Surroundings,
+) -> Result<ExistingCluster> {
+    let machine = |name: &str| ExistingMachine::new(name, "v1.13", "v1.13.9", &[]);
+    let orphan = |name: &str| ExistingMachine {
         adjust: |node| {
-            "v1.14.0".clone_into(&mut node.talos_version);
-            if node.name.contains("orphan") {
-                node.manufacturer = "Dell Inc.".into();
-                node.product = "PowerEdge R640".into();
-                node.user_volumes = vec!["data".to_owned()];
-            }
+            node.manufacturer = "Dell Inc.".into();
+            node.product = "PowerEdge R640".into();
+            node.user_volumes = vec!["data".to_owned()];
         },
-        ..ClusterSetup::new("prod")
+        ..machine(name)
+    };
+    let machines = [
+        machine("prod-cp-1"),
+        machine("prod-worker-1"),
+        orphan(WIPED_ORPHAN),
+        orphan(LEFT_ORPHAN),
+    ];
+    let cluster = ExistingCluster::start_outside(plane, &around.prod, "prod", &machines)
+        .await
+        .context("the simulated cluster did not start")?;
+    let talosconfig = cluster.talosconfig();
+    let adopt = format!(
+        "ichor adopt --cluster prod --talosconfig {} --yes",
+        talosconfig.display()
+    );
+    alice.run_unseen(&adopt).await?;
+    around.give_factory(alice, "prod").await?;
+    for name in [WIPED_ORPHAN, LEFT_ORPHAN] {
+        let object = format!("talosmachine {}", cluster.fleet.node(name)?.uuid());
+        let abandon = format!("kubectl annotate {object} {ABANDON}=true");
+        alice.run_unseen(&abandon).await?;
+        let delete = format!("kubectl delete {object}");
+        alice.run_unseen(&delete).await?;
     }
+    alice.wait_until_ready("prod").await?;
+    Ok(cluster)
+}
+
+/// Returns the number of resets that the machines have got, including rejected ones.
+fn resets(cluster: &ExistingCluster) -> usize {
+    let nodes = cluster.fleet.nodes().iter();
+    nodes.map(|node| node.calls_of("Reset").len()).sum()
 }

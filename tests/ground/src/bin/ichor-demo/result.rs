@@ -2,8 +2,9 @@
 
 use crate::person::Person;
 use crate::print;
+use crate::reclaim::LEFT_ORPHAN;
 use anyhow::{Result, ensure};
-use ichor_ground::{GroundCluster, eventually};
+use ichor_ground::eventually;
 use ichor_simulator::Fleet;
 
 const SHOW: &str = "ichor cluster show edge";
@@ -16,11 +17,9 @@ spec: {clusterRef: {name: prod}, kind: reboot, paused: true, rollingReboot: {tar
 EOF";
 
 /// Shows that all machines are ready. Then leaves a pending machine, an orphan and a paused operation.
-pub(crate) async fn run(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> Result<()> {
+pub(crate) async fn run(alice: &Person, edge: &Fleet, prod: &Fleet) -> Result<()> {
     print("\n=== 7. The result ===");
-    print(
-        "\nOne worker of home still runs an older Talos. Ichor has the keys of prod, but does not configure its machines.",
-    );
+    print("\nOne worker of home still runs an older Talos.");
     for cluster in ["home", "edge", "prod"] {
         alice.wait_until_ready(cluster).await?;
     }
@@ -31,9 +30,7 @@ pub(crate) async fn run(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> R
     })
     .await?;
     alice.run("ichor cluster list").await?;
-    print(
-        "\nIn the web UI, some work is left for you: machines to approve, an orphan, and a paused operation.",
-    );
+    print("\nSome work is left for you: machines to approve, an orphan, and a paused operation.");
     let removed = edge.node("edge-worker-1")?;
     let found = alice
         .run_unseen(&format!(
@@ -45,13 +42,16 @@ pub(crate) async fn run(alice: &Person, edge: &Fleet, prod: &GroundCluster) -> R
         found.contains(removed.uuid()),
         "the removed machine was not found again"
     );
-    let address = prod.node("orphan-2")?.address();
+    let address = prod.node(LEFT_ORPHAN)?.address();
     let discovery = format!(r#"{{"spec":{{"discovery":{{"addresses":["{address}"]}}}}}}"#);
     alice
         .run_unseen(&format!(
             "kubectl patch taloscluster prod --type=merge -p '{discovery}'"
         ))
         .await?;
+    // The status offers to keep the orphan, so that must be possible.
+    let keep = format!("ichor adopt --cluster prod --add-machine {address} --dry-run");
+    alice.run_unseen(&keep).await?;
     alice.run_unseen(PAUSED).await.map(drop)
 }
 
@@ -63,8 +63,6 @@ pub(crate) async fn leave_a_fault(alice: &Person, home: &Fleet) -> Result<()> {
     ensure!(shown.contains(logs), "{shown}");
     let log = alice.run_unseen(logs).await?;
     ensure!(log.contains("no space left"), "{log}");
-    print(
-        "A service of home-worker-1 has just begun to fail. Find out why, in the web UI or with ichor machine show.",
-    );
+    print("A service of home-worker-1 has just begun to fail. You can find out why.");
     Ok(())
 }
