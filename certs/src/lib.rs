@@ -7,6 +7,7 @@
 pub mod access;
 pub mod authority;
 pub mod bundle;
+mod crypto;
 pub mod file;
 pub mod keys;
 pub mod mint;
@@ -17,4 +18,5 @@ mod x509;
 
 pub use authority::{AuthorityError, CertificateAuthority};
 pub use bundle::{BundleError, SecretsBundle};
+pub use crypto::crypto_provider;
 pub use mint::{CertificateCache, ClientCertificate, MintError, Role};

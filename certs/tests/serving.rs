@@ -6,13 +6,13 @@
 )]
 
 use crate::common::now;
+use ichor_certs::crypto_provider;
 use ichor_certs::serving::{
     Injected, Lifetimes, Offer, OfferError, Rejection, ServedCertificate, ServingError,
     ServingSecret, Step, Wanted, carry_out, plan,
 };
 use jiff::{SignedDuration, Timestamp};
 use rcgen::{BasicConstraints, CertificateParams, ExtendedKeyUsagePurpose, IsCa, KeyPair};
-use rustls::crypto::ring::default_provider;
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use rustls_pki_types::{CertificateDer, ServerName};
 use std::sync::Arc;
@@ -444,7 +444,7 @@ fn system_now() -> Timestamp {
 }
 
 async fn serve(served: Arc<ServedCertificate>) -> u16 {
-    let mut config = ServerConfig::builder_with_provider(Arc::new(default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(crypto_provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect("TLS 1.3")
         .with_no_client_auth()
@@ -474,7 +474,7 @@ async fn handshake(port: u16, roots: &[u8]) -> std::io::Result<(CertificateDer<'
     for root in ichor_certs::keys::certificates(roots) {
         store.add(CertificateDer::from(root)).expect("root");
     }
-    let config = ClientConfig::builder_with_provider(Arc::new(default_provider()))
+    let config = ClientConfig::builder_with_provider(Arc::new(crypto_provider()))
         .with_protocol_versions(&[&rustls::version::TLS13])
         .expect("TLS 1.3")
         .with_root_certificates(store)

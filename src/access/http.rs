@@ -17,7 +17,7 @@ pub(super) fn client(
     allow_local_addresses: bool,
     read: Duration,
 ) -> Result<reqwest::Client, String> {
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(ichor_certs::crypto_provider());
     let tls = rustls::ClientConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
         .map_err(|it| it.to_string())?;

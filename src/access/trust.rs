@@ -22,7 +22,7 @@ impl Trust {
             Some(own) => drop(roots.add_parsable_certificates(own.iter().cloned())),
             None => roots.extend(webpki_roots::TLS_SERVER_ROOTS.iter().cloned()),
         }
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(ichor_certs::crypto_provider());
         let chains = WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider).build();
         Ok(Self {
             own: own.unwrap_or_default(),

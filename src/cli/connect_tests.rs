@@ -20,9 +20,7 @@ async fn busy(stream: TcpStream, heads: mpsc::UnboundedSender<String>) -> std::i
 
 /// A client for a cluster of a kubeconfig.
 async fn client_of(cluster: &serde_json::Value) -> Client {
-    rustls::crypto::ring::default_provider()
-        .install_default()
-        .ok();
+    ichor_certs::crypto_provider().install_default().ok();
     let kubeconfig = json!({
         "clusters": [{"name": "a", "cluster": cluster}],
         "contexts": [{"name": "a", "context": {"cluster": "a"}}],

@@ -74,7 +74,7 @@ fn config(certificate: &[u8], key: &[u8]) -> anyhow::Result<Arc<ServerConfig>> {
     let key = PrivateKeyDer::from_pem_slice(key?.as_bytes())
         .ok()
         .context("the second file has no key; they may be swapped")?;
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(ichor_certs::crypto_provider());
     let builder =
         ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let mut config = builder

@@ -1,10 +1,10 @@
 //! Credentials for connecting to a node.
 
 use crate::certificate;
+use ichor_certs::crypto_provider;
 use ichor_certs::{CertificateAuthority, ClientCertificate, keys};
 use jiff::Timestamp;
 use rustls::RootCertStore;
-use rustls::crypto::ring::default_provider;
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use std::fmt;
@@ -95,7 +95,7 @@ impl Credential {
         }
         let leaf = chain.first().ok_or(CredentialError::NoCertificate)?;
         let validity = certificate::validity(leaf).ok_or(CredentialError::Certificate)?;
-        let key = default_provider()
+        let key = crypto_provider()
             .key_provider
             .load_private_key(key)
             .map_err(|_| CredentialError::KeyKind)?;

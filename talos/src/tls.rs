@@ -2,12 +2,12 @@
 
 use crate::credential::Credential;
 use crate::options::Clock;
+use ichor_certs::crypto_provider;
 use ichor_certs::pinned::Fingerprint;
 use jiff::Timestamp;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::CryptoProvider;
-use rustls::crypto::ring::default_provider;
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 use rustls::time_provider::TimeProvider;
 use rustls::{
@@ -28,7 +28,7 @@ pub(crate) fn configured(
     clock: &Clock,
     seen: &SeenLeaf,
 ) -> Result<ClientConfig, Error> {
-    let provider = Arc::new(default_provider());
+    let provider = Arc::new(crypto_provider());
     let verifier = webpki(Arc::clone(&credential.roots), &provider)?;
     let verifier = NodeVerifier {
         verifier: Verification::Authority(verifier),
@@ -53,7 +53,7 @@ pub(crate) fn maintenance(
     clock: &Clock,
     seen: &SeenLeaf,
 ) -> Result<ClientConfig, Error> {
-    let provider = Arc::new(default_provider());
+    let provider = Arc::new(crypto_provider());
     let verifier = NodeVerifier {
         verifier: Verification::Pin(pin),
         provider: Arc::clone(&provider),
@@ -93,7 +93,7 @@ pub(crate) fn verifies(
     address: IpAddr,
     now: Timestamp,
 ) -> bool {
-    webpki(Arc::new(roots), &Arc::new(default_provider())).is_ok_and(|verifier| {
+    webpki(Arc::new(roots), &Arc::new(crypto_provider())).is_ok_and(|verifier| {
         verifier
             .verify_server_cert(leaf, &[], &server_name(address), &[], unix(now))
             .is_ok()

@@ -7,11 +7,11 @@
 
 use crate::common::{dialer, minted, start};
 use ichor_certs::Role as ClientRole;
+use ichor_certs::crypto_provider;
 use ichor_simulator::pki::{Algorithm, Authority, LeafOptions, Usage};
 use ichor_simulator::{Fleet, Subnet};
 use ichor_talos::{Class, Kind};
 use rustls::ServerConfig;
-use rustls::crypto::ring::default_provider;
 use rustls::server::WebPkiClientVerifier;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
 use std::net::IpAddr;
@@ -39,7 +39,7 @@ async fn rude(fleet: &Fleet, at: IpAddr, resets: usize) -> Arc<AtomicUsize> {
             not_after: now + time::Duration::hours(1),
         })
         .expect("leaf");
-    let provider = Arc::new(default_provider());
+    let provider = Arc::new(crypto_provider());
     let chain: Vec<CertificateDer<'static>> =
         ichor_certs::keys::certificates(leaf.certificate.as_bytes())
             .into_iter()

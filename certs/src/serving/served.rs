@@ -3,11 +3,11 @@
 use super::plan::verify;
 use super::rejection::Rejection;
 use super::{Injected, Wanted};
+use crate::crypto_provider;
 use crate::keys;
 use crate::x509::{self, Validity};
 use arc_swap::ArcSwapOption;
 use jiff::Timestamp;
-use rustls::crypto::ring::default_provider;
 use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 use rustls_pki_types::{CertificateDer, PrivateKeyDer, PrivatePkcs8KeyDer};
@@ -80,7 +80,7 @@ impl ServedCertificate {
             .ok_or(OfferError::NoCertificate)?;
         let pkcs8 = keys::private_key(key, &point)?;
         let key = PrivateKeyDer::Pkcs8(PrivatePkcs8KeyDer::from(pkcs8.to_vec()));
-        let key = default_provider()
+        let key = crypto_provider()
             .key_provider
             .load_private_key(key)
             .map_err(|_| OfferError::KeyKind)?;

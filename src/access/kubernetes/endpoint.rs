@@ -196,9 +196,7 @@ mod tests {
 
     #[tokio::test]
     async fn names_of_the_local_machine_are_not_dialled() {
-        rustls::crypto::ring::default_provider()
-            .install_default()
-            .ok();
+        ichor_certs::crypto_provider().install_default().ok();
         for allow_local in [false, true] {
             let url = "https://localhost:1".parse().expect("a URL");
             let client = client(&Config::new(url), allow_local, 0).expect("a client");

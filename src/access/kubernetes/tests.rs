@@ -10,9 +10,7 @@ use tokio::net::{TcpListener, TcpStream};
 
 /// Returns the listener of an API server, and access to it.
 async fn listen() -> (TcpListener, Nodes) {
-    rustls::crypto::ring::default_provider()
-        .install_default()
-        .ok();
+    ichor_certs::crypto_provider().install_default().ok();
     let listener = TcpListener::bind("127.0.0.1:0").await.expect("a port");
     let address = listener.local_addr().expect("its address");
     let url = format!("http://{address}").parse().expect("a URL");

@@ -56,7 +56,7 @@ impl Dialler {
 
     /// Opens a TLS connection with `protocol`.
     pub async fn tls(&self, protocol: &[u8]) -> Result<TlsStream<TcpStream>> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(ichor_certs::crypto_provider());
         let mut config = rustls::ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_root_certificates(self.roots.clone())

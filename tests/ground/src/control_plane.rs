@@ -347,9 +347,7 @@ fn keep_audit_log(log: &Path, folder: &Path, audit: &Path) -> Result<()> {
 /// Creates a client with the kubeconfig in a file.
 pub async fn client(kubeconfig: &Path) -> Result<kube::Client> {
     // Several rustls providers might be linked. This is the one that the product uses. It may be installed more than once.
-    rustls::crypto::ring::default_provider()
-        .install_default()
-        .ok();
+    ichor_simulator::crypto_provider().install_default().ok();
     let config = Kubeconfig::read_from(kubeconfig)?;
     let config =
         kube::Config::from_custom_kubeconfig(config, &KubeConfigOptions::default()).await?;

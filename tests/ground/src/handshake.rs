@@ -46,7 +46,7 @@ pub async fn connect(
     for ca in CertificateDer::pem_slice_iter(&tls.bundle) {
         roots.add(ca?)?;
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(ichor_simulator::crypto_provider());
     let versions: &[&'static SupportedProtocolVersion] = if tls.old {
         &[&rustls::version::TLS12]
     } else {

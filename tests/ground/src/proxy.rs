@@ -354,12 +354,11 @@ fn acceptor(plane: &ControlPlane, address: SocketAddr) -> Result<TlsAcceptor> {
     let certificate = CertificateDer::from_pem_slice(pair.certificate.as_bytes())
         .context("read the proxy's certificate")?;
     let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes()).context("read the proxy's key")?;
-    rustls::crypto::ring::default_provider()
-        .install_default()
-        .ok();
-    let mut config = rustls::ServerConfig::builder()
-        .with_no_client_auth()
-        .with_single_cert(vec![certificate], key)?;
+    let mut config =
+        rustls::ServerConfig::builder_with_provider(ichor_simulator::crypto_provider().into())
+            .with_safe_default_protocol_versions()?
+            .with_no_client_auth()
+            .with_single_cert(vec![certificate], key)?;
     config.alpn_protocols = vec![b"h2".to_vec(), b"http/1.1".to_vec()];
     Ok(TlsAcceptor::from(Arc::new(config)))
 }

@@ -31,11 +31,19 @@ impl Relay {
         )?)?;
         let roots = Arc::new(roots);
         let own = plane.ca.server(address, "kubernetes")?;
-        let server = ServerConfig::builder()
-            .with_client_cert_verifier(WebPkiClientVerifier::builder(Arc::clone(&roots)).build()?)
+        let server = ServerConfig::builder_with_provider(ichor_simulator::crypto_provider().into())
+            .with_safe_default_protocol_versions()?
+            .with_client_cert_verifier(
+                WebPkiClientVerifier::builder_with_provider(
+                    Arc::clone(&roots),
+                    ichor_simulator::crypto_provider().into(),
+                )
+                .build()?,
+            )
             .with_single_cert(chain(&own)?, key(&own)?)?;
         let admin = plane.ca.client("relay", &["system:masters"])?;
-        let client = ClientConfig::builder()
+        let client = ClientConfig::builder_with_provider(ichor_simulator::crypto_provider().into())
+            .with_safe_default_protocol_versions()?
             .with_root_certificates(roots)
             .with_client_auth_cert(chain(&admin)?, key(&admin)?)?;
         let acceptor = TlsAcceptor::from(Arc::new(server));

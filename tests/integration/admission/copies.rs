@@ -86,7 +86,7 @@ async fn start_second_webhook(world: &World) -> Result<()> {
     let pair = ca.server(address.ip(), "second.example.com")?;
     let certificate = CertificateDer::from_pem_slice(pair.certificate.as_bytes())?;
     let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes())?;
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = ichor_certs::crypto_provider();
     let key = CertifiedKey::from_der(vec![certificate], key, &provider)?;
     let tls = server_config(Arc::new(SingleCertAndKey::from(key)), None)?;
     tokio::spawn(serve(

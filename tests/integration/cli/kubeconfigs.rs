@@ -252,7 +252,9 @@ async fn issuer(ca: &KubernetesCa, tasks: &mut JoinSet<Result<()>>) -> Result<St
         .fallback(list);
     let pair = ca.server(listener.local_addr()?.ip(), "issuer")?;
     let chain = vec![CertificateDer::from_pem_slice(pair.certificate.as_bytes())?];
-    let tls = rustls::ServerConfig::builder().with_no_client_auth();
+    let tls = rustls::ServerConfig::builder_with_provider(ichor_certs::crypto_provider().into())
+        .with_safe_default_protocol_versions()?
+        .with_no_client_auth();
     let tls = tls.with_single_cert(chain, PrivateKeyDer::from_pem_slice(pair.key.as_bytes())?)?;
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(tls));
     tasks.spawn(async move {

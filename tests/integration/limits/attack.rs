@@ -328,7 +328,9 @@ pub async fn idle(webhook: SocketAddr, tls: &TlsSettings, number: usize) -> Resu
     for ca in CertificateDer::pem_slice_iter(&tls.bundle) {
         roots.add(ca?)?;
     }
-    let config = ClientConfig::builder().with_root_certificates(roots);
+    let config = ClientConfig::builder_with_provider(ichor_certs::crypto_provider().into())
+        .with_safe_default_protocol_versions()?
+        .with_root_certificates(roots);
     let mut config = config.with_no_client_auth();
     config.alpn_protocols = vec![b"h2".to_vec()];
     let connector = TlsConnector::from(Arc::new(config));
@@ -364,9 +366,11 @@ impl EndlessServer {
         let pair = ca.server(Ipv4Addr::LOCALHOST.into(), "kubernetes")?;
         let certificate = CertificateDer::from_pem_slice(pair.certificate.as_bytes())?;
         let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes())?;
-        let config = rustls::ServerConfig::builder()
-            .with_no_client_auth()
-            .with_single_cert(vec![certificate], key)?;
+        let config =
+            rustls::ServerConfig::builder_with_provider(ichor_certs::crypto_provider().into())
+                .with_safe_default_protocol_versions()?
+                .with_no_client_auth()
+                .with_single_cert(vec![certificate], key)?;
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?;

@@ -139,7 +139,7 @@ fn certificate(ca: &KubernetesCa) -> Result<SingleCertAndKey> {
     )?;
     let leaf = CertificateDer::from_pem_slice(pair.certificate.as_bytes())?;
     let key = PrivateKeyDer::from_pem_slice(pair.key.as_bytes())?;
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = ichor_certs::crypto_provider();
     let key = CertifiedKey::from_der(vec![leaf], key, &provider)?;
     Ok(SingleCertAndKey::from(key))
 }

@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use rustls::client::danger::HandshakeSignatureValid;
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls13_signature};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::server::WebPkiClientVerifier;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{
@@ -105,7 +105,7 @@ pub fn configured(leaf: &Leaf, accepted: &[String], clock_offset: i64) -> Result
         .filter_map(|ca| X509Certificate::from_der(ca).ok())
         .map(|(_, ca)| DistinguishedName::from(ca.subject().as_raw().to_vec()))
         .collect();
-    let algorithms = ring::default_provider().signature_verification_algorithms;
+    let algorithms = crate::crypto_provider().signature_verification_algorithms;
     let verifier = Verifier {
         accepted,
         subjects,
@@ -135,7 +135,7 @@ pub fn api_server(
     for pem in accepted.iter().chain([&ca.certificate]) {
         roots.add(certificate(pem)?)?;
     }
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crate::crypto_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider);
     let verifier = verifier.allow_unauthenticated().build()?;
     let mut config = finish(builder()?.with_client_cert_verifier(verifier), &leaf)?;
@@ -147,7 +147,7 @@ type Builder = rustls::ConfigBuilder<ServerConfig, rustls::server::WantsServerCe
 type Versions = rustls::ConfigBuilder<ServerConfig, rustls::WantsVerifier>;
 
 fn builder() -> Result<Versions> {
-    let provider = Arc::new(ring::default_provider());
+    let provider = Arc::new(crate::crypto_provider());
     Ok(ServerConfig::builder_with_provider(provider)
         .with_protocol_versions(&[&rustls::version::TLS13])?)
 }

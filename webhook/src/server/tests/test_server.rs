@@ -80,7 +80,7 @@ impl ResolvesServerCert for Swappable {
 
 fn certified(authority: &Authority) -> Arc<CertifiedKey> {
     let (leaf, key) = authority.issue();
-    let provider = rustls::crypto::ring::default_provider();
+    let provider = ichor_certs::crypto_provider();
     Arc::new(CertifiedKey::from_der(vec![leaf], key, &provider).expect("a certified key"))
 }
 
@@ -221,7 +221,7 @@ impl TestServer {
         alpn: &str,
         client: Option<(CertificateDer<'static>, PrivateKeyDer<'static>)>,
     ) -> io::Result<TlsStream<TcpStream>> {
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(ichor_certs::crypto_provider());
         let builder = ClientConfig::builder_with_provider(provider)
             .with_protocol_versions(versions)
             .expect("versions")

@@ -70,8 +70,13 @@ async fn forward(
 
 fn acceptor(ca: &Authority, address: IpAddr) -> Result<TlsAcceptor> {
     let leaf = sign(ca, "kube-apiserver", Usage::Server, vec![address])?;
-    let verifier = WebPkiClientVerifier::builder(trust(&ca.certificate)?).build()?;
-    let config = ServerConfig::builder()
+    let verifier = WebPkiClientVerifier::builder_with_provider(
+        trust(&ca.certificate)?,
+        ichor_simulator::crypto_provider().into(),
+    )
+    .build()?;
+    let config = ServerConfig::builder_with_provider(ichor_simulator::crypto_provider().into())
+        .with_safe_default_protocol_versions()?
         .with_client_cert_verifier(verifier)
         .with_single_cert(chain(&leaf.certificate)?, key(&leaf.key)?)?;
     Ok(TlsAcceptor::from(Arc::new(config)))
@@ -93,7 +98,8 @@ fn sign(ca: &Authority, name: &str, usage: Usage, addresses: Vec<IpAddr>) -> Res
 fn connector(plane: &ControlPlane) -> Result<TlsConnector> {
     let administrator = plane.ca.client("edge", &["system:masters"])?;
     let certificate = chain(&administrator.certificate)?;
-    let config = ClientConfig::builder()
+    let config = ClientConfig::builder_with_provider(ichor_simulator::crypto_provider().into())
+        .with_safe_default_protocol_versions()?
         .with_root_certificates(trust(&plane.ca.certificate)?)
         .with_client_auth_cert(certificate, key(&administrator.key)?)?;
     Ok(TlsConnector::from(Arc::new(config)))
