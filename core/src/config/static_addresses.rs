@@ -31,8 +31,10 @@ pub(super) struct StaticAddress {
     is_kept: bool,
     /// Whether the change creates its link, or builds it from other links than before.
     is_link_new: bool,
-    /// Whether the change may give an alias to another link.
-    aliases_change: bool,
+    /// The link below a new VLAN, unless the change may create that link or its alias, too.
+    required_parent: Option<String>,
+    /// Whether the change may give the name of its link to another link, as an alias.
+    is_alias_new: bool,
 }
 
 impl StaticAddress {
@@ -43,6 +45,8 @@ impl StaticAddress {
         let mut new_virtual = virtual_links(next);
         new_virtual.retain(|link| !old_virtual.contains(link));
         let aliases_change = aliases(running) != aliases(next);
+        let is_alias_new = |link: &str| aliases_change && may_be_alias(next, link);
+        let created = |link: &str| new_virtual.iter().find(|new| new.name == link);
         let dropped = vlan_addresses_without_prefix(next);
         let mut all = Vec::new();
         for link in network::links(next) {
@@ -50,6 +54,9 @@ impl StaticAddress {
                 continue;
             }
             let old = old_links.iter().find(|old| old.name == link.name);
+            let required_parent = created(&link.name)
+                .and_then(|new| new.parent.clone())
+                .filter(|parent| created(parent).is_none() && !is_alias_new(parent));
             for address in &link.addresses {
                 let is_single = address.prefix_len() == address.max_prefix_len();
                 if is_single && dropped.contains(&address.addr()) {
@@ -59,8 +66,9 @@ impl StaticAddress {
                     ip: address.addr(),
                     link: link.name.clone(),
                     is_kept: old.is_some_and(|old| old.addresses.contains(address)),
-                    is_link_new: new_virtual.iter().any(|new| new.name == link.name),
-                    aliases_change,
+                    is_link_new: created(&link.name).is_some(),
+                    required_parent: required_parent.clone(),
+                    is_alias_new: is_alias_new(&link.name),
                 });
             }
         }
@@ -72,8 +80,11 @@ impl StaticAddress {
         let Some(links) = &live.links else {
             return true;
         };
+        if let Some(parent) = &self.required_parent {
+            return may_exist(parent, links);
+        }
         let is_name = links.iter().any(|link| link.name == self.link);
-        if self.is_link_new || (self.aliases_change && !is_name) {
+        if self.is_link_new || (self.is_alias_new && !is_name) {
             return true;
         }
         let mut found = links.iter().find(|link| link.is_called(&self.link));
@@ -95,13 +106,15 @@ impl StaticAddress {
 #[derive(PartialEq)]
 struct VirtualLink {
     name: String,
+    /// The link below a VLAN.
+    parent: Option<String>,
     /// Its settings apart from addresses and routes. With other ones, it may get a carrier.
     settings: Value,
 }
 
 fn virtual_links(config: &Config) -> Vec<VirtualLink> {
     let mut links = Vec::new();
-    let mut add = |name: Option<&str>, definition: &Value| {
+    let mut add = |name: Option<&str>, parent: Option<&str>, definition: &Value| {
         let Some(name) = name.map(str::to_owned) else {
             return;
         };
@@ -111,24 +124,28 @@ fn virtual_links(config: &Config) -> Vec<VirtualLink> {
                 fields.remove(field);
             }
         }
-        links.push(VirtualLink { name, settings });
+        links.push(VirtualLink {
+            name,
+            parent: parent.map(str::to_owned),
+            settings,
+        });
     };
     for document in config.documents() {
         if VIRTUAL_KINDS.contains(&document.kind()) {
             let value = document.value();
-            add(document.name(), value);
-            add(value["peer"]["name"].as_str(), value);
+            add(document.name(), value["parent"].as_str(), value);
+            add(value["peer"]["name"].as_str(), None, value);
         }
     }
     for interface in interfaces(config) {
         let name = interface["interface"].as_str();
         let is_set = |field: &str| interface[field].is_object() || interface[field] == true;
         if VIRTUAL_FIELDS.into_iter().any(is_set) {
-            add(name, interface);
+            add(name, None, interface);
         }
         for vlan in items(&interface["vlans"]) {
-            let name = name.map(|parent| format!("{parent}.{}", vlan["vlanId"]));
-            add(name.as_deref(), vlan);
+            let vlan_name = name.map(|parent| format!("{parent}.{}", vlan["vlanId"]));
+            add(vlan_name.as_deref(), name, vlan);
         }
     }
     links
@@ -141,6 +158,15 @@ fn aliases(config: &Config) -> Vec<&Value> {
         .filter(|document| document.kind() == "LinkAliasConfig")
         .map(Document::value)
         .collect()
+}
+
+/// Whether a link, or the link below a VLAN, may be named by an alias. One such as `net%d` names
+/// several links.
+fn may_be_alias(config: &Config, link: &str) -> bool {
+    aliases(config)
+        .iter()
+        .filter_map(|alias| alias["name"].as_str()?.split('%').next())
+        .any(|prefix| link.starts_with(prefix))
 }
 
 fn is_switched_off(config: &Config, link: &str) -> bool {
