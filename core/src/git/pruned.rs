@@ -71,9 +71,14 @@ impl Scope {
 
     /// Returns the reason and the message of the condition.
     fn describe(self, is_gone: bool) -> (&'static str, String) {
+        let remedy = match self {
+            // An object from `kubectl create` does not count as applied.
+            Self::Applied => "the files are applied again",
+            Self::Git | Self::All => "the objects return",
+        };
         let lost = || {
             format!(
-                "{}. Machines keep their settings until the objects return, or you accept the loss",
+                "{}. Machines keep their settings until {remedy}, or you accept the loss",
                 self.loss()
             )
         };
