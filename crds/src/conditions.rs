@@ -205,7 +205,7 @@ pub mod operation {
     pub const MACHINE_PAUSED: &str = "MachinePaused";
     /// A policy may not reboot one of two control planes, because etcd would lose its quorum.
     pub const TWO_CONTROL_PLANES: &str = "TwoControlPlanes";
-    /// A control plane may not reboot, because another member of etcd is not healthy.
+    /// A control plane may not reboot, because another member of etcd is not healthy, or is still a learner.
     pub const MEMBER_UNHEALTHY: &str = "MemberUnhealthy";
     /// No maintenance window of the cluster ever opens.
     pub const NO_WINDOW: &str = "NoMaintenanceWindow";

@@ -63,6 +63,7 @@ pub use kinds::{
 pub use notices::{deletion, notices};
 pub use record::answered;
 pub use removal::{moved, removal, without_removal};
+pub use rules::wait_for_pause;
 pub use status::was_not_asked;
 pub use transition::{has_had_effect, has_installed, needs_lock, only_reboot, outstanding_calls};
 pub use withdrawal::was_withdrawn;

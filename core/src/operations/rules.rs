@@ -17,7 +17,7 @@ const RULES: [Rule; 6] = [
     both_exist,
     source_exists,
     wipe_is_confirmed,
-    is_paused,
+    wait_for_pause,
 ];
 
 /// Returns why the operation cannot make its next step.
@@ -98,7 +98,7 @@ fn wipe_is_confirmed(snapshot: &OperationFacts) -> Option<Halt> {
 
 /// No machine is started while it or its cluster is paused. What has begun is completed, except
 /// for a wipe that has destroyed nothing yet [a-pause-stops-a-wipe].
-fn is_paused(snapshot: &OperationFacts) -> Option<Halt> {
+pub fn wait_for_pause(snapshot: &OperationFacts) -> Option<Halt> {
     let operation = &snapshot.operation;
     let cluster = snapshot
         .cluster
@@ -234,7 +234,7 @@ mod tests {
                 status.stage = stage.map(str::to_owned);
                 status.machines = vec![entry];
                 pause(&mut snapshot);
-                assert_eq!(is_paused(&snapshot).is_some(), stops, "{kind:?} {step} {call:?}");
+                assert_eq!(wait_for_pause(&snapshot).is_some(), stops, "{kind:?} {step} {call:?}");
             }
         }
     }

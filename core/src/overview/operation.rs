@@ -6,7 +6,7 @@ use crate::operations::queue::{is_scheduled, waiting_reason};
 use crate::operations::shutdown::is_incomplete;
 use crate::operations::steps::pull;
 use crate::operations::{Request, manual_action, was_withdrawn};
-use ichor_crds::conditions::operation::COMPLETED;
+use ichor_crds::conditions::operation::{CLUSTER_PAUSED, COMPLETED, MACHINE_PAUSED};
 use ichor_crds::conditions::{COMPLETE, PULL_KEEPS_FAILING, SHUTDOWN, WAITING};
 use ichor_crds::{OperationPhase, RETRY, TalosOperation, YES, is_copied};
 use kube::ResourceExt as _;
@@ -88,6 +88,15 @@ pub fn impasse(operation: &TalosOperation) -> Option<Impasse<'_>> {
         reason: PULL_KEEPS_FAILING,
         message: pull::lasting_failure(operation)?,
     })
+}
+
+/// Returns the pause of its machine or cluster that stops an operation. Its findings are not
+/// checked again until the pause ends.
+pub fn outside_pause(operation: &TalosOperation) -> Option<Impasse<'_>> {
+    if failure(operation).is_some() {
+        return None;
+    }
+    impasse(operation).filter(|impasse| [CLUSTER_PAUSED, MACHINE_PAUSED].contains(&impasse.reason))
 }
 
 /// Whether a reboot or an upgrade of Talos has found no machine to work on.

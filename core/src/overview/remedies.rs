@@ -35,7 +35,7 @@ use ichor_crds::{
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 
-const GOES_ON: &str = "Ichor keeps trying, so the operation needs no resume";
+const GOES_ON: &str = "Ichor keeps trying";
 
 impl Inventory {
     /// Returns the steps for an item. Those for machines are about the first.
@@ -51,7 +51,7 @@ impl Inventory {
                     && let Some(record) = &cluster.endpoint_name =>
             {
                 vec![Step::say(format!(
-                    "Check that the DNS record {record} points to a running control plane. {GOES_ON}"
+                    "Check the API servers, and that the DNS record {record} points to a running control plane. {GOES_ON}"
                 ))]
             }
             (OPERATION, _) => self.own_steps(OPERATION, name),
@@ -646,6 +646,9 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
             Some(effect) => step(&format!("To continue, and {effect}"), "resume"),
             None => step("To continue", "resume"),
         },
+        State::Unconfirmed if let Some(pause) = operation::outside_pause(object) => {
+            return impasse_row(pause.reason, object);
+        }
         State::Unconfirmed if !unconfirmed_claims(object).is_empty() => {
             return vec![
                 Step::say("Save the data, or cancel the operation"),

@@ -539,6 +539,23 @@ fn a_wait_that_needs_a_person_has_a_way_out() {
 }
 
 #[test]
+fn a_held_wipe_that_is_paused_offers_its_cancellation() {
+    let entry = json!({"name": "a", "phase": "InProgress", "volumes": {"lost": ["shop/db"]}});
+    let pause = condition("NeedsManualAction", "True", "MachinePaused", "why");
+    let object = json!({
+        "metadata": {"name": "x"},
+        "spec": {"clusterRef": {"name": "prod"}, "kind": "reset", "node": {"name": "a", "machine": "a"}},
+        "status": {"phase": "Paused", "machines": [entry], "conditions": [pause]},
+    });
+    let object: TalosOperation = serde_json::from_value(object).expect("an operation");
+    let state = operation::State::of(&object);
+    assert_eq!(state, operation::State::Unconfirmed);
+    let advice = state.next(&object);
+    assert!(advice.contains("ichor operation cancel x"), "{advice}");
+    assert!(advice.contains("remove spec.paused"), "{advice}");
+}
+
+#[test]
 fn a_pause_promises_no_change_unless_a_wipe_has_gone_too_far() {
     let mut paused = machine("a", "Converged");
     paused["spec"]["paused"] = true.into();

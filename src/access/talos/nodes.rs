@@ -11,6 +11,7 @@ use ichor_core::cluster::volumes::{Impact, Wipe};
 use ichor_core::machines::node_of;
 use ichor_core::operations::steps::Wait;
 use ichor_core::operations::steps::check::{Check, failed};
+use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::{SystemUuid, TalosCluster};
 use kube::ResourceExt as _;
 
@@ -83,10 +84,15 @@ impl Machines {
         let access = self.administrator(&cluster.name_any(), None).await;
         for (index, spec) in cluster.spec.health_checks.iter().enumerate() {
             let problem = match (&access, Check::new(spec)) {
-                (Ok(access), Ok(check)) => access
-                    .check(&check)
-                    .await
-                    .unwrap_or_else(|it| Some(it.to_string())),
+                (Ok(access), Ok(check)) => match access.check(&check).await {
+                    Ok(problem) => problem,
+                    // The API needs a repair then, and the check does not.
+                    Err(silent @ AccessRefused::Unavailable(..)) => {
+                        let wait = failed(index, &silent.to_string());
+                        return Some(wait.because(KUBERNETES_UNAVAILABLE));
+                    }
+                    Err(refused) => Some(refused.to_string()),
+                },
                 (_, Err((field, why))) => Some(format!("{field}: {why}")),
                 (Err(refused), _) => Some(refused.to_string()),
             };

@@ -13,7 +13,7 @@ use crate::kit::{Manager, Store};
 use crate::runtime::clock;
 use ichor_core::Parsed;
 use ichor_core::operations::{Request, Settings};
-use ichor_crds::{TalosMachine, TalosOperation};
+use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use jiff::Timestamp;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, ResourceExt};
@@ -33,6 +33,8 @@ pub struct Context {
     pub machines: Store<TalosMachine>,
     /// Reads machines from the API server.
     pub machines_live: Api<Parsed<TalosMachine>>,
+    /// Reads clusters from the API server.
+    pub clusters_live: Api<Parsed<TalosCluster>>,
     /// Reads the objects that determine configurations.
     pub sources: SourceReader,
     /// Measures for how long this process has known the times in a status.
@@ -66,6 +68,7 @@ impl Context {
             store: manager.store(),
             machines: manager.store(),
             machines_live: manager.api(),
+            clusters_live: manager.api(),
             sources: SourceReader::new(manager, services),
             first_seen: FirstSeen::default(),
             locked: FirstSeen::default(),

@@ -6,7 +6,9 @@ use crate::runtime::clock;
 use futures::future::try_join_all;
 use ichor_core::Parsed;
 use ichor_core::operations::shutdown::{Deadline, is_superseded};
-use ichor_core::operations::{Kind, OperationFacts, Request, known_since, needed, replans};
+use ichor_core::operations::{
+    Halt, Kind, OperationFacts, Request, known_since, needed, replans, wait_for_pause, wipe,
+};
 use ichor_core::overview::LEADER_LEASE;
 use ichor_crds::{FIRST_LED_AT, TalosCluster, TalosMachine, TalosOperation, TalosOperationStatus};
 use jiff::Timestamp;
@@ -34,6 +36,25 @@ pub async fn objects(context: &Context, name: &str) -> anyhow::Result<Option<Ope
         leads_since: first_led_at(context, &operation).await?,
         superseded_by: superseded_by(context, &operation).await?,
         operation,
+    }))
+}
+
+/// Returns the pause that stops a wipe now. The checks before its first call can take minutes, and
+/// a person may have paused the machine or its cluster since [`objects`] read them.
+pub async fn late_pause(
+    context: &Context,
+    facts: &OperationFacts,
+) -> Result<Option<Halt>, kube::Error> {
+    let operation = &facts.operation;
+    if !wipe::stops_for_pause(operation) {
+        return Ok(None);
+    }
+    let cluster_name = &operation.spec.cluster_ref.name;
+    let cluster = context.clusters_live.get_opt(cluster_name).await?;
+    Ok(wait_for_pause(&OperationFacts {
+        cluster: cluster.map(|cluster| TalosCluster::clone(&cluster)),
+        machines: machines(context, operation).await?,
+        ..facts.clone()
     }))
 }
 

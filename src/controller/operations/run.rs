@@ -2,7 +2,7 @@
 
 use super::context::{Context, purpose};
 use super::execute::{request, write_machine};
-use super::preflight;
+use super::{look, preflight};
 use crate::access::Fresh;
 use crate::controller::runner::send;
 use crate::controller::taints;
@@ -66,6 +66,9 @@ pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Resu
         Plan::Report(report) => return Ok(*report),
         Plan::Request(plan) => plan,
     };
+    if let Some(pause) = look::late_pause(context, facts).await? {
+        return Ok(halted(facts, pause, settings));
+    }
     let lock = lock.as_ref().ok().and_then(Option::as_ref);
     let one = |(name, order): (String, _)| async move {
         let answer = Box::pin(send(&context.services, &name, order, lock)).await;

@@ -8,10 +8,15 @@ export function hasBegun(operation: Operation): boolean {
   return operation.machines.some((it) => it.phase !== "Pending");
 }
 
+/** Whether an operation waits, and needs no resume when the cause is gone. */
+export function isDelayed(operation: Operation): boolean {
+  return operation.state?.word === "Delayed";
+}
+
 /** Whether Ichor works on it now. That includes a wait for a drain or a health check. */
 export function isRunning(operation: Operation): boolean {
-  const isDelayed = operation.state?.word === "Delayed" && hasBegun(operation);
-  return operation.state?.health === Health.WORKING && (operation.phase === "InProgress" || isDelayed);
+  const waitsMidway = isDelayed(operation) && hasBegun(operation);
+  return operation.state?.health === Health.WORKING && (operation.phase === "InProgress" || waitsMidway);
 }
 
 /** Whether it has neither ended nor come from an export. */

@@ -7,7 +7,7 @@ import { Action, Buttons, Guarded, useClose } from "../components/Action";
 import { Confirm } from "../components/Confirm";
 import { Ago, Events, List } from "../components/Details";
 import { Badge, Failure, Loading, Page, Section, To, toneOf, type Tone } from "../components/Page";
-import { Done, isOpen, stepOf } from "../components/progress";
+import { Done, isDelayed, isOpen, stepOf } from "../components/progress";
 import { Delete } from "../dialogs/Delete";
 import { duration, listed, requesterOf, titleOf, words } from "../text";
 
@@ -28,6 +28,8 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
   const { cluster, createTime, state, paused } = operation;
   const stage = operation.stages.find((it) => it.phase === "InProgress");
   const planned = details?.plannedMachines ?? [];
+  // A wait that needs a person also ends by itself once its cause is gone.
+  const mayContinue = state?.health === Health.WORKING || isDelayed(operation);
   const pause = (): void => pausing.run(() => api.operations.setOperationPaused({ name, paused: true }));
   return (
     <Page
@@ -41,7 +43,7 @@ export function OperationPage({ name }: { name: string }): JSX.Element {
       actions={
         <>
           <Continue operation={operation} planned={planned} />
-          {state?.health === Health.WORKING && !paused && (
+          {mayContinue && !paused && (
             <Guarded
               label="Pause"
               needs={PATCH}

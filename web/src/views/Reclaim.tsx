@@ -87,7 +87,7 @@ export function ReclaimPage({ name }: { name: string }): JSX.Element {
           ) : state?.health === Health.WORKING ? (
             <Loading />
           ) : (
-            "The machine could not be inspected."
+            "The machine has not been inspected."
           )}
         </Section>
         <Events details={details} />

@@ -5,6 +5,7 @@ import { Health, type Cluster, type Item, type Step } from "../api/client";
 import { useLive, type Live } from "../api/live";
 import { Action } from "../components/Action";
 import { Note, Row, Section, toneOf } from "../components/Page";
+import { isDelayed } from "../components/progress";
 import { backupOf } from "../dialogs/backup";
 import { acceptanceOf, tryAgainOf } from "../dialogs/machines";
 import { defragmentOf, rebootOf, upgradeOf } from "../dialogs/operations";
@@ -152,7 +153,9 @@ function advise(task: Task, live: Live): Advice {
   if (kind === "Webhook") return { title: `${subject} is unreachable`, about: explain(item) };
   const operation = live.operations.find((it) => kind === "TalosOperation" && it.name === name);
   if (operation) {
-    const about = sentence(operation.state?.cause || `Requested by ${requesterOf(operation)}`);
+    const about = isDelayed(operation)
+      ? [sentence(item.state?.cause ?? ""), ...item.steps.map(wordsOf)].join(" ")
+      : sentence(operation.state?.cause || `Requested by ${requesterOf(operation)}`);
     return linked(`/operations/${name}`, `${titleOf(operation, live.machines)}: ${state}`, about);
   }
   const reclaim = live.reclaims.find((it) => kind === "MachineReclaim" && it.name === name);
@@ -198,8 +201,11 @@ function advise(task: Task, live: Live): Advice {
 /** The cause, and the steps that have no button. The page of an object has what its commands show. */
 function explain({ kind, state, steps }: Item): string {
   const said = steps.filter(({ dialog, command }) => !dialog && (!command || kind === "TalosCluster"));
-  const texts = said.map(({ text, command }) => (command ? `${text}: ${command}` : sentence(text)));
-  return [sentence(state?.cause ?? ""), ...texts].join(" ");
+  return [sentence(state?.cause ?? ""), ...said.map(wordsOf)].join(" ");
+}
+
+function wordsOf({ text, command }: Step): string {
+  return command ? `${text}: ${command}` : sentence(text);
 }
 
 function buttonOf({ text, dialog, subject }: Step, task: Task, cluster: Cluster): JSX.Element {

@@ -5,6 +5,7 @@ use super::check::Check;
 use crate::node::halt::Wait;
 use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;
+use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, HealthCheck, MachineOperationPhase, TalosOperationStatus};
 use k8s_openapi::jiff::Timestamp;
@@ -194,6 +195,10 @@ pub fn worse(
 ) -> Option<Wait> {
     let entry = |code: &str| Acceptance::new(Acceptance::CEPH_WARNING, code);
     let is_excused = |code: &str| ABOUT_THE_PAST.contains(&code) || accepted.contains(&entry(code));
+    let cause = match found {
+        Ok(_) => HEALTH_CHECK_FAILED,
+        Err(_) => KUBERNETES_UNAVAILABLE,
+    };
     let (why, first) = match found {
         Ok(mut problems) => {
             problems.retain(|problem| {
@@ -221,7 +226,7 @@ pub fn worse(
         "{}. To go on anyway, {remedy}",
         shorten(&why, LINE_MAX - 160)
     );
-    Some(Wait::new(HEALTH_CHECK_FAILED, shorten(&text, LINE_MAX)))
+    Some(Wait::new(HEALTH_CHECK_FAILED, shorten(&text, LINE_MAX)).because(cause))
 }
 
 /// Returns the health code of Ceph in a problem.
@@ -264,6 +269,15 @@ mod tests {
             assert_eq!(found.len(), want, "{found:?}");
         }
         assert!(problems("PodDisruptionBudget", &json!({}), None).is_empty());
+    }
+
+    #[test]
+    fn storage_that_cannot_be_read_waits_for_the_api() {
+        let wait = worse(&[], Err("timeout".to_owned()), &BTreeSet::new()).expect("a wait");
+        assert_eq!(
+            (wait.reason, wait.cause),
+            (HEALTH_CHECK_FAILED, KUBERNETES_UNAVAILABLE)
+        );
     }
 
     #[test]

@@ -3,7 +3,7 @@
 use crate::actions::api::conditions::{find, if_true};
 use crate::actions::machine::reclaim;
 use crate::actions::operation;
-use ichor_core::overview::operation::impasse;
+use ichor_core::overview::operation::{impasse, outside_pause};
 use ichor_core::overview::{
     Activities, Agenda, Assessment, ClusterDigest, Digest, Item, Level, MachineDigest, SCHEDULED,
     operation_steps, revert,
@@ -202,6 +202,7 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
         State::Unconfirmed => {
             let text = operation::failure(object).unwrap_or(message);
             let mut causes = operation::unconfirmed_findings(object);
+            causes.extend(outside_pause(object).map(|pause| pause.message.to_owned()));
             causes.extend(operation::failure(object).map(|_| {
                 "It has waited too long, so it also needs a resume when the cause is gone"
                     .to_owned()

@@ -23,11 +23,10 @@ pub(super) fn may_reboot(
     let Some(why) = why else {
         return Ok(());
     };
-    let is_growing = etcd.members.iter().any(|member| member.learner);
-    let cause = if etcd.unhealthy_other(namespace).is_some() {
+    // A learner becomes the third voter within minutes, unless its machine has failed.
+    let has_learner = etcd.members.iter().any(|member| member.learner);
+    let cause = if has_learner || etcd.unhealthy_other(namespace).is_some() {
         MEMBER_UNHEALTHY
-    } else if is_growing {
-        CLUSTER_TRANSITIONING
     } else {
         TWO_CONTROL_PLANES
     };
@@ -215,10 +214,10 @@ mod tests {
     }
 
     #[test]
-    fn a_policy_waits_for_a_person_unless_a_third_member_joins() {
+    fn the_wait_of_a_policy_names_what_etcd_lacks() {
         for (kinds, want) in [
             ("vv", TWO_CONTROL_PLANES),
-            ("vvl", CLUSTER_TRANSITIONING),
+            ("vvl", MEMBER_UNHEALTHY),
             ("vvd", MEMBER_UNHEALTHY),
         ] {
             let Err(Halt::Wait(wait)) = may_reboot(&etcd(kinds), true, None) else {
