@@ -134,6 +134,8 @@ async fn start(
 ) -> Result<ExistingCluster> {
     let machine = |name: &str| ExistingMachine::new(name, "v1.13", "v1.13.9", &[]);
     let orphan = |name: &str| ExistingMachine {
+        // Its name comes from DHCP, so `adopt --add-machine` finds no setting that the objects lack.
+        patches: Vec::new(),
         adjust: |node| {
             node.manufacturer = "Dell Inc.".into();
             node.product = "PowerEdge R640".into();
