@@ -436,7 +436,7 @@ spec:
                       rule: self.all(c, isCIDR(c))
                 type: object
               paused:
-                description: "Pauses the work on the machines of the cluster (default false): Ichor starts no change of a machine, but still reads and reports its state. It completes what it has begun, such as a reboot. Reclaims continue."
+                description: "Pauses the work on the machines of the cluster (default false): Ichor starts no change of a machine, but still reads and reports its state. It completes what it has begun, such as a reboot, but a reset, removal or replacement stops if it has destroyed nothing yet. Reclaims continue."
                 type: boolean
               powerCut:
                 description: >-

@@ -295,7 +295,7 @@ spec:
                     (has(self.addressing) && self.addressing == 'static') == (has(self.addresses)
                     && size(self.addresses) > 0)
               paused:
-                description: "Pauses the work on this machine (default false): Ichor starts no change of it, but still reads and reports its state. It completes what it has begun, such as a reboot. Reclaims continue."
+                description: "Pauses the work on this machine (default false): Ichor starts no change of it, but still reads and reports its state. It completes what it has begun, such as a reboot, but a reset, removal or replacement stops if it has destroyed nothing yet. Reclaims continue."
                 type: boolean
               powerCycle:
                 description: >-
