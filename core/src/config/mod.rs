@@ -13,6 +13,7 @@ pub mod ignored;
 pub mod image;
 pub mod install_settings;
 pub mod lifetime;
+pub mod links;
 mod lookup;
 pub mod migrate;
 pub mod patch_text;

@@ -1,7 +1,7 @@
 //! Decides whether Talos would use a static address of the configuration that a machine gets next.
 
+use super::links::{Network, may_exist};
 use super::lookup::{MAIN, find};
-use crate::node::links::{Network, may_exist};
 use ichor_machineconfig::{Config, Document, network};
 use serde_json::Value;
 use std::net::IpAddr;

@@ -3,10 +3,10 @@
 //! If a list selects no address, no controller of Talos fails. The service keeps its old address, and does not start after the next boot
 //! (`k8s/nodeip.go` and `etcd/spec.go` in Talos's controllers).
 
+use super::links::{Address, Network};
 use super::lookup::{MAIN, find};
 use super::reach::{POD_SUBNETS, SERVICES, outside_subnets, texts};
 use super::static_addresses::StaticAddress;
-use crate::node::links::{Address, Network};
 use ichor_crds::{Acceptance, subnets_select};
 use ichor_machineconfig::Config;
 use ichor_machineconfig::network::{self, Link};

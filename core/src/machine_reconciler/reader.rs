@@ -3,6 +3,7 @@
 use super::process::Process;
 use crate::Parsed;
 use crate::config::configuration::Rendered;
+use crate::config::links::{Links, Network};
 use crate::machines::{
     Comparison, Connection, ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading,
     Servers, Stored,
@@ -10,7 +11,6 @@ use crate::machines::{
 use crate::node::calls::ReadFailure;
 use crate::node::controllers::Subnets;
 use crate::node::health::Health;
-use crate::node::links::{Links, Network};
 use crate::node::volumes::Volumes;
 use async_trait::async_trait;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};

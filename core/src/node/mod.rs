@@ -10,7 +10,6 @@ pub mod health;
 pub mod identity;
 pub mod installation;
 pub mod limits;
-pub mod links;
 pub(crate) mod membership;
 pub mod outcome;
 pub mod presence;

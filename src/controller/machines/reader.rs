@@ -8,13 +8,13 @@ use crate::kit::live;
 use async_trait::async_trait;
 use ichor_core::Parsed;
 use ichor_core::config::configuration::Rendered;
+use ichor_core::config::links::{Links, Network};
 use ichor_core::machine_reconciler::{Compared, FirstConfiguration, Reader, Unread, uid};
 use ichor_core::machines::{
     ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading, Servers, Stored,
 };
 use ichor_core::node::controllers::Subnets;
 use ichor_core::node::health::Health;
-use ichor_core::node::links::{Links, Network};
 use ichor_core::node::volumes::Volumes;
 use ichor_core::operations::beside::operation_on;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};

@@ -1,8 +1,8 @@
 //! Compares the configuration of a running machine with the rendered one.
 
 use crate::config::configuration::{Rendered, Update};
+use crate::config::links::Network;
 use crate::node::disks::{Disk, selects_system_disk};
-use crate::node::links::Network;
 use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_machineconfig::{Effect, effect};
 use std::time::Duration;

@@ -10,6 +10,7 @@ use crate::Parsed;
 use crate::config::configuration::{Rendered, Update};
 use crate::config::content::Content;
 use crate::config::install_settings::InstallSettings;
+use crate::config::links::Links;
 use crate::git::pruned::Count;
 use crate::machines::facts::comparison::{DryRun, Upkeep};
 use crate::node::calls::ReadFailure;
@@ -17,7 +18,6 @@ use crate::node::controllers::{Failed, Subnets};
 use crate::node::disks::Disk;
 use crate::node::halt::Wait;
 use crate::node::health::Health;
-use crate::node::links::Links;
 use crate::node::volumes::Volumes;
 use ichor_crds::{
     Acceptance, Hardware, MachineIdentity, MachineOperationStatus, MachineRole, NodeAddress,

@@ -3,9 +3,9 @@
 use super::undone::{only, sent};
 use super::upkeep::{SYSCTL, joined, member, outcome, spec};
 use super::*;
+use crate::config::links::{Link, Links};
 use crate::machines::change::{ChangeState, Failure, Release};
 use crate::node::controllers::{self, Event};
-use crate::node::links::{Link, Links};
 use ichor_crds::conditions::{CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, LINK_MISSING};
 use std::time::Instant;
 

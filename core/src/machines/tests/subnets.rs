@@ -3,9 +3,9 @@
 use super::undone::sent;
 use super::upkeep::{SYSCTL, joined, member, outcome, spec, upkeep};
 use super::*;
+use crate::config::links::{Address, Link, Network};
 use crate::config::risks::subnet_lists_of_boot;
 use crate::node::controllers::Subnets;
-use crate::node::links::{Address, Link, Network};
 use ichor_crds::Acceptance;
 use ichor_crds::conditions::OUTSIDE_SUBNETS;
 use ichor_machineconfig::Config;

@@ -3,6 +3,7 @@
 use super::world::FROM_GIT;
 use super::world::World;
 use crate::config::configuration::Rendered;
+use crate::config::links::{Links, Network};
 use crate::git::pruned::Count;
 use crate::machine_reconciler::{
     Compared, FirstConfiguration, Process, ReadOn, Reader, Response, SharedMemory, Unread, Writer,
@@ -12,7 +13,6 @@ use crate::machines::*;
 use crate::node::calls::Answer;
 use crate::node::controllers::Subnets;
 use crate::node::health::Health;
-use crate::node::links::{Links, Network};
 use crate::node::volumes::Volumes;
 use crate::operations::beside::operation_on;
 use crate::{Next, Parsed};
