@@ -26,7 +26,9 @@ impl Warnings {
 
     fn is_new(&self, text: &str) -> bool {
         let mut printed = self.printed.lock().unwrap_or_else(PoisonError::into_inner);
-        !Planned::ALL.iter().any(|planned| planned.text() == text)
+        // `operation cancel` says in its own words what this policy warns about.
+        !text.contains("'ichor-repeat-warning'")
+            && !Planned::ALL.iter().any(|planned| planned.text() == text)
             && printed.insert(text.to_owned())
     }
 }
@@ -42,5 +44,7 @@ mod tests {
         assert!(!warnings.is_new("power the machine off first"));
         let quorum = "the cluster has two control planes, so etcd has no quorum and the Kubernetes API is down while one of them reboots";
         assert!(!warnings.is_new(quorum));
+        let repeat = "Validation failed for ValidatingAdmissionPolicy 'ichor-repeat-warning' with";
+        assert!(!warnings.is_new(repeat));
     }
 }

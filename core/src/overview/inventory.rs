@@ -344,11 +344,17 @@ impl Inventory {
 
     /// Returns the operation that waits to wipe a machine that is down.
     pub(super) fn waiting_wipe(&self, name: &str, now: Timestamp) -> Option<&str> {
+        let operation = self.planned_wipe(name)?;
+        self.may_be_down(name, now).then_some(operation)
+    }
+
+    /// Returns the operation that will wipe a machine, and has sent it nothing yet.
+    pub(super) fn planned_wipe(&self, name: &str) -> Option<&str> {
         let (operation, _) = self
             .activities
             .iter()
             .find(|(_, activities)| activities.will_wipe(name))?;
-        self.may_be_down(name, now).then_some(operation)
+        Some(operation)
     }
 
     /// Whether a machine is healthy; `None` if it is not approved, was not read, or its status is old.

@@ -163,7 +163,7 @@ impl Inventory {
             AWAITS_APPROVAL => self.approval(name, "Open the console of the machine to compare its fingerprint, and approve the machine"),
             reason::REJECTED => self.approval(name, "Ichor does nothing with this machine. To approve it after all"),
             LOCKED_OUT => Step::say("If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md)"),
-            reason::PAUSED => self.unpause(machine),
+            reason::PAUSED => self.unpause(name, machine),
             CONTROL_PLANE_OFF => Step::say("Power on that control plane, or remove it if it is gone for good"),
             _ if needs_person && (machine.has_failed_change || machine.awaits == Awaits::FailedChange) => {
                 return self.failed_change_row(machine);
@@ -326,15 +326,19 @@ impl Inventory {
         .opens(Dialog::AddMachine)
     }
 
-    fn unpause(&self, machine: &MachineDigest) -> Step {
+    fn unpause(&self, name: &str, machine: &MachineDigest) -> Step {
         let cluster = self.clusters.get(&machine.cluster);
         let (kind, tool) = if machine.is_paused {
             (MACHINE, machine.tool)
         } else {
             (CLUSTER, cluster.and_then(|cluster| cluster.tool))
         };
+        let effect = match self.planned_wipe(name) {
+            Some(operation) => format!(", and let operation {operation} wipe the machine"),
+            None => String::new(),
+        };
         Step::say(format!(
-            "To continue, remove spec.paused from the {kind}{}",
+            "To continue{effect}, remove spec.paused from the {kind}{}",
             in_git(tool)
         ))
     }
@@ -417,7 +421,7 @@ impl Inventory {
                 return Vec::from_iter(
                     members()
                         .find(|(_, member)| member.is_paused)
-                        .map(|(_, member)| self.unpause(member)),
+                        .map(|(machine, member)| self.unpause(machine, member)),
                 );
             }
             cause::VERSIONS_DIFFER | IMAGES_DIFFER => return self.versions_row(name, cluster),

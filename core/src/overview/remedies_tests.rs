@@ -556,6 +556,19 @@ fn a_held_wipe_that_is_paused_offers_its_cancellation() {
 }
 
 #[test]
+fn the_end_of_a_pause_names_the_wipe_that_it_starts() {
+    let mut all = inventory(cluster(), &[machine("a", "Paused")]);
+    let advice = |all: &Inventory| sentences(&all.machine_steps("a", now()), "ichor-system");
+    assert!(advice(&all).starts_with("To continue, remove spec.paused"));
+    add_operation(
+        &mut all,
+        json!({"kind": "reset", "node": {"name": "a", "machine": "a"}}),
+        &json!({"phase": "Paused"}),
+    );
+    assert!(advice(&all).contains("let operation x wipe the machine"));
+}
+
+#[test]
 fn a_pause_promises_no_change_unless_a_wipe_has_gone_too_far() {
     let mut paused = machine("a", "Converged");
     paused["spec"]["paused"] = true.into();

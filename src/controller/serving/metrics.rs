@@ -104,7 +104,7 @@ mod tests {
     use crate::runtime::metrics::{self, Metrics};
     use std::path::Path;
 
-    const READ_BY_ALERTS: [&str; 7] = [
+    const READ_BY_ALERTS: [&str; 8] = [
         "controller_runtime_reconcile_errors_total{",
         "controller_runtime_webhook_latency_seconds_count{",
         "controller_runtime_webhook_requests_total{",
@@ -112,6 +112,7 @@ mod tests {
         "ichor_reclaims_ended_total{",
         "ichor_serving_certificate_reloads_total{",
         "ichor_undecodable_objects{",
+        "ichor_webhook_unreachable ",
     ];
 
     /// tests/go/alerts evaluates the alerts with these series.
@@ -122,6 +123,7 @@ mod tests {
         ReconcilerMetrics::register(&mut registry, &metrics);
         ichor_webhook::Metrics::register(&mut registry);
         CertificateMetrics::register(&mut registry);
+        crate::controller::webhook_check::register_metric(&mut registry);
         let text = metrics::text(&registry).expect("text");
         let is_read = |line: &&str| READ_BY_ALERTS.iter().any(|name| line.starts_with(name));
         let mut series: Vec<&str> = text.lines().filter(is_read).collect();

@@ -61,7 +61,7 @@ impl Assessed for TalosOperation {
     fn digest(&self, now: Timestamp) -> Digest {
         let mut assessment = assess_operation(self);
         let state = operation::State::of(self);
-        if state == operation::State::Working {
+        if state == operation::State::Working && impasse(self).is_none() {
             let parts = [
                 assessment.message.trim_end_matches('.'),
                 &operation::progress(self),

@@ -409,6 +409,7 @@ async fn both_cas_are_rotated_through_crashes_and_an_older_snapshot_restores() -
             "ichor operation show {name}; ichor cluster show home"
         ))
         .await?;
+    let shown = shown.split_whitespace().collect::<Vec<_>>().join(" ");
     ensure!(
         status.snapshot.is_some() && shown.contains("snapshot home-") && shown.contains(&secret),
         "{shown}"
