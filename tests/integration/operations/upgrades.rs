@@ -278,8 +278,8 @@ async fn the_printed_advice_completes_the_automatic_upgrade_of_two_control_plane
         check_output(&output, 0, &[])?;
     }
     eventually("the end of the upgrade", async || {
-        let status = ichor("status --cluster twins").await?;
-        check_order(&status, &["healthy, up to date"]).map(Some)
+        let operations = ichor("operation list --cluster twins").await?;
+        check_order(&operations, &["talosUpgrade", "v1.14.3", "Completed"]).map(Some)
     })
     .await?;
     for node in target.cluster.fleet.nodes() {
