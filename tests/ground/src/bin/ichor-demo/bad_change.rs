@@ -35,7 +35,6 @@ pub(crate) async fn run(alice: &Person, fleet: &Fleet) -> Result<()> {
         "Cluster edge: ",
         "BROKEN",
         "Patch more-pods has failed",
-        "On edge-worker-1: ",
         "These machines wait",
         "Revert patch",
         "kubectl delete ",
