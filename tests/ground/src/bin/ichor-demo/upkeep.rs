@@ -118,23 +118,25 @@ fn check_order(nodes: &[NodeHandle]) -> Result<()> {
 /// Changes the setting on a machine behind Ichor's back.
 async fn correct(alice: &Person, events: &Api<Event>, worker: &NodeHandle) -> Result<()> {
     // Any earlier, the edit would count as a repair.
-    let unproven = "kubectl get talosmachines -o 'jsonpath={.items[*].status.unprovenChange}'";
-    eventually("the machines to be healthy with the patch", async || {
-        Ok(alice
-            .run_unseen(unproven)
-            .await?
-            .trim()
-            .is_empty()
-            .then_some(()))
-    })
-    .await?;
+    wait_until_proven(alice).await?;
     print(
         "Then somebody changes the setting on edge-worker-1 by hand, with talosctl. Ichor corrects it.",
     );
     worker.edit_config(&config(worker)?.replace(WANTED, "65530"))?;
     reported(alice, events).await?;
     ensure!(is_patched(worker)?, "the setting was not corrected");
-    Ok(())
+    // The next patch would otherwise join the record of the correction, and Ichor would blame both patches for its failure.
+    wait_until_proven(alice).await
+}
+
+/// Waits until each machine has stayed healthy with its last change.
+async fn wait_until_proven(alice: &Person) -> Result<()> {
+    let unproven = "kubectl get talosmachines -o 'jsonpath={.items[*].status.unprovenChange}'";
+    eventually("the machines to be healthy with the patch", async || {
+        let records = alice.run_unseen(unproven).await?;
+        Ok(records.trim().is_empty().then_some(()))
+    })
+    .await
 }
 
 /// Waits until Ichor has reported a correction, and shows the Event.
