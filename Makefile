@@ -113,6 +113,13 @@ crash: programs release ## Interrupt the controller at every point of every scen
 	@ICHOR_CRASH_POINTS=$${ICHOR_CRASH_POINTS:-all} ICHOR_CRASH_RUNNERS=$${ICHOR_CRASH_RUNNERS:-8} ICHOR_CRASH_PROGRAM="$$(realpath "$${ICHOR_CRASH_PROGRAM:-$${CARGO_TARGET_DIR:-target}/release/ichor}")" \
 		$(DIRECT) $(INTEGRATION) crash:: -- --nocapture
 
+.PHONY: simulate
+simulate: ## Run 10,000 schedules of the simulation of changes (ICHOR_SEEDS=0..500), and write the digest of each to target/digests.txt
+	@scripts/tools cargo cc
+	@mkdir -p target
+	@ICHOR_SEEDS=$${ICHOR_SEEDS:-0..10000} ICHOR_DIGESTS=$(CURDIR)/target/digests.txt \
+		cargo test --locked --profile simulate -p ichor-core --lib a_failed_change_stays
+
 .PHONY: cpu
 cpu: ## Print the CPU seconds of each suite of the Rust tests by program (SUITES="cli crash")
 	@scripts/tools linux cargo go cc npm chromium curl zstd perf pgrep

@@ -89,8 +89,12 @@ impl World {
         status: TalosMachineStatus,
     ) -> anyhow::Result<()> {
         let is_late = self.fault(15);
+        anyhow::ensure!(
+            read.status == self.machines[index].object.status,
+            "a conflict"
+        );
+        self.trace_status(index, &status);
         let machine = &mut self.machines[index];
-        anyhow::ensure!(read.status == machine.object.status, "a conflict");
         let record = status.unproven_change.as_ref();
         let is_undone = record.is_some_and(|record| record.undone == Some(true));
         if record.is_none() && machine.saved == machine.runs {

@@ -84,6 +84,7 @@ impl World {
         let Some(status) = plan.status(&self.machines[index].object, &self.render(index)) else {
             return;
         };
+        self.trace_status(index, &status);
         let wanted = self.wanted(index);
         self.check_spread(index, wanted, "first configuration");
         let machine = &mut self.machines[index];

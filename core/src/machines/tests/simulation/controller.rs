@@ -46,7 +46,7 @@ impl<'a, 'w> Controller<'a, 'w> {
     }
 
     /// Returns the world after the schedule could run something else. A killed process never gets past this.
-    async fn request(&self) -> MutexGuard<'a, &'w mut World> {
+    async fn request(&self, name: &str) -> MutexGuard<'a, &'w mut World> {
         let mut has_waited = false;
         std::future::poll_fn(|_| {
             if std::mem::replace(&mut has_waited, true) {
@@ -56,17 +56,23 @@ impl<'a, 'w> Controller<'a, 'w> {
             }
         })
         .await;
-        self.world()
+        let mut world = self.world();
+        world.trace(name, self.index);
+        world
     }
 
-    async fn read_talos(&self, boot: u32) -> Result<MutexGuard<'a, &'w mut World>, Unread> {
-        let mut world = self.request().await;
+    async fn read_talos(
+        &self,
+        name: &str,
+        boot: u32,
+    ) -> Result<MutexGuard<'a, &'w mut World>, Unread> {
+        let mut world = self.request(name).await;
         world.reach(self.index, boot)?;
         Ok(world)
     }
 
-    async fn read_api(&self) -> anyhow::Result<MutexGuard<'a, &'w mut World>> {
-        let mut world = self.request().await;
+    async fn read_api(&self, name: &str) -> anyhow::Result<MutexGuard<'a, &'w mut World>> {
+        let mut world = self.request(name).await;
         anyhow::ensure!(!world.fails_read(self.index, 60), "no API server");
         Ok(world)
     }
@@ -182,7 +188,7 @@ impl Reader for Controller<'_, '_> {
         _: &TalosMachine,
         _: Option<NodeAddress>,
     ) -> Result<(Reading, ReadOn<Self>), Unread> {
-        self.request().await.visit(self.index)
+        self.request("visit").await.visit(self.index)
     }
 
     async fn search(
@@ -199,7 +205,7 @@ impl Reader for Controller<'_, '_> {
     }
 
     async fn controller_log(&self, connection: &Self::Running) -> ControllerLog {
-        match self.read_talos(*connection).await {
+        match self.read_talos("controller_log", *connection).await {
             Ok(world) => ControllerLog::Read(world.machines[self.index].failed_controllers()),
             Err(_) => ControllerLog::Unreadable,
         }
@@ -214,7 +220,7 @@ impl Reader for Controller<'_, '_> {
     }
 
     async fn links(&self, connection: &Self::Running) -> Result<Option<Links>, Unread> {
-        self.read_talos(*connection)
+        self.read_talos("links", *connection)
             .await
             .map(|_| Some(Links::Complete))
     }
@@ -232,7 +238,7 @@ impl Reader for Controller<'_, '_> {
     }
 
     async fn addresses(&self, connection: &Self::Running) -> Result<Vec<IpAddr>, Unread> {
-        let world = self.read_talos(*connection).await?;
+        let world = self.read_talos("addresses", *connection).await?;
         let endpoint = world.machines[self.index].object.dial_endpoint();
         Ok(Vec::from_iter(endpoint.and_then(|text| text.parse().ok())))
     }
@@ -241,13 +247,16 @@ impl Reader for Controller<'_, '_> {
         &self,
         connection: &Self::Running,
     ) -> Result<Option<String>, Unread> {
-        let world = self.read_talos(*connection).await?;
+        let world = self.read_talos("next_configuration", *connection).await?;
         let machine = &world.machines[self.index];
         Ok(Some(machine.saved.render(machine.role).hash().to_owned()))
     }
 
     async fn dry_run(&self, connection: &Self::Running, _: &Rendered) -> Result<DryRun, Unread> {
-        Ok(self.request().await.dry_run(self.index, *connection))
+        Ok(self
+            .request("dry_run")
+            .await
+            .dry_run(self.index, *connection))
     }
 
     async fn evidence(
@@ -269,7 +278,7 @@ impl Reader for Controller<'_, '_> {
         _: &Facts,
         connection: &Self::Running,
     ) -> Result<Compared, Unread> {
-        let world = self.read_talos(*connection).await?;
+        let world = self.read_talos("compare", *connection).await?;
         let machine = &world.machines[self.index];
         let update = world.wanted(self.index).update(machine.role, machine.runs);
         Ok(Compared {
@@ -289,7 +298,7 @@ impl Reader for Controller<'_, '_> {
     ) -> Result<FirstConfiguration, Unread> {
         Ok(FirstConfiguration {
             keys: String::new(),
-            rendered: Some(Ok(self.request().await.render(self.index))),
+            rendered: Some(Ok(self.request("render_first").await.render(self.index))),
         })
     }
 
@@ -298,24 +307,34 @@ impl Reader for Controller<'_, '_> {
     }
 
     async fn render_declared(&self, _: &Self::Cluster, _: &TalosMachine) -> Option<Rendered> {
-        Some(self.read_api().await.ok()?.render(self.index))
+        Some(
+            self.read_api("render_declared")
+                .await
+                .ok()?
+                .render(self.index),
+        )
     }
 
     async fn patches_of_last_change(
         &self,
         _: &Self::Cluster,
-        _: &TalosMachine,
+        machine: &TalosMachine,
     ) -> Option<Vec<String>> {
-        None
+        let mut world = self.world();
+        world.trace("patches_of_last_change", self.index);
+        let role = world.machines[self.index].role;
+        Some(world.wanted(self.index).of_last_change(role, machine))
     }
 
     async fn live_machine(&self, _: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>> {
-        let world = self.read_api().await?;
+        let world = self.read_api("live_machine").await?;
         Ok(Some(world.machines[self.index].object.clone().into()))
     }
 
     async fn live_cluster(&self, _: &str) -> anyhow::Result<Option<Parsed<TalosCluster>>> {
-        Ok(Some(self.read_api().await?.cluster.clone().into()))
+        Ok(Some(
+            self.read_api("live_cluster").await?.cluster.clone().into(),
+        ))
     }
 
     async fn live_operation_on(
@@ -323,7 +342,7 @@ impl Reader for Controller<'_, '_> {
         _: &str,
         control_planes: &[Stored],
     ) -> anyhow::Result<Option<String>> {
-        let world = self.read_api().await?;
+        let world = self.read_api("live_operation_on").await?;
         Ok(operation_on(
             control_planes,
             world.visible_operations(self.index),
@@ -331,7 +350,7 @@ impl Reader for Controller<'_, '_> {
     }
 
     async fn are_sources_current(&self, _: &str) -> anyhow::Result<bool> {
-        Ok(!self.read_api().await?.fault(30))
+        Ok(!self.read_api("are_sources_current").await?.fault(30))
     }
 }
 
@@ -342,15 +361,15 @@ impl Writer for Controller<'_, '_> {
         machine: &TalosMachine,
         record: TalosMachineStatus,
     ) -> anyhow::Result<TalosMachine> {
-        self.request()
+        self.request("store_record")
             .await
             .store_record(self.index, machine, record)
     }
 
     async fn store_report(&self, facts: &Facts, report: Report) -> anyhow::Result<Next> {
-        self.request()
-            .await
-            .store_report(self.index, &facts.machine, report.status)?;
+        let mut world = self.request("store_report").await;
+        world.trace_report(self.index, &report);
+        world.store_report(self.index, &facts.machine, report.status)?;
         Ok(report.next)
     }
 
@@ -367,7 +386,7 @@ impl Writer for Controller<'_, '_> {
         _: &Facts,
         plan: ConfigurationPlan<Self::Maintenance>,
     ) -> anyhow::Result<Next> {
-        self.request().await.install(self.index, &plan);
+        self.request("configure").await.install(self.index, &plan);
         Ok(Next::After(LIMITS.watch))
     }
 
@@ -376,14 +395,21 @@ impl Writer for Controller<'_, '_> {
     }
 
     async fn send(&self, plan: &ApplyPlan<Self::Running>) -> Response {
+        let mut world = self.request("send").await;
+        world.trace(
+            "configuration",
+            (plan.configuration.hash(), plan.staged, plan.timeout),
+        );
         Response {
-            answer: self.request().await.apply(self.index, plan),
+            answer: world.apply(self.index, plan),
             warnings: Vec::new(),
         }
     }
 
     async fn confirm(&self, connection: &Self::Running, hash: &str) -> Answer {
-        self.request().await.confirm(self.index, *connection, hash)
+        let mut world = self.request("confirm").await;
+        world.trace("configuration", hash);
+        world.confirm(self.index, *connection, hash)
     }
 
     async fn lease_renewed(&self) -> anyhow::Result<()> {

@@ -1,7 +1,8 @@
 //! Runs the decisions about changes on a model of a cluster, with real renders [one-gate].
 //!
 //! `world` has the machines, and knows by itself which change has broken which one. `schedule` runs the real reconciler of machines on it,
-//! and `operations` calls the decisions of operations. `ICHOR_SEEDS=0..10000` selects other schedules than the usual ones.
+//! and `operations` calls the decisions of operations. `ICHOR_SEEDS=0..10000` selects other schedules than the usual ones,
+//! and `ICHOR_DIGESTS` names a file for the digest of each one.
 
 mod api_server;
 mod calls;
@@ -10,13 +11,17 @@ mod operations;
 mod patches;
 mod schedule;
 mod talos;
+mod trace;
 mod world;
 
 pub(super) use operations::completed_power_off;
 use patches::{Setting, Value};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Mutex;
 use world::{Event, World};
 
-const SEEDS: std::ops::Range<u64> = 0..20;
+const SEEDS: Range<u64> = 0..20;
 /// Rounds after which every time limit has passed.
 const LONG: usize = 14;
 
@@ -30,8 +35,50 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
         !seeds.is_empty(),
         "ICHOR_SEEDS must select a seed, as 7..8 does"
     );
-    let has_failed = |seed: &u64| std::panic::catch_unwind(|| play(*seed)).is_err();
-    assert_eq!(seeds.filter(has_failed).collect::<Vec<_>>(), [0; 0]);
+    let digests = play_all(seeds);
+    if let Some(path) = std::env::var_os("ICHOR_DIGESTS") {
+        let lines: Vec<_> = digests
+            .iter()
+            .map(|(seed, digest)| format!("{seed} {}\n", digest.as_deref().unwrap_or("FAILED")))
+            .collect();
+        std::fs::write(path, lines.concat()).expect("ICHOR_DIGESTS names a writable file");
+    }
+    let failed: Vec<_> = digests
+        .iter()
+        .filter(|(_, digest)| digest.is_none())
+        .map(|(seed, _)| *seed)
+        .collect();
+    assert_eq!(failed, [0; 0]);
+}
+
+/// Returns the digest of each seed, or `None` where a requirement has failed.
+fn play_all(seeds: Range<u64>) -> BTreeMap<u64, Option<String>> {
+    // Each thread renders the configurations for itself, which pays off only with many seeds.
+    let threads = if seeds.end - seeds.start > 100 {
+        std::thread::available_parallelism().map_or(1, usize::from)
+    } else {
+        1
+    };
+    let digests = Mutex::new(BTreeMap::new());
+    std::thread::scope(|scope| {
+        for first in 0..threads {
+            let share = seeds.clone().skip(first).step_by(threads);
+            scope.spawn(|| {
+                for seed in share {
+                    let digest = std::panic::catch_unwind(|| play(seed)).ok();
+                    digests.lock().expect("no panic").insert(seed, digest);
+                }
+            });
+        }
+    });
+    digests.into_inner().expect("no panic")
+}
+
+#[test]
+fn two_runs_of_a_seed_have_the_same_digest_and_other_seeds_do_not() {
+    let digest = play(2);
+    assert_eq!(play(2), digest);
+    assert_ne!(play(3), digest);
 }
 
 #[test]
@@ -124,7 +171,8 @@ fn a_person_reboots_two_stuck_control_planes_into_their_correction() {
     assert_eq!(world.broken(), [0; 0]);
 }
 
-fn play(seed: u64) {
+/// Runs the schedule of a seed, and returns its digest.
+fn play(seed: u64) -> String {
     let mut world = World::new(seed);
     world.has_faults = true;
     world.happen(Event::Rolling(world.seed.is_multiple_of(2)));
@@ -138,6 +186,7 @@ fn play(seed: u64) {
     world.run(5);
     world.check_explained();
     world.correct_everything();
+    world.trace.digest()
 }
 
 /// Returns a cluster in which a bad value has broken one machine, long ago.

@@ -95,10 +95,12 @@ impl World {
             reboot_policy::decide(&self.cluster, &machines, &Vec::from_iter(&self.operations));
         self.cluster.status.get_or_insert_default().automatic_reboot = decision.record;
         self.operations.extend(decision.start);
+        self.trace("cluster", self.cluster.status.clone());
         for at in 0..self.operations.len() {
             let holder = self.operations.iter().position(is_working);
             if !is_over(&self.operations[at]) && holder.is_none_or(|holder| holder == at) {
                 self.advance(at);
+                self.trace("operation", self.operations[at].clone());
             }
         }
     }
@@ -240,6 +242,7 @@ impl World {
     fn call(&mut self, at: usize, plan: RequestPlan<usize>) {
         self.operations[at].status = Some(plan.status().clone());
         let recorded = self.operations[at].clone();
+        self.trace("operation", &recorded);
         let mut answers = Vec::new();
         for (name, order) in plan.recorded(&recorded).expect("the record") {
             let (index, way) = match order.into_order() {
@@ -247,6 +250,7 @@ impl World {
                 Order::Install { fresh, .. } => (fresh, "upgrade"),
                 other => panic!("{other:?}"),
             };
+            self.trace(way, index);
             self.check_spread(index, self.machines[index].saved, way);
             self.check_reboot_beside_change(index);
             self.machines[index].is_upgraded |= way == "upgrade";

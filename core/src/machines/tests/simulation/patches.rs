@@ -2,7 +2,9 @@
 
 use crate::config::configuration::tests::secrets;
 use crate::config::configuration::{Objects, Rendered, Update};
+use crate::config::content::patches_of_last_change;
 use crate::machines::tests::upkeep::{between, joined, objects};
+use ichor_crds::TalosMachine;
 use serde_json::json;
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -43,10 +45,13 @@ pub struct Patches(pub [Value; 6]);
 /// The index of a setting, and its value.
 pub type Part = (usize, Value);
 type Role = &'static str;
+/// The patches of a machine, and the stored parts of its last change.
+type LastChange = (Role, Patches, Vec<String>);
 
 thread_local! {
     static FIRST: RefCell<HashMap<(Role, Patches), Rendered>> = RefCell::default();
     static UPDATES: RefCell<HashMap<(Role, Patches, Patches), Update>> = RefCell::default();
+    static SOURCES: RefCell<HashMap<LastChange, Vec<String>>> = RefCell::default();
 }
 
 impl Value {
@@ -108,8 +113,26 @@ impl Patches {
         UPDATES.with_borrow_mut(|all| all.entry((role, runs, self)).or_insert_with(update).clone())
     }
 
+    /// Returns the names of the patches that have parts of the last change of a machine.
+    pub fn of_last_change(self, role: Role, machine: &TalosMachine) -> Vec<String> {
+        let record = machine
+            .status
+            .as_ref()
+            .and_then(|status| status.unproven_change.clone());
+        let parts = record.iter().flat_map(|record| record.parts.clone());
+        let key = (role, self, parts.collect());
+        let find = || {
+            let mut objects = self.objects(role);
+            let status = objects.machine.status.get_or_insert_default();
+            status.unproven_change = record;
+            Vec::from_iter(patches_of_last_change(&objects, &secrets()).expect("a render"))
+        };
+        SOURCES.with_borrow_mut(|all| all.entry(key).or_insert_with(find).clone())
+    }
+
+    /// Returns objects with one patch for each setting, which has the name of its field.
     fn objects(self, role: Role) -> Objects {
-        let mut machine = json!({});
+        let mut all = objects(&joined(role), "");
         let fields = [
             "sysctls",
             "env",
@@ -120,16 +143,19 @@ impl Patches {
         ];
         for (field, value) in fields.into_iter().zip(self.0) {
             let text = format!("{value:?}").to_lowercase();
-            match (field, value) {
-                (_, Value::Absent) => {}
+            let setting = match (field, value) {
+                (_, Value::Absent) => continue,
                 ("network", _) => {
-                    machine[field] =
-                        json!({"interfaces": [{"interface": "eth9", "mtu": 1500 + value as u16}]});
+                    json!({"interfaces": [{"interface": "eth9", "mtu": 1500 + value as u16}]})
                 }
-                ("certSANs", _) => machine[field] = json!([text]),
-                _ => machine[field] = json!({"key": text}),
-            }
+                ("certSANs", _) => json!([text]),
+                _ => json!({"key": text}),
+            };
+            let text = json!({"machine": {(field): setting}}).to_string();
+            let mut patch = objects(&all.machine, &text).patches.remove(0);
+            patch.metadata.name = Some(field.to_lowercase());
+            all.patches.push(patch);
         }
-        objects(&joined(role), &json!({"machine": machine}).to_string())
+        all
     }
 }

@@ -6,6 +6,7 @@ use super::operations::is_working;
 use super::patches::{Part, Patches, Setting, Value};
 use super::schedule::Work;
 use super::talos::KubeletController;
+use super::trace::Trace;
 use crate::git::pruned;
 use crate::machine_reconciler::SharedMemory;
 use crate::machines::change::{self, ChangeState};
@@ -170,6 +171,7 @@ pub struct World {
     pub sent: Vec<Part>,
     pub memory: Arc<SharedMemory>,
     pub log: Vec<String>,
+    pub trace: Trace,
 }
 
 impl World {
@@ -195,6 +197,7 @@ impl World {
             sent: Vec::new(),
             memory: Arc::default(),
             log: Vec::new(),
+            trace: Trace::default(),
         };
         pruned::report(
             world.cluster.status.get_or_insert_default(),

@@ -20,7 +20,7 @@ use crate::machines::{Facts, Outcome, Settings, Trial};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::time::{Duration, Instant};
 use trial::Current;
 use waiting::Waiting;
@@ -33,8 +33,8 @@ const BATCH: usize = 21;
 /// The rollout state of one cluster.
 #[derive(Debug, Default)]
 pub struct Rollout {
-    /// The machines that are being changed, by name.
-    current: HashMap<String, Current>,
+    /// The machines that are being changed, by name. They are sorted, so that `wait` reports the same one in every process.
+    current: BTreeMap<String, Current>,
     /// Workers that received a proven change and have not been read since. They block no other machine, and are kept separately because there are too
     /// many to scan.
     followers: HashMap<String, Current>,
