@@ -118,7 +118,7 @@ simulate: ## Run 10,000 schedules of the simulation of changes (ICHOR_SEEDS=0..5
 	@scripts/tools cargo cc
 	@mkdir -p target
 	@ICHOR_SEEDS=$${ICHOR_SEEDS:-0..10000} ICHOR_DIGESTS=$(CURDIR)/target/digests.txt \
-		cargo test --locked --profile simulate -p ichor-core --lib a_failed_change_stays
+		cargo test --locked --profile simulate -p ichor-core --lib a_failed_change_stays -- --nocapture
 
 .PHONY: cpu
 cpu: ## Print the CPU seconds of each suite of the Rust tests by program (SUITES="cli crash")

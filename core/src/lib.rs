@@ -9,6 +9,7 @@ pub mod cluster;
 pub mod config;
 pub mod forecast;
 pub mod git;
+pub mod last_change;
 pub mod machine_reconciler;
 pub mod machines;
 pub mod node;

@@ -10,6 +10,8 @@ use ichor_core::config::configuration::{ConfigurationError, Objects, Rendered, U
 use ichor_core::config::fleet::{Claim, Fleet, are_contested};
 use ichor_core::config::target::applies;
 use ichor_core::config::{content, encryption};
+use ichor_core::last_change::{Content, unproven_content};
+use ichor_core::machines::FirstRender;
 use ichor_core::machines::patches::checked::Among;
 use ichor_core::machines::{Facts, Stored};
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
@@ -146,17 +148,14 @@ impl Sources {
         self.cluster.spec.paused == Some(true)
     }
 
-    /// Renders the first configuration of a machine with the versions that the control planes run; `None` if their Kubernetes version is not known
-    /// yet.
-    pub async fn first(
-        &self,
-        machine: &TalosMachine,
-        facts: &Facts,
-    ) -> Option<Result<Rendered, String>> {
+    /// Renders the first configuration of a machine with the versions that the control planes run.
+    pub async fn first(&self, machine: &TalosMachine, facts: &Facts) -> FirstRender {
         if let Some(defect) = &self.secrets.defect {
-            return Some(Err(defect.to_string()));
+            return FirstRender::Failed(defect.to_string());
         }
-        let version = facts.kubernetes_version(&self.cluster).ok()?;
+        let Ok(version) = facts.kubernetes_version(&self.cluster) else {
+            return FirstRender::AwaitsVersion;
+        };
         let mut new = machine.clone();
         new.status.get_or_insert_default().kubernetes_version = Some(version.to_owned());
         // A rule reports why there is no image.
@@ -164,9 +163,12 @@ impl Sources {
         if let (Some(install), Some(image)) = (&mut new.spec.install, image) {
             install.image = Some(image);
         }
-        let others = facts.control_planes.iter().map(|other| &***other);
+        let others = facts.others.control_planes.iter().map(|other| &***other);
         let secrets = encryption::beside(&self.secrets, others);
-        Some(self.checked_first(&new, &secrets).await)
+        match self.checked_first(&new, &secrets).await {
+            Ok(rendered) => FirstRender::Rendered(rendered),
+            Err(why) => FirstRender::Failed(why),
+        }
     }
 
     async fn checked_first(
@@ -204,14 +206,19 @@ impl Sources {
 
     /// Renders what the objects declare for a machine whose configuration was not read. The result is never sent.
     pub async fn declared(&self, machine: &TalosMachine) -> Result<Rendered, String> {
-        content::declared(&self.objects(machine).await?, &self.secrets)
+        let objects = self.objects(machine).await?;
+        content::declared(&objects, &self.secrets, unproven_content(machine).as_ref())
             .map_err(|error| error.to_string())
     }
 
-    /// Returns the patches that have parts of the machine's last change; `None` if they cannot be rendered.
-    pub async fn patches_of_last_change(&self, machine: &TalosMachine) -> Option<Vec<String>> {
+    /// Returns the patches that have parts of a change of the machine; `None` if they cannot be rendered.
+    pub async fn patches_of_change(
+        &self,
+        machine: &TalosMachine,
+        change: &Content,
+    ) -> Option<Vec<String>> {
         let objects = self.objects(machine).await.ok()?;
-        content::patches_of_last_change(&objects, &self.secrets)
+        content::patches_of_change(&objects, &self.secrets, change)
             .ok()
             .map(Vec::from_iter)
     }

@@ -2,6 +2,7 @@
 
 use super::skew::{Product, Running};
 use crate::config::patch_text::contract_of;
+use crate::last_change::reboot_record;
 use crate::support::version::{Minor, is_older};
 use ichor_crds::{MachineRole, SettingsRecord, TalosClusterSpec, TalosMachine, UpgradePolicy};
 
@@ -73,7 +74,7 @@ impl Downgrade<'_> {
             )];
         }
         let is_control_plane = machine.spec.role == Some(MachineRole::ControlPlane);
-        let is_staged = machine.status.iter().any(|status| status.reboot.is_some());
+        let is_staged = reboot_record(machine).is_some();
         let reasons = [
             older_etcd(runs, target).filter(|_| is_control_plane),
             kubernetes(machine, target),

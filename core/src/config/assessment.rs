@@ -2,14 +2,15 @@
 //! less [compare-by-meaning].
 
 use super::lookup::{MAIN, find};
+use crate::last_change::LastChange;
 use crate::support::text::hash;
 use crate::support::version::Minor;
 use ichor_crds::conditions::machine::{INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED};
 use ichor_crds::conditions::{CHANGE_ASSESSED, READY};
 use ichor_crds::{Install, TalosMachine};
 use ichor_machineconfig::{
-    Concealed, Config, DIFFERENCES_MAX, Detail, Difference, Effect, Inventory, Part,
-    disk_expression, effect, size_in_bytes,
+    Concealed, Config, DIFFERENCES_MAX, Detail, Difference, Effect, Inventory, disk_expression,
+    effect, size_in_bytes,
 };
 use serde_json::{Value, json};
 
@@ -49,6 +50,7 @@ pub(super) struct Assessment {
 impl Assessment {
     pub fn of(
         machine: &TalosMachine,
+        last: &LastChange,
         current: &Config,
         declared: Config,
         concealed: &Concealed,
@@ -64,7 +66,7 @@ impl Assessment {
         }
         let config = literal.config.clone().in_order_of(current);
         let mut details = concealed.details(current, &config);
-        let assumed_disk = lower_effects(&mut details, machine, current, &config);
+        let assumed_disk = lower_effects(&mut details, machine, last, current, &config);
         let basis = if details.iter().any(is_live_feature) {
             Basis::MachineWithFeatures
         } else {
@@ -81,7 +83,7 @@ impl Assessment {
         let mut listed = literal.differences.iter();
         let was_held = is_assessed_by_earlier(machine, &literal.config)
             && listed.any(|difference| ends_limit(difference, current, &config));
-        if was_held || is_inherited(machine, &literal.config) {
+        if was_held || is_inherited(machine, last, &literal.config) {
             literal.basis = Basis::Inherited;
             return literal;
         }
@@ -97,18 +99,20 @@ impl Assessment {
 /// Lists the differences for a person, with their effects on this machine.
 pub fn shown(
     machine: &TalosMachine,
+    last: &LastChange,
     current: &Config,
     rendered: &Config,
     concealed: &Concealed,
 ) -> Vec<Difference> {
-    if (is_inherited(machine, rendered) || is_assessed_by_earlier(machine, rendered))
-        && Assessment::of(machine, current, rendered.clone(), concealed).basis == Basis::Inherited
+    if (is_inherited(machine, last, rendered) || is_assessed_by_earlier(machine, rendered))
+        && Assessment::of(machine, last, current, rendered.clone(), concealed).basis
+            == Basis::Inherited
     {
         return concealed.diff(current, rendered);
     }
     let ordered = rendered.clone().in_order_of(current);
     let mut details = concealed.details(current, &ordered);
-    lower_effects(&mut details, machine, current, &ordered);
+    lower_effects(&mut details, machine, last, current, &ordered);
     details.into_iter().map(Detail::labelled).collect()
 }
 
@@ -134,7 +138,7 @@ pub(crate) fn is_ephemeral(path: &str) -> bool {
 }
 
 /// The status has this configuration already, but no assessment. The reason of `Ready` would not do, because a lost connection replaces it.
-fn is_inherited(machine: &TalosMachine, declared: &Config) -> bool {
+fn is_inherited(machine: &TalosMachine, last: &LastChange, declared: &Config) -> bool {
     machine.status.as_ref().is_some_and(|status| {
         let has = |kind: &str| {
             let mut conditions = status.conditions.iter();
@@ -142,7 +146,7 @@ fn is_inherited(machine: &TalosMachine, declared: &Config) -> bool {
         };
         // The machine has run this configuration before. Unless its correction is staged or held, the difference is only drift.
         let is_drift = status.applied_hash == status.config_hash
-            && status.reboot.is_none()
+            && last.reboot.is_none()
             && !status.conditions.iter().any(|condition| {
                 [INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED].contains(&condition.reason.as_str())
             });
@@ -157,6 +161,7 @@ fn is_inherited(machine: &TalosMachine, declared: &Config) -> bool {
 fn lower_effects(
     details: &mut [Detail],
     machine: &TalosMachine,
+    last: &LastChange,
     current: &Config,
     rendered: &Config,
 ) -> Option<Install> {
@@ -177,7 +182,7 @@ fn lower_effects(
         if detail.is_live_since_1_14 && runs_1_14(machine) && !ends_rules {
             difference.effect = Effect::Immediate;
         } else if needs_wipe && is_install_disk(&difference.path) {
-            if is_revert(machine, current, rendered, is_install_disk) {
+            if is_revert(last, current, rendered, is_install_disk) {
                 difference.effect = Effect::Immediate;
             } else if let Some(disk) = install_disk(machine, rendered) {
                 difference.effect = Effect::Immediate;
@@ -188,7 +193,7 @@ fn lower_effects(
         } else if needs_wipe
             && is_ephemeral(&difference.path)
             && loses_its_limit(rendered, current)
-            && is_revert(machine, current, rendered, |part| {
+            && is_revert(last, current, rendered, |part| {
                 part.starts_with("VolumeConfig: provisioning")
             })
         {
@@ -196,7 +201,7 @@ fn lower_effects(
         } else if needs_wipe && is_volume_size(&difference.path) {
             if grows(&difference.path, current, rendered) == Some(true) {
                 difference.effect = Effect::Reboot;
-            } else if is_revert(machine, current, rendered, is_volume_size) {
+            } else if is_revert(last, current, rendered, is_volume_size) {
                 difference.effect = Effect::Immediate;
             }
         }
@@ -232,25 +237,27 @@ fn runs_1_14(machine: &TalosMachine) -> bool {
 /// Whether these settings only return to their values before the machine's unproven change. Talos ignores the old disk and the smaller size,
 /// and a hold would keep the rest of a revert from the machine.
 fn is_revert(
-    machine: &TalosMachine,
+    last: &LastChange,
     current: &Config,
     rendered: &Config,
     includes: fn(&str) -> bool,
 ) -> bool {
-    let status = machine.status.as_ref();
     // Staging the revert has ended the record.
-    let staged = status.and_then(|status| status.reboot.as_ref()?.config_hash.as_ref());
+    let staged = last
+        .reboot
+        .as_ref()
+        .and_then(|reboot| reboot.config_hash.as_ref());
     if staged.is_some_and(|staged| *staged == hash(&rendered.to_yaml())) {
         return true;
     }
-    let Some(record) = status.and_then(|status| status.unproven_change.as_deref()) else {
+    let Some(change) = last.unproven() else {
         return false;
     };
     let mut parts = Inventory::of(rendered).since(&Inventory::of(current));
     parts.retain(|part| includes(&part.path));
     !parts.is_empty()
         && parts.iter().all(|new| {
-            let mut recorded = record.parts.iter().filter_map(|text| Part::parse(text));
+            let mut recorded = change.content.parts().iter();
             recorded.any(|old| (old.place, old.before) == (new.place, new.after))
         })
 }

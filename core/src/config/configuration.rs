@@ -1,5 +1,6 @@
 //! Renders the configuration of a machine from the objects of Ichor, for the controller and the command line.
 
+use crate::last_change::LastChange;
 pub use crate::support::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
@@ -299,7 +300,13 @@ impl Objects {
             differences,
             basis,
             assumed_disk,
-        } = Assessment::of(&self.machine, current, declared, &keyed);
+        } = Assessment::of(
+            &self.machine,
+            &LastChange::of(&self.machine),
+            current,
+            declared,
+            &keyed,
+        );
         let mut risks = Risks::of(
             &self.cluster,
             &self.machine,

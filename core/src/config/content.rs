@@ -2,27 +2,24 @@
 
 use super::configuration::{ConfigurationError, Objects, Rendered, Update, hash};
 use super::sections;
-use ichor_crds::UnprovenChange;
+use crate::last_change::{Content, ID_LENGTH};
 use ichor_machineconfig::{Config, Part, Secrets, sample};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Maximum number of entries in a record.
 const ENTRIES_MAX: usize = 128;
-/// Length of the ID of a change. The IDs of earlier releases are longer.
-pub const ID_LENGTH: usize = 16;
 
 /// Renders what the objects declare for a machine whose configuration cannot be read. A real render follows that configuration in the places of
 /// its keys and networks, and in the provider `identity`. In another form, an unchanged setting would look corrected, and would reach the other
 /// machines. So this returns the form that has most of the machine's last change.
-pub fn declared(objects: &Objects, secrets: &Secrets) -> Result<Rendered, ConfigurationError> {
+pub fn declared(
+    objects: &Objects,
+    secrets: &Secrets,
+    last_change: Option<&Content>,
+) -> Result<Rendered, ConfigurationError> {
     let plain = objects.render(None, secrets)?;
-    let status = objects.machine.status.as_ref();
-    let record = status.and_then(|status| status.unproven_change.as_deref());
     let usual = Rendered::of_text(plain.to_yaml());
-    let Some(change) = record
-        .map(Content::of_record)
-        .filter(|change| !change.is_in(&usual))
-    else {
+    let Some(change) = last_change.filter(|change| !change.is_in(&usual)) else {
         return Ok(usual);
     };
     let models = ["v1.13", "v1.14"]
@@ -47,23 +44,19 @@ pub fn declared(objects: &Objects, secrets: &Secrets) -> Result<Rendered, Config
     }))
 }
 
-/// Returns the names of the patches from which the machine has the parts of its last change. A part belongs to the last patch that gives it
-/// its value.
-pub fn patches_of_last_change(
+/// Returns the names of the patches from which a machine has the parts of a change. A part belongs
+/// to the last patch that gives it its value.
+pub fn patches_of_change(
     objects: &Objects,
     secrets: &Secrets,
+    change: &Content,
 ) -> Result<BTreeSet<String>, ConfigurationError> {
-    let status = objects.machine.status.as_ref();
-    let record = status.and_then(|status| status.unproven_change.as_deref());
-    let Some(change) = record.map(Content::of_record) else {
-        return Ok(BTreeSet::new());
-    };
     let pieces = match change {
         Content::Parts(parts) => parts
-            .into_iter()
-            .map(|part| Content::Parts(vec![part]))
+            .iter()
+            .map(|part| Content::Parts(vec![part.clone()]))
             .collect(),
-        sections @ Content::Sections { .. } => vec![sections],
+        Content::Sections { .. } => vec![change.clone()],
     };
     let mut sources = BTreeMap::new();
     for (patch, config) in objects.layers(secrets)? {
@@ -79,32 +72,7 @@ pub fn patches_of_last_change(
     Ok(sources.into_values().flatten().collect())
 }
 
-/// What a change consists of.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Content {
-    /// Its settings and list items.
-    Parts(Vec<Part>),
-    /// Whole sections, if it is too large to list, or if release 0.4.0 has recorded it.
-    Sections {
-        /// Their names.
-        names: Vec<String>,
-        /// Their fingerprint after the change.
-        hash: Option<String>,
-    },
-}
-
 impl Content {
-    /// Reads a record.
-    pub fn of_record(record: &UnprovenChange) -> Self {
-        match record.parts.iter().map(|text| Part::parse(text)).collect() {
-            Some(parts) => Self::Parts(parts),
-            None => Self::Sections {
-                names: record.parts.clone(),
-                hash: record.hash.clone(),
-            },
-        }
-    }
-
     /// Returns the sum of this change and an update. A part that returns to its first value is left out, so nothing remains after a revert.
     #[must_use]
     pub fn followed_by(&self, update: &Update) -> Self {
@@ -139,19 +107,6 @@ impl Content {
         let allowed = other.sections();
         parts.retain(|part| allowed.contains(&sections::of(&part.path)));
         Self::Parts(parts)
-    }
-
-    /// Returns a record that has only this content; `None` if it is empty.
-    pub fn to_record(&self) -> Option<UnprovenChange> {
-        let (parts, hash) = match self {
-            Self::Parts(parts) => (parts.iter().map(Part::to_string).collect(), None),
-            Self::Sections { names, hash } => (names.clone(), hash.clone()),
-        };
-        (!parts.is_empty()).then(|| UnprovenChange {
-            parts,
-            hash,
-            ..UnprovenChange::default()
-        })
     }
 
     /// Whether a configuration has all of it.

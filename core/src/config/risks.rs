@@ -5,6 +5,7 @@ use super::lookup::{MAIN, find};
 use super::reach::{closed_to_pods, left_subnets, runs_ichor};
 use super::subnets::SubnetList;
 use super::untried::Untried;
+use crate::last_change::LastChange;
 use crate::support::text::hash;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosCluster, TalosMachine, node_name};
@@ -200,10 +201,11 @@ fn subnet_lists(machine: &TalosMachine, running: &Config, next: &Config) -> Vec<
 /// Does the same for its next boot. If Talos returns no `next` configuration, that is the running one, unless Ichor has staged another.
 pub fn subnet_lists_of_boot(
     machine: &TalosMachine,
+    last: &LastChange,
     running: &Config,
     next: Option<&Config>,
 ) -> Vec<SubnetList> {
-    if next.is_none() && machine.status.iter().any(|status| status.reboot.is_some()) {
+    if next.is_none() && last.reboot.is_some() {
         return Vec::new();
     }
     subnet_lists(machine, running, next.unwrap_or(running))

@@ -206,11 +206,10 @@ impl Predictor {
             .control_planes
             .iter()
             .filter(|other| other.metadata.name != machine.metadata.name);
-        Facts {
-            control_planes: others.cloned().collect(),
-            declared: self.declared,
-            ..Facts::calm(machine.clone(), self.cluster.clone(), reading)
-        }
+        let mut facts = Facts::calm(machine.clone(), self.cluster.clone(), reading);
+        facts.others.control_planes = others.cloned().collect();
+        facts.objects.count = self.declared;
+        facts
     }
 }
 

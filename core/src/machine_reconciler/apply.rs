@@ -106,8 +106,9 @@ async fn send<W: Writer>(
         });
     }
     // The record of the change is stored, so an operation that begins after this read waits for it [one-control-plane-at-a-time].
-    if plan.gives_way && !facts.control_planes.is_empty() {
-        let beside = process.live_operation_on(cluster_of(&facts.machine), &facts.control_planes);
+    if plan.gives_way && !facts.others.control_planes.is_empty() {
+        let beside =
+            process.live_operation_on(cluster_of(&facts.machine), &facts.others.control_planes);
         if let Some(operation) = beside.await? {
             return Ok(Sent::GaveWay(operation));
         }

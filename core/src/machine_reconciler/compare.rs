@@ -6,9 +6,10 @@ use super::reader::{Compared, Reader, Unread};
 use super::turns::{self, with_rollout};
 use crate::Parsed;
 use crate::config::configuration::hash;
-use crate::machines::change::ChangeState;
+use crate::last_change::ChangeState;
+use crate::last_change::is_trying;
 use crate::machines::{
-    Comparison, Facts, Rank, Reading, Upkeep, converged, holds_endpoint, is_trying, may_miss_try,
+    Comparison, Facts, Rank, Reading, Upkeep, converged, holds_endpoint, may_miss_try,
     needs_addresses, needs_dry_run, needs_staged, needs_subnet_check, reboot_since,
     responds_unhealthy,
 };
@@ -51,7 +52,7 @@ pub async fn add_upkeep<R: Reader>(
             |id: String| with_rollout(process, &facts.machine, |rollout| rollout.outcome(&id));
         upkeep.outcome = outcome(update.id()).or_else(|| outcome(update.old_id(&upkeep.objects)));
         if !update.risks.keys.is_empty() {
-            facts.keys = Some(process.keys(cluster).await?);
+            facts.objects.keys = Some(process.keys(cluster).await?);
         }
     }
     facts.upkeep = Some(upkeep);
@@ -67,7 +68,7 @@ pub async fn add_upkeep<R: Reader>(
         && let Some(live) = trying(process, facts).await?
     {
         (facts.machine, facts.upkeep, facts.moved_to) = (live, None, None);
-        facts.tried_for = Duration::ZERO;
+        facts.ages.tried = Duration::ZERO;
         return Ok(());
     }
     if needs_subnet_check(facts)
@@ -80,7 +81,7 @@ pub async fn add_upkeep<R: Reader>(
             (it.converged, it.waits) = (Some(Converged::new(&state, rendered.hash())), None);
         });
     }
-    facts.edits_end_in = process
+    facts.objects.edits_end_in = process
         .edits_end_in(cluster_of(&facts.machine), process.instant())
         .or(is_ahead.then_some(process.settings().watch));
     if !needs_dry_run(facts, process.settings()) {
@@ -131,7 +132,7 @@ fn known(process: &impl Process, facts: &Facts, state: &str) -> Option<Compariso
     if converged.is_some_and(|it| it.is_current(state, machine.status.as_ref())) {
         return Some(Comparison::Unchanged);
     }
-    let may_wait = facts.request.is_none()
+    let may_wait = facts.requests.actor.is_none()
         && reboot_since(machine).is_none()
         && !responds_unhealthy(facts, process.settings());
     // The VIP may have moved to another machine. This one must then go first.

@@ -37,7 +37,7 @@ pub async fn carry_out<W: Writer>(
 /// Whether the machine or its cluster was edited or deleted while the machine was read. For example, a person may have paused it. So is
 /// the decision if its change has failed elsewhere meanwhile.
 fn is_outdated(process: &impl Process, facts: &mut Facts) -> bool {
-    facts.unsettled = stored::unsettled(process, &facts.machine);
+    facts.others.unsettled = stored::unsettled(process, &facts.machine);
     let machine = process.machine(&facts.machine.name_any());
     let cluster = process.cluster(cluster_of(&facts.machine));
     let clusters = facts.cluster.as_ref().ok().zip(cluster);

@@ -6,11 +6,13 @@ use super::process::{Process, cluster_of, uid};
 use super::reader::{ReadOn, Reader};
 use super::turns::with_rollout;
 use super::{stored, timers};
+use crate::last_change::{Content, is_trying, unproven_content};
 use crate::machines::{
-    Connection, Facts, NameServers, Reading, Servers, add_defects, has_unready_volumes, is_trying,
-    lacks_configuration, may_have_moved, needs_comparison, needs_controller_log, needs_evidence,
-    needs_failed_patches, needs_links, needs_name_servers, needs_name_servers_first, needs_node,
-    needs_render, needs_servers, needs_subnets, needs_volumes, responds_unhealthy, tried_address,
+    Connection, Facts, Fetched, FirstRender, NameServers, Reading, Servers, add_defects,
+    has_unready_volumes, lacks_configuration, may_have_moved, needs_comparison,
+    needs_controller_log, needs_evidence, needs_failed_patches, needs_links, needs_name_servers,
+    needs_name_servers_first, needs_node, needs_render, needs_servers, needs_subnets,
+    needs_volumes, responds_unhealthy, tried_address,
 };
 use ichor_crds::TalosMachine;
 use std::time::Duration;
@@ -35,8 +37,8 @@ pub async fn facts<R: Reader>(
     };
     facts.cluster = Ok(R::cluster_object(&cluster).clone());
     facts.leader = process.leader_in(&cluster).unwrap_or_default();
-    facts.declared = process.declared(cluster_name);
-    facts.bootstrap_for = process.bootstrap_age(R::cluster_object(&cluster));
+    facts.objects.count = process.declared(cluster_name);
+    facts.ages.bootstrap = process.bootstrap_age(R::cluster_object(&cluster));
     let connection = add_reading(process, &mut facts, &mut cluster).await?;
     if let Connection::Running(read) = &connection {
         add_health(process, &mut facts, &cluster, read).await;
@@ -49,13 +51,13 @@ pub async fn facts<R: Reader>(
     if lacks_configuration(machine, &facts.reading) {
         match process.render_first(&cluster, &facts).await {
             Ok(first) => {
-                facts.keys = Some(first.keys);
-                facts.configuration = first.rendered;
+                facts.objects.keys = Some(first.keys);
+                facts.objects.first = first.rendered;
             }
             Err(error) => facts.cluster = Err(error.into_fact()?),
         }
         if let Err(why) = process.register_schematic(&facts).await {
-            facts.configuration = Some(Err(why));
+            facts.objects.first = FirstRender::Failed(why);
         }
     }
     if let Connection::Running(read) = &connection
@@ -69,15 +71,16 @@ pub async fn facts<R: Reader>(
     add_change(process, &mut facts, &cluster, &connection).await;
     match &connection {
         Connection::Running(read) if needs_evidence(&facts, process.settings()) => {
-            facts.evidence = process.evidence(&cluster, machine, read).await?;
+            let evidence = process.evidence(&cluster, machine, read).await?;
+            facts.checks.evidence = Fetched::from_attempt(evidence);
         }
         _ => timers::stop(process, machine, Timer::Discovery),
     }
     // The folder may have been pruned before the render.
-    facts.declared = process.declared(cluster_name);
+    facts.objects.count = process.declared(cluster_name);
     let edits_end_in = process.edits_end_in(cluster_name, read_at);
     // The comparison may have waited, and then has made no dry run.
-    facts.edits_end_in = edits_end_in.or(facts.edits_end_in);
+    facts.objects.edits_end_in = edits_end_in.or(facts.objects.edits_end_in);
     facts.now = process.now();
     Ok((facts, connection))
 }
@@ -121,20 +124,20 @@ async fn add_health<R: Reader>(
         process.add_node(cluster, read, &mut seen.health).await;
     }
     if needs_controller_log(facts) {
-        facts.controller_log = process.controller_log(read).await;
+        facts.checks.controller_log = process.controller_log(read).await;
     }
     if needs_name_servers(facts) {
-        facts.name_servers = process.name_servers(read).await;
+        facts.checks.name_servers = process.name_servers(read).await;
     }
     if needs_volumes(facts) {
-        facts.volumes = Some(process.volumes(read).await);
+        facts.checks.volumes = Some(process.volumes(read).await);
     }
     add_defects(facts);
 }
 
 /// Adds what this process has seen of a machine over time.
 fn observe(process: &impl Process, facts: &mut Facts) {
-    if facts.request.is_some() {
+    if facts.requests.actor.is_some() {
         // The request may be deleted, and leave its cordon.
         process
             .memory()
@@ -146,7 +149,7 @@ fn observe(process: &impl Process, facts: &mut Facts) {
     facts.trial = with_rollout(process, &facts.machine, |rollout| {
         rollout.observe(facts, now, settings)
     });
-    facts.stopped_for = if responds_unhealthy(facts, settings) {
+    facts.ages.stopped = if responds_unhealthy(facts, settings) {
         timers::age(process, &facts.machine, Timer::Unwell, None)
     } else {
         timers::stop(process, &facts.machine, Timer::Unwell);
@@ -158,7 +161,7 @@ fn observe(process: &impl Process, facts: &mut Facts) {
             .status
             .as_ref()
             .and_then(|status| status.applied_at.as_ref());
-        facts.volumes_unready_for = timers::age(
+        facts.ages.volumes_unready = timers::age(
             process,
             &facts.machine,
             Timer::Volumes,
@@ -178,29 +181,35 @@ async fn add_change<R: Reader>(
 ) {
     if needs_render(facts) {
         // Without a render, the change does not count as corrected.
-        facts.uncompared = process.render_declared(cluster, &facts.machine).await;
+        let declared = process.render_declared(cluster, &facts.machine).await;
+        facts.objects.uncompared = Fetched::from_attempt(declared);
     }
     if needs_failed_patches(facts, process.settings()) {
-        facts.failed_patches = process
-            .patches_of_last_change(cluster, &facts.machine)
+        let change = unproven_content(&facts.machine).unwrap_or(Content::NOTHING);
+        let patches = process
+            .patches_of_change(cluster, &facts.machine, &change)
             .await;
+        facts.objects.failed_patches = Fetched::from_attempt(patches);
     }
-    if let Some(machine) = facts.with_refused_change() {
-        facts.refused_patches = process.patches_of_last_change(cluster, &machine).await;
+    if let Some(change) = facts.refused_change() {
+        let patches = process
+            .patches_of_change(cluster, &facts.machine, &change)
+            .await;
+        facts.objects.refused_patches = Fetched::from_attempt(patches);
     }
     let Connection::Running(read) = connection else {
         return;
     };
-    if facts.name_servers == NameServers::NotNeeded && needs_name_servers_first(facts) {
-        facts.name_servers = process.name_servers(read).await;
+    if facts.checks.name_servers == NameServers::NotNeeded && needs_name_servers_first(facts) {
+        facts.checks.name_servers = process.name_servers(read).await;
     }
     if needs_links(facts) {
-        facts.links = process.links(read).await.ok().flatten();
+        facts.checks.links = Fetched::from_attempt(process.links(read).await.ok().flatten());
     }
     if needs_subnets(facts) {
-        facts.subnets = Some(process.subnets(read, &facts.machine).await);
+        facts.checks.subnets = Some(process.subnets(read, &facts.machine).await);
     }
     if needs_servers(facts) {
-        facts.servers = Some(process.servers(read).await.unwrap_or(Servers::NotChecked));
+        facts.checks.servers = Some(process.servers(read).await.unwrap_or(Servers::NotChecked));
     }
 }

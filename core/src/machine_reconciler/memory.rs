@@ -1,5 +1,6 @@
 //! What this process remembers about a machine between two reconciles. There may be 10,000 machines, so rare parts are boxed.
 
+use crate::last_change::LastChange;
 use crate::machines::{Rollout, RunningConfiguration, Turn};
 use crate::support::digest::{Digest, digest};
 use crate::support::memory::Memory;
@@ -109,7 +110,7 @@ impl Converged {
     /// and a later difference would not be recognized as drift.
     pub fn is_current(self, state: &str, status: Option<&TalosMachineStatus>) -> bool {
         // Another configuration may wait for the next boot.
-        let status = status.filter(|status| status.reboot.is_none());
+        let status = status.filter(|status| LastChange::decode(status).reboot.is_none());
         let status = status.filter(|it| it.applied_at.is_some() || it.matched_at.is_some());
         // The status may have the hash of an edit that was reverted.
         let status = status.filter(|status| status.config_hash == status.applied_hash);

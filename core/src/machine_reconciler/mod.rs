@@ -35,7 +35,7 @@ pub async fn reconcile(process: &impl Writer, machine: &TalosMachine) -> anyhow:
     let next = async {
         let (mut facts, connection) = Box::pin(gather::facts(process, machine)).await?;
         let plan = decide(&facts, connection, process.settings());
-        if facts.edits_end_in.is_none() {
+        if facts.objects.edits_end_in.is_none() {
             epoch = began;
         }
         wants_turn = plan.wants_turn(&facts);

@@ -4,6 +4,8 @@ use super::process::Process;
 use crate::Parsed;
 use crate::config::configuration::Rendered;
 use crate::config::links::{Links, Network};
+use crate::last_change::Content;
+use crate::machines::FirstRender;
 use crate::machines::{
     Comparison, Connection, ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading,
     Servers, Stored,
@@ -141,11 +143,12 @@ pub trait Reader: Process {
         machine: &TalosMachine,
     ) -> Option<Rendered>;
 
-    /// Returns the patches that have parts of a machine's last change; `None` if they cannot be rendered.
-    async fn patches_of_last_change(
+    /// Returns the patches that have parts of a change of a machine; `None` if they cannot be rendered.
+    async fn patches_of_change(
         &self,
         cluster: &Self::Cluster,
         machine: &TalosMachine,
+        change: &Content,
     ) -> Option<Vec<String>>;
 
     /// Reads a machine from the API server.
@@ -197,6 +200,6 @@ pub struct Compared {
 pub struct FirstConfiguration {
     /// Hash of the keys in the secrets bundle.
     pub keys: String,
-    /// The configuration, or why it cannot be rendered. `None` if its Kubernetes version is not known yet.
-    pub rendered: Option<Result<Rendered, String>>,
+    /// The configuration, or why there is none.
+    pub rendered: FirstRender,
 }

@@ -3,12 +3,12 @@
 use super::memory::Timer;
 use super::process::{Process, cluster_of};
 use super::timers::{age, tried_for};
-use crate::git::pruned::Count;
 use crate::machines::{
-    ControllerLog, Facts, Leader, NameServers, Reading, Stored, Trial, reboot_since,
+    Ages, Declarations, ExtraChecks, Facts, Leader, Others, Reading, Requests, Stored, Trial,
+    reboot_since,
 };
 use crate::node::calls::{Cause, ReadFailure};
-use crate::operations::acting::{awaits, has_powered_off, rebooted_on, replaces, request};
+use crate::operations::acting::{actor, awaits, has_powered_off, rebooted_on, replaces};
 use crate::operations::awaits_endpoint;
 use crate::operations::beside::operation_on;
 use crate::operations::reboot_policy::{self, RebootProgress};
@@ -29,50 +29,48 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
     let applied = status.and_then(|status| status.applied_at.as_ref());
     let age =
         |timer, at: Option<_>| at.map_or(Duration::ZERO, |_| age(process, machine, timer, at));
-    let request = request(machine, reclaims.iter().map(|one| &**one), operations());
-    Facts {
-        now: process.now(),
-        applied_for: age(Timer::Applied, applied.map(|at| at.0)),
-        rivals: approved_others(process.rivals(machine), machine),
-        rebooted_on: (request.as_ref()).and_then(|it| rebooted_on(machine, it, operations())),
-        is_awaited: request.iter().any(|request| awaits(request, operations())),
-        request,
+    let actor = actor(machine, reclaims.iter().map(|one| &**one), operations());
+    let now = process.now();
+    let ages = Ages {
+        applied: age(Timer::Applied, applied.map(|at| at.0)),
+        reboot: age(Timer::Reboot, reboot_since(machine)),
+        tried: tried_for(process, machine),
+        ..Ages::default()
+    };
+    let requests = Requests {
+        is_awaited: actor.iter().any(|actor| awaits(actor, operations())),
+        rebooted_on: actor
+            .as_ref()
+            .and_then(|actor| rebooted_on(machine, actor, operations())),
+        actor,
+        was_powered_off: has_powered_off(machine, operations().map(|operation| &**operation)),
         policy_reboot: policy_reboot(process, machine),
         replaces: replaces(machine, operations()),
-        restore_awaits_endpoint: operations().any(|it| awaits_endpoint(it) == Some(&name)),
+        restore_awaits_endpoint: operations()
+            .any(|operation| awaits_endpoint(operation) == Some(&name)),
+        operation_beside: operation_on(&control_planes, operations().map(|operation| &**operation)),
+    };
+    Facts {
+        now,
+        machine: machine.clone(),
         cluster: Err(ReadFailure::new(
             Cause::ClusterNotFound,
             "the machine has no cluster",
         )),
-        bootstrap_for: Duration::ZERO,
-        operation_beside: operation_on(&control_planes, operations().map(|operation| &**operation)),
-        control_planes,
-        configuration: None,
-        reading: Reading::Nothing,
-        trial: Trial::default(),
-        stopped_for: Duration::ZERO,
-        upkeep: None,
-        reboot_for: age(Timer::Reboot, reboot_since(machine)),
-        tried_for: tried_for(process, machine),
-        unsettled: unsettled(process, machine),
-        uncompared: None,
-        failed_patches: None,
-        refused_patches: None,
-        servers: None,
-        controller_log: ControllerLog::NotNeeded,
-        name_servers: NameServers::NotNeeded,
-        links: None,
-        subnets: None,
-        volumes: None,
-        volumes_unready_for: Duration::ZERO,
-        was_powered_off: has_powered_off(machine, operations().map(|operation| &**operation)),
-        edits_end_in: None,
-        declared: Count::default(),
-        keys: None,
-        moved_to: None,
-        evidence: None,
+        objects: Declarations::default(),
+        others: Others {
+            rivals: approved_others(process.rivals(machine), machine),
+            control_planes,
+            unsettled: unsettled(process, machine),
+        },
+        requests,
         leader: Leader::default(),
-        machine: machine.clone(),
+        reading: Reading::Nothing,
+        moved_to: None,
+        checks: ExtraChecks::default(),
+        upkeep: None,
+        trial: Trial::default(),
+        ages,
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::memory::Timer;
 use super::process::{Process, uid};
-use crate::machines::try_record;
+use crate::last_change::try_record;
 use ichor_crds::TalosMachine;
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;

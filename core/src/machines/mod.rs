@@ -31,12 +31,12 @@ pub use change::defects::{
 pub use change::reboot::reboot_since;
 pub use change::settings::first_settings_record;
 pub(crate) use change::tries::risks_only_kubelet;
-pub use change::tries::{
-    has_failed_try, is_trying, may_miss_try, tried_address, tries_api_server, tries_kubelet,
-    try_record,
-};
+pub use change::tries::{may_miss_try, tried_address, tries_api_server, tries_kubelet};
 pub use change::verdict::{needs_failed_patches, needs_render};
 pub use facts::comparison::{Comparison, DryRun, Outcome, Upkeep};
+pub use facts::groups::{
+    Actor, Ages, Declarations, ExtraChecks, Fetched, FirstRender, Others, Requests,
+};
 pub use facts::identity::{describe_new_hardware, has_other_parts, is_same, recognise};
 pub use facts::keys::{control_plane_keys, keys_differ, keys_hash};
 pub use facts::moved::{may_have_moved, other_addresses};

@@ -1,12 +1,13 @@
 //! Turns the facts about a machine into one plan.
 
+use crate::machines::change::record::first_record;
 use crate::machines::change::tries;
 use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::Hold;
 use crate::machines::joining::record::{BootstrapPlan, ConfigurationPlan};
 use crate::machines::status::report::{Report, report};
 use crate::machines::upkeep::{self, ApplyPlan, Change, ConfirmPlan, confirmation};
-use crate::machines::{Comparison, Settings, rules};
+use crate::machines::{Comparison, FirstRender, Settings, rules};
 use crate::node::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 
@@ -55,16 +56,19 @@ pub fn decide<M, C>(
     if let Some(hold) = rules::hold(facts, settings) {
         return Plan::Report(Box::new(report(facts, Some(&hold), false, settings)));
     }
-    match (connection, &facts.reading, &facts.configuration) {
-        (Connection::Maintenance(to), Reading::Maintenance(seen), Some(Ok(configuration))) => {
-            Plan::Configure(Box::new(ConfigurationPlan::new(
-                to,
-                configuration.clone(),
-                facts.machine.clone(),
-                seen.boot().to_owned(),
-                facts.now,
-            )))
-        }
+    match (connection, &facts.reading, &facts.objects.first) {
+        (
+            Connection::Maintenance(to),
+            Reading::Maintenance(seen),
+            FirstRender::Rendered(configuration),
+        ) => Plan::Configure(Box::new(ConfigurationPlan::new(
+            to,
+            configuration.clone(),
+            facts.machine.clone(),
+            seen.boot().to_owned(),
+            first_record(facts, settings),
+            facts.now,
+        ))),
         (Connection::Running(to), Reading::Running(seen), _) => {
             let health = rules::health(facts, settings);
             match &facts.cluster {

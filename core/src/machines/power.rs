@@ -2,6 +2,7 @@
 
 use super::hold::{Hold, set_condition};
 use super::{Facts, Reading, Settings, is_same};
+use crate::last_change::staged_hash;
 use crate::node::calls::Cause;
 use crate::node::membership::{condition_of, is_in_maintenance, is_powered_off};
 use ichor_crds::conditions::{HEALTHY, MACHINE_OFF, POWERED_OFF, WAITING, machine as reason};
@@ -10,7 +11,7 @@ use ichor_crds::{TalosMachine, TalosMachineStatus};
 /// Whether Ichor has powered off the worker, and the reading does not show it either.
 pub(super) fn is_off(facts: &Facts) -> bool {
     let is_expected = is_powered_off(&facts.machine)
-        || (facts.was_powered_off && !is_in_maintenance(&facts.machine));
+        || (facts.requests.was_powered_off && !is_in_maintenance(&facts.machine));
     is_expected
         && !facts.is_control_plane()
         && (is_absent(facts) || matches!(facts.reading, Reading::Nothing))
@@ -31,13 +32,7 @@ pub(crate) fn is_left_off(machine: &TalosMachine) -> bool {
 
 /// Returns the warning for a machine that is switched off with a staged configuration.
 pub(crate) fn staged_warning(machine: &TalosMachine) -> Option<&'static str> {
-    machine
-        .status
-        .as_ref()?
-        .reboot
-        .as_ref()?
-        .config_hash
-        .as_ref()?;
+    staged_hash(machine)?;
     Some(
         "when it is powered on, it boots its staged configuration, even if that is reverted or fails on another machine meanwhile",
     )

@@ -15,7 +15,7 @@ use crate::machines::joining::hardware;
 use crate::machines::joining::installation;
 use crate::machines::joining::order::{etcd_reason, is_joining, is_next, precedes};
 use crate::machines::joining::{bootstrap, rivals};
-use crate::machines::{Settings, keys_differ, power};
+use crate::machines::{FirstRender, Settings, keys_differ, power};
 use crate::node::calls::Cause;
 use crate::node::disks;
 use crate::node::health::{API_SERVER_LOG, API_SERVER_UNSEEN, ApiServer, Etcd};
@@ -41,10 +41,7 @@ const RULES: [Rule; 29] = [
     control_planes,
     keys,
     encryption,
-    |facts, _| {
-        commit::unjudged(facts)
-            .filter(|_| facts.waiting().is_some() && facts.configuration.is_some())
-    },
+    unjudged_commit,
     configuration,
     tries::lost,
     connection,
@@ -103,7 +100,10 @@ pub fn needs_edit(why: &str) -> bool {
 fn approval(facts: &Facts, _: &Settings) -> Option<Hold> {
     match facts.machine.spec.approval {
         Approval::Approved => None,
-        Approval::Pending => Some(pending(&facts.machine, !facts.control_planes.is_empty())),
+        Approval::Pending => Some(pending(
+            &facts.machine,
+            !facts.others.control_planes.is_empty(),
+        )),
         Approval::Rejected => {
             let text = "the machine was rejected";
             Some(Hold::person(reason::REJECTED, text))
@@ -123,7 +123,7 @@ pub(super) fn pending(machine: &TalosMachine, has_control_plane: bool) -> Hold {
 /// Two approvals at the same moment may both pass admission [unique-approved-machines].
 fn unique(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let machine = &facts.machine;
-    let mut others = facts.rivals.iter();
+    let mut others = facts.others.rivals.iter();
     let (other, shared) = others.find_map(|other| {
         let shared = rivals::shared(machine, other)?;
         precedes(other, machine).then_some((other, shared))
@@ -185,12 +185,12 @@ fn control_planes(facts: &Facts, settings: &Settings) -> Option<Hold> {
     /// The default of `spec.controlPlane.max`.
     const MAX: i32 = 3;
     facts.waiting()?;
-    if !facts.is_control_plane() || facts.replaces {
+    if !facts.is_control_plane() || facts.requests.replaces {
         return None;
     }
     let limit = facts.cluster.as_ref().ok()?.spec.control_plane.as_ref();
     let limit = limit.and_then(|limit| limit.max).unwrap_or(MAX);
-    let others = facts.control_planes.iter();
+    let others = facts.others.control_planes.iter();
     let before = others.filter(|other| precedes(other, &facts.machine));
     if usize::try_from(limit).is_ok_and(|limit| before.count() < limit) {
         return None;
@@ -211,8 +211,8 @@ fn keys(facts: &Facts, settings: &Settings) -> Option<Hold> {
         cluster.spec.secrets_bundle_ref.name
     );
     let hold = Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck);
-    let others = facts.control_planes.iter().map(|other| &***other);
-    keys_differ(facts.keys.as_deref(), others).then_some(hold)
+    let others = facts.others.control_planes.iter().map(|other| &***other);
+    keys_differ(facts.objects.keys.as_deref(), others).then_some(hold)
 }
 
 /// `BundleDiffers`: a new control plane must read the Secrets and accept the tokens of each one that responds [keys-never-change].
@@ -222,6 +222,7 @@ fn encryption(facts: &Facts, settings: &Settings) -> Option<Hold> {
     }
     let first = Config::parse(facts.rendered()?.text()).ok()?;
     let mut responding = facts
+        .others
         .control_planes
         .iter()
         .filter(|other| other.is_approved() && !is_silent(other));
@@ -239,10 +240,21 @@ fn encryption(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck))
 }
 
+/// `ChangePending`: half of a commit may not render, so this comes before `RenderFailed`.
+fn unjudged_commit(facts: &Facts, _: &Settings) -> Option<Hold> {
+    facts.waiting()?;
+    match facts.objects.first {
+        FirstRender::Failed(_) | FirstRender::Rendered(_) => commit::unjudged(facts),
+        FirstRender::NotNeeded | FirstRender::AwaitsVersion => None,
+    }
+}
+
 /// `RenderFailed`: "patch, cluster or registry Secret edited" (record 0060).
 fn configuration(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
-    let why = facts.configuration.as_ref()?.as_ref().err()?;
+    let FirstRender::Failed(why) = &facts.objects.first else {
+        return None;
+    };
     Some(Hold::time(reason::RENDER_FAILED, why, settings.recheck))
 }
 
@@ -319,7 +331,7 @@ fn certificate(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let text = format!(
         "{cause}. Compare the fingerprint with the last line \"server certificate issued\" on its console, and \
          approve it: {}",
-        approve(&facts.machine, !facts.control_planes.is_empty())
+        approve(&facts.machine, !facts.others.control_planes.is_empty())
     );
     let hold = Hold::person(reason::MAINTENANCE_CERTIFICATE_CHANGED, text);
     Some(hold.with_recheck(settings.probe))
@@ -332,14 +344,14 @@ fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
     if status.applied_hash.is_none() || !seen.is_boot(status.boot_id.as_deref()) {
         return None;
     }
-    if facts.applied_for < settings.observe {
+    if facts.ages.applied < settings.observe {
         let text = "Ichor sends the configuration only once, and is waiting for the machine to leave maintenance mode";
         return Some(Hold::time(reason::INSTALLING, text, settings.watch));
     }
     let text = format!(
         "the machine is still in maintenance mode. Its configuration may not have arrived, and Ichor sends it only once per boot. Restart the \
          machine, and approve its new certificate: {}",
-        approve(&facts.machine, !facts.control_planes.is_empty())
+        approve(&facts.machine, !facts.others.control_planes.is_empty())
     );
     let hold = Hold::person(reason::RECORDED_NOT_OBSERVED, text);
     Some(hold.with_recheck(settings.recheck))
@@ -347,7 +359,7 @@ fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
 
 /// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine].
 fn one_actor(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    let request = facts.request.as_ref()?;
+    let request = facts.requests.actor.as_ref()?;
     let needs_bootstrap = facts
         .running()
         .is_some_and(|seen| seen.health.etcd == Etcd::Absent);
@@ -371,7 +383,7 @@ fn disk(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// `ClusterTransitioning`: etcd accepts one new member at a time. Workers wait for trustd on a control plane, which signs their certificates.
 fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
-    let others = &facts.control_planes;
+    let others = &facts.others.control_planes;
     if !facts.is_control_plane() {
         let waits = !others.iter().any(|other| is_running(other));
         let text = "no approved control plane of the cluster is running yet";

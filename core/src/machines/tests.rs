@@ -7,6 +7,7 @@ mod beside;
 mod bootstraps;
 mod commits;
 mod defects;
+mod earlier;
 mod gate;
 mod health;
 mod inside;
@@ -25,6 +26,7 @@ mod rollout;
 mod simulation;
 mod staged;
 mod subnets;
+pub(super) mod transitions;
 mod tries;
 mod undone;
 mod upkeep;
@@ -35,6 +37,7 @@ mod waits;
 use super::*;
 use crate::config::configuration::tests::secrets;
 use crate::config::configuration::{Objects, Rendered};
+use crate::last_change::is_trying;
 use crate::node::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
 use crate::node::health::{Etcd, Health};
 use crate::{Next, Parsed};
@@ -170,21 +173,29 @@ fn facts(machine: TalosMachine, reading: Reading) -> Facts {
         storages: Vec::new(),
     };
     let rendered = objects.render_first(&secrets());
-    Facts {
-        now: now(),
-        configuration: Some(Ok(rendered.expect("rendered"))),
-        evidence: Some(Evidence {
-            secrets_since: ago(Duration::from_hours(1)).map(|at| at.0),
-            discovering_for: SETTINGS.watch,
-            ..Evidence::default()
-        }),
-        ..Facts::calm(machine, cluster(), reading)
-    }
+    let mut facts = Facts::calm(machine, cluster(), reading);
+    facts.now = now();
+    facts.objects.first = FirstRender::Rendered(rendered.expect("rendered"));
+    facts.checks.evidence = Fetched::Found(Evidence {
+        secrets_since: ago(Duration::from_hours(1)).map(|at| at.0),
+        discovering_for: SETTINGS.watch,
+        ..Evidence::default()
+    });
+    facts
 }
 
 fn rendered(facts: &Facts) -> Rendered {
-    let configuration = facts.configuration.clone();
-    configuration.expect("a configuration").expect("rendered")
+    match &facts.objects.first {
+        FirstRender::Rendered(first) => first.clone(),
+        other => panic!("{other:?}"),
+    }
+}
+
+fn evidence(facts: &mut Facts) -> &mut Evidence {
+    match &mut facts.checks.evidence {
+        Fetched::Found(evidence) => evidence,
+        other => panic!("{other:?}"),
+    }
 }
 
 fn stored(machine: TalosMachine) -> Stored {

@@ -1,20 +1,10 @@
 //! What a machine reports, and its answers to requests.
 
-use ichor_crds::{InstallationRecord, TalosMachine, TryRecord};
+use ichor_crds::{InstallationRecord, TalosMachine};
 
 /// The hint for a user whose talosconfig has a `proxy-url`.
 pub const PROXY_NOT_USED: &str =
     "the proxy-url of the talosconfig is not used: Ichor connects to the machine directly";
-
-/// Returns the record of a machine's last try, unless it was confirmed.
-pub fn try_record(machine: &TalosMachine) -> Option<&TryRecord> {
-    machine.status.as_ref()?.network_try.as_deref()
-}
-
-/// Whether Talos may still revert the configuration of the machine.
-pub fn is_trying(machine: &TalosMachine) -> bool {
-    try_record(machine).is_some_and(|record| record.failed != Some(true))
-}
 
 /// Stage of a machine, reduced to the values that matter for decisions.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

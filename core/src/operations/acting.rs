@@ -4,6 +4,7 @@ use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_o
 use super::kinds::{Kind, NodeAction, Request};
 use super::reboot_policy::is_policy_reboot;
 use crate::Parsed;
+use crate::machines::Actor;
 use crate::reclaim::CompetingReclaim;
 use ichor_crds::{MachineOperationPhase, MachineReclaim, TalosMachine, TalosOperation};
 use kube::ResourceExt;
@@ -23,15 +24,15 @@ pub fn replaces<'a>(
 }
 
 /// Finds the request that acts on a machine [one-actor-per-machine]. The caller passes the reclaims for its UUID and addresses.
-pub fn request<'a>(
+pub fn actor<'a>(
     machine: &TalosMachine,
     reclaims: impl IntoIterator<Item = &'a Parsed<MachineReclaim>>,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
-) -> Option<String> {
+) -> Option<Actor> {
     let name = machine.name_any();
     let mut reclaims = reclaims.into_iter();
     let reclaim = reclaims.find(|one| CompetingReclaim::of(one).active);
-    let reclaim = reclaim.map(|one| format!("machinereclaim/{}", one.name_any()));
+    let reclaim = reclaim.map(|one| Actor::Reclaim(one.name_any()));
     let cluster = machine.spec.cluster_ref.as_ref();
     let acting = operations.into_iter().filter(|one| {
         cluster == Some(&one.spec.cluster_ref)
@@ -42,32 +43,36 @@ pub fn request<'a>(
     });
     // The reboot policy gives way to every other request.
     let operation = acting.min_by_key(|one| is_policy_reboot(one));
-    reclaim.or_else(|| operation.map(|one| format!("talosoperation/{}", one.name_any())))
+    reclaim.or_else(|| operation.map(|one| Actor::Operation(one.name_any())))
 }
 
-/// Returns the boot on which `request` has recorded the reboot of a machine.
+/// Returns the boot on which `actor` has recorded the reboot of a machine.
 pub fn rebooted_on<'a>(
     machine: &TalosMachine,
-    request: &str,
+    actor: &Actor,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
 ) -> Option<String> {
-    let name = request.strip_prefix("talosoperation/")?;
-    let operation = operations.into_iter().find(|it| it.name_any() == name)?;
+    let Actor::Operation(name) = actor else {
+        return None;
+    };
+    let operation = operations.into_iter().find(|it| it.name_any() == *name)?;
     let mut entries = operation.status.as_ref()?.machines.iter();
     let entry = entries.find(|it| it.name == machine.name_any())?;
     let is_reboot = entry.recorded_request.as_deref() == Some("Reboot");
     entry.boot_id.clone().filter(|_| is_reboot)
 }
 
-/// Whether `request` still expects its machine to return. Until it fails, a silent machine may only be rebooting.
+/// Whether `actor` still expects its machine to return. Until it fails, a silent machine may only be rebooting.
 pub fn awaits<'a>(
-    request: &str,
+    actor: &Actor,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
 ) -> bool {
-    let name = request.strip_prefix("talosoperation/");
+    let Actor::Operation(name) = actor else {
+        return true;
+    };
     let operation = operations
         .into_iter()
-        .find(|operation| operation.metadata.name.as_deref() == name);
+        .find(|operation| operation.metadata.name.as_ref() == Some(name));
     operation
         .and_then(|operation| operation.status.as_ref()?.failure_reason.as_ref())
         .is_none()

@@ -8,8 +8,9 @@ use super::kinds::Request;
 use super::preflight::is_held;
 use super::status::has_blocked_drain;
 use super::steps::{Task, Wait};
+use crate::last_change::ChangeState;
+use crate::last_change::trial_record;
 use crate::machines::Stored;
-use crate::machines::change::ChangeState;
 use crate::node::calls::Method;
 use crate::node::membership::health;
 use crate::support::time::elapsed;
@@ -95,7 +96,7 @@ fn awaits_verdict(machine: &TalosMachine, task: &Task) -> bool {
         return false;
     };
     let state = ChangeState::of(machine);
-    let (since, gets_verdict) = match (state, &status.trial) {
+    let (since, gets_verdict) = match (state, trial_record(machine)) {
         (ChangeState::Failed(_) | ChangeState::Released(_), _) => return false,
         (ChangeState::Trying, _) => return true,
         (_, Some(trial)) => {

@@ -4,12 +4,12 @@
 //! the preflight also reads which endpoint they run.
 
 use crate::cluster::vip;
-use crate::machines::change::{ChangeState, Failure};
+use crate::last_change::{ChangeState, Failure};
+use crate::last_change::{trial_record, unproven_content};
 use crate::node::address::is_host_of;
 use crate::node::membership::{is_running, ready};
 use ichor_crds::conditions::machine::REBOOTING;
 use ichor_crds::{MachineRole, TalosCluster, TalosMachine};
-use ichor_machineconfig::Part;
 use kube::ResourceExt as _;
 
 /// The places of the endpoint in the two formats of a configuration.
@@ -119,22 +119,17 @@ pub(super) fn has_failed_endpoint(machine: &TalosMachine) -> bool {
 }
 
 fn has_new_endpoint(machine: &TalosMachine) -> bool {
-    let records = machine
-        .status
-        .iter()
-        .flat_map(|status| &status.unproven_change);
-    let mut parts = records
-        .flat_map(|record| &record.parts)
-        .filter_map(|text| Part::parse(text));
-    parts.any(|part| PATHS.contains(&part.path.as_str()))
+    unproven_content(machine).is_some_and(|change| {
+        change
+            .parts()
+            .iter()
+            .any(|part| PATHS.contains(&part.path.as_str()))
+    })
 }
 
 /// Whether a machine that was healthy has got a change, which may still fail or be undone.
 fn awaits_verdict(machine: &TalosMachine) -> bool {
-    let trial = machine
-        .status
-        .as_ref()
-        .and_then(|status| status.trial.as_ref());
+    let trial = trial_record(machine);
     match ChangeState::of(machine) {
         ChangeState::Trying => true,
         ChangeState::Unanswered | ChangeState::Settling => {

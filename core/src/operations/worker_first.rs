@@ -8,6 +8,7 @@ use super::status::{Draft, has_blocked_drain};
 use super::steps::Step;
 use super::withdrawal::is_automatic;
 use super::{Halt, OperationFacts, Settings};
+use crate::last_change::LastChange;
 use crate::support::time::elapsed;
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
 use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, DRAIN_BLOCKED};
@@ -60,9 +61,9 @@ pub(super) fn record_order(draft: &mut Draft, facts: &OperationFacts) {
 pub(super) fn await_workers(facts: &OperationFacts, settings: &Settings) -> Option<Halt> {
     let control_plane = guarded_control_plane(facts)?;
     canary::new_staged_change(control_plane)?;
-    let record = control_plane.status.as_ref()?.unproven_change.as_ref()?;
+    let recorded_at = LastChange::of(control_plane).unproven()?.recorded_at?;
     let entries = &facts.operation.status.as_ref()?.machines;
-    let waits = elapsed(record.recorded_at.as_ref()?.0, facts.now) < settings.settle
+    let waits = elapsed(recorded_at, facts.now) < settings.settle
         && entries.iter().all(|entry| entry.phase != InProgress)
         && place(entries, control_plane) == Some(0)
         && facts
@@ -80,14 +81,10 @@ pub(super) fn must_settle(
     entry: &MachineOperationStatus,
     machine: &TalosMachine,
 ) -> bool {
-    let mut records = machine
-        .status
-        .iter()
-        .flat_map(|status| &status.unproven_change);
     is_rolling_reboot(operation)
         && entry.batch == Some(1)
         && !is_control_plane(machine)
-        && records.any(|record| record.staged_on.is_some())
+        && LastChange::of(machine).was_staged()
 }
 
 /// Whether the current machine is a worker that has the place of the control plane, and has not rebooted yet.

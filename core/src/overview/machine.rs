@@ -6,8 +6,10 @@ use super::{Assessment, Level, SCHEDULED, minute};
 use crate::cluster::access::is_control_plane;
 use crate::cluster::skew::Running;
 use crate::git::tools::Tool;
-use crate::machines::change::{ChangeState, failed_patches};
-use crate::machines::{LONG_WAITS, has_failed_try, is_left_off, staged_warning};
+use crate::last_change::{
+    ChangeState, LastChange, Verdict, failed_patches, has_only_failed_try, reboot_record,
+};
+use crate::machines::{LONG_WAITS, is_left_off, staged_warning};
 use crate::node::calls::installation_on;
 use crate::node::membership::{
     condition_of, has_joined, health, is_in_maintenance, is_ready, is_running, ready,
@@ -15,9 +17,8 @@ use crate::node::membership::{
 use crate::support::text::listed;
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
-    AWAITING_POD_NETWORK, CHANGE_FAILED, CONTROLLER_WARNING, ETCD_HAS_LEADER, FAILED_CHECKS,
-    LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF, READY, STALLED, UNSAFE_TO_REBOOT, VERSIONS_DIFFER,
-    WAITING, health::UNHEALTHY, machine as reason,
+    AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF,
+    READY, STALLED, VERSIONS_DIFFER, WAITING, health::UNHEALTHY, machine as reason,
 };
 use ichor_crds::{Acceptance, Approval, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -182,9 +183,9 @@ impl MachineDigest {
             warnings: Warning::of(machine),
             staged: staged_warning(machine),
             has_failed_change: has_failed_change(machine),
-            failed_patches: failed_patches(machine).map(str::to_owned).collect(),
+            failed_patches: failed_patches(machine),
             verdict: condition_of(machine, CHANGE_FAILED).map(|verdict| verdict.message.clone()),
-            is_unsafe_to_reboot: is_true(machine, UNSAFE_TO_REBOOT),
+            is_unsafe_to_reboot: LastChange::of(machine).unsafe_to_reboot.is_some(),
             awaits: awaits(machine),
             offers_try_again: offers_try_again(machine),
             has_role: spec.role.is_some(),
@@ -292,8 +293,8 @@ pub fn awaits_approval(machine: &TalosMachine) -> bool {
 
 /// Returns the log that has the cause of a machine's fault, if its status shows which one that is.
 pub fn cause_log(machine: &TalosMachine) -> Option<&'static str> {
-    (is_true(machine, FAILED_CHECKS) || is_true(machine, CONTROLLER_WARNING))
-        .then_some("controller-runtime")
+    let checks = LastChange::of(machine).checks;
+    (checks.failed.is_some() || checks.controller_warning.is_some()).then_some("controller-runtime")
 }
 
 fn assess_by_status(machine: &TalosMachine) -> Assessment {
@@ -315,7 +316,10 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
             return Assessment::new(Level::PoweredOff, POWERED_OFF, &off.message);
         }
         if ready.reason == reason::CURRENT_CONFIG_UNAVAILABLE
-            && !is_true(machine, CHANGE_FAILED)
+            && !matches!(
+                LastChange::of(machine).record.verdict(),
+                Some(Verdict::Failed { .. })
+            )
             && !is_true(machine, LOCKED_OUT)
         {
             return Assessment::new(Level::PoweredOff, UNREACHABLE, &off.message)
@@ -363,9 +367,7 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
 }
 
 fn has_failed_change(machine: &TalosMachine) -> bool {
-    let state = ChangeState::of(machine);
-    // Releases up to 0.4.0 have recorded only the try.
-    state.failure().is_some() || (state == ChangeState::Settled && has_failed_try(machine))
+    ChangeState::of(machine).failure().is_some() || has_only_failed_try(machine)
 }
 
 fn offers_try_again(machine: &TalosMachine) -> bool {
@@ -396,12 +398,7 @@ fn cause(machine: &TalosMachine, why: &str) -> Option<String> {
     match why {
         // The machine has ignored a request, which only the message says.
         reason::REBOOT_REQUIRED
-            if machine
-                .status
-                .as_ref()?
-                .reboot
-                .iter()
-                .any(|reboot| reboot.recorded_at.is_some()) =>
+            if reboot_record(machine).is_some_and(|reboot| reboot.recorded_at.is_some()) =>
         {
             None
         }
@@ -427,10 +424,7 @@ fn cause(machine: &TalosMachine, why: &str) -> Option<String> {
 fn awaits_policy_reboot(machine: &TalosMachine) -> bool {
     machine.status.as_ref().is_some_and(|status| {
         status.awaiting_acceptance.is_empty()
-            && status
-                .reboot
-                .iter()
-                .any(|reboot| reboot.automatic == Some(true))
+            && reboot_record(machine).is_some_and(|reboot| reboot.automatic == Some(true))
     })
 }
 
@@ -456,7 +450,7 @@ fn deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
         return None;
     }
     let status = machine.status.as_ref()?;
-    let reboot = status.reboot.as_deref();
+    let reboot = reboot_record(machine);
     let rebooted = reboot.and_then(|it| it.recorded_at.as_ref());
     let unready = ready(machine)
         .filter(|_| is_slow)

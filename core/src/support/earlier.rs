@@ -15,9 +15,12 @@ pub(crate) fn is_failed_installer(message: &str) -> bool {
     message.contains("The disk may not boot")
 }
 
+/// Up to release 0.5.0: the message of the condition `ChangeFailed` for a released change.
+pub(crate) const PARTIAL_CORRECTION: &str = "the objects no longer have the change that has failed";
+
 /// Up to release 0.5.0: whether the condition `ChangeFailed` says that the change is released. An edit of any one part was enough there.
 pub(crate) fn is_partial_correction(message: &str) -> bool {
-    message == "the objects no longer have the change that has failed"
+    message == PARTIAL_CORRECTION
 }
 
 /// Up to release 0.5.0: returns a warning of a reclaim's inspection in today's words.

@@ -6,6 +6,7 @@ use crate::access::clusters::Managed;
 use ichor_core::config::links::{Address, Link, Network};
 use ichor_core::config::risks::subnet_lists_of_boot;
 use ichor_core::config::subnets::SubnetList;
+use ichor_core::last_change::LastChange;
 use ichor_core::machines::ControllerLog;
 use ichor_core::node::controllers::{self, Event, Failed, NextBoot, Subnets};
 use ichor_core::support::text::field;
@@ -30,7 +31,7 @@ impl Machine {
         };
         judge_subnets(
             &self.connection,
-            &subnet_lists_of_boot(machine, &running, Some(&running)),
+            &subnet_lists_of_boot(machine, &LastChange::of(machine), &running, Some(&running)),
         )
         .await
     }
@@ -91,7 +92,8 @@ pub async fn next_boot(
         let next = parse(connection.next_configuration().await?);
         if let Some(running) = &running {
             boot.staged = next.as_ref().map(|next| controllers::staged(running, next));
-            let lists = subnet_lists_of_boot(machine, running, next.as_ref());
+            let lists =
+                subnet_lists_of_boot(machine, &LastChange::of(machine), running, next.as_ref());
             boot.subnets = judge_subnets(connection, &lists).await;
         }
         match failed(connection).await {

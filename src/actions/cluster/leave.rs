@@ -8,7 +8,7 @@ use crate::actions::text::ichor_command;
 use anyhow::{Result, bail, ensure};
 use futures::{StreamExt as _, stream};
 use ichor_core::config::rotation;
-use ichor_core::machines::is_trying;
+use ichor_core::last_change::is_trying;
 use ichor_core::operations::is_over;
 use ichor_crds::{ABANDON, TalosCluster, TalosMachine, TalosOperation, YES};
 use ichor_talos::{Dialer, Talosconfig};

@@ -10,6 +10,7 @@ use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::patch_text::{concealed, concealed_from_reader};
 use ichor_core::config::target::applies;
 use ichor_core::forecast::{Edit, Predictor, Reboot};
+use ichor_core::last_change::LastChange;
 use ichor_core::machines::condition_of;
 use ichor_core::machines::patches::hostnames;
 use ichor_core::support::version::too_old;
@@ -243,7 +244,13 @@ fn compare(
     }
     let patches = before.patches.iter().chain(&after.patches);
     let specs = patches.map(|patch| &patch.spec);
-    let shown = assessment::shown(&after.machine, &old, &new, &concealed_from_reader(specs));
+    let shown = assessment::shown(
+        &after.machine,
+        &LastChange::of(&after.machine),
+        &old,
+        &new,
+        &concealed_from_reader(specs),
+    );
     let is_immediate = !shown.is_empty() && effect(&shown) == Effect::Immediate;
     let staged = if is_immediate {
         awaited_reboot(before, &old)
@@ -309,6 +316,7 @@ fn awaited_reboot(stored: &Objects, rendered: &Config) -> Option<String> {
             .ok()?;
         let differences = assessment::shown(
             &stored.machine,
+            &LastChange::of(&stored.machine),
             &earlier,
             rendered,
             &concealed([&patch.spec]),

@@ -6,6 +6,7 @@ use ichor_core::config::assessment;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
 use ichor_core::config::encryption::COMPLETE_BUNDLE;
 use ichor_core::config::patch_text::concealed_from_reader;
+use ichor_core::last_change::LastChange;
 use ichor_machineconfig::{Config, Difference, Issuers, Secrets};
 
 /// Renders the configuration of a machine. `current` is the one that it runs, if it was read. Without `secrets`, placeholders take their
@@ -68,6 +69,7 @@ pub fn compare(
     let specs = objects.patches.iter().map(|patch| &patch.spec);
     Ok(assessment::shown(
         &objects.machine,
+        &LastChange::of(&objects.machine),
         current,
         &rendered,
         &concealed_from_reader(specs),

@@ -5,7 +5,7 @@ use crate::actions::api::conditions::find;
 use crate::actions::api::error::bounded;
 use crate::actions::text::rows::{Row, paragraph, row};
 use crate::runtime::clock;
-use ichor_core::machines::change::ChangeState;
+use ichor_core::last_change::ChangeState;
 use ichor_core::overview::{Inventory, minute};
 use ichor_crds::conditions::READY;
 use ichor_crds::conditions::machine::{APPLIED, DRIFT_CORRECTED};

@@ -9,6 +9,7 @@ use crate::kit::memory::Memory;
 use crate::runtime::clock;
 use ichor_core::cilium::{ControlPlane, Found};
 use ichor_core::cluster::nodes::NodeList;
+use ichor_core::last_change::trial_record;
 use ichor_core::machines::is_running;
 use ichor_crds::{ManifestObject, TalosMachine};
 use std::sync::{Arc, OnceLock};
@@ -38,7 +39,7 @@ pub fn state(machine: &TalosMachine) -> Option<Digest> {
     Some(digest((
         &status.applied_hash,
         &status.talos_version,
-        status.trial.is_some(),
+        trial_record(machine).is_some(),
     )))
 }
 

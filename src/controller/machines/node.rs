@@ -4,6 +4,7 @@ use super::context::Context;
 use crate::access::{AccessRefused, Nodes, OwnNode, node_of};
 use crate::kit::digest::digest;
 use crate::runtime::clock;
+use ichor_core::last_change::reboot_record;
 use ichor_core::machine_reconciler::{Look, cluster_of, uid};
 use ichor_core::machines::{
     Facts, Reading, Report, may_uncordon, node_settings, report_node_failure,
@@ -77,9 +78,7 @@ async fn own_node(context: &Context, facts: &Facts) -> Result<(Nodes, OwnNode), 
 
 /// Removes the cordon of a machine that was deleted during a reboot. Nobody would do it later.
 pub async fn uncordon_deleted(context: &Context, machine: &TalosMachine) {
-    let status = machine.status.as_ref();
-    let reboot = status.and_then(|status| status.reboot.as_ref());
-    if reboot.is_none_or(|reboot| reboot.cordoned != Some(true)) {
+    if reboot_record(machine).is_none_or(|reboot| reboot.cordoned != Some(true)) {
         return;
     }
     let (name, uuid) = (node_of(machine), machine.spec.identity.system_uuid());

@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use ichor_core::Parsed;
 use ichor_core::config::configuration::Rendered;
 use ichor_core::config::links::{Links, Network};
+use ichor_core::last_change::Content;
 use ichor_core::machine_reconciler::{Compared, FirstConfiguration, Reader, Unread, uid};
 use ichor_core::machines::{
     ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading, Servers, Stored,
@@ -178,13 +179,14 @@ impl Reader for Context {
         Box::pin(sources.declared(machine)).await.ok()
     }
 
-    async fn patches_of_last_change(
+    async fn patches_of_change(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
+        change: &Content,
     ) -> Option<Vec<String>> {
         let sources = self.sources.stored(cluster).await.ok()?;
-        Box::pin(sources.patches_of_last_change(machine)).await
+        Box::pin(sources.patches_of_change(machine, change)).await
     }
 
     async fn live_machine(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>> {

@@ -7,9 +7,10 @@ use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
 use ichor_core::config::image;
+use ichor_core::last_change::is_trying;
 use ichor_core::machine_reconciler::{Timer, age, uid};
 use ichor_core::machines::{
-    Connection, Evidence, Reading, Running, Stored, Trace, Waiting, is_new, is_same, is_trying,
+    Connection, Evidence, Reading, Running, Stored, Trace, Waiting, is_new, is_same,
     tries_api_server, tries_kubelet,
 };
 use ichor_core::node::calls::{Cause, ReadFailure};

@@ -8,6 +8,7 @@ use crate::kit::{Next, status};
 use crate::runtime::clock;
 use async_trait::async_trait;
 use ichor_core::machine_reconciler::{Response, Writer};
+use ichor_core::machines::FirstRender;
 use ichor_core::machines::{
     ApplyPlan, BootstrapPlan, ConfigurationPlan, Facts, Report, bootstrapped, configured,
 };
@@ -93,12 +94,13 @@ async fn configure(
         return Ok(Next::OnEvent);
     };
     let sources = context.sources.latest(&live).await?;
-    let rendered = match sources.filter(|sources| !sources.is_paused()) {
-        Some(sources) => Box::pin(sources.first(&live, facts)).await,
-        None => None,
+    let Some(sources) = sources.filter(|sources| !sources.is_paused()) else {
+        return Ok(Next::After(settings.watch));
     };
-    let rendered = rendered.and_then(Result::ok);
-    let changed = rendered.and_then(|rendered| plan.status(&live, &rendered));
+    let changed = match Box::pin(sources.first(&live, facts)).await {
+        FirstRender::Rendered(rendered) => plan.status(&live, &rendered),
+        FirstRender::NotNeeded | FirstRender::AwaitsVersion | FirstRender::Failed(_) => None,
+    };
     let Some(changed) = changed else {
         return Ok(Next::After(settings.watch));
     };

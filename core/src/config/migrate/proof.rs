@@ -5,6 +5,7 @@ use super::omitted;
 use super::table::{self, CONTRACT, Fate, TABLE};
 use crate::config::target::includes;
 use crate::config::{assessment, sections};
+use crate::last_change::LastChange;
 use crate::support::text::listed;
 use crate::support::version::Minor;
 use ichor_crds::{MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine};
@@ -226,7 +227,13 @@ impl Prover {
         };
         let mut upgraded = machine.clone();
         upgraded.status.get_or_insert_default().talos_version = Some(runs);
-        let differences = assessment::shown(&upgraded, &before, &after, &Concealed::default());
+        let differences = assessment::shown(
+            &upgraded,
+            &LastChange::of(&upgraded),
+            &before,
+            &after,
+            &Concealed::default(),
+        );
         let delayed = differences
             .iter()
             .filter(|difference| difference.effect != Effect::Immediate);

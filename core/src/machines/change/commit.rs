@@ -1,10 +1,10 @@
 //! Keeps half of a commit [whole-commits], and the loss of a whole folder [pruning-changes-nothing], from the machines.
 
 use super::acceptance::accept_command;
-use super::record::content;
 use crate::config::configuration::Update;
 use crate::config::risks::change;
 use crate::git::pruned::{Folder, Scope};
+use crate::last_change::{ChangeState, unproven_content};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings};
 use crate::node::membership::ready;
@@ -16,7 +16,7 @@ pub(crate) fn incomplete(facts: &Facts) -> Option<Hold> {
     Some(Hold::time(
         reason::CHANGE_PENDING,
         text,
-        facts.edits_end_in?,
+        facts.objects.edits_end_in?,
     ))
 }
 
@@ -51,7 +51,7 @@ pub(crate) fn pruned(facts: &Facts, settings: &Settings) -> Option<Hold> {
         Scope::Git => "Restore them in Git",
         Scope::Applied | Scope::All => "Apply them again",
     };
-    let hold = match Folder::of(cluster, facts.declared) {
+    let hold = match Folder::of(cluster, facts.objects.count) {
         Folder::Intact => return None,
         Folder::Unreported => Hold::time(reason::CLUSTER_TRANSITIONING, cause, settings.watch),
         Folder::Pruned(consent) => {
@@ -71,12 +71,13 @@ pub(crate) fn pruned(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// Whether an update removes or replaces a value that no failed change has set. A pruned setting may fall back to its default.
 fn takes_away(facts: &Facts, update: &Update) -> bool {
     let machines = facts
+        .others
         .unsettled
         .iter()
         .map(|other| &***other)
         .chain([&facts.machine]);
-    let failed = machines.filter(|machine| super::ChangeState::of(machine).is_judged());
-    let failed: Vec<_> = failed.filter_map(content).collect();
+    let failed = machines.filter(|machine| ChangeState::of(machine).is_judged());
+    let failed: Vec<_> = failed.filter_map(unproven_content).collect();
     let mut lost = update.parts.iter().filter(|part| part.before.is_some());
     lost.any(|part| !failed.iter().any(|change| change.is_reverted_by(part)))
 }

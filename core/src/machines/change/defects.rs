@@ -4,21 +4,17 @@
 //! A fault from before the change is none. But a correction finds the fault of the change that it corrects, so the condition `FailedChecks`
 //! remembers what Ichor's changes have broken until the machine is healthy again.
 
-use super::state::{ChangeState, Failure, Release, unproven};
-use super::verdict::{Arrival, arrival};
-use crate::config::content::Content;
-use crate::machines::hold::set_condition;
+use super::contact::{Arrival, arrival};
+use crate::last_change::{
+    ChangeState, Checks, ControllerWarning, FailedChecks, LastChange, Release, Stated,
+    unproven_content,
+};
 use crate::machines::{ControllerLog, Facts, NameServers, Reading, is_same};
 use crate::node::controllers::{self, Failed, Part, Purpose};
-use crate::node::membership::{condition_of, health};
-use ichor_crds::conditions::{
-    CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, HAD_NO_NAME_SERVER, controller as reason,
-};
+use crate::node::membership::health;
+use ichor_crds::conditions::controller as reason;
 use ichor_crds::{TalosMachine, TalosMachineStatus};
-use std::collections::BTreeSet;
 
-/// The entry of `FailedChecks` that is no controller.
-const NAME_SERVERS: &str = "nameServers";
 /// The starts of the paths of the name servers.
 const NAME_SERVER_PATHS: [&str; 2] = ["machine.network.nameservers", "ResolverConfig"];
 
@@ -37,20 +33,17 @@ pub(crate) enum Usability {
 
 /// Whether the log of the controllers is read: while a change is unproven, and while a warning lasts. A machine at rest costs nothing.
 pub fn needs_controller_log(facts: &Facts) -> bool {
-    let has_condition = |kind| condition_of(&facts.machine, kind).is_some();
+    let checks = LastChange::of(&facts.machine).checks;
     is_own_reading(facts)
-        && (runs_unproven(facts)
-            || has_condition(FAILED_CHECKS)
-            || has_condition(CONTROLLER_WARNING))
+        && (runs_unproven(facts) || checks.failed.is_some() || checks.controller_warning.is_some())
 }
 
 /// Whether the name servers are checked because the machine runs an unproven change of them.
 pub fn needs_name_servers(facts: &Facts) -> bool {
-    let were_changed = unproven(&facts.machine)
-        .map(Content::of_record)
+    let were_changed = unproven_content(&facts.machine)
         .is_some_and(|change| change.paths().iter().any(|path| is_of_name_servers(path)));
     is_own_reading(facts)
-        && ((were_changed && runs_unproven(facts)) || is_remembered(&facts.machine, NAME_SERVERS))
+        && ((were_changed && runs_unproven(facts)) || remembered(&facts.machine).name_servers)
 }
 
 /// Whether they are checked because the machine is about to get such a change.
@@ -95,114 +88,113 @@ pub(crate) fn has_undecided_fault(facts: &Facts) -> bool {
 
 /// Whether Talos may have defined no static Pods for the running configuration. The old API server then stays ready, and proves nothing.
 pub(crate) fn may_keep_old_pods(facts: &Facts) -> bool {
-    facts.controller_log == ControllerLog::Unreadable
+    facts.checks.controller_log == ControllerLog::Unreadable
         || failed_controllers(facts)
             .any(|failed| failed.purpose == Purpose::Start(Part::StaticPods))
 }
 
-/// Says what a failed change has broken, also after it was undone.
-pub(crate) fn cause_of_failure(facts: &Facts, failure: Failure) -> Option<String> {
-    let earlier = remembered_controllers(&facts.machine);
-    describe(facts).or_else(|| {
-        (failure == Failure::Undone && !earlier.is_empty())
-            .then(|| controllers::describe_earlier(&earlier, &facts.machine))
-    })
+/// Names the controllers that Ichor's changes have broken, even if they work again.
+pub(super) fn describe_earlier(machine: &TalosMachine) -> Option<String> {
+    let names = Vec::from_iter(remembered(machine).controllers);
+    (!names.is_empty()).then(|| controllers::describe_earlier(&names, machine))
 }
 
 /// Whether the status says that the next boot of a machine may fail.
 pub fn is_known_not_to_boot(machine: &TalosMachine) -> bool {
-    let is_warned = condition_of(machine, CONTROLLER_WARNING)
-        .is_some_and(|warning| warning.reason == reason::BREAKS_NEXT_BOOT);
+    let checks = LastChange::of(machine).checks;
+    let is_warned = checks
+        .controller_warning
+        .as_ref()
+        .is_some_and(|warning| warning.value().breaks_next_boot());
     let is_unhealthy = health(machine).is_some_and(|healthy| healthy.status != "True");
-    is_warned || (is_unhealthy && !remembered_controllers(machine).is_empty())
+    is_warned || (is_unhealthy && !checks.into_failed().controllers.is_empty())
 }
 
-/// Sets or removes the conditions `FailedChecks`, `HadNoNameServer` and `ControllerWarning`. `status` has the verdict on the change already.
-pub(crate) fn show_defects(status: &mut TalosMachineStatus, facts: &Facts) {
-    if facts.waiting().is_some() {
-        let kinds = [FAILED_CHECKS, HAD_NO_NAME_SERVER, CONTROLLER_WARNING];
-        status
-            .conditions
-            .retain(|condition| !kinds.contains(&condition.type_.as_str()));
-        return;
-    }
-    if !is_own_reading(facts) {
-        return;
-    }
-    let has_verdict = status
-        .conditions
-        .iter()
-        .any(|condition| condition.type_ == CHANGE_FAILED);
-    let is_open = has_verdict || status.unproven_change.is_some();
-    let keeps_earlier = is_open || usability(facts) != Usability::Usable;
-    remember(status, facts, keeps_earlier);
-    if !is_open {
-        set_condition(status, facts, HAD_NO_NAME_SERVER, None);
-    }
-    show_warning(status, facts);
-}
-
-/// Writes what the verdict on the next change has to know about the time before it. `is_correction` says whether it follows a failed change.
-pub(crate) fn show_baseline(status: &mut TalosMachineStatus, facts: &Facts, is_correction: bool) {
-    let keeps_earlier = is_correction || usability(facts) != Usability::Usable;
-    remember(status, facts, keeps_earlier);
-    if needs_name_servers_first(facts) {
-        let text = "no name server of the machine responded before its last change of them";
-        let was_silent = facts.name_servers == NameServers::Silent;
-        let value = was_silent.then_some((true, HAD_NO_NAME_SERVER, text));
-        set_condition(status, facts, HAD_NO_NAME_SERVER, value);
-    }
-}
-
-fn remember(status: &mut TalosMachineStatus, facts: &Facts, keeps_earlier: bool) {
-    let blamed = blamed_controllers(facts);
-    let mut names: BTreeSet<&str> = blamed.iter().map(|failed| failed.name).collect();
-    if has_lost_name_servers(facts) {
-        names.insert(NAME_SERVERS);
-    }
-    if keeps_earlier {
-        names.extend(remembered(&facts.machine));
-    }
-    let list = Vec::from_iter(names).join(", ");
-    let value = (!list.is_empty()).then_some((true, FAILED_CHECKS, list.as_str()));
-    set_condition(status, facts, FAILED_CHECKS, value);
-}
-
-fn show_warning(status: &mut TalosMachineStatus, facts: &Facts) {
-    let warning = match &facts.controller_log {
-        ControllerLog::NotNeeded => return,
-        ControllerLog::Unreadable if condition_of(&facts.machine, CONTROLLER_WARNING).is_some() => {
+/// Writes the results of the checks after a reading. `status` has the verdict on the change already.
+pub(crate) fn write_defects(status: &mut TalosMachineStatus, facts: &Facts) {
+    LastChange::edit(status, |last| {
+        if facts.waiting().is_some() {
+            last.checks = Checks::default();
             return;
         }
-        ControllerLog::Unreadable => Some((
-            reason::LOG_NOT_READ,
-            "Ichor cannot read Talos's log controller-runtime, so it does not know whether Talos can use the last change".to_owned(),
-        )),
+        if !is_own_reading(facts) {
+            return;
+        }
+        let is_open = last.has_verdict() || last.unproven().is_some();
+        last.checks.failed = failed_checks(facts, is_open);
+        if !is_open {
+            last.checks.had_no_name_server = None;
+        }
+        update_warning(&mut last.checks, facts);
+    });
+}
+
+/// Writes what the verdict on the next change has to know about the time before that change.
+pub(super) fn write_baseline(
+    status: &mut TalosMachineStatus,
+    facts: &Facts,
+    follows_failure: bool,
+) {
+    LastChange::edit(status, |last| {
+        last.checks.failed = failed_checks(facts, follows_failure);
+        if needs_name_servers_first(facts) {
+            let was_silent = facts.checks.name_servers == NameServers::Silent;
+            last.checks.had_no_name_server = was_silent.then(|| Stated::new((), facts.stamp()));
+        }
+    });
+}
+
+/// Returns the defects of this reading. Earlier ones stay if `keeps_earlier` says so, and for as
+/// long as the machine has any defect.
+fn failed_checks(facts: &Facts, keeps_earlier: bool) -> Option<Stated<FailedChecks>> {
+    let mut failed = if keeps_earlier || usability(facts) != Usability::Usable {
+        remembered(&facts.machine)
+    } else {
+        FailedChecks::default()
+    };
+    let blamed = blamed_controllers(facts);
+    failed
+        .controllers
+        .extend(blamed.iter().map(|controller| controller.name.to_owned()));
+    failed.name_servers |= has_lost_name_servers(facts);
+    (failed != FailedChecks::default()).then(|| Stated::new(failed, facts.stamp()))
+}
+
+fn update_warning(checks: &mut Checks, facts: &Facts) {
+    let warning = match &facts.checks.controller_log {
+        ControllerLog::NotNeeded => return,
+        ControllerLog::Unreadable if checks.controller_warning.is_some() => return,
+        ControllerLog::Unreadable => Some(ControllerWarning {
+            reason: reason::LOG_NOT_READ.to_owned(),
+            message: "Ichor cannot read Talos's log controller-runtime, so it does not know whether Talos can use the last change".to_owned(),
+        }),
         ControllerLog::Read(failed) => {
             let blamed = blamed_controllers(facts);
             // A single failure is common while the network changes.
             let mut others = failed.clone();
-            others.retain(|one| !blamed.contains(one) && (one.is_current || one.is_older));
+            others.retain(|other| !blamed.contains(other) && (other.is_current || other.is_older));
             let why = if others.iter().any(Failed::breaks_boot) {
                 reason::BREAKS_NEXT_BOOT
             } else {
                 reason::SETTING_NOT_APPLIED
             };
-            (!others.is_empty()).then(|| (why, controllers::describe(&others, &facts.machine)))
+            (!others.is_empty()).then(|| ControllerWarning {
+                reason: why.to_owned(),
+                message: controllers::describe(&others, &facts.machine),
+            })
         }
     };
-    let value = warning.as_ref().map(|(why, text)| (true, *why, &**text));
-    set_condition(status, facts, CONTROLLER_WARNING, value);
+    checks.controller_warning = warning.map(|warning| Stated::new(warning, facts.stamp()));
 }
 
-fn describe(facts: &Facts) -> Option<String> {
+/// Says what the last change has broken on the machine.
+pub(super) fn describe(facts: &Facts) -> Option<String> {
     let blamed = blamed_controllers(facts);
     if !blamed.is_empty() {
         return Some(controllers::describe(&blamed, &facts.machine));
     }
     if is_recovery_unread(facts) {
-        let earlier = remembered_controllers(&facts.machine);
-        let text = controllers::describe_earlier(&earlier, &facts.machine);
+        let text = describe_earlier(&facts.machine)?;
         return Some(format!(
             "Ichor cannot read whether the machine has recovered from its last change: {text}"
         ));
@@ -217,7 +209,8 @@ fn describe(facts: &Facts) -> Option<String> {
 fn blamed_controllers(facts: &Facts) -> Vec<Failed> {
     let is_by_change = |failed: &&Failed| {
         let has_begun_with_it = runs_unproven(facts) && !failed.is_older;
-        failed.breaks_boot() && (has_begun_with_it || is_remembered(&facts.machine, failed.name))
+        failed.breaks_boot()
+            && (has_begun_with_it || remembered(&facts.machine).controllers.contains(failed.name))
     };
     if is_accepted(facts) {
         return Vec::new();
@@ -228,16 +221,20 @@ fn blamed_controllers(facts: &Facts) -> Vec<Failed> {
 
 /// Without this, one failed read would prove a change that is known to have failed.
 fn is_recovery_unread(facts: &Facts) -> bool {
-    facts.controller_log == ControllerLog::Unreadable
+    facts.checks.controller_log == ControllerLog::Unreadable
         && !is_accepted(facts)
-        && !remembered_controllers(&facts.machine).is_empty()
+        && !remembered(&facts.machine).controllers.is_empty()
 }
 
 fn has_lost_name_servers(facts: &Facts) -> bool {
-    let was_lost = is_remembered(&facts.machine, NAME_SERVERS);
-    let is_lost = match facts.name_servers {
+    let was_lost = remembered(&facts.machine).name_servers;
+    let is_lost = match facts.checks.name_servers {
         NameServers::Silent => {
-            was_lost || condition_of(&facts.machine, HAD_NO_NAME_SERVER).is_none()
+            was_lost
+                || LastChange::of(&facts.machine)
+                    .checks
+                    .had_no_name_server
+                    .is_none()
         }
         NameServers::Unreadable => was_lost,
         NameServers::NotNeeded | NameServers::Responding => false,
@@ -251,7 +248,7 @@ fn is_accepted(facts: &Facts) -> bool {
 }
 
 fn failed_controllers(facts: &Facts) -> impl Iterator<Item = &Failed> {
-    match &facts.controller_log {
+    match &facts.checks.controller_log {
         ControllerLog::Read(failed) => failed.iter(),
         ControllerLog::NotNeeded | ControllerLog::Unreadable => [].iter(),
     }
@@ -259,13 +256,9 @@ fn failed_controllers(facts: &Facts) -> impl Iterator<Item = &Failed> {
 
 /// Whether the machine may run a change with which it has not been healthy yet. A revert has only a trial.
 pub(crate) fn runs_unproven(facts: &Facts) -> bool {
-    facts.machine.status.as_ref().is_some_and(|status| {
-        let record = status.unproven_change.as_ref();
-        status.trial.is_some()
-            || record.is_some_and(|record| {
-                record.staged_on.is_none() || arrival(facts) == Arrival::Arrived
-            })
-    })
+    let last = LastChange::of(&facts.machine);
+    last.trial.is_some()
+        || (last.unproven().is_some() && (!last.was_staged() || arrival(facts) == Arrival::Arrived))
 }
 
 pub(crate) fn is_own_reading(facts: &Facts) -> bool {
@@ -280,16 +273,6 @@ fn is_of_name_servers(path: &str) -> bool {
         .any(|start| path.starts_with(start))
 }
 
-fn remembered(machine: &TalosMachine) -> impl Iterator<Item = &str> {
-    let listed = condition_of(machine, FAILED_CHECKS).into_iter();
-    listed.flat_map(|condition| condition.message.split(", "))
-}
-
-fn is_remembered(machine: &TalosMachine, name: &str) -> bool {
-    remembered(machine).any(|entry| entry == name)
-}
-
-fn remembered_controllers(machine: &TalosMachine) -> Vec<String> {
-    let names = remembered(machine).filter(|name| *name != NAME_SERVERS);
-    names.map(str::to_owned).collect()
+fn remembered(machine: &TalosMachine) -> FailedChecks {
+    LastChange::of(machine).checks.into_failed()
 }

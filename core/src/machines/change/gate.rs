@@ -1,17 +1,19 @@
 //! Keeps a change that has failed on one machine from all others [one-gate]. `blocker` is the only place that compares changes for this.
 
-use super::acceptance::REVERT;
+use super::contact::{Arrival, Contact, arrival};
 use super::reboot::next_hash;
-use super::record::{content, describe};
-use super::state::{ChangeState, Failure, Release, failed_patches, try_again};
-use super::tries::{has_failed_try, running_hash, try_record};
-use super::verdict::{Arrival, arrival, has_staged_edit, is_broken, is_wiped, judge};
+use super::text::{REVERT, describe, try_again};
+use super::tries::running_hash;
+use super::verdict::{has_staged_edit, is_broken, judged_state};
 use crate::config::configuration::{Rendered, Update};
-use crate::config::content::{Content, ID_LENGTH};
-use crate::machines::hold::{Hold, set_condition};
+use crate::last_change::{
+    ChangeState, Content, Failure, LastChange, Release, Stated, failed_patches, has_failed_try,
+    inherited_trial, try_record, unproven_content,
+};
+use crate::machines::hold::Hold;
 use crate::machines::{Comparison, Facts, Settings};
-use crate::node::membership::{condition_of, is_ready, is_silent};
-use ichor_crds::conditions::{CHANGE_FAILED, UNSAFE_TO_REBOOT, machine as reason};
+use crate::node::membership::{is_ready, is_silent};
+use ichor_crds::conditions::machine as reason;
 use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
 
 /// How a machine would get a configuration.
@@ -38,7 +40,7 @@ pub struct Blocker {
 pub fn concerns_others(machine: &TalosMachine) -> bool {
     ChangeState::of(machine).is_judged()
         || try_record(machine).is_some()
-        || inherited_trial(machine).is_some()
+        || held_trial(machine).is_some()
 }
 
 /// Whether the gate holds the configuration that a machine would get now.
@@ -56,7 +58,7 @@ pub(crate) fn of_update(facts: &Facts, settings: &Settings) -> Option<Hold> {
     // After a repair by hand, the machine needs a while to recover. It must not get its change back meanwhile.
     let was_repaired = ChangeState::of(&facts.machine).is_judged()
         && !has_staged_edit(facts)
-        && content(&facts.machine)
+        && unproven_content(&facts.machine)
             .is_some_and(|own| own.rest_in(&update.rendered).comes_with(update));
     (was_repaired || !is_broken(facts)).then(|| hold(facts, blocker, settings))
 }
@@ -64,7 +66,9 @@ pub(crate) fn of_update(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// Asks before a first configuration. The change may have failed on this very machine, before a person wiped it.
 pub(crate) fn of_first(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
-    let own = judge(facts, settings).failure().map(|_| &facts.machine);
+    let own = judged_state(facts, settings)
+        .failure()
+        .map(|_| &facts.machine);
     let blocker = blocker(
         &facts.machine,
         &Delivery::First(facts.rendered()?),
@@ -78,16 +82,16 @@ pub fn of_boot<'a>(
     machine: &TalosMachine,
     others: impl IntoIterator<Item = &'a TalosMachine>,
 ) -> Option<Blocker> {
-    let is_staged = ChangeState::of(machine) == ChangeState::Staged
-        && condition_of(machine, CHANGE_FAILED).is_none();
-    let staged = content(machine).filter(|_| is_staged);
-    let current = staged.and_then(|staged| blocker(machine, &Delivery::Boot(staged), others));
-    current.or_else(|| {
-        Some(Blocker {
-            reason: reason::CLUSTER_TRANSITIONING,
-            cause: condition_of(machine, UNSAFE_TO_REBOOT)?.message.clone(),
-            consent: try_again(machine),
-        })
+    let last = LastChange::of(machine);
+    if let Some(staged) = last.newly_staged()
+        && let Some(blocker) = blocker(machine, &Delivery::Boot(staged.content.clone()), others)
+    {
+        return Some(blocker);
+    }
+    Some(Blocker {
+        reason: reason::CLUSTER_TRANSITIONING,
+        cause: last.unsafe_to_reboot?.value().clone(),
+        consent: try_again(machine),
     })
 }
 
@@ -97,23 +101,23 @@ pub(crate) fn has_staged_too_much(facts: &Facts, update: &Update) -> bool {
     ChangeState::of(&facts.machine) == ChangeState::Staged
         && arrival(facts) == Arrival::Pending
         && of_boot(&facts.machine, others(facts)).is_some()
-        && content(&facts.machine).is_some_and(|staged| !staged.is_in(&update.rendered))
+        && unproven_content(&facts.machine).is_some_and(|staged| !staged.is_in(&update.rendered))
 }
 
 /// Sets or removes the condition `UnsafeToReboot`. After a revert, the failed machine forgets its change at once, while this machine may have
 /// it staged for seconds, or for as long as it is paused. Without the condition, a held upgrade would go on in that moment.
-pub(crate) fn show_boot(status: &mut TalosMachineStatus, facts: &Facts, state: ChangeState) {
-    let staged =
-        content(&facts.machine).filter(|_| state == ChangeState::Staged && !is_broken(facts));
-    if let Some(blocker) =
-        staged.and_then(|staged| blocker(&facts.machine, &Delivery::Boot(staged), others(facts)))
+pub(crate) fn write_boot_safety(
+    status: &mut TalosMachineStatus,
+    facts: &Facts,
+    state: ChangeState,
+) {
+    if state == ChangeState::Staged
+        && !is_broken(facts)
+        && let Some(staged) = unproven_content(&facts.machine)
+        && let Some(blocker) = blocker(&facts.machine, &Delivery::Boot(staged), others(facts))
     {
-        return set_condition(
-            status,
-            facts,
-            UNSAFE_TO_REBOOT,
-            Some((true, CHANGE_FAILED, &blocker.cause)),
-        );
+        let cause = Stated::new(blocker.cause, facts.stamp());
+        return LastChange::edit(status, |last| last.unsafe_to_reboot = Some(cause));
     }
     let is_replaced_or_wanted = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
         Some(Comparison::Unchanged) => true,
@@ -121,13 +125,11 @@ pub(crate) fn show_boot(status: &mut TalosMachineStatus, facts: &Facts, state: C
             [running_hash(facts), Some(update.rendered.hash())].contains(&next_hash(facts))
         }
         Some(Comparison::Waits(_) | Comparison::Unreadable | Comparison::NotRendered(_)) | None => {
-            is_wiped(facts)
+            Contact::of(facts) == Contact::Wiped
         }
     };
     if is_replaced_or_wanted {
-        status
-            .conditions
-            .retain(|one| one.type_ != UNSAFE_TO_REBOOT);
+        LastChange::edit(status, |last| last.unsafe_to_reboot = None);
     }
 }
 
@@ -160,7 +162,7 @@ fn failed_change(
         Failure::Unhealthy => "which has not stayed healthy",
         Failure::Lost => "which has stopped responding",
     };
-    let failed = content(other)?;
+    let failed = unproven_content(other)?;
     let would_get = match delivery {
         Delivery::Update(update, _) => failed.comes_with(update),
         Delivery::First(rendered) => failed.reaches(rendered, machine.spec.role == other.spec.role),
@@ -172,7 +174,7 @@ fn failed_change(
         }
         Delivery::Update(..) | Delivery::First(_) | Delivery::Boot(_) => failed,
     };
-    let patches: Vec<String> = failed_patches(other).map(str::to_owned).collect();
+    let patches = failed_patches(other);
     would_get.then(|| Blocker {
         reason: reason::CLUSTER_TRANSITIONING,
         cause: format!(
@@ -220,8 +222,7 @@ fn unconfirmed_network(
 
 /// Releases up to 0.4.0 have recorded no parts, so their trials hold what they held there.
 fn failed_trial(delivery: &Delivery<'_>, other: &TalosMachine) -> Option<Blocker> {
-    let (Delivery::Update(update, objects), Some(recorded)) = (delivery, inherited_trial(other))
-    else {
+    let (Delivery::Update(update, objects), Some(recorded)) = (delivery, held_trial(other)) else {
         return None;
     };
     (recorded == update.old_id(objects)).then(|| Blocker {
@@ -234,14 +235,15 @@ fn failed_trial(delivery: &Delivery<'_>, other: &TalosMachine) -> Option<Blocker
     })
 }
 
-fn inherited_trial(machine: &TalosMachine) -> Option<&str> {
-    let change = machine.status.as_ref()?.trial.as_ref()?.change.as_deref()?;
+/// Returns the ID of the change in such a trial, for as long as that change is held.
+fn held_trial(machine: &TalosMachine) -> Option<&str> {
+    let change = inherited_trial(machine)?;
     let is_accepted = ChangeState::of(machine) == ChangeState::Released(Release::Accepted);
-    (change.len() > ID_LENGTH && !is_ready(machine) && !is_accepted).then_some(change)
+    (!is_ready(machine) && !is_accepted).then_some(change)
 }
 
 fn others(facts: &Facts) -> impl Iterator<Item = &TalosMachine> {
-    facts.unsettled.iter().map(|other| &***other)
+    facts.others.unsettled.iter().map(|other| &***other)
 }
 
 fn hold(facts: &Facts, blocker: Blocker, settings: &Settings) -> Hold {

@@ -1,19 +1,27 @@
-//! The life of a change of a running machine [one-gate]. `docs/architecture.md` has its states in a diagram.
+//! Decides what has become of a machine's last change, and which machines that change may reach
+//! [one-gate]. Read `docs/development/changes.md` first. `crate::last_change` has the stored form.
 //!
-//! `record` writes the content of a change into the status of its machine before it is sent. `verdict` judges it with each reading, and `state`
-//! reads the result from a status. `defects` finds what health does not show. `gate` keeps a failed change from all other machines.
+//! Two pure functions alter the record of a change: `judge` after each reading, and `send::on_send`
+//! around each call. They decide from an `observation` and its `contact`, and share the questions
+//! in `blame`. `record` and `verdict` call them with the facts of a reconcile.
 //!
-//! A change waits in `commit` for the rest of its objects, and in `acceptance` for consent. `tries` and `reboot` keep the records of a tried and of a staged configuration.
+//! - `gate` keeps a failed change from all other machines.
+//! - `defects` finds what a change has broken on a machine that Talos still reports as ready.
+//! - `commit` waits for the rest of the objects, and `acceptance` for a person's consent.
+//! - `tries` and `reboot` follow a configuration in try mode, and one for the next boot.
 
 pub(super) mod acceptance;
+mod blame;
 pub(super) mod commit;
+pub(super) mod contact;
 pub(super) mod defects;
 pub mod gate;
+pub(super) mod judge;
+mod observation;
 pub(super) mod reboot;
 pub(super) mod record;
+pub(super) mod send;
 pub(super) mod settings;
-mod state;
+pub(super) mod text;
 pub(super) mod tries;
 pub(super) mod verdict;
-
-pub use state::{ChangeState, Failure, Release, failed_patches};

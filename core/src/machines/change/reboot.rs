@@ -5,22 +5,22 @@
 use super::tries::running_hash;
 use crate::cluster::disruption::Transition;
 use crate::config::configuration::Update;
+use crate::last_change::{
+    LastChange, has_inherited_reboot, is_active, may_have_inherited_reboot, reboot_record,
+    staged_hash,
+};
 use crate::machines::RebootProgress;
 use crate::machines::Settings;
 use crate::machines::facts::Facts;
 use crate::machines::facts::Trial;
-use ichor_crds::{RebootRecord, TalosMachine, TalosMachineStatus};
+use ichor_crds::{RebootRecord, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-pub(crate) fn record(machine: &TalosMachine) -> Option<&RebootRecord> {
-    machine.status.as_ref()?.reboot.as_deref()
-}
-
 /// Returns the hash of the configuration that Ichor sent for the next boot.
 pub(crate) fn recorded(facts: &Facts) -> Option<&str> {
-    record(&facts.machine)?.config_hash.as_deref()
+    staged_hash(&facts.machine)
 }
 
 /// Returns the hash of the configuration for the next boot. Talos 1.9 does not return it, so the record stands in.
@@ -32,14 +32,9 @@ pub(crate) fn next_hash(facts: &Facts) -> Option<&str> {
     read.or(recorded(facts)).or(running_hash(facts))
 }
 
-/// Whether Ichor is draining the machine or waiting for it to return.
-pub(crate) fn is_active(record: &RebootRecord) -> bool {
-    record.drain_started_at.is_some()
-}
-
 /// Returns the time of the last step of a reboot.
 pub fn reboot_since(machine: &TalosMachine) -> Option<Timestamp> {
-    let record = record(machine).filter(|record| is_active(record))?;
+    let record = reboot_record(machine).filter(|record| is_active(record))?;
     let at = record.recorded_at.as_ref();
     at.or(record.drain_started_at.as_ref()).map(|at| at.0)
 }
@@ -51,45 +46,42 @@ fn has_rebooted(record: &RebootRecord, facts: &Facts) -> bool {
 
 /// Whether a reboot was requested on this boot. It is not requested again [at-most-once].
 pub(crate) fn was_requested(facts: &Facts) -> bool {
-    record(&facts.machine).is_some_and(|it| it.recorded_at.is_some() && !has_rebooted(it, facts))
+    reboot_record(&facts.machine)
+        .is_some_and(|it| it.recorded_at.is_some() && !has_rebooted(it, facts))
 }
 
 /// Whether the machine is rebooting at Ichor's request, and is not overdue.
 pub(crate) fn is_rebooting(facts: &Facts, settings: &Settings) -> bool {
-    match &facts.policy_reboot {
+    match &facts.requests.policy_reboot {
         RebootProgress::Current { entry, .. } => entry.recorded_at.is_some(),
         _ => awaits_inherited(facts, settings),
     }
 }
 
-fn is_inherited(record: &RebootRecord) -> bool {
-    record.operation.is_none() && is_active(record) && record.recorded_at.is_some()
-}
-
 /// Whether the machine has an inherited reboot, whether that has ended or not.
 pub(crate) fn has_inherited(facts: &Facts) -> bool {
-    record(&facts.machine).is_some_and(is_inherited)
+    has_inherited_reboot(&facts.machine)
 }
 
 /// Whether an inherited reboot goes on: the machine has yet to stop, to come back, or to pass its trial [dead-machines-do-not-block].
 pub(crate) fn awaits_inherited(facts: &Facts, settings: &Settings) -> bool {
     let has_ended = match facts.running() {
-        Some(_) if was_requested(facts) => facts.reboot_for >= settings.observe,
+        Some(_) if was_requested(facts) => facts.ages.reboot >= settings.observe,
         Some(_) => facts.trial == Trial::Passed,
         None => false,
     };
-    has_inherited(facts) && !has_ended && facts.reboot_for < settings.overdue
+    has_inherited(facts) && !has_ended && facts.ages.reboot < settings.overdue
 }
 
 /// Repeats the progress of the operation in the record, or ends that. The machine is due only if [`note_staged`] says so again.
-pub(crate) fn note_progress(status: &mut TalosMachineStatus, facts: &Facts, settings: &Settings) {
-    let Some(record) = &mut status.reboot else {
+pub(crate) fn note_progress(last: &mut LastChange, facts: &Facts, settings: &Settings) {
+    let Some(record) = &mut last.reboot else {
         return;
     };
     record.automatic = None;
     if let RebootProgress::Current {
         operation, entry, ..
-    } = &facts.policy_reboot
+    } = &facts.requests.policy_reboot
     {
         record.operation = Some(operation.clone());
         record.drain_started_at.get_or_insert(Time(facts.now));
@@ -104,20 +96,15 @@ pub(crate) fn note_progress(status: &mut TalosMachineStatus, facts: &Facts, sett
         record.drain_started_at = None;
         record.cordoned = None;
         if has_rebooted(record, facts) {
-            status.reboot = None;
+            last.reboot = None;
         }
     }
 }
 
 /// Records the configuration for the next boot. `boot` is the one on which the machine has accepted it.
-pub(crate) fn note_staged(
-    status: &mut TalosMachineStatus,
-    facts: &Facts,
-    hash: &str,
-    boot: Option<String>,
-) {
+pub(crate) fn note_staged(last: &mut LastChange, facts: &Facts, hash: &str, boot: Option<String>) {
     let change = staged_change(facts, hash);
-    let record = status.reboot.get_or_insert_default();
+    let record = last.reboot.get_or_insert_default();
     if record.recorded_at.is_none() || has_rebooted(record, facts) {
         record.boot_id = boot;
         record.recorded_at = None;
@@ -130,17 +117,16 @@ pub(crate) fn note_staged(
 
 /// Returns the ID of the change that has led to a configuration. An edit that leaves the configuration as it is staged is no new change.
 pub(crate) fn staged_change(facts: &Facts, hash: &str) -> Option<String> {
-    let same = record(&facts.machine).filter(|it| it.config_hash.as_deref() == Some(hash));
+    let same = reboot_record(&facts.machine).filter(|it| it.config_hash.as_deref() == Some(hash));
     let new = facts.update().map(Update::id);
     same.and_then(|it| it.change.clone()).or(new)
 }
 
 /// Records that no configuration is staged for the next boot.
-pub(crate) fn unstage(status: &mut TalosMachineStatus) {
-    status
-        .reboot
+pub(crate) fn unstage(last: &mut LastChange) {
+    last.reboot
         .take_if(|it| !is_active(it) && it.recorded_at.is_none());
-    if let Some(record) = &mut status.reboot {
+    if let Some(record) = &mut last.reboot {
         record.config_hash = None;
         record.change = None;
         record.automatic = None;
@@ -148,8 +134,8 @@ pub(crate) fn unstage(status: &mut TalosMachineStatus) {
 }
 
 /// Keeps the reboot policy away from a machine that gets, or waits for, another change.
-pub(crate) fn postpone(status: &mut TalosMachineStatus) {
-    if let Some(record) = &mut status.reboot {
+pub(crate) fn postpone(last: &mut LastChange) {
+    if let Some(record) = &mut last.reboot {
         record.automatic = None;
     }
 }
@@ -157,16 +143,13 @@ pub(crate) fn postpone(status: &mut TalosMachineStatus) {
 impl Transition for TalosMachine {
     /// Returns the cluster during an inherited reboot.
     fn cluster(&self) -> Option<String> {
-        let is_away = record(self).is_some_and(is_inherited);
+        let is_away = has_inherited_reboot(self);
         let cluster = self.spec.cluster_ref.as_ref().filter(|_| is_away)?;
         Some(cluster.name.clone())
     }
 
     fn may_be_in_transition(status: &Value) -> bool {
-        let record = &status["reboot"];
-        record["operation"].is_null()
-            && !record["drainStartedAt"].is_null()
-            && !record["recordedAt"].is_null()
+        may_have_inherited_reboot(status)
     }
 
     fn selector(cluster: &str) -> Option<String> {

@@ -3,8 +3,8 @@
 
 use crate::cluster::runs_ichor;
 use crate::config::configuration::Update;
-use crate::config::content::Content;
 use crate::config::risks::{change, is_of_network_or_api_server};
+use crate::last_change::{Content, has_failed_try, is_trying, try_record, unproven_content};
 use crate::machines::Settings;
 use crate::machines::facts::comparison::Comparison;
 use crate::machines::facts::identity::is_same;
@@ -12,7 +12,6 @@ use crate::machines::facts::pod_network::awaits_pod_network;
 use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::Hold;
 use crate::node::calls::Cause;
-pub use crate::node::calls::{is_trying, try_record};
 use crate::node::health::Node;
 use crate::node::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
@@ -42,11 +41,6 @@ const KUBELET_PATHS: [&str; 11] = [
 const FILES: &str = "machine.files";
 /// Time after which a kubelet that is not ready counts as broken.
 const KUBELET_START: Duration = Duration::from_secs(90);
-
-/// Whether the last try of the machine has ended without a confirmation.
-pub fn has_failed_try(machine: &TalosMachine) -> bool {
-    try_record(machine).is_some() && !is_trying(machine)
-}
 
 /// Whether the last try of the machine has changed its API server.
 pub fn tries_api_server(machine: &TalosMachine) -> bool {
@@ -85,17 +79,13 @@ pub(crate) fn risks_only_kubelet(facts: &Facts, update: &Update) -> bool {
     });
     let last = last_change(&facts.machine);
     let was_undone = !last.missing_before(update).paths().is_empty();
-    let is_repair = is_down && !was_undone && facts.stopped_for >= KUBELET_START;
+    let is_repair = is_down && !was_undone && facts.ages.stopped >= KUBELET_START;
     // A revert of the last change leaves no part, and is never undone.
     !is_repair && changes_kubelet(&last.followed_by(update))
 }
 
 fn last_change(machine: &TalosMachine) -> Content {
-    let record = machine
-        .status
-        .as_ref()
-        .and_then(|status| status.unproven_change.as_deref());
-    record.map_or(Content::Parts(Vec::new()), Content::of_record)
+    unproven_content(machine).unwrap_or(Content::NOTHING)
 }
 
 /// Whether a part with this path is sent to the only control plane in try mode.
@@ -121,7 +111,11 @@ fn is_of_kubelet(path: &str) -> bool {
 
 pub(super) fn is_only_control_plane(facts: &Facts) -> bool {
     // One that was only approved serves nothing yet.
-    let is_only = !facts.control_planes.iter().any(|other| has_joined(other));
+    let is_only = !facts
+        .others
+        .control_planes
+        .iter()
+        .any(|other| has_joined(other));
     facts.is_control_plane() && is_only && facts.cluster.as_ref().is_ok_and(runs_ichor)
 }
 
@@ -175,7 +169,7 @@ pub(crate) fn same_failed_try(facts: &Facts, update: &Update) -> Option<RiskyCha
 /// Whether the objects no longer ask for the change whose try has failed.
 pub(crate) fn is_given_up(facts: &Facts) -> bool {
     let comparison = facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison);
-    match comparison.filter(|_| facts.edits_end_in.is_none()) {
+    match comparison.filter(|_| facts.objects.edits_end_in.is_none()) {
         Some(Comparison::Unchanged) => true,
         Some(Comparison::Update(update)) => same_failed_try(facts, update).is_none(),
         _ => false,

@@ -1,6 +1,7 @@
 //! The facts about a machine, as plain data.
 
 pub(super) mod comparison;
+pub(super) mod groups;
 pub(super) mod identity;
 pub(super) mod keys;
 pub(super) mod moved;
@@ -8,17 +9,17 @@ pub(super) mod pod_network;
 
 use crate::Parsed;
 use crate::config::configuration::{Rendered, Update};
-use crate::config::content::Content;
 use crate::config::install_settings::InstallSettings;
-use crate::config::links::Links;
-use crate::git::pruned::Count;
+use crate::last_change::{Content, Stamp};
 use crate::machines::facts::comparison::{DryRun, Upkeep};
+use crate::machines::facts::groups::{
+    Actor, Ages, Declarations, ExtraChecks, FirstRender, Others, Requests,
+};
 use crate::node::calls::ReadFailure;
-use crate::node::controllers::{Failed, Subnets};
+use crate::node::controllers::Failed;
 use crate::node::disks::Disk;
 use crate::node::halt::Wait;
 use crate::node::health::Health;
-use crate::node::volumes::Volumes;
 use ichor_crds::{
     Acceptance, Hardware, MachineIdentity, MachineOperationStatus, MachineRole, NodeAddress,
     RebootPolicy, TalosCluster, TalosMachine, node_name,
@@ -33,86 +34,33 @@ pub type Stored = Arc<Parsed<TalosMachine>>;
 
 /// A machine, its related objects, and the state read from it.
 #[derive(Clone, Debug)]
-#[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Facts {
     /// The current time.
     pub now: Timestamp,
     /// The machine.
     pub machine: TalosMachine,
-    /// Time since this process first saw `status.appliedAt`.
-    pub applied_for: Duration,
-    /// Other approved machines that may have its UUID, its host name or one of its addresses.
-    pub rivals: Vec<Stored>,
-    /// The request that acts on the machine, such as `machinereclaim/reclaim-x7k2p`.
-    pub request: Option<String>,
-    /// Whether there is such a request, and it has not failed.
-    pub is_awaited: bool,
-    /// The boot on which that request has rebooted the machine, if it is a reboot. Afterwards, it only waits for the machine's health.
-    pub rebooted_on: Option<String>,
-    /// Whether a completed power-off has ended the boot in its status.
-    pub was_powered_off: bool,
-    /// Where the reboot policy stands for it.
-    pub policy_reboot: RebootProgress,
-    /// Whether it replaces another control plane (`replaceControlPlane`).
-    pub replaces: bool,
-    /// Whether a restore of its cluster waits for the endpoint, which a change of this machine may repair.
-    pub restore_awaits_endpoint: bool,
     /// Its cluster, or why the cluster or its secrets cannot be used.
     pub cluster: Result<TalosCluster, ReadFailure>,
-    /// Time since this process first saw the timestamp in the cluster's `status.bootstrap`.
-    pub bootstrap_for: Duration,
-    /// The other approved control planes of the cluster.
-    pub control_planes: Vec<Stored>,
-    /// The first configuration of the machine, or why it cannot be rendered. `None` if it has one, or if its Kubernetes version is not known yet.
-    pub configuration: Option<Result<Rendered, String>>,
-    /// The state read from the machine.
-    pub reading: Reading,
-    /// The result of its last change.
-    pub trial: Trial,
-    /// How long this process has seen it answer without being healthy.
-    pub stopped_for: Duration,
-    /// Facts about its current configuration. `None` if Ichor does not change it.
-    pub upkeep: Option<Upkeep>,
-    /// Time since this process first saw the latest step of its reboot.
-    pub reboot_for: Duration,
-    /// For how long this process had known its try of a network change when it dialled the machine.
-    pub tried_for: Duration,
-    /// The other machines of its cluster that the gate must see.
-    pub unsettled: Vec<Stored>,
-    /// The time for which more objects of a commit may arrive. `None` if the objects were whole when they were read.
-    pub edits_end_in: Option<Duration>,
-    /// The number of patches and storages of its cluster.
-    pub declared: Count,
-    /// What its objects declare, if its change has failed and it cannot be compared.
-    pub uncompared: Option<Rendered>,
-    /// The patches that have parts of its change, if that has failed and they were rendered.
-    pub failed_patches: Option<Vec<String>>,
-    /// The patches that have parts of the change whose dry run Talos has refused, if they were rendered.
-    pub refused_patches: Option<Vec<String>>,
-    /// What its name servers and time servers do, if they were checked.
-    pub servers: Option<Servers>,
-    /// What the log of Talos's controllers says.
-    pub controller_log: ControllerLog,
-    /// What its name servers do, before and after a change of them.
-    pub name_servers: NameServers,
-    /// Whether it has the links of its configuration, if they were read.
-    pub links: Option<Links>,
-    /// What the subnets in its configuration select, if they were read.
-    pub subnets: Option<Subnets>,
-    /// How its declared volumes are, if they were needed.
-    pub volumes: Option<Volumes>,
-    /// How long this process has seen that they do not all work, since its last boot or change.
-    pub volumes_unready_for: Duration,
-    /// The operation that has another control plane in progress.
-    pub operation_beside: Option<String>,
-    /// Hash of the keys in the secrets bundle. `None` unless the machine would get other keys than it has.
-    pub keys: Option<String>,
-    /// The address where it was found, if it has moved (record 0086).
-    pub moved_to: Option<NodeAddress>,
-    /// Evidence of etcd in the cluster. It is gathered only before a Bootstrap.
-    pub evidence: Option<Evidence>,
+    /// What the objects of its cluster declare.
+    pub objects: Declarations,
+    /// The other machines that matter for it.
+    pub others: Others,
+    /// What operations and reclaims do to it.
+    pub requests: Requests,
     /// The leader, if it runs in the cluster of the machine.
     pub leader: Leader,
+    /// The state read from the machine.
+    pub reading: Reading,
+    /// The address where it was found, if it has moved (record 0086).
+    pub moved_to: Option<NodeAddress>,
+    /// The results of further checks.
+    pub checks: ExtraChecks,
+    /// Facts about its current configuration. `None` if Ichor does not change it.
+    pub upkeep: Option<Upkeep>,
+    /// The result of its last change.
+    pub trial: Trial,
+    /// For how long this process has known its states.
+    pub ages: Ages,
 }
 
 /// The leader, if it runs in the cluster of a machine.
@@ -152,9 +100,10 @@ pub enum Servers {
 }
 
 /// What the log of Talos's controllers says.
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum ControllerLog {
     /// It was not read, because the machine is at rest.
+    #[default]
     NotNeeded,
     /// It cannot be read.
     Unreadable,
@@ -163,9 +112,10 @@ pub enum ControllerLog {
 }
 
 /// What the name servers of a machine do.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum NameServers {
     /// They were not checked, because no change concerns them.
+    #[default]
     NotNeeded,
     /// The check has failed.
     Unreadable,
@@ -357,19 +307,14 @@ impl Running {
 }
 
 impl Facts {
-    /// If Talos has refused the dry run, returns a copy of the machine that has this change as its last one. It is never stored, and only
-    /// serves to find the patches of the change, which costs a render for each patch.
-    pub fn with_refused_change(&self) -> Option<Box<TalosMachine>> {
+    /// Returns the change whose dry run Talos has refused.
+    pub fn refused_change(&self) -> Option<Content> {
         let upkeep = self.upkeep.as_ref()?;
         if !matches!(upkeep.dry_run, Some(DryRun::Failed(_))) {
             return None;
         }
-        let record = Content::Parts(Vec::new())
-            .followed_by(upkeep.update()?)
-            .to_record()?;
-        let mut machine = Box::new(self.machine.clone());
-        machine.status.get_or_insert_default().unproven_change = Some(Box::new(record));
-        Some(machine)
+        let change = Content::NOTHING.followed_by(upkeep.update()?);
+        (!change.is_empty()).then_some(change)
     }
 
     /// Returns the facts of a machine with which nothing else happens.
@@ -377,43 +322,25 @@ impl Facts {
         Self {
             now: Timestamp::UNIX_EPOCH,
             machine,
-            applied_for: Duration::ZERO,
-            rivals: Vec::new(),
-            request: None,
-            is_awaited: false,
-            rebooted_on: None,
-            policy_reboot: RebootProgress::None,
-            replaces: false,
-            restore_awaits_endpoint: false,
             cluster: Ok(cluster),
-            bootstrap_for: Duration::ZERO,
-            control_planes: Vec::new(),
-            configuration: None,
-            reading,
-            trial: Trial::Passed,
-            stopped_for: Duration::ZERO,
-            upkeep: None,
-            reboot_for: Duration::ZERO,
-            tried_for: Duration::ZERO,
-            unsettled: Vec::new(),
-            edits_end_in: None,
-            declared: Count::default(),
-            uncompared: None,
-            failed_patches: None,
-            refused_patches: None,
-            servers: None,
-            controller_log: ControllerLog::NotNeeded,
-            name_servers: NameServers::NotNeeded,
-            links: None,
-            subnets: None,
-            volumes: None,
-            volumes_unready_for: Duration::ZERO,
-            operation_beside: None,
-            was_powered_off: false,
-            keys: None,
-            moved_to: None,
-            evidence: None,
+            objects: Declarations::default(),
+            others: Others::default(),
+            requests: Requests::default(),
             leader: Leader::default(),
+            reading,
+            moved_to: None,
+            checks: ExtraChecks::default(),
+            upkeep: None,
+            trial: Trial::Passed,
+            ages: Ages::default(),
+        }
+    }
+
+    /// Returns the time and the generation for the conditions that this reconcile writes.
+    pub(super) fn stamp(&self) -> Stamp {
+        Stamp {
+            now: self.now,
+            generation: self.machine.metadata.generation,
         }
     }
 
@@ -443,13 +370,17 @@ impl Facts {
 
     /// Returns the rendered configuration of the machine.
     pub(super) fn rendered(&self) -> Option<&Rendered> {
-        let first = self.configuration.as_ref().and_then(|it| it.as_ref().ok());
-        first.or_else(|| Some(&self.upkeep.as_ref()?.update()?.rendered))
+        match &self.objects.first {
+            FirstRender::Rendered(first) => Some(first),
+            FirstRender::NotNeeded | FirstRender::AwaitsVersion | FirstRender::Failed(_) => {
+                Some(&self.update()?.rendered)
+            }
+        }
     }
 
     /// Returns what its objects declare, even if that was rendered without the machine.
     pub(super) fn declared(&self) -> Option<&Rendered> {
-        self.rendered().or(self.uncompared.as_ref())
+        self.rendered().or(self.objects.uncompared.found())
     }
 
     /// Returns the result of a comparison that was just made.
@@ -459,11 +390,10 @@ impl Facts {
 
     /// Whether the operation of the reboot policy acts on the machine, and no other request.
     pub(super) fn is_with_reboot_policy(&self) -> bool {
-        let name = self
-            .request
-            .as_deref()
-            .and_then(|it| it.strip_prefix("talosoperation/"));
-        matches!(&self.policy_reboot, RebootProgress::Current { operation, .. } if name == Some(operation))
+        matches!(
+            (&self.requests.actor, &self.requests.policy_reboot),
+            (Some(Actor::Operation(name)), RebootProgress::Current { operation, .. }) if name == operation
+        )
     }
 
     /// Names the setting that pauses the machine. Work in progress is still completed.

@@ -10,7 +10,7 @@ pub(crate) fn awaits_pod_network(facts: &Facts) -> bool {
     let Some(seen) = facts.running() else {
         return false;
     };
-    let others = facts.control_planes.iter().flat_map(|it| &it.status);
+    let others = facts.others.control_planes.iter().flat_map(|it| &it.status);
     let own = seen
         .control_plane()
         .map(|it| &it.cluster_settings)

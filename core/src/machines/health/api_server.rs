@@ -21,7 +21,7 @@ pub fn record_answers(status: &mut TalosMachineStatus, facts: &Facts) {
         Reading::Running(seen) => seen.health.probes().for_each(|it| it.record(status)),
         // A new control plane must answer like the others, or it would count as ready while its API server starts.
         Reading::Maintenance(_) => {
-            let mut others = facts.control_planes.iter().flat_map(|it| &it.status);
+            let mut others = facts.others.control_planes.iter().flat_map(|it| &it.status);
             let port = others.find_map(|it| it.api_server_port);
             status.api_server_port = port.filter(|_| facts.is_control_plane());
             status.answering_endpoint = None;
@@ -35,7 +35,7 @@ pub(crate) fn offer_acceptance(mut hold: Hold, facts: &Facts, settings: &Setting
     let (Some(seen), Ok(cluster)) = (facts.running(), &facts.cluster) else {
         return hold;
     };
-    if facts.stopped_for < settings.settle * RESTART || !hold.awaits.is_empty() {
+    if facts.ages.stopped < settings.settle * RESTART || !hold.awaits.is_empty() {
         return hold;
     }
     let closed = seen.health.closed_ports();

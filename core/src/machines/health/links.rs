@@ -2,8 +2,8 @@
 
 use crate::config::links::Links;
 use crate::config::risks::is_network_path;
+use crate::last_change::unproven_content;
 use crate::machines::change::defects::{is_own_reading, runs_unproven};
-use crate::machines::change::record::content;
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Trial};
 use crate::node::membership::condition_of;
@@ -14,7 +14,7 @@ use ichor_crds::conditions::LINK_MISSING;
 /// Whether the links are read now: when a change of the network has passed its trial, and while the warning lasts.
 pub fn needs_links(facts: &Facts) -> bool {
     let were_changed = runs_unproven(facts)
-        && content(&facts.machine)
+        && unproven_content(&facts.machine)
             .is_some_and(|change| change.paths().iter().any(|path| is_network_path(path)));
     is_own_reading(facts)
         && facts.trial == Trial::Passed
@@ -23,7 +23,7 @@ pub fn needs_links(facts: &Facts) -> bool {
 
 /// Sets or removes the condition `LinkMissing`. It does not name the missing link, because a Secret may have set it.
 pub(crate) fn show_links(status: &mut TalosMachineStatus, facts: &Facts) {
-    let text = match &facts.links {
+    let text = match facts.checks.links.found() {
         None if facts.waiting().is_none() => return,
         None | Some(Links::Complete) => None,
         Some(Links::Incomplete(cards)) => Some(format!(

@@ -1,14 +1,14 @@
 //! Says how to repair a control plane whose etcd has worked before, and does not work any more.
 
-use crate::machines::change::ChangeState;
+use crate::last_change::ChangeState;
 use crate::machines::{Facts, Settings};
 use crate::node::membership::{has_joined, is_running};
 use crate::support::text::namespace_flag;
 
 /// Returns the advice once etcd has had the time to start. A wipe needs a quorum of the others, and repairs no failed change.
 pub(crate) fn repair(facts: &Facts, settings: &Settings) -> Option<String> {
-    if facts.stopped_for < settings.settle
-        || facts.is_awaited
+    if facts.ages.stopped < settings.settle
+        || facts.requests.is_awaited
         || facts.running()?.health.is_corrupt()
     {
         return None;
@@ -21,6 +21,7 @@ pub(crate) fn repair(facts: &Facts, settings: &Settings) -> Option<String> {
     );
     let log = format!("Its log has the cause: ichor machine logs {target} etcd");
     let others = facts
+        .others
         .control_planes
         .iter()
         .filter(|other| has_joined(other));

@@ -89,7 +89,7 @@ pub fn needs_node(facts: &Facts) -> bool {
 
 /// Returns the polling interval for a machine that is not running yet. A member that has just started to answer is usually running within seconds.
 pub(crate) fn pace(facts: &Facts, settings: &Settings) -> Duration {
-    let may_be_starting = facts.stopped_for < settings.settle && facts.trial != Trial::Failed;
+    let may_be_starting = facts.ages.stopped < settings.settle && facts.trial != Trial::Failed;
     if has_joined(&facts.machine) && !is_rebooting(facts, settings) && !may_be_starting {
         settings.recheck
     } else {

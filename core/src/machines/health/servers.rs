@@ -1,7 +1,7 @@
 //! Warns if a change has left a machine without name servers or time servers. Talos stays ready then, so the health check passes.
 
-use crate::machines::change::ChangeState;
-use crate::machines::change::record::content;
+use crate::last_change::ChangeState;
+use crate::last_change::unproven_content;
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Servers, Trial, is_same};
 use crate::node::membership::condition_of;
@@ -22,7 +22,7 @@ pub fn needs_servers(facts: &Facts) -> bool {
     let machine = &facts.machine;
     let is_of_servers = |path: &String| PATHS.iter().any(|start| path.starts_with(start));
     let were_changed = ChangeState::of(machine) != ChangeState::Staged
-        && content(machine).is_some_and(|change| change.paths().iter().any(is_of_servers));
+        && unproven_content(machine).is_some_and(|change| change.paths().iter().any(is_of_servers));
     facts
         .running()
         .is_some_and(|seen| is_same(machine, &seen.identity))
@@ -32,7 +32,7 @@ pub fn needs_servers(facts: &Facts) -> bool {
 
 /// Sets or removes the condition `ServersUnreachable`. It names no server, because a Secret may have set them.
 pub(crate) fn show_servers(status: &mut TalosMachineStatus, facts: &Facts) {
-    let text = match facts.servers {
+    let text = match facts.checks.servers {
         None if facts.waiting().is_none() => return,
         None | Some(Servers::NoProblemFound) => None,
         Some(Servers::NoNameServer) => Some(

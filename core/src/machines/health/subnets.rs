@@ -22,7 +22,7 @@ pub fn needs_subnets(facts: &Facts) -> bool {
 
 /// Sets or removes the condition `OutsideSubnets`.
 pub(crate) fn show_subnets(status: &mut TalosMachineStatus, facts: &Facts) {
-    let text = match &facts.subnets {
+    let text = match &facts.checks.subnets {
         None | Some(Subnets::Unread) if facts.waiting().is_none() => return,
         None | Some(Subnets::Unread | Subnets::NoProblemFound) => None,
         Some(Subnets::WithoutAddress(fields)) => {

@@ -20,7 +20,7 @@ pub fn needs_volumes(facts: &Facts) -> bool {
 
 /// Whether the volumes were needed, and are not known to work.
 pub fn has_unready_volumes(facts: &Facts) -> bool {
-    match &facts.volumes {
+    match &facts.checks.volumes {
         None => false,
         Some(Volumes::Unreadable) => true,
         Some(Volumes::Read(unready)) => !unready.is_empty(),
@@ -33,7 +33,7 @@ pub(crate) fn time_left(facts: &Facts, settings: &Settings) -> Option<Duration> 
     if !has_unready_volumes(facts) || condition_of(&facts.machine, VOLUME_FAILED).is_some() {
         return None;
     }
-    let limit = match &facts.volumes {
+    let limit = match &facts.checks.volumes {
         Some(Volumes::Read(unready))
             if unready
                 .iter()
@@ -44,7 +44,7 @@ pub(crate) fn time_left(facts: &Facts, settings: &Settings) -> Option<Duration> 
         Some(_) | None => settings.settle,
     };
     limit
-        .checked_sub(facts.volumes_unready_for)
+        .checked_sub(facts.ages.volumes_unready)
         .filter(|left| !left.is_zero())
 }
 
@@ -53,7 +53,7 @@ pub(crate) fn show_volumes(status: &mut TalosMachineStatus, facts: &Facts, setti
     if time_left(facts, settings).is_some() {
         return;
     }
-    let failure = match &facts.volumes {
+    let failure = match &facts.checks.volumes {
         None if facts.waiting().is_some() || has_volumes(facts) == Some(false) => None,
         None => return,
         Some(Volumes::Unreadable) if condition_of(&facts.machine, VOLUME_FAILED).is_some() => {

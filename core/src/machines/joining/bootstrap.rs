@@ -70,7 +70,7 @@ fn is_lost(
     // Only a new boot leads back to maintenance mode, where older versions of Talos report no boot ID.
     let is_new_boot = facts.waiting().is_some() || boots.is_some_and(|(then, now)| then != now);
     let has_rebooted = is_own && answers && is_new_boot;
-    let is_late = facts.bootstrap_for >= settings.bootstrap;
+    let is_late = facts.ages.bootstrap >= settings.bootstrap;
     let mut conditions = cluster.status.iter().flat_map(|status| &status.conditions);
     let is_reported = conditions.any(|one| one.type_ == BOOTSTRAP_LOST);
     record.completed_at.is_none() && (has_rebooted || is_late || is_reported)
@@ -146,8 +146,13 @@ pub(crate) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -
 
 /// Whether etcd can be expected to start: another control plane runs, or a member has only just booted.
 fn is_expected(facts: &Facts, settings: &Settings) -> bool {
-    let has_booted = has_joined(&facts.machine) && facts.stopped_for < settings.settle;
-    has_booted || facts.control_planes.iter().any(|other| is_running(other))
+    let has_booted = has_joined(&facts.machine) && facts.ages.stopped < settings.settle;
+    has_booted
+        || facts
+            .others
+            .control_planes
+            .iter()
+            .any(|other| is_running(other))
 }
 
 /// Returns the reason why the machine must not bootstrap etcd, if any.
@@ -162,11 +167,11 @@ fn obstacle(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Optio
     };
     // The others wait for the machine that got the last Bootstrap, so it must not wait for them.
     let got_last = record(cluster).is_some_and(|it| it.machine == facts.machine.name_any());
-    if !got_last && let Some(first) = facts.control_planes.iter().find(is_first) {
+    if !got_last && let Some(first) = facts.others.control_planes.iter().find(is_first) {
         let text = format!("{} will bootstrap etcd first", first.label());
         return wait(text);
     }
-    let Some(evidence) = &facts.evidence else {
+    let Some(evidence) = facts.checks.evidence.found() else {
         return wait(
             "Ichor does not know yet whether the other control planes have etcd".to_owned(),
         );

@@ -109,5 +109,5 @@ pub(crate) fn returned_unconfigured(facts: &Facts) -> Option<&'static str> {
 }
 
 fn approve_again(facts: &Facts) -> String {
-    approve(&facts.machine, !facts.control_planes.is_empty())
+    approve(&facts.machine, !facts.others.control_planes.is_empty())
 }

@@ -3,7 +3,7 @@
 
 use crate::Recorded;
 use crate::config::configuration::Rendered;
-use crate::machines::change::record::forget;
+use crate::last_change::{LastChange, Record};
 use crate::machines::facts::Facts;
 use crate::machines::hold::set_ready;
 use crate::machines::joining::bootstrap::has_retry;
@@ -27,6 +27,8 @@ pub struct ConfigurationPlan<M> {
     machine: TalosMachine,
     /// The boot of the machine, as in `status.bootID`.
     boot: String,
+    /// The record of the last change after the call.
+    record: Record,
     now: Timestamp,
 }
 
@@ -46,6 +48,7 @@ impl<M> ConfigurationPlan<M> {
         configuration: Rendered,
         machine: TalosMachine,
         boot: String,
+        record: Record,
         now: Timestamp,
     ) -> Self {
         Self {
@@ -53,6 +56,7 @@ impl<M> ConfigurationPlan<M> {
             configuration,
             machine,
             boot,
+            record,
             now: as_stored(now),
         }
     }
@@ -75,7 +79,7 @@ impl<M> ConfigurationPlan<M> {
         status.boot_id = Some(self.boot.clone());
         status.stage = Some("installing".to_owned());
         status.node_name = None;
-        forget(&mut status);
+        LastChange::edit(&mut status, |last| last.record = self.record.clone());
         let text = "Ichor sends the configuration only once, and is waiting for the machine to leave maintenance mode";
         set_ready(&mut status, live, false, reason::INSTALLING, text, self.now);
         Some(status)

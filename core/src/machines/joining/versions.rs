@@ -34,14 +34,14 @@ pub fn kubernetes_version<'a>(
 impl Facts {
     /// Returns the Kubernetes version for the first configuration of the machine, or why it is not known yet.
     pub fn kubernetes_version<'a>(&'a self, cluster: &'a TalosCluster) -> Result<&'a str, String> {
-        let others = self.control_planes.iter().map(|other| &***other);
+        let others = self.others.control_planes.iter().map(|other| &***other);
         kubernetes_version(&self.machine, cluster, others)
     }
 
     /// Returns the installer image for the first configuration of the machine, or why there is none.
     pub fn install_image(&self, cluster: &TalosCluster) -> Result<Option<String>, String> {
         let (machine, spec) = (&self.machine, &cluster.spec);
-        let others = self.control_planes.iter().map(|other| &***other);
+        let others = self.others.control_planes.iter().map(|other| &***other);
         let Some(seen) = self.waiting() else {
             return install_image(machine, cluster, others);
         };

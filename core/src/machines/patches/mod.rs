@@ -7,7 +7,7 @@ mod tests;
 
 use crate::config::patch_text::{empty_item_warning, other_contract, typo_warning};
 use crate::config::target::applies;
-use crate::machines::change::failed_patches;
+use crate::last_change::failed_patches;
 use crate::machines::{Stored, configures_machines, is_left_off};
 use crate::node::membership::{condition_of, is_in_maintenance, ready};
 use crate::support::text::listed;
@@ -181,7 +181,8 @@ pub fn report(
 fn failure(patch: &TalosConfigPatch, seen: &[Seen]) -> Option<String> {
     let name = patch.metadata.name.as_deref()?;
     let machines = seen.iter().map(|one| &one.machine);
-    let failed = machines.filter(|machine| failed_patches(machine).any(|failed| failed == name));
+    let failed =
+        machines.filter(|machine| failed_patches(machine).iter().any(|failed| failed == name));
     let machine = failed.min_by_key(|machine| machine.label())?;
     Some(format!(
         "on {}, {}",

@@ -6,6 +6,7 @@ use crate::Notice;
 use crate::cluster::database;
 use crate::cluster::declares_versions;
 use crate::config::image::{self, Upgrade};
+use crate::last_change::LastChange;
 use crate::machines::change::{settings, tries};
 use crate::machines::facts::Trial;
 use crate::machines::facts::comparison::{Comparison, Upkeep};
@@ -57,7 +58,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         status.applied_hash = Some(configuration.hash().to_owned());
     }
     if tries::is_given_up(facts) {
-        status.network_try = None;
+        LastChange::edit(&mut status, |last| last.tried = None);
     }
     status.awaiting_acceptance = hold.map(|hold| hold.awaits.clone()).unwrap_or_default();
     // Ignore readings that came from a different machine.
@@ -147,7 +148,9 @@ fn unproven(facts: &Facts) -> Option<&Condition> {
 fn show_basis(status: &mut TalosMachineStatus, facts: &Facts) {
     let reason = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
         Some(Comparison::Update(update)) if !update.differences.is_empty() => update.basis.reason(),
-        Some(Comparison::Update(_) | Comparison::Unchanged) if status.unproven_change.is_none() => {
+        Some(Comparison::Update(_) | Comparison::Unchanged)
+            if LastChange::decode(status).unproven().is_none() =>
+        {
             None
         }
         Some(_) | None => return,
@@ -251,7 +254,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             status.has_etcd_partition = None;
             status.image_record = None;
             status.installation = None;
-            status.network_try = None;
+            LastChange::edit(status, |last| last.tried = None);
         }
         Reading::Running(seen) => {
             status.running_image.clone_from(&seen.image);
@@ -274,7 +277,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
                 let round = |it| database::round(it, settings.etcd_quota, status.etcd.as_deref());
                 status.etcd = exact.map(round).map(Box::new);
                 // Talos may revert a try, but the cluster would remember its VIP.
-                if status.network_try.is_none() {
+                if LastChange::decode(status).tried.is_none() {
                     status.virtual_addresses = settings.virtual_addresses;
                 }
                 // After a restore, this marks the machine as configured. It is no record that Ichor may change it [accept-risky-changes].

@@ -1,7 +1,8 @@
 //! The status updates for a machine and its cluster.
 
 use crate::Next;
-use crate::machines::change::{ChangeState, defects, gate, reboot, record, verdict};
+use crate::last_change::{ChangeState, LastChange};
+use crate::machines::change::{defects, gate, reboot, record};
 use crate::machines::facts::Facts;
 use crate::machines::facts::Trial;
 use crate::machines::health::{api_server, readiness, volumes};
@@ -32,7 +33,7 @@ pub struct Report {
 impl Report {
     /// Writes a status whose condition `Ready` stays as it is until the machine is read again.
     pub(crate) fn unread(mut status: TalosMachineStatus, again: Duration) -> Self {
-        reboot::postpone(&mut status);
+        LastChange::edit(&mut status, reboot::postpone);
         let mut conditions = status.conditions.iter();
         Self {
             needs_person: conditions.any(|one| one.type_ == STALLED),
@@ -79,12 +80,13 @@ pub(crate) fn report(
     let hold = hold.map(|hold| api_server::offer_acceptance(hold, facts, settings));
     let hold = hold.as_ref();
     let mut status = status::report(facts, hold, runs);
-    reboot::note_progress(&mut status, facts, settings);
-    let state = verdict::judge(facts, settings);
-    record::show(&mut status, facts, state);
-    defects::show_defects(&mut status, facts);
+    LastChange::edit(&mut status, |last| {
+        reboot::note_progress(last, facts, settings);
+    });
+    let state = record::record_reading(&mut status, facts, settings);
+    defects::write_defects(&mut status, facts);
     volumes::show_volumes(&mut status, facts, settings);
-    gate::show_boot(&mut status, facts, state);
+    gate::write_boot_safety(&mut status, facts, state);
     // A converged machine is read again, "so an unreachable node ends up Ready=False" (record 0086).
     let again = match facts.trial {
         Trial::Watched(again) => again,
@@ -94,8 +96,14 @@ pub(crate) fn report(
         Trial::Passed | Trial::Failed => settings.probe,
     };
     // A verdict and the change of a sick machine have waited for the edits, too.
-    let is_open = hold.is_some() || state != ChangeState::Settled || status.network_try.is_some();
-    let edits_end_in = if is_open { facts.edits_end_in } else { None };
+    let is_open = hold.is_some()
+        || state != ChangeState::Settled
+        || LastChange::decode(&status).tried.is_some();
+    let edits_end_in = if is_open {
+        facts.objects.edits_end_in
+    } else {
+        None
+    };
     let sooner = [edits_end_in, volumes::time_left(facts, settings)]
         .into_iter()
         .flatten();

@@ -407,8 +407,8 @@ fn other_keys_are_sent_only_to_correct_drift_of_one_machine() {
         update.risks.keys = vec![field];
         let hash = update.rendered.hash().to_owned();
         facts.machine.status.get_or_insert_default().applied_hash = is_drift.then_some(hash);
-        facts.keys = Some("bundle".to_owned());
-        facts.control_planes = vec![with_keys(2, others)];
+        facts.objects.keys = Some("bundle".to_owned());
+        facts.others.control_planes = vec![with_keys(2, others)];
         assert_eq!(outcome(&facts).1, want, "{is_drift} {others}");
     }
 }
@@ -429,7 +429,7 @@ fn a_new_control_plane_needs_the_encryption_of_each_that_responds() {
             }
         }
         let mut new = facts(machine(5, role), in_maintenance(5));
-        new.control_planes = vec![with_keys(3, "bundle"), stored(other)];
+        new.others.control_planes = vec![with_keys(3, "bundle"), stored(other)];
         let differs = !matches!(plan(&new), Plan::Configure(_))
             && ready(&reported(&new).status).1 == reason::BUNDLE_DIFFERS;
         assert_eq!(differs, is_held, "{role} {responds}");
@@ -439,16 +439,16 @@ fn a_new_control_plane_needs_the_encryption_of_each_that_responds() {
 #[test]
 fn a_new_machine_gets_nothing_that_the_control_planes_do_not() {
     let mut new = facts(machine(5, "worker"), in_maintenance(5));
-    new.keys = Some("bundle".to_owned());
-    new.control_planes = vec![with_keys(2, "other")];
+    new.objects.keys = Some("bundle".to_owned());
+    new.others.control_planes = vec![with_keys(2, "other")];
     assert_eq!(ready(&reported(&new).status).1, reason::BUNDLE_DIFFERS);
-    new.control_planes.push(with_keys(3, "bundle"));
+    new.others.control_planes.push(with_keys(3, "bundle"));
     assert!(matches!(plan(&new), Plan::Configure(_)));
 
     let mut other = (**with_keys(2, "bundle")).clone();
     let running = vec![Acceptance::new("endpoint", "https://10.5.0.7:6443")];
     other.status.get_or_insert_default().cluster_settings = running;
-    new.control_planes = vec![stored(other)];
+    new.others.control_planes = vec![stored(other)];
     assert_eq!(awaited(&new), ["endpoint=https://10.5.0.1:6443"]);
     accept_all(&mut new);
     assert!(matches!(plan(&new), Plan::Configure(_)));
@@ -467,7 +467,7 @@ fn a_new_machine_gets_nothing_that_the_control_planes_do_not() {
                 )),
                 ..Default::default()
             }));
-        new.unsettled = vec![stored(other)];
+        new.others.unsettled = vec![stored(other)];
         assert_eq!(
             matches!(plan(&new), Plan::Report(_)),
             is_same,
@@ -477,7 +477,7 @@ fn a_new_machine_gets_nothing_that_the_control_planes_do_not() {
 
     let mut trying = machine(2, "worker");
     trying.status.get_or_insert_default().network_try = Some(Box::default());
-    new.unsettled = vec![stored(trying)];
+    new.others.unsettled = vec![stored(trying)];
     assert!(ready(&reported(&new).status).2.contains("not confirmed"));
 }
 

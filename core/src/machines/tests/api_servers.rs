@@ -74,7 +74,7 @@ fn a_closed_port_can_be_accepted_when_a_restart_would_be_over() {
     ask(&mut facts, refused(), refused());
     assert_eq!(reported(&facts).status.awaiting_acceptance, []);
 
-    facts.stopped_for = SETTINGS.settle * 3;
+    facts.ages.stopped = SETTINGS.settle * 3;
     let status = reported(&facts).status;
     assert!(ready(&status).2.ends_with("ichor cluster accept prod"));
     let awaited = status.awaiting_acceptance.iter();
@@ -176,7 +176,7 @@ fn a_new_control_plane_must_answer_like_the_others() {
         ("worker", answered(), None),
     ] {
         let mut facts = facts(machine(2, role), in_maintenance(2));
-        facts.control_planes = vec![stored(other)];
+        facts.others.control_planes = vec![stored(other)];
         let mut status = TalosMachineStatus::default();
         record_answers(&mut status, &facts);
         assert_eq!(status.api_server_port, want, "{role}");
@@ -195,7 +195,7 @@ fn a_new_control_plane_waits_for_the_vip_of_the_endpoint() {
         let new = machine(2, role);
         let rendered = objects(&new, patch).render_first(&secrets());
         let mut facts = facts(new, in_maintenance(2));
-        facts.configuration = Some(Ok(rendered.expect("rendered")));
+        facts.objects.first = FirstRender::Rendered(rendered.expect("rendered"));
         let cluster = facts.cluster.as_mut().expect("a cluster");
         cluster.status.get_or_insert_default().endpoint_vip = Some(EndpointVip {
             address: "10.5.0.1".to_owned(),
@@ -214,8 +214,8 @@ fn a_restore_that_waits_for_the_endpoint_lets_its_repair_through() {
     for (restore_waits, want) in [(false, "report"), (true, "apply")] {
         let mut facts = member(answered(), "", SYSCTL);
         ask(&mut facts, Readyz::Ready, refused());
-        facts.control_planes = vec![stopped(2), stopped(3)];
-        facts.restore_awaits_endpoint = restore_waits;
+        facts.others.control_planes = vec![stopped(2), stopped(3)];
+        facts.requests.restore_awaits_endpoint = restore_waits;
         assert_eq!(outcome(&facts).0, want);
     }
 }
@@ -230,7 +230,7 @@ fn a_control_plane_waits_for_a_silent_one_or_for_the_operation_on_it() {
         ),
     ] {
         let mut facts = member(joined("controlplane"), "", SYSCTL);
-        facts.operation_beside = operation.map(str::to_owned);
+        facts.requests.operation_beside = operation.map(str::to_owned);
         let silent = |number| {
             let mut other = TalosMachine::clone(&stopped(number));
             let mut status = other.status.take().expect("a status");
@@ -239,7 +239,7 @@ fn a_control_plane_waits_for_a_silent_one_or_for_the_operation_on_it() {
             other.status = Some(status);
             stored(other)
         };
-        facts.control_planes = vec![silent(2), silent(3)];
+        facts.others.control_planes = vec![silent(2), silent(3)];
         let status = reported(&facts).status;
         assert!(ready(&status).2.ends_with(want), "{status:?}");
     }

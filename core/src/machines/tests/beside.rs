@@ -50,7 +50,7 @@ fn only_a_new_change_of_a_control_plane_in_service_waits() {
     ];
     for (what, mut facts, want) in cases {
         assert_eq!(sent(&facts).gives_way, want == "report", "{what}");
-        facts.operation_beside = Some("o".to_owned());
+        facts.requests.operation_beside = Some("o".to_owned());
         assert_eq!(outcome(&facts).0, want, "{what}");
     }
 }

@@ -5,12 +5,12 @@ use super::*;
 fn witness(facts: &mut Facts, status: Option<TalosMachineStatus>, trace: Trace) {
     let mut other = machine(2, "controlplane");
     other.status = status;
-    let evidence = facts.evidence.get_or_insert_default();
+    let evidence = evidence(facts);
     evidence.control_planes.push((stored(other), trace));
 }
 
 fn discover(facts: &mut Facts, hostname: &str, address: &str) {
-    let evidence = facts.evidence.get_or_insert_default();
+    let evidence = evidence(facts);
     evidence.discovered.push(Discovered {
         hostname: hostname.to_owned(),
         addresses: vec![address.parse().expect("an address")],
@@ -27,7 +27,7 @@ const CLUSTERS: [(&str, Change, Option<&str>); 31] = [
     ),
     (
         "nobody was asked",
-        |it| it.evidence = None,
+        |it| it.checks.evidence = Fetched::NotNeeded,
         Some(reason::AWAITING_BOOTSTRAP),
     ),
     (
@@ -78,7 +78,7 @@ const CLUSTERS: [(&str, Change, Option<&str>); 31] = [
             let retry = (RETRY.to_owned(), "true".to_owned());
             cluster.annotations_mut().extend([retry]);
             it.cluster = Ok(cluster);
-            it.bootstrap_for = SETTINGS.bootstrap;
+            it.ages.bootstrap = SETTINGS.bootstrap;
             witness(it, configured(Duration::from_hours(1), None), Trace::Idle);
         },
         Some(reason::AWAITING_BOOTSTRAP),
@@ -90,7 +90,7 @@ const CLUSTERS: [(&str, Change, Option<&str>); 31] = [
     ),
     (
         "control planes that Ichor does not know",
-        |it| it.evidence.get_or_insert_default().kubernetes_answers = true,
+        |it| evidence(it).kubernetes_answers = true,
         Some(reason::JOINING),
     ),
     (
@@ -125,7 +125,7 @@ const CLUSTERS: [(&str, Change, Option<&str>); 31] = [
     ),
     (
         "Talos has just started to look for control planes",
-        |it| it.evidence.get_or_insert_default().discovering_for = Duration::ZERO,
+        |it| evidence(it).discovering_for = Duration::ZERO,
         Some(reason::AWAITING_BOOTSTRAP),
     ),
     (
@@ -171,14 +171,14 @@ const CLUSTERS: [(&str, Change, Option<&str>); 31] = [
         "restored, and its control planes have no TalosMachine",
         |it| {
             let since = ago(Duration::from_hours(3)).map(|at| at.0);
-            it.evidence.get_or_insert_default().secrets_since = since;
+            evidence(it).secrets_since = since;
         },
         Some(reason::AWAITING_BOOTSTRAP),
     ),
     (
         "with older secrets, and a person says that it has no etcd",
         |it| {
-            it.evidence.get_or_insert_default().secrets_since = None;
+            evidence(it).secrets_since = None;
             let mut cluster = cluster();
             let retry = (RETRY.to_owned(), "true".to_owned());
             cluster.annotations_mut().extend([retry]);
@@ -211,7 +211,7 @@ const CLUSTERS: [(&str, Change, Option<&str>); 31] = [
     ),
     (
         "an operation",
-        |it| it.request = Some("talosoperation/one".to_owned()),
+        |it| it.requests.actor = Some(Actor::Operation("one".to_owned())),
         Some(reason::OPERATION_IN_PROGRESS),
     ),
 ];
@@ -243,7 +243,7 @@ fn a_lost_bootstrap_is_reported_and_repeated_on_request() {
         let mut facts = without_etcd();
         let mut cluster = recorded(1, boot, false);
         facts.cluster = Ok(cluster.clone());
-        facts.bootstrap_for = age;
+        facts.ages.bootstrap = age;
         let report = reported(&facts);
         let conditions = report.cluster.clone().unwrap_or_default().conditions;
         let is_reported = conditions.iter().any(|one| one.type_ == BOOTSTRAP_LOST);
@@ -255,7 +255,7 @@ fn a_lost_bootstrap_is_reported_and_repeated_on_request() {
         let mut known = facts.clone();
         let status = report.cluster.clone().or_else(|| cluster.status.clone());
         cluster.status = status;
-        (known.bootstrap_for, known.cluster) = (Duration::ZERO, Ok(cluster.clone()));
+        (known.ages.bootstrap, known.cluster) = (Duration::ZERO, Ok(cluster.clone()));
         let reason = ready(&reported(&known).status).1 == reason::BOOTSTRAP_LOST;
         assert_eq!(reason, lost, "{what}: after a restart");
 
@@ -288,7 +288,7 @@ fn a_retry_is_removed_when_etcd_runs() {
 #[test]
 fn etcd_data_on_any_control_plane_prevents_a_retry() {
     let changes: [Change; 2] = [
-        |it| it.evidence.get_or_insert_default().may_have_data = true,
+        |it| evidence(it).may_have_data = true,
         |it| witness(it, configured(Duration::from_hours(1), None), Trace::Data),
     ];
     for change in changes {
@@ -342,7 +342,7 @@ fn the_oldest_control_plane_bootstraps_unless_another_one_got_the_last_attempt()
     older.metadata.creation_timestamp = ago(Duration::from_hours(2));
     older.status = configured(Duration::from_mins(1), None);
     witness(&mut facts, older.status.clone(), Trace::Idle);
-    facts.control_planes = vec![stored(older)];
+    facts.others.control_planes = vec![stored(older)];
     let status = reported(&facts).status;
     assert!(ready(&status).2.contains("will bootstrap etcd first"));
 

@@ -10,11 +10,9 @@ use crate::git::pruned;
 
 const LEFT: Duration = Duration::from_secs(3);
 
-fn during_edits(facts: Facts) -> Facts {
-    Facts {
-        edits_end_in: Some(LEFT),
-        ..facts
-    }
+fn during_edits(mut facts: Facts) -> Facts {
+    facts.objects.edits_end_in = Some(LEFT);
+    facts
 }
 
 fn first() -> Facts {

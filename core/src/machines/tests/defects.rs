@@ -4,7 +4,7 @@ use super::undone::{only, sent};
 use super::upkeep::{SYSCTL, joined, member, outcome, spec};
 use super::*;
 use crate::config::links::{Link, Links};
-use crate::machines::change::{ChangeState, Failure, Release};
+use crate::last_change::{ChangeState, Failure, Release};
 use crate::node::controllers::{self, Event};
 use ichor_crds::conditions::{CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, LINK_MISSING};
 use std::time::Instant;
@@ -119,7 +119,7 @@ impl Worker {
         let instant = self.start + self.elapsed;
         let mut facts = member(self.machine.clone(), self.runs, wanted);
         facts.now = now() + self.elapsed;
-        facts.failed_patches = Some(vec!["p".to_owned()]);
+        facts.objects.failed_patches = Fetched::Found(vec!["p".to_owned()]);
         spec(&mut facts).accept.clone_from(&self.accept);
         running(&mut facts)
             .configuration
@@ -129,10 +129,10 @@ impl Worker {
             running(&mut facts).health.unmet = vec!["staticPods: pending".to_owned()];
         }
         if needs_controller_log(&facts) {
-            facts.controller_log = log;
+            facts.checks.controller_log = log;
         }
         if needs_name_servers(&facts) || needs_name_servers_first(&facts) {
-            facts.name_servers = self.name_servers;
+            facts.checks.name_servers = self.name_servers;
         }
         add_defects(&mut facts);
         facts.trial = self.rollout.observe(&facts, instant, &SETTINGS);
@@ -221,13 +221,13 @@ fn each_controller_that_real_talos_has_failed_with_fails_a_change() {
 fn a_try_of_the_network_does_not_fail_for_an_earlier_change() {
     const WITH_LINK: &str = "machine: {kubelet: {extraConfig: {maxPod: 200}}, network: {interfaces: [{interface: eth1, mtu: 1400}]}}";
     let mut facts = member(Worker::broken().machine, TYPO, WITH_LINK);
-    facts.controller_log = failing();
+    facts.checks.controller_log = failing();
     add_defects(&mut facts);
     let tried = sent(&facts);
     facts.machine.status = tried.announced;
     facts.upkeep = None;
-    facts.tried_for = SETTINGS.settle;
-    facts.controller_log = failing_as_before();
+    facts.ages.tried = SETTINGS.settle;
+    facts.checks.controller_log = failing_as_before();
     let configuration = running(&mut facts).configuration.get_or_insert_default();
     configuration.hash = tried.configuration.hash().to_owned();
     let Plan::Confirm(confirmed) = plan(&facts) else {
@@ -247,7 +247,7 @@ fn an_old_api_server_proves_nothing_while_talos_defines_no_pods() {
         (healthy(), false),
     ] {
         let mut facts = member(joined("controlplane"), "", "");
-        facts.controller_log = log;
+        facts.checks.controller_log = log;
         assert_eq!(change::defects::may_keep_old_pods(&facts), want);
     }
 }
@@ -355,13 +355,9 @@ fn a_machine_whose_controller_failed_before_proves_nothing_for_others() {
 #[test]
 fn an_accepted_failure_becomes_a_warning() {
     let mut worker = Worker::broken();
-    let blocker = change::gate::of_update(
-        &Facts {
-            unsettled: vec![stored(worker.machine.clone())],
-            ..member(joined("controlplane"), "", TYPO)
-        },
-        &SETTINGS,
-    );
+    let mut held = member(joined("controlplane"), "", TYPO);
+    held.others.unsettled = vec![stored(worker.machine.clone())];
+    let blocker = change::gate::of_update(&held, &SETTINGS);
     worker.accept = vec![blocker.expect("a hold").awaits[0].acceptance()];
     assert_eq!(
         worker.after(5, TYPO, failing()),
@@ -382,10 +378,8 @@ fn an_accepted_failure_becomes_a_warning() {
 fn the_broken_machine_gets_a_correction_first() {
     let broken = Worker::broken().machine;
     for (wanted, want) in [(OTHER_TYPO, [true, true, false]), (SYSCTL, [false; 3])] {
-        let other = Facts {
-            unsettled: vec![stored(broken.clone())],
-            ..member(joined("worker"), "", wanted)
-        };
+        let mut other = member(joined("worker"), "", wanted);
+        other.others.unsettled = vec![stored(broken.clone())];
         let turn = sent(&other).turn.expect("a turn");
         let own = sent(&member(broken.clone(), TYPO, wanted))
             .turn
@@ -445,13 +439,13 @@ fn a_try_is_not_confirmed_while_a_controller_fails() {
         let tried = sent(&facts);
         facts.machine.status = tried.announced;
         facts.upkeep = None;
-        facts.tried_for = SETTINGS.settle;
+        facts.ages.tried = SETTINGS.settle;
         facts.now = now() + SETTINGS.settle;
         let seen = running(&mut facts);
         seen.kubelet_healthy_since = Some(now());
         seen.configuration.get_or_insert_default().hash = tried.configuration.hash().to_owned();
         assert!(needs_controller_log(&facts));
-        facts.controller_log = log.clone();
+        facts.checks.controller_log = log.clone();
         add_defects(&mut facts);
         assert_eq!(
             matches!(plan(&facts), Plan::Confirm(_)),
@@ -515,7 +509,7 @@ fn an_address_on_a_missing_link_warns_with_the_links_of_the_machine() {
         let text = format!("machine: {{network: {{interfaces: [{{{interface}}}]}}}}");
         let config = ichor_machineconfig::Config::parse(&text).expect("a configuration");
         let mut facts = member(joined("controlplane"), "", "");
-        facts.links = Some(Links::of(&config, &links));
+        facts.checks.links = Fetched::Found(Links::of(&config, &links));
         facts.machine.status = Some(reported(&facts).status);
         let warning = condition_of(&facts.machine, LINK_MISSING);
         let lists_links = warning.is_some_and(|found| found.message.ends_with(": enp1s0, enp2s0"));

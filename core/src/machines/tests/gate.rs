@@ -4,10 +4,10 @@ use super::undone::{changed, sent, undone};
 use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome, spec, update};
 use super::*;
 use crate::config::configuration::hash;
-use crate::config::content::Content;
 use crate::config::sections::fingerprint;
+use crate::last_change::Content;
+use crate::last_change::{ChangeState, Failure, Release};
 use crate::machines::change::gate::of_boot;
-use crate::machines::change::{ChangeState, Failure, Release};
 use crate::node::health::Node;
 use ichor_machineconfig::Config;
 
@@ -25,12 +25,11 @@ fn render(patch: &str) -> Rendered {
 }
 
 pub(super) fn silent(machine: TalosMachine, wanted: Option<&str>) -> Facts {
-    Facts {
-        configuration: None,
-        uncompared: wanted.map(render),
-        trial: Trial::Failed,
-        ..facts(machine, Reading::Failed(failure(Cause::Unreachable)))
-    }
+    let mut facts = facts(machine, Reading::Failed(failure(Cause::Unreachable)));
+    facts.objects.first = FirstRender::NotNeeded;
+    facts.objects.uncompared = Fetched::from_attempt(wanted.map(render));
+    facts.trial = Trial::Failed;
+    facts
 }
 
 pub(super) fn sick(machine: TalosMachine, runs: &str, wanted: &str) -> Facts {
@@ -47,7 +46,7 @@ pub(super) fn lost(patch: &str) -> TalosMachine {
 
 pub(super) fn is_held(failed: &TalosMachine, runs: &str, wanted: &str) -> bool {
     let mut facts = member(joined("worker"), runs, wanted);
-    facts.unsettled = vec![stored(failed.clone())];
+    facts.others.unsettled = vec![stored(failed.clone())];
     outcome(&facts).1 == reason::CLUSTER_TRANSITIONING
 }
 
@@ -108,7 +107,7 @@ fn the_hold_returns_with_the_patch() {
 #[test]
 fn a_request_delays_no_verdict_on_a_trial() {
     let mut facts = silent(changed(SYSCTL), None);
-    facts.is_awaited = true;
+    facts.requests.is_awaited = true;
     assert!(is_held(&judged(facts), "", SYSCTL));
 }
 
@@ -131,12 +130,12 @@ fn an_edit_while_the_kubelet_restarts_becomes_part_of_the_change() {
 #[test]
 fn a_repair_after_consent_stays_if_the_change_fails_on_another_machine() {
     let mut held = member(joined("worker"), "", SYSCTL);
-    held.unsettled = vec![stored(lost(SYSCTL))];
+    held.others.unsettled = vec![stored(lost(SYSCTL))];
     let mut accepted = silent(lost(SYSCTL), None);
     spec(&mut accepted).accept = vec![reported(&held).status.awaiting_acceptance[0].acceptance()];
     let mut repaired = sick(judged(accepted), "", SYSCTL);
     assert!(matches!(plan(&repaired), Plan::Apply(_)));
-    repaired.unsettled = held.unsettled;
+    repaired.others.unsettled = held.others.unsettled;
     assert!(matches!(plan(&repaired), Plan::Report(_)));
 }
 
@@ -173,12 +172,12 @@ fn an_older_fault_does_not_count_against_a_change() {
 #[test]
 fn a_wipe_does_not_end_a_hold() {
     let mut wiped = facts(lost(SYSCTL), in_maintenance(1));
-    wiped.control_planes = vec![stored(judged(member(joined("controlplane"), "", "")))];
+    wiped.others.control_planes = vec![stored(judged(member(joined("controlplane"), "", "")))];
     assert!(
         matches!(plan(&wiped), Plan::Configure(_)),
         "without the patch"
     );
-    wiped.configuration = Some(Ok(render(SYSCTL)));
+    wiped.objects.first = FirstRender::Rendered(render(SYSCTL));
     let machine = judged(wiped.clone());
     assert!(is_held(&machine, "", SYSCTL));
     spec(&mut wiped).accept =
@@ -191,7 +190,7 @@ fn a_reboot_stays_unsafe_after_a_revert_until_the_staged_configuration_is_replac
     let mut facts = member(changed(ENV), "", ENV);
     assert!(of_boot(&facts.machine, []).is_none());
     assert!(of_boot(&facts.machine, [&undone(ENV)]).is_some());
-    facts.unsettled = vec![stored(undone(ENV))];
+    facts.others.unsettled = vec![stored(undone(ENV))];
     let mut reverted = member(judged(facts), "", "");
     spec(&mut reverted).paused = Some(true);
     for _ in 0..2 {

@@ -109,7 +109,7 @@ fn only_a_cluster_that_never_had_its_cni_is_ready_without_it() {
         again.machine = first.clone();
         let mut worker = member(joined("worker"), "", "");
         running(&mut worker).health.node = own_node;
-        worker.control_planes = vec![stored(first)];
+        worker.others.control_planes = vec![stored(first)];
         for facts in [again, worker] {
             let status = reported(&facts).status;
             let (ready, _, message) = ready(&status);
@@ -144,7 +144,7 @@ fn a_machine_that_is_stuck_in_its_first_boot_gets_a_correction() {
         let mut facts = member(machine, patch, "");
         spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
         running(&mut facts).stage = Some("booting".to_owned());
-        facts.stopped_for = stopped_for;
+        facts.ages.stopped = stopped_for;
         assert_eq!(outcome(&facts), (want, reason::NOT_RUNNING.to_owned()));
     }
 }
@@ -173,7 +173,7 @@ fn another_bootstrap_is_suggested_only_if_etcd_cannot_be_expected() {
         let mut facts = without_etcd();
         facts.machine.status = configured(Duration::from_mins(5), node);
         facts.cluster = Ok(recorded(2, "boot-1", true));
-        (facts.control_planes, facts.stopped_for) = (others, stopped_for);
+        (facts.others.control_planes, facts.ages.stopped) = (others, stopped_for);
         let status = reported(&facts).status;
         assert_eq!(ready(&status).2.contains(RETRY), want, "{what}");
     }
@@ -190,8 +190,8 @@ fn a_reboot_that_only_waits_for_health_lets_the_repair_through() {
         let mut facts = member(joined("worker"), patch, "");
         spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
         running(&mut facts).health.node = Node::Unreported;
-        facts.request = Some("talosoperation/reboot".to_owned());
-        facts.rebooted_on = rebooted_on.map(str::to_owned);
+        facts.requests.actor = Some(Actor::Operation("reboot".to_owned()));
+        facts.requests.rebooted_on = rebooted_on.map(str::to_owned);
         assert_eq!(outcome(&facts).0, want, "{rebooted_on:?} {patch}");
     }
 }
@@ -200,7 +200,7 @@ fn a_reboot_that_only_waits_for_health_lets_the_repair_through() {
 fn members_of_etcd_without_api_servers_are_repaired_one_at_a_time() {
     let mut facts = member(joined("controlplane"), SYSCTL, "");
     running(&mut facts).health.api_server = ApiServer::NotReady;
-    (facts.control_planes, facts.stopped_for) = (vec![stopped(2)], SETTINGS.settle);
+    (facts.others.control_planes, facts.ages.stopped) = (vec![stopped(2)], SETTINGS.settle);
     let Plan::Apply(plan) = plan(&facts) else {
         panic!("nothing is sent");
     };
@@ -244,7 +244,7 @@ fn servers_are_checked_after_their_change_and_while_their_warning_lasts() {
             (None, true),
             (Some(Servers::NoProblemFound), false),
         ] {
-            facts.servers = servers;
+            facts.checks.servers = servers;
             let status = reported(&facts).status;
             assert_eq!(ready(&status).0, "True");
             facts.machine.status = Some(status);
@@ -267,13 +267,13 @@ fn a_former_member_without_etcd_is_not_joining_and_is_wiped_only_beside_a_quorum
             if number < running_others {
                 other.status = Some(healthy.clone());
             }
-            facts.control_planes.push(stored(other));
+            facts.others.control_planes.push(stored(other));
         }
         let spec = super::upkeep::spec(&mut facts);
         spec.bootstrap = false;
         spec.manage = true;
         running(&mut facts).health.etcd = Etcd::Absent;
-        facts.stopped_for = stopped_for;
+        facts.ages.stopped = stopped_for;
         let status = reported(&facts).status;
         let (_, why, text) = ready(&status);
         assert_eq!(

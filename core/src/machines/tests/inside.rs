@@ -110,7 +110,7 @@ fn a_leader_that_cannot_reach_its_own_machine_names_the_way_out_and_no_removal()
         );
         silent.machine.metadata.name = Some(uuid(2));
         let mut other = member(joined("controlplane"), "", SYSCTL);
-        other.control_planes = vec![stored(silent.machine)];
+        other.others.control_planes = vec![stored(silent.machine)];
         let status = reported(&other).status;
         assert!(!ready(&status).2.contains("remove"), "{status:?}");
     }

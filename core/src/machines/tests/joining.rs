@@ -83,7 +83,7 @@ fn the_first_reading_of_a_control_plane_wakes_the_others() {
     let mut facts = facts(restored.clone(), in_maintenance(1));
     let mut first = machine(2, "controlplane");
     first.status = configured(Duration::from_mins(5), None);
-    facts.control_planes = vec![stored(first)];
+    facts.others.control_planes = vec![stored(first)];
     let mut seen = restored.clone();
     seen.status = Some(reported(&facts).status);
     assert!(affects_others(&restored, &seen));
@@ -105,7 +105,7 @@ fn the_kubernetes_version_is_recorded_while_the_machine_runs() {
     ] {
         let mut facts = facts(machine.clone(), reading);
         // It must not get a configuration.
-        facts.request = Some("machinereclaim/one".to_owned());
+        facts.requests.actor = Some(Actor::Reclaim("one".to_owned()));
         let status = reported(&facts).status;
         assert_eq!(status.kubernetes_version.as_deref(), want);
         machine.status = Some(status);
@@ -162,7 +162,7 @@ impl Story {
         });
         let others = others.map(|(other, machine)| (stored(machine.clone()), self.bodies[other]));
         let others: Vec<_> = others.collect();
-        facts.control_planes = others
+        facts.others.control_planes = others
             .iter()
             .map(|(machine, _)| Arc::clone(machine))
             .collect();
@@ -174,7 +174,7 @@ impl Story {
             };
             (machine, trace)
         });
-        facts.evidence.get_or_insert_default().control_planes = traces.collect();
+        evidence(&mut facts).control_planes = traces.collect();
         match plan(&facts) {
             Plan::Configure(plan) => {
                 let status = plan.status(&self.machines[at], &rendered(&facts));
@@ -246,12 +246,12 @@ fn wiped_control_planes_that_are_approved_together_join_one_after_the_other() {
         facts
     });
     second.machine.spec.maintenance_fingerprint = Some(OTHER_PIN.to_owned());
-    second.control_planes = vec![stored(first.machine.clone())];
+    second.others.control_planes = vec![stored(first.machine.clone())];
     assert!(matches!(plan(&second), Plan::Configure(_)), "only one");
 
     first.machine.spec.maintenance_fingerprint = Some(OTHER_PIN.to_owned());
-    first.control_planes = vec![stored(second.machine.clone())];
-    second.control_planes = vec![stored(first.machine.clone())];
+    first.others.control_planes = vec![stored(second.machine.clone())];
+    second.others.control_planes = vec![stored(first.machine.clone())];
     assert!(matches!(plan(&first), Plan::Configure(_)));
     let status = reported(&second).status;
     assert_eq!(ready(&status).1, reason::CLUSTER_TRANSITIONING);
@@ -269,10 +269,10 @@ fn a_control_plane_keeps_its_turn_after_a_failed_installation() {
         facts.machine.spec.maintenance_fingerprint = Some(OTHER_PIN.to_owned());
         facts
     });
-    wiped.control_planes = vec![stored(failed.machine.clone())];
+    wiped.others.control_planes = vec![stored(failed.machine.clone())];
     let status = reported(&wiped).status;
     assert_eq!(ready(&status).1, reason::CLUSTER_TRANSITIONING);
     wiped.machine.status = Some(status);
-    failed.control_planes = vec![stored(wiped.machine)];
+    failed.others.control_planes = vec![stored(wiped.machine)];
     assert!(matches!(plan(&failed), Plan::Configure(_)));
 }

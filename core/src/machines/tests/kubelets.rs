@@ -9,7 +9,7 @@ const FLAG: &str = "machine: {kubelet: {extraArgs: {max-podz: '200'}}}";
 
 fn break_kubelet(facts: &mut Facts, seconds: u64) {
     running(facts).health.node = Node::NotReady(None);
-    facts.stopped_for = Duration::from_secs(seconds);
+    facts.ages.stopped = Duration::from_secs(seconds);
 }
 
 fn trying() -> Facts {
@@ -17,7 +17,7 @@ fn trying() -> Facts {
     let plan = sent(&facts);
     facts.machine.status = plan.announced;
     facts.upkeep = None;
-    facts.tried_for = SETTINGS.try_delay;
+    facts.ages.tried = SETTINGS.try_delay;
     if let Some(record) = facts
         .machine
         .status

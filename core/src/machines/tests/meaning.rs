@@ -131,7 +131,7 @@ fn what_an_earlier_release_has_held_stays_held_until_an_edit() {
             machine = reconciled(&compared(&machine, runs, patch));
             machine.spec.paused = None;
             let mut silent = facts(machine, Reading::Failed(failure(Cause::Unreachable)));
-            silent.configuration = None;
+            silent.objects.first = FirstRender::NotNeeded;
             machine = reconciled(&silent);
             machine.status.get_or_insert_default().talos_version = Some("v1.14.1".to_owned());
             assert_eq!(outcome(&compared(&machine, runs, patch)).1, want, "{patch}");

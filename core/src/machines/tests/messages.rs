@@ -19,7 +19,7 @@ fn commands_in_messages_can_be_copied() {
             |it| {
                 it.machine.spec.approval = Approval::Pending;
                 it.machine.spec.role = None;
-                it.control_planes = vec![stored(machine(2, "controlplane"))];
+                it.others.control_planes = vec![stored(machine(2, "controlplane"))];
             },
             " --role worker -n ichor-system",
         ),
@@ -32,7 +32,7 @@ fn commands_in_messages_can_be_copied() {
             "still in maintenance mode",
             |it| {
                 it.machine.status = configured(SETTINGS.observe, None);
-                it.applied_for = SETTINGS.observe;
+                it.ages.applied = SETTINGS.observe;
             },
             " -n ichor-system",
         ),
@@ -76,10 +76,10 @@ fn the_reconciler_adds_nothing_to_the_status_of_a_discovered_machine() {
         facts.machine.spec.approval = Approval::Pending;
         facts.machine.spec.role = None;
         facts.machine.metadata.generation = Some(1);
-        facts.configuration = None;
+        facts.objects.first = FirstRender::NotNeeded;
         let first = first_status(&facts.machine, !others.is_empty(), now());
         facts.machine.status = Some(first.clone());
-        facts.control_planes = others;
+        facts.others.control_planes = others;
         let mut report = reported(&facts);
         crate::support::status::set_progress(
             &mut report.status.conditions,

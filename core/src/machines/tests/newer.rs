@@ -95,7 +95,7 @@ fn a_new_machine_gets_an_unknown_setting_only_with_the_same_acceptance() {
     let for_running = reported(&edited(SYSCTL, KIND)).status.awaiting_acceptance;
     let mut facts = facts(machine(1, "controlplane"), in_maintenance(1));
     let first = annotated(&facts.machine, KIND, "FutureConfig").render_first(&secrets());
-    facts.configuration = Some(Ok(first.expect("rendered")));
+    facts.objects.first = FirstRender::Rendered(first.expect("rendered"));
     assert_eq!(reported(&facts).status.awaiting_acceptance, for_running);
     assert_eq!(awaited(facts), ["document FutureConfig"]);
 }

@@ -13,10 +13,9 @@ fn asking(words: &str) -> (TalosMachine, Turn) {
         "controlplane"
     };
     let mut facts = if words.contains("reverted") {
-        Facts {
-            unsettled: vec![stored(gate::lost(SYSCTL))],
-            ..member(joined(role), SYSCTL, "")
-        }
+        let mut facts = member(joined(role), SYSCTL, "");
+        facts.others.unsettled = vec![stored(gate::lost(SYSCTL))];
+        facts
     } else {
         member(joined(role), "", SYSCTL)
     };

@@ -4,8 +4,9 @@ use super::gate::{is_held, judged, lost, sick, silent};
 use super::undone::{changed, sent};
 use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome};
 use super::*;
-use crate::config::content::patches_of_last_change;
-use crate::machines::change::ChangeState;
+use crate::config::content::patches_of_change;
+use crate::last_change::ChangeState;
+use crate::last_change::unproven_content;
 use ichor_crds::conditions::CHANGE_FAILED;
 
 fn with_label(patch: &str, value: &str) -> String {
@@ -77,7 +78,7 @@ fn a_held_machine_drops_a_staged_part_that_is_reverted() {
     let rest = with_label("", "a");
     for (wanted, drops) in [(&commit, false), (&rest, true)] {
         let mut facts = member(changed(&commit), "", wanted);
-        facts.unsettled = vec![stored(lost(&rest))];
+        facts.others.unsettled = vec![stored(lost(&rest))];
         match plan(&facts) {
             Plan::Confirm(plan) if drops => assert_eq!(
                 (
@@ -117,12 +118,13 @@ fn only_the_patch_with_the_failed_part_is_named_and_fails() {
     inotify.metadata.name = Some("inotify".to_owned());
     SYSCTL.clone_into(&mut inotify.spec.patch);
     all.patches.push(inotify);
-    facts.failed_patches = patches_of_last_change(&all, &secrets())
-        .ok()
-        .map(Vec::from_iter);
+    let change = unproven_content(&facts.machine).expect("a change");
+    facts.objects.failed_patches = Fetched::Found(Vec::from_iter(
+        patches_of_change(&all, &secrets(), &change).expect("a render"),
+    ));
     let failed = stored(judged(facts));
     let mut held = member(joined("worker"), "", SYSCTL);
-    held.unsettled = vec![failed.clone()];
+    held.others.unsettled = vec![failed.clone()];
     let status = reported(&held).status;
     assert!(
         ready(&status)

@@ -5,7 +5,7 @@ use super::simulation::completed_power_off;
 use super::undone::changed;
 use super::upkeep::{ENV, SYSCTL, joined, member, objects};
 use super::*;
-use crate::machines::change::{ChangeState, Failure};
+use crate::last_change::{ChangeState, Failure};
 use crate::operations::acting::has_powered_off;
 
 /// Returns a machine that has been silent for an hour. Its operation was deleted meanwhile.
@@ -14,10 +14,9 @@ fn after_an_hour(machine: TalosMachine, was_powered_off: bool) -> Facts {
         trial: Trial::Passed,
         ..silent(machine, None)
     };
-    let mut facts = quiet(judged(Facts {
-        was_powered_off,
-        ..quiet(machine)
-    }));
+    let mut first = quiet(machine);
+    first.requests.was_powered_off = was_powered_off;
+    let mut facts = quiet(judged(first));
     facts.now += SignedDuration::from_hours(1);
     facts
 }

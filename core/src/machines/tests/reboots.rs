@@ -38,8 +38,8 @@ fn staged() -> Facts {
 
 /// Lets the operation of the policy work on the machine.
 fn begin(facts: &mut Facts, entry: MachineOperationStatus, wait: Option<Wait>) {
-    facts.request = Some("talosoperation/policy".to_owned());
-    facts.policy_reboot = RebootProgress::Current {
+    facts.requests.actor = Some(Actor::Operation("policy".to_owned()));
+    facts.requests.policy_reboot = RebootProgress::Current {
         operation: "policy".to_owned(),
         entry: Box::new(entry),
         wait,
@@ -75,7 +75,7 @@ fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
         (
             "a closed window",
             |it| {
-                it.policy_reboot =
+                it.requests.policy_reboot =
                     RebootProgress::Queued(Wait::new(reason::OUTSIDE_WINDOW, "closed"));
             },
             true,
@@ -84,7 +84,8 @@ fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
         (
             "its operation was deleted",
             |it| {
-                it.policy_reboot = RebootProgress::Deleted(vec![update(&it.machine, "", ENV).id()]);
+                it.requests.policy_reboot =
+                    RebootProgress::Deleted(vec![update(&it.machine, "", ENV).id()]);
             },
             true,
             reason::REBOOT_REQUIRED,
@@ -103,7 +104,7 @@ fn a_staged_machine_is_due_while_nothing_speaks_against_its_reboot() {
         ),
         (
             "another operation",
-            |it| it.request = Some("talosoperation/upgrade".to_owned()),
+            |it| it.requests.actor = Some(Actor::Operation("upgrade".to_owned())),
             false,
             reason::OPERATION_IN_PROGRESS,
         ),
@@ -158,7 +159,7 @@ fn the_record_repeats_the_operation_and_allows_one_request_for_each_boot() {
         cordoned: Some(true),
         ..MachineOperationStatus::default()
     };
-    facts.rebooted_on.clone_from(&entry.boot_id);
+    facts.requests.rebooted_on.clone_from(&entry.boot_id);
     begin(&mut facts, entry.clone(), None);
     let report = reported(&facts);
     assert_eq!(ready(&report.status).1, reason::REBOOTING);
@@ -176,8 +177,8 @@ fn the_record_repeats_the_operation_and_allows_one_request_for_each_boot() {
     );
 
     // The machine keeps running, and the operation goes on without it.
-    (facts.request, facts.rebooted_on) = (None, None);
-    facts.policy_reboot = RebootProgress::None;
+    (facts.requests.actor, facts.requests.rebooted_on) = (None, None);
+    facts.requests.policy_reboot = RebootProgress::None;
     let report = reported(&facts);
     assert_eq!(
         (is_due(&report), ready(&report.status).1),
@@ -257,7 +258,7 @@ fn an_inherited_reboot_keeps_others_waiting_until_the_machine_runs_again() {
             "boot-1",
             |it| {
                 it.trial = Trial::Failed;
-                it.reboot_for = SETTINGS.overdue;
+                it.ages.reboot = SETTINGS.overdue;
             },
             false,
         ),
@@ -265,7 +266,7 @@ fn an_inherited_reboot_keeps_others_waiting_until_the_machine_runs_again() {
         (
             "it keeps running",
             "boot-2",
-            |it| it.reboot_for = SETTINGS.observe,
+            |it| it.ages.reboot = SETTINGS.observe,
             false,
         ),
         ("it was only drained", "boot-2", not_requested, false),
@@ -299,7 +300,7 @@ fn a_machine_that_does_not_come_back_no_longer_delays_others() {
         (Duration::ZERO, reason::REBOOTING, true),
         (SETTINGS.overdue, reason::CURRENT_CONFIG_UNAVAILABLE, false),
     ] {
-        facts.reboot_for = waited;
+        facts.ages.reboot = waited;
         let report = reported(&facts);
         assert_eq!(ready(&report.status).1, reason);
         let mut machine = facts.machine.clone();
@@ -368,7 +369,7 @@ fn a_cordon_of_ichor_is_removed_if_nothing_explains_it() {
         ("nothing", |_| (), true),
         (
             "an operation",
-            |it| it.request = Some("talosoperation/reboot".to_owned()),
+            |it| it.requests.actor = Some(Actor::Operation("reboot".to_owned())),
             false,
         ),
         ("a pause", |it| spec(it).paused = Some(true), false),
@@ -398,7 +399,7 @@ fn a_person_must_reboot_one_of_two_control_planes() {
             other.status = Some(ready.status);
             stored(other)
         });
-        facts.control_planes = others.collect();
+        facts.others.control_planes = others.collect();
         assert_eq!(outcome(&facts).0, want);
     }
 }

@@ -111,7 +111,7 @@ fn a_bootstrap_that_was_not_carried_out_leaves_the_previous_record() {
     };
     let mut lost = without_etcd();
     lost.cluster = Ok(recorded(2, "boot-1", false));
-    lost.bootstrap_for = SETTINGS.bootstrap;
+    lost.ages.bootstrap = SETTINGS.bootstrap;
     let lost = reported(&lost).cluster.expect("a lost Bootstrap");
     let completed = recorded(2, "boot-1", true).status;
     let recorded = recorded(1, "boot-2", false);

@@ -234,7 +234,7 @@ fn a_change_needs_a_reboot_only_if_the_first_machine_reboots_because_of_it() {
     let asked = {
         let mut facts = seen(1, "boot-1", true);
         facts.reading = Reading::Failed(failure(Cause::Unreachable));
-        facts.request = Some("talosoperation/reboot".to_owned());
+        facts.requests.actor = Some(Actor::Operation("reboot".to_owned()));
         facts
     };
     let kept = Outcome::KeptRunning(1);

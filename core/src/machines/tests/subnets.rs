@@ -5,6 +5,7 @@ use super::upkeep::{SYSCTL, joined, member, outcome, spec, upkeep};
 use super::*;
 use crate::config::links::{Address, Link, Network};
 use crate::config::risks::subnet_lists_of_boot;
+use crate::last_change::LastChange;
 use crate::node::controllers::Subnets;
 use ichor_crds::Acceptance;
 use ichor_crds::conditions::OUTSIDE_SUBNETS;
@@ -134,7 +135,12 @@ fn an_address_on_a_missing_link_holds_a_later_list() {
 /// Returns whether each list selects an address when the machine boots the `next` configuration.
 fn boots(running: &str, next: &str, live: &Network) -> bool {
     let [running, next] = [running, next].map(|text| Config::parse(text).expect(text));
-    let lists = subnet_lists_of_boot(&joined("controlplane"), &running, Some(&next));
+    let lists = subnet_lists_of_boot(
+        &joined("controlplane"),
+        &LastChange::default(),
+        &running,
+        Some(&next),
+    );
     assert!(!lists.is_empty(), "nothing was judged");
     lists.iter().all(|list| list.selects_any(live))
 }
@@ -282,7 +288,7 @@ fn a_boot_is_judged_by_the_lists_that_talos_uses() {
         let running = Config::parse(&text).expect("a configuration");
         let mut machine = joined(role);
         machine.status.get_or_insert_default().reboot = is_staged.then(Box::default);
-        let judged = subnet_lists_of_boot(&machine, &running, None);
+        let judged = subnet_lists_of_boot(&machine, &LastChange::of(&machine), &running, None);
         let fields: Vec<_> = judged.iter().map(|list| list.field).collect();
         assert_eq!(fields.join(" "), want, "{text}");
     }
@@ -308,7 +314,7 @@ fn an_accepted_list_without_an_address_stays_a_warning() {
     ] {
         let mut facts = accepted(machine.clone(), &wrong);
         assert!(needs_subnets(&facts), "{read:?}");
-        facts.subnets = Some(read);
+        facts.checks.subnets = Some(read);
         machine.status = Some(reported(&facts).status);
         assert_eq!(condition_of(&machine, OUTSIDE_SUBNETS).is_some(), is_warned);
     }

@@ -45,7 +45,7 @@ fn set_hash(facts: &mut Facts, hash: &str) {
 /// A worker whose try of a patch was reverted.
 fn reverted(patch: &str) -> TalosMachine {
     let mut facts = trying(patch);
-    (facts.reading, facts.tried_for) = (Reading::Failed(failure(Cause::Unreachable)), LATE);
+    (facts.reading, facts.ages.tried) = (Reading::Failed(failure(Cause::Unreachable)), LATE);
     facts.machine.status = Some(reported(&facts).status);
     facts.machine
 }
@@ -84,7 +84,7 @@ fn only_the_same_machine_with_the_tried_configuration_is_confirmed() {
             |it| it.machine = reverted(BLOCK),
             true,
         ),
-        ("too early", |it| it.tried_for /= 2, false),
+        ("too early", |it| it.ages.tried /= 2, false),
         ("not arrived", |it| set_hash(it, "hash"), false),
         (
             "another machine",
@@ -99,7 +99,7 @@ fn only_the_same_machine_with_the_tried_configuration_is_confirmed() {
     ];
     for (what, change, is_confirmed) in cases {
         let mut facts = trying(BLOCK);
-        facts.tried_for = SETTINGS.try_delay;
+        facts.ages.tried = SETTINGS.try_delay;
         change(&mut facts);
         assert!(!needs_comparison(&facts, &SETTINGS), "{what}");
         match plan(&facts) {
@@ -124,7 +124,7 @@ fn a_new_address_is_recorded_only_with_the_confirmation() {
     facts.moved_to = tried_address(&facts.machine);
     assert_eq!(facts.moved_to, "10.5.0.9".parse::<NodeAddress>().ok());
     assert_eq!(reported(&facts).status.observed_endpoint, None);
-    facts.tried_for = SETTINGS.try_delay;
+    facts.ages.tried = SETTINGS.try_delay;
     let Plan::Confirm(plan) = plan(&facts) else {
         panic!("no confirmation");
     };
@@ -167,7 +167,7 @@ fn a_failed_try_stops_network_changes_of_other_machines() {
         (SYSCTL, reason::APPLIED),
     ] {
         let mut facts = member(joined("worker"), "", patch);
-        facts.unsettled = vec![stored(reverted(&rule("10.6.0.0/24")))];
+        facts.others.unsettled = vec![stored(reverted(&rule("10.6.0.0/24")))];
         assert_eq!(outcome(&facts).1, want);
     }
     let lost = Reading::Failed(failure(Cause::Unreachable));

@@ -38,7 +38,7 @@ fn trying() -> Facts {
     let plan = sent(&facts);
     facts.machine.status = plan.announced;
     facts.upkeep = None;
-    facts.tried_for = SETTINGS.try_delay;
+    facts.ages.tried = SETTINGS.try_delay;
     running(&mut facts)
         .configuration
         .get_or_insert_default()
@@ -79,7 +79,7 @@ fn only_the_last_api_server_of_ichors_own_cluster_is_tried() {
             |it| {
                 let mut other = member(joined("controlplane"), "", "");
                 other.machine.status = Some(reported(&other).status);
-                it.control_planes = vec![stored(other.machine)];
+                it.others.control_planes = vec![stored(other.machine)];
             },
             false,
         ),
@@ -168,7 +168,7 @@ fn it_is_confirmed_only_when_the_new_process_is_ready() {
 fn a_process_that_starts_after_the_rollback_does_not_send_the_flag_again() {
     let mut facts = trying();
     facts.reading = runs(1, Etcd::Member);
-    facts.tried_for = Duration::ZERO;
+    facts.ages.tried = Duration::ZERO;
     facts.machine.status = Some(reported(&facts).status);
     assert!(is_trying(&facts.machine), "the call may still arrive");
     facts.now += SignedDuration::from_mins(11);
@@ -281,7 +281,7 @@ fn other_machines_do_not_get_an_undone_change() {
         (SYSCTL, reason::APPLIED),
     ] {
         let mut facts = member(joined("worker"), "", patch);
-        facts.unsettled = vec![stored(undone(KUBELET))];
+        facts.others.unsettled = vec![stored(undone(KUBELET))];
         assert_eq!(outcome(&facts).1, want);
     }
 }
@@ -291,7 +291,7 @@ fn a_machine_that_has_staged_an_undone_change_is_not_rebooted() {
     let mut facts = member(changed(ENV), "", ENV);
     spec(&mut facts).reboot_policy = Some(ichor_crds::RebootPolicy::Rolling);
     assert!(is_due(&reported(&facts)));
-    facts.unsettled = vec![stored(undone(ENV))];
+    facts.others.unsettled = vec![stored(undone(ENV))];
     let report = reported(&facts);
     assert!(!is_due(&report) && ready(&report.status).2.contains("Do not reboot"));
 }
@@ -303,7 +303,9 @@ fn a_pause_does_not_hide_an_undone_change_from_other_machines() {
         facts.machine.spec.paused = Some(true);
         facts.machine.status = Some(reported(&facts).status);
         assert_eq!(
-            change::ChangeState::of(&facts.machine).failure().is_some(),
+            crate::last_change::ChangeState::of(&facts.machine)
+                .failure()
+                .is_some(),
             is_undone,
             "{wanted}"
         );
@@ -352,7 +354,7 @@ fn a_repair_for_the_next_boot_is_not_replaced() {
 fn a_cancelled_rollback_does_not_make_a_bad_flag_permanent() {
     let mut facts = trying();
     answer(&mut facts, readyz::Answer::NotReady(Vec::new()));
-    facts.tried_for = SETTINGS.api_try_timeout * 2;
+    facts.ages.tried = SETTINGS.api_try_timeout * 2;
     facts.machine.status = Some(reported(&facts).status);
     let report = reported(&facts);
     assert!(report.needs_person && ready(&report.status).2.contains("Reboot the machine"));

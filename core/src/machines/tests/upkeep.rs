@@ -51,7 +51,7 @@ pub(super) fn member(machine: TalosMachine, runs: &str, wanted: &str) -> Facts {
     };
     let update = update(&machine, runs, wanted);
     let mut facts = facts(machine, self::runs(1, etcd));
-    facts.configuration = None;
+    facts.objects.first = FirstRender::NotNeeded;
     facts.upkeep = Some(Upkeep {
         comparison: Comparison::Update(Box::new(update)),
         state: "state".to_owned(),
@@ -133,7 +133,7 @@ const WAITS: [(&str, Change, &str, bool, Next); 12] = [
     ),
     (
         "a reclaim",
-        |it| it.request = Some("machinereclaim/one".to_owned()),
+        |it| it.requests.actor = Some(Actor::Reclaim("one".to_owned())),
         reason::OPERATION_IN_PROGRESS,
         false,
         RECHECK,
@@ -174,14 +174,14 @@ const WAITS: [(&str, Change, &str, bool, Next); 12] = [
     ),
     (
         "a machine that was lost after this change",
-        |it| it.unsettled = vec![stored(super::gate::lost(SYSCTL))],
+        |it| it.others.unsettled = vec![stored(super::gate::lost(SYSCTL))],
         reason::CLUSTER_TRANSITIONING,
         false,
         RECHECK,
     ),
     (
         "a control plane that does not run",
-        |it| it.control_planes = vec![stopped(2)],
+        |it| it.others.control_planes = vec![stopped(2)],
         reason::CLUSTER_TRANSITIONING,
         false,
         RECHECK,
@@ -235,11 +235,9 @@ fn only_a_refused_dry_run_looks_for_the_patches_of_its_change() {
     ] {
         let mut facts = member(joined("worker"), runs, wanted);
         upkeep(&mut facts).dry_run = Some(dry_run);
-        let names = facts.with_refused_change().map(|machine| {
-            let found = crate::config::content::patches_of_last_change(
-                &objects(&machine, wanted),
-                &secrets(),
-            );
+        let names = facts.refused_change().map(|change| {
+            let objects = objects(&facts.machine, wanted);
+            let found = crate::config::content::patches_of_change(&objects, &secrets(), &change);
             String::from_iter(found.expect("rendered"))
         });
         assert_eq!(names.as_deref(), want, "{runs} {wanted}");
@@ -349,7 +347,7 @@ fn a_member_that_boots_is_read_often_for_a_while() {
     let mut facts = member(joined("worker"), SYSCTL, SYSCTL);
     running(&mut facts).stage = Some("booting".to_owned());
     for (stopped_for, next) in [(Duration::ZERO, WATCH), (SETTINGS.settle, RECHECK)] {
-        facts.stopped_for = stopped_for;
+        facts.ages.stopped = stopped_for;
         assert_eq!(reported(&facts).next, next, "{stopped_for:?}");
     }
 }
@@ -385,8 +383,8 @@ fn control_planes_without_a_quorum_get_a_correction() {
     ] {
         let mut facts = member(joined("controlplane"), patch, "");
         spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
-        facts.control_planes = vec![stopped(2), stopped(3)];
-        facts.stopped_for = stopped_for;
+        facts.others.control_planes = vec![stopped(2), stopped(3)];
+        facts.ages.stopped = stopped_for;
         running(&mut facts).health.etcd = Etcd::Unhealthy;
         // Others must not rely on the machine.
         let (plan, reason) = outcome(&facts);

@@ -26,8 +26,8 @@ fn with_volumes(machine: TalosMachine, patch: &str, volumes: Volumes, age: Durat
         .expect("a configuration")
         .has_volumes = true;
     assert!(needs_volumes(&facts));
-    facts.volumes = Some(volumes);
-    facts.volumes_unready_for = age;
+    facts.checks.volumes = Some(volumes);
+    facts.ages.volumes_unready = age;
     facts
 }
 

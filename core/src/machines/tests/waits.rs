@@ -1,7 +1,7 @@
 //! Tests what a machine waits for before it is ready.
 
 use super::*;
-use crate::operations::acting::request;
+use crate::operations::acting::actor;
 
 /// What prevents the first configuration, in the order of the rules: a change, the reason, whether it needs a person, and what comes next.
 const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
@@ -26,7 +26,7 @@ const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
             older.spec.hostname = Some("node-1.example.com".to_owned());
             older.metadata.creation_timestamp = ago(Duration::from_hours(2));
             older.status = configured(Duration::from_hours(2), Some("node-1"));
-            it.rivals = vec![stored(older)];
+            it.others.rivals = vec![stored(older)];
         },
         reason::CONFLICT,
         true,
@@ -77,7 +77,7 @@ const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
     (
         "booted with a Talos that does not support the Kubernetes version",
         |it| {
-            it.control_planes.clear();
+            it.others.control_planes.clear();
             waiting(it).talos_version = "v1.20.0".to_owned();
         },
         reason::UNSUPPORTED_TALOS_VERSION,
@@ -93,7 +93,7 @@ const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
                 other.status = configured(Duration::from_hours(2), Some("node"));
                 stored(other)
             });
-            it.control_planes = others.into();
+            it.others.control_planes = others.into();
         },
         reason::CONTROL_PLANE_OVER_CAP,
         false,
@@ -101,7 +101,7 @@ const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
     ),
     (
         "a broken patch",
-        |it| it.configuration = Some(Err("the patch does not apply".to_owned())),
+        |it| it.objects.first = FirstRender::Failed("the patch does not apply".to_owned()),
         reason::RENDER_FAILED,
         false,
         RECHECK,
@@ -127,7 +127,7 @@ const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
         "recorded on this boot",
         |it| {
             it.machine.status = configured(Duration::ZERO, None);
-            it.applied_for = Duration::ZERO;
+            it.ages.applied = Duration::ZERO;
         },
         reason::INSTALLING,
         false,
@@ -137,7 +137,7 @@ const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
         "recorded on this boot, and still there after two minutes",
         |it| {
             it.machine.status = configured(SETTINGS.observe, None);
-            it.applied_for = SETTINGS.observe;
+            it.ages.applied = SETTINGS.observe;
         },
         reason::RECORDED_NOT_OBSERVED,
         true,
@@ -145,7 +145,7 @@ const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
     ),
     (
         "a reclaim",
-        |it| it.request = Some("machinereclaim/one".to_owned()),
+        |it| it.requests.actor = Some(Actor::Reclaim("one".to_owned())),
         reason::OPERATION_IN_PROGRESS,
         false,
         RECHECK,
@@ -176,7 +176,7 @@ const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
         |it| {
             let mut other = machine(2, "controlplane");
             other.status = configured(Duration::from_mins(5), None);
-            it.control_planes = vec![stored(other)];
+            it.others.control_planes = vec![stored(other)];
         },
         reason::CLUSTER_TRANSITIONING,
         false,
@@ -187,7 +187,7 @@ const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
         |it| {
             let mut other = machine(2, "controlplane");
             other.metadata.creation_timestamp = ago(Duration::from_hours(2));
-            it.control_planes = vec![stored(other)];
+            it.others.control_planes = vec![stored(other)];
         },
         reason::CLUSTER_TRANSITIONING,
         false,
@@ -198,7 +198,7 @@ const OBSTACLES: [(&str, Change, &str, bool, Next); 24] = [
         |it| {
             let mut other = machine(2, "controlplane");
             other.metadata.creation_timestamp = ago(Duration::ZERO);
-            it.control_planes = vec![stored(other)];
+            it.others.control_planes = vec![stored(other)];
         },
         reason::CLUSTER_TRANSITIONING,
         false,
@@ -290,8 +290,8 @@ fn a_machine_that_cannot_be_read_has_the_reasons_of_record_0060() {
         machine.status = status;
         let mut facts = facts(machine, Reading::Failed(failure(cause)));
         // They only matter for a machine that waits for its first configuration.
-        facts.configuration = Some(Err("the patch does not apply".to_owned()));
-        facts.control_planes = (2..=5)
+        facts.objects.first = FirstRender::Failed("the patch does not apply".to_owned());
+        facts.others.control_planes = (2..=5)
             .map(|it| stored(self::machine(it, "controlplane")))
             .collect();
         let report = reported(&facts);
@@ -305,8 +305,8 @@ fn a_machine_that_cannot_be_read_has_the_reasons_of_record_0060() {
 fn an_approved_machine_that_runs_is_taken_for_what_it_runs() {
     for (role, etcd) in [("worker", Etcd::NotRead), ("controlplane", Etcd::Member)] {
         let mut facts = facts(machine(1, role), runs(1, etcd));
-        facts.configuration = Some(Err("the patch does not apply".to_owned()));
-        facts.control_planes = (2..=5)
+        facts.objects.first = FirstRender::Failed("the patch does not apply".to_owned());
+        facts.others.control_planes = (2..=5)
             .map(|it| stored(machine(it, "controlplane")))
             .collect();
         let report = reported(&facts);
@@ -400,13 +400,13 @@ fn a_worker_waits_for_a_control_plane() {
     let mut control_plane = machine(2, "controlplane");
     let mut facts = facts(machine(1, "worker"), in_maintenance(1));
     for control_planes in [vec![], vec![stored(control_plane.clone())]] {
-        facts.control_planes = control_planes;
+        facts.others.control_planes = control_planes;
         let report = reported(&facts);
         assert_eq!(ready(&report.status).1, reason::AWAITING_CONTROL_PLANE);
     }
     let runs = self::facts(control_plane.clone(), runs(2, Etcd::Member));
     control_plane.status = Some(reported(&runs).status);
-    facts.control_planes = vec![stored(control_plane)];
+    facts.others.control_planes = vec![stored(control_plane)];
     assert!(matches!(plan(&facts), Plan::Configure(_)));
 }
 
@@ -422,7 +422,7 @@ fn a_request_that_acts_on_a_machine_is_found() {
             "spec": {"clusterRef": {"name": "prod"}, "kind": "reboot", "node": {"name": "node-1", "machine": uuid(1)}},
         });
         let operation = Parsed::read(&operation).expect("an operation");
-        let found = request(&machine, [], [&operation]);
+        let found = actor(&machine, [], [&operation]).map(|actor| actor.to_string());
         assert_eq!(found.as_deref(), want, "{phase}");
     }
     let reclaim = |phase: &str| {
@@ -435,7 +435,7 @@ fn a_request_that_acts_on_a_machine_is_found() {
         ("Inspecting", Some("machinereclaim/two")),
         ("Refused", None),
     ] {
-        let found = request(&machine, [&reclaim(phase)], []);
+        let found = actor(&machine, [&reclaim(phase)], []).map(|actor| actor.to_string());
         assert_eq!(found.as_deref(), want, "{phase}");
     }
 }

@@ -6,21 +6,23 @@
 
 use crate::Next;
 use crate::config::configuration::Update;
-use crate::machines::change::defects::{Usability, may_keep_old_pods, show_defects, usability};
+use crate::last_change::{ChangeState, Failure, LastChange, has_failed_try, try_record};
+use crate::machines::change::defects::{Usability, may_keep_old_pods, usability, write_defects};
 use crate::machines::change::reboot::{postpone, unstage};
-use crate::machines::change::record::{forget, in_patches, note};
+use crate::machines::change::record::{record_unstaging, record_update};
+use crate::machines::change::send::Mode;
+use crate::machines::change::text::in_patches;
 use crate::machines::change::tries::{
-    has_failed_try, has_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
-    tries_api_server, tries_kubelet, try_record,
+    has_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
+    tries_api_server, tries_kubelet,
 };
-use crate::machines::change::{ChangeState, Failure};
 use crate::machines::health::readiness::show_health;
 use crate::machines::hold::set_ready;
 use crate::machines::{Facts, Report, Settings, rules};
 use crate::node::address::record_address;
 use crate::node::health::{ApiServer, Node};
 use crate::support::time::{as_stored, elapsed};
-use ichor_crds::conditions::{UNSAFE_TO_REBOOT, machine as reason};
+use ichor_crds::conditions::machine as reason;
 use ichor_crds::{TalosMachineStatus, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::Duration;
@@ -88,17 +90,18 @@ pub(super) fn begin(
         deadline: now.checked_add(timeout).ok().map(Time),
         failed: None,
     });
-    let mut announced = note(
-        &mut report.status,
-        facts,
-        update,
-        ChangeState::Trying,
-        settings,
-    );
-    announced.network_try = Some(record.clone());
-    postpone(&mut announced);
+    let mode = if record.api_server.is_some() {
+        Mode::TryOnlyControlPlane
+    } else {
+        Mode::TryNetwork
+    };
+    let mut announced = record_update(&mut report.status, facts, update, mode, settings);
+    LastChange::edit(&mut announced, |last| {
+        last.tried = Some(record.clone());
+        postpone(last);
+    });
     let (reason, condition) = describe(&record);
-    report.status.network_try = Some(record);
+    LastChange::edit(&mut report.status, |last| last.tried = Some(record));
     let text = format!(
         "the machine is trying new settings{}, and Talos reverts them unless {condition}. Changed settings: {}",
         in_patches(&update.tried_patches),
@@ -147,12 +150,8 @@ pub(super) fn drop_staged<C>(
     mut report: Report,
     settings: &Settings,
 ) -> ConfirmPlan<C> {
-    unstage(&mut report.status);
-    forget(&mut report.status);
-    report
-        .status
-        .conditions
-        .retain(|one| one.type_ != UNSAFE_TO_REBOOT);
+    LastChange::edit(&mut report.status, unstage);
+    record_unstaging(&mut report.status, facts, settings);
     report.next = Next::After(settings.watch);
     ConfirmPlan {
         connection,
@@ -167,7 +166,7 @@ pub(in crate::machines) fn confirm<C>(
     connection: C,
     settings: &Settings,
 ) -> Option<ConfirmPlan<C>> {
-    if !runs_tried(facts) || facts.tried_for < settings.try_delay {
+    if !runs_tried(facts) || facts.ages.tried < settings.try_delay {
         return None;
     }
     let is_for_api_server = tries_api_server(&facts.machine);
@@ -190,10 +189,12 @@ pub(in crate::machines) fn confirm<C>(
     } else {
         reason::APPLIED
     };
-    status.network_try = None;
     status.applied_hash = Some(hash.clone());
     status.applied_at = Some(Time(as_stored(now)));
-    unstage(&mut status);
+    LastChange::edit(&mut status, |last| {
+        last.tried = None;
+        unstage(last);
+    });
     if let Some(address) = facts.moved_to {
         record_address(&mut status, machine, address);
     }
@@ -225,20 +226,22 @@ pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
     if (tries_kubelet(&facts.machine) || has_defect) && runs_tried(facts) {
         show_health(&mut status, facts);
     }
-    show_defects(&mut status, facts);
-    let record = status.network_try.get_or_insert_default();
+    write_defects(&mut status, facts);
+    let mut record = try_record(&facts.machine).cloned().unwrap_or_default();
     let times = record.recorded_at.as_ref().zip(record.deadline.as_ref());
     let timeout = times.map_or(Duration::ZERO, |(from, to)| elapsed(from.0, to.0));
     // A process that could not start during the try has not measured its time. It sees the result instead.
     let is_overdue = |deadline: &Time| elapsed(deadline.0, facts.now) >= settings.try_delay;
     let runs_other = running_hash(facts).is_some() && !runs_tried(facts);
     let is_reverted = runs_other && record.deadline.as_ref().is_some_and(is_overdue);
-    if is_reverted || facts.tried_for >= timeout + settings.try_delay {
+    if is_reverted || facts.ages.tried >= timeout + settings.try_delay {
         // The next reading shows what has become of the machine.
         record.failed = Some(true);
     }
-    let (reason, condition) = describe(record);
-    if has_failed_try(&facts.machine) && runs_tried(facts) && record.api_server.is_some() {
+    let (reason, condition) = describe(&record);
+    let guards_control_plane = record.api_server.is_some();
+    LastChange::edit(&mut status, |last| last.tried = Some(Box::new(record)));
+    if has_failed_try(&facts.machine) && runs_tried(facts) && guards_control_plane {
         let text = "the control plane does not work with the tried settings, and Talos has not reverted them, as after a dry run of talosctl. \
                     Reboot the machine with talosctl to return to its saved configuration";
         set_ready(
@@ -259,7 +262,7 @@ pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
     if !conditions.any(|one| one.reason == reason) {
         set_ready(&mut status, &facts.machine, false, reason, text, facts.now);
     }
-    let until = settings.try_delay.checked_sub(facts.tried_for);
+    let until = settings.try_delay.checked_sub(facts.ages.tried);
     let mut report = Report::unread(status, until.unwrap_or(settings.watch));
     report.needs_person = false;
     report

@@ -1,7 +1,7 @@
 //! Reports why a change that was planned is not made now.
 
 use super::rules::awaited_operation;
-use crate::machines::change::ChangeState;
+use crate::last_change::ChangeState;
 use crate::machines::hold::Hold;
 use crate::machines::status::report::report;
 use crate::machines::{Facts, Report, Settings, rules};

@@ -4,7 +4,7 @@ use super::reboot;
 use super::rules::{RULES_AFTER_DRY_RUN, RULES_BEFORE_DRY_RUN};
 use crate::config::configuration::{Rendered, Update};
 use crate::machines::change::{acceptance, commit};
-use crate::machines::{Comparison, Facts, Hold, Settings, Upkeep};
+use crate::machines::{Comparison, Facts, FirstRender, Hold, Settings, Upkeep};
 
 /// Returns the holds of an update, and whether the reboot policy would reboot the machine for it.
 pub(crate) fn of_update(mut facts: Facts, update: Update) -> (Vec<Hold>, bool) {
@@ -28,7 +28,7 @@ pub(crate) fn of_update(mut facts: Facts, update: Update) -> (Vec<Hold>, bool) {
 
 /// Returns the holds of a first configuration that ask for an acceptance.
 pub(crate) fn of_first(mut facts: Facts, first: Rendered) -> Vec<Hold> {
-    facts.configuration = Some(Ok(first));
+    facts.objects.first = FirstRender::Rendered(first);
     let rules = [
         commit::pruned,
         acceptance::of_new_machine,

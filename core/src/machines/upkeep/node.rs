@@ -23,5 +23,5 @@ pub fn node_settings(facts: &Facts) -> Option<NodeSettings> {
 pub fn may_uncordon(facts: &Facts) -> bool {
     let cluster = facts.cluster.as_ref();
     let is_kept = cluster.is_ok_and(configures_machines) && facts.paused().is_none();
-    is_kept && facts.request.is_none()
+    is_kept && facts.requests.actor.is_none()
 }

@@ -3,8 +3,8 @@
 use super::rollout::{Rank, Turn, awaits_correction};
 use super::rules::needs_repair;
 use crate::config::configuration::Update;
-use crate::machines::change::ChangeState;
-use crate::machines::change::record::content;
+use crate::last_change::ChangeState;
+use crate::last_change::unproven_content;
 use crate::machines::change::verdict::is_silent_or_unhealthy;
 use crate::machines::{Facts, Running, Settings, Trial};
 use crate::node::health::Etcd;
@@ -18,7 +18,7 @@ const MARKS_MAX: usize = 32;
 
 /// Whether the order depends on the addresses that the machine has now.
 pub fn needs_addresses(facts: &Facts) -> bool {
-    facts.is_control_plane() && !facts.control_planes.is_empty()
+    facts.is_control_plane() && !facts.others.control_planes.is_empty()
 }
 
 /// Whether one of these addresses of the machine is the endpoint, or a VIP that may be behind its name.
@@ -52,28 +52,31 @@ pub(super) fn turn(facts: &Facts, update: &Update, settings: &Settings) -> Turn 
         rank: rank(facts, update),
         alone: facts.is_control_plane(),
         // Members of etcd change one at a time, even if only their API servers are down. A restored etcd has only one.
-        repairs: (!votes || facts.restore_awaits_endpoint) && needs_repair(facts, settings),
+        repairs: (!votes || facts.requests.restore_awaits_endpoint)
+            && needs_repair(facts, settings),
         follows_failure: follows_failure(facts, update),
     }
 }
 
 fn follows_failure(facts: &Facts, update: &Update) -> bool {
     let broken = facts
+        .others
         .unsettled
         .iter()
         .filter(|other| awaits_correction(other));
-    let mut failed = broken.filter_map(|other| content(other));
+    let mut failed = broken.filter_map(|other| unproven_content(other));
     !ChangeState::of(&facts.machine).is_judged()
         && failed.any(|change| change.shares_section(update))
 }
 
 fn rank(facts: &Facts, update: &Update) -> Rank {
     let machines = facts
+        .others
         .unsettled
         .iter()
         .map(|other| &***other)
         .chain([&facts.machine]);
-    let mut unproven = machines.filter_map(content);
+    let mut unproven = machines.filter_map(unproven_content);
     let is_correction = update.differences.is_empty()
         || ChangeState::of(&facts.machine).is_judged()
         || unproven.any(|change| {
@@ -89,7 +92,7 @@ fn rank(facts: &Facts, update: &Update) -> Rank {
         facts.is_control_plane(),
         is_silent_or_unhealthy(facts) && !may_restart,
     ) {
-        _ if is_correction || facts.restore_awaits_endpoint => Rank::First,
+        _ if is_correction || facts.requests.restore_awaits_endpoint => Rank::First,
         (false, false) | (true, true) => Rank::First,
         (true, false) if holds_endpoint => Rank::Last,
         (true, false) | (false, true) => Rank::Later,

@@ -8,9 +8,11 @@ use super::rollout::{Rollout, Turn};
 use super::rules::{Step, converged, gives_way, step};
 use crate::Next;
 use crate::config::configuration::{Rendered, Update};
+use crate::last_change::LastChange;
+use crate::machines::change::contact::{Arrival, arrival};
 use crate::machines::change::reboot::{note_staged, recorded, unstage};
-use crate::machines::change::verdict::{Arrival, arrival};
-use crate::machines::change::{ChangeState, record::note};
+use crate::machines::change::record::record_update;
+use crate::machines::change::send::Mode;
 use crate::machines::health::readiness::unhealthy;
 use crate::machines::hold::Hold;
 use crate::machines::hold::set_ready;
@@ -139,7 +141,7 @@ pub(in crate::machines) fn decide<C>(
 /// Whether a new configuration might repair an unhealthy machine. In its first boot, a machine is left alone until it is stuck.
 fn may_be_repaired(facts: &Facts, settings: &Settings) -> bool {
     let stage = facts.running().and_then(|seen| seen.stage.as_deref());
-    let is_joining = !has_joined(&facts.machine) && facts.stopped_for < settings.settle;
+    let is_joining = !has_joined(&facts.machine) && facts.ages.stopped < settings.settle;
     !is_joining && matches!(stage, Some("running" | "booting"))
 }
 
@@ -157,8 +159,8 @@ fn apply<C>(
     let has_drifted = status.applied_hash.as_deref() == Some(hash);
     status.applied_hash = Some(hash.to_owned());
     status.applied_at = Some(Time(as_stored(facts.now)));
-    unstage(status);
-    let announced = note(status, facts, update, ChangeState::Unanswered, settings);
+    LastChange::edit(status, unstage);
+    let announced = record_update(status, facts, update, Mode::Apply, settings);
     let (machine, now) = (&facts.machine, facts.now);
     if health.is_none() && unhealthy(facts, settings).is_none() && !update.differences.is_empty() {
         let (reason, what) = if has_drifted {
@@ -221,7 +223,7 @@ fn stage<C>(
         || Some(&status) != facts.machine.status.as_ref())
     .then(|| {
         // Without a boot ID, the record does not mark the configuration as accepted.
-        note_staged(&mut status, facts, hash, None);
+        LastChange::edit(&mut status, |last| note_staged(last, facts, hash, None));
         status
     });
     Change::Apply(Box::new(ApplyPlan {
@@ -247,16 +249,11 @@ fn staged(
     let hold = with_health(health, awaited(facts, update, settings));
     let mut report = report(facts, Some(&hold), health.is_none(), settings);
     let boot = facts.running().and_then(|seen| seen.boot_id.clone());
-    let announced = note(
-        &mut report.status,
-        facts,
-        update,
-        ChangeState::Staged,
-        settings,
-    );
-    note_staged(&mut report.status, facts, update.rendered.hash(), boot);
-    let record = report.status.reboot.get_or_insert_default();
-    record.automatic = is_automatic(facts).then_some(true);
+    let announced = record_update(&mut report.status, facts, update, Mode::Stage, settings);
+    LastChange::edit(&mut report.status, |last| {
+        note_staged(last, facts, update.rendered.hash(), boot);
+        last.reboot.get_or_insert_default().automatic = is_automatic(facts).then_some(true);
+    });
     (announced, report)
 }
 
@@ -266,6 +263,6 @@ fn settle(status: &mut TalosMachineStatus, facts: &Facts) {
     // After a revert, the record stays until the staged configuration is replaced. A pause or an operation may delay that.
     let is_still_staged = converged(facts).is_none() && arrival(facts) == Arrival::Pending;
     if rendered.is_some() && !is_still_staged && !facts.is_with_reboot_policy() {
-        unstage(status);
+        LastChange::edit(status, unstage);
     }
 }

@@ -12,7 +12,7 @@ use kube::ResourceExt as _;
 
 /// Whether the reboot policy may reboot the machine. One that has not joined its cluster has no Node to drain.
 pub(super) fn is_automatic(facts: &Facts) -> bool {
-    let is_free = facts.request.is_none() || facts.is_with_reboot_policy();
+    let is_free = facts.requests.actor.is_none() || facts.is_with_reboot_policy();
     facts.cluster.as_ref().is_ok_and(is_rolling)
         && has_joined(&facts.machine)
         && is_free
@@ -31,7 +31,7 @@ fn is_only_suspected(facts: &Facts) -> bool {
 
 /// Whether etcd keeps its quorum while the machine reboots. If there is only one control plane, it does not matter.
 fn keeps_quorum(facts: &Facts) -> bool {
-    let is_one_of_two = facts.is_control_plane() && facts.control_planes.len() == 1;
+    let is_one_of_two = facts.is_control_plane() && facts.others.control_planes.len() == 1;
     !is_one_of_two && stopped_control_plane(facts).is_none()
 }
 
@@ -41,7 +41,7 @@ pub(super) fn awaited(facts: &Facts, update: &Update, settings: &Settings) -> Ho
         return reboot_required(facts, update, settings);
     }
     let change = staged_change(facts, update.rendered.hash());
-    match &facts.policy_reboot {
+    match &facts.requests.policy_reboot {
         RebootProgress::Deleted(changes) if change.is_some_and(|it| changes.contains(&it)) => {
             reboot_required(facts, update, settings)
         }

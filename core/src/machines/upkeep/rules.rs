@@ -4,10 +4,14 @@ use super::confirmation;
 use crate::config::assessment::{Basis, is_install_disk};
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
-use crate::machines::change::reboot::{is_rebooting, next_hash, record, recorded, was_requested};
-use crate::machines::change::record::{content, in_patches, may_have_staged_repair};
-use crate::machines::change::verdict::{self, Arrival};
-use crate::machines::change::{ChangeState, acceptance, commit, defects, gate, tries};
+use crate::last_change::{
+    ChangeState, has_failed_try, is_staged_on, reboot_record, unproven_content,
+};
+use crate::machines::change::contact::{Arrival, arrival};
+use crate::machines::change::reboot::{is_rebooting, next_hash, recorded, was_requested};
+use crate::machines::change::text::in_patches;
+use crate::machines::change::verdict::{judged_state, may_have_staged_repair};
+use crate::machines::change::{acceptance, commit, defects, gate, tries};
 use crate::machines::hold::Hold;
 use crate::machines::{
     Comparison, DryRun, Facts, Settings, Stored, Trial, Upkeep, configures_machines, inside, rules,
@@ -46,7 +50,7 @@ pub(super) fn step<'a>(facts: &'a Facts, is_healthy: bool, settings: &Settings) 
     }
     let wait = |text: &str| Step::Wait(Hold::time(reason::REBOOTING, text, settings.watch));
     let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
-    if was_requested(facts) || (boot.is_some() && boot == facts.rebooted_on.as_ref()) {
+    if was_requested(facts) || (boot.is_some() && boot == facts.requests.rebooted_on.as_ref()) {
         return wait(
             "Ichor requests the reboot only once, and is waiting for the machine to restart",
         );
@@ -91,7 +95,7 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     if let Some(hold) = hold {
         let drops = gate::has_staged_too_much(facts, update)
             && may_replace_staged(facts, upkeep, settings)
-            && facts.edits_end_in.is_none();
+            && facts.objects.edits_end_in.is_none();
         return if drops {
             Step::Drop(hold)
         } else {
@@ -166,7 +170,7 @@ pub fn needs_comparison(facts: &Facts, settings: &Settings) -> bool {
 pub fn needs_staged(facts: &Facts) -> bool {
     facts.upkeep.as_ref().is_some_and(|upkeep| {
         let needs_boot = upkeep.effect() == Effect::Reboot;
-        needs_boot || record(&facts.machine).is_some() || upkeep.converged().is_some()
+        needs_boot || reboot_record(&facts.machine).is_some() || upkeep.converged().is_some()
     })
 }
 
@@ -198,14 +202,10 @@ fn is_staged(facts: &Facts, upkeep: &Upkeep, update: &Update) -> bool {
     recorded(facts) == hash && (next == hash || (next.is_none() && has_accepted(facts)))
 }
 
-/// Whether the machine has accepted the recorded configuration on this boot. Releases up to 0.3.0 have recorded a reboot before they sent it.
+/// Whether the machine has accepted the recorded configuration on this boot.
 fn has_accepted(facts: &Facts) -> bool {
     let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
-    record(&facts.machine).is_some_and(|record| {
-        let is_answered =
-            record.recorded_at.is_none() || record.accepted_at.is_some() || record.change.is_some();
-        is_answered && boot.is_some() && record.boot_id.as_ref() == boot
-    })
+    boot.is_some_and(|boot| is_staged_on(&facts.machine, boot))
 }
 
 /// Whether the machine runs the rendered configuration, but has a different one staged for its next boot.
@@ -262,11 +262,14 @@ fn one_actor(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold
     if is_staged && facts.is_with_reboot_policy() {
         return None;
     }
-    let boots = (facts.rebooted_on.as_ref()).zip(facts.running()?.boot_id.as_ref());
+    let boots = (facts.requests.rebooted_on.as_ref()).zip(facts.running()?.boot_id.as_ref());
     if boots.is_some_and(|(before, now)| before != now) {
         return None;
     }
-    let text = format!("{} is in progress on the machine", facts.request.as_ref()?);
+    let text = format!(
+        "{} is in progress on the machine",
+        facts.requests.actor.as_ref()?
+    );
     let hold = Hold::time(reason::OPERATION_IN_PROGRESS, text, settings.recheck);
     Some(hold)
 }
@@ -320,7 +323,7 @@ fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold>
 /// the next change, and hide the same fault in it.
 fn fault_of_try(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
     let text = "the change begins when Talos has restarted a controller that failed before the rollback, within about 90 seconds";
-    (tries::has_failed_try(&facts.machine) && defects::has_undecided_fault(facts))
+    (has_failed_try(&facts.machine) && defects::has_undecided_fault(facts))
         .then(|| Hold::time(reason::CHANGE_PENDING, text, settings.watch))
 }
 
@@ -330,7 +333,12 @@ fn dry_run(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> 
         DryRun::Failed(why) => why,
         DryRun::AppliesLive | DryRun::NeedsReboot => return None,
     };
-    let patches = in_patches(facts.refused_patches.as_deref().unwrap_or_default());
+    let patches = facts
+        .objects
+        .refused_patches
+        .found()
+        .map(|names| in_patches(names))
+        .unwrap_or_default();
     let text = format!("Talos does not accept the configuration{patches}: {why}");
     Some(Hold::time(reason::DRY_RUN_FAILED, text, settings.recheck))
 }
@@ -345,8 +353,8 @@ fn unchecked(upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
 /// `ConfigDiffFailed`: only the boot ID shows whether a change is still staged, or was undone.
 fn unread_boot(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
-    let may_be_undone = verdict::arrival(facts) == Arrival::Unknown
-        && content(&facts.machine)
+    let may_be_undone = arrival(facts) == Arrival::Unknown
+        && unproven_content(&facts.machine)
             .is_some_and(|last| last.rest_in(&update.rendered).comes_with(update));
     let cannot_stage = facts.running()?.boot_id.is_none() && upkeep.effect() == Effect::Reboot;
     let text = "Ichor cannot read the boot ID of the machine, so it does not change the machine";
@@ -358,13 +366,13 @@ fn unread_boot(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Ho
 /// waits, too: if Talos undid it, the earlier change would be blamed for its aftermath.
 fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
-    let last = content(&facts.machine)?;
+    let last = unproven_content(&facts.machine)?;
     let is_other_try = confirmation::timeout(facts, update, settings).is_some()
-        && verdict::judge(facts, settings) == ChangeState::Settling
+        && judged_state(facts, settings) == ChangeState::Settling
         && !last.shares_section(update);
     let waits = (upkeep.effect() == Effect::Reboot || is_other_try)
         && matches!(facts.trial, Trial::Watched(_))
-        && (verdict::arrival(facts) == Arrival::Arrived
+        && (arrival(facts) == Arrival::Arrived
             || ChangeState::of(&facts.machine) == ChangeState::Unanswered)
         && last.remains_in(&update.rendered);
     let text = "the machine must stay healthy with its last change before it gets the next one";
@@ -373,7 +381,7 @@ fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold
 
 /// `ClusterTransitioning`: an operation has another control plane in progress [one-control-plane-at-a-time].
 fn operation_beside(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
-    let operation = facts.operation_beside.as_ref()?;
+    let operation = facts.requests.operation_beside.as_ref()?;
     let waits =
         upkeep.effect() == Effect::Immediate && gives_way(facts, upkeep.update()?, settings);
     waits.then(|| awaited_operation(operation, settings))
@@ -387,21 +395,21 @@ pub(super) fn awaited_operation(operation: &str, settings: &Settings) -> Hold {
 /// Whether an update waits for the operations on other control planes. A revert never does. Nor does the repair of a control plane that is out of
 /// service, because the operation may be waiting for it.
 pub(super) fn gives_way(facts: &Facts, update: &Update, settings: &Settings) -> bool {
-    let others = facts.unsettled.iter().map(|other| &***other);
-    let mut unproven = others.chain([&facts.machine]).filter_map(content);
+    let others = facts.others.unsettled.iter().map(|other| &***other);
+    let mut unproven = others.chain([&facts.machine]).filter_map(unproven_content);
     let is_revert =
         unproven.any(|change| update.parts.iter().any(|part| change.is_reverted_by(part)));
     facts.is_control_plane()
         && !update.differences.is_empty()
         && !is_revert
-        && !facts.restore_awaits_endpoint
+        && !facts.requests.restore_awaits_endpoint
         && rules::outage(facts, settings).is_none()
 }
 
 /// `ClusterTransitioning`: etcd loses its quorum if two of three control planes stop, and a change may have unexpected effects.
 fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
     let stopped = stopped_control_plane(facts).filter(|_| !needs_repair(facts, settings))?;
-    if let Some(operation) = &facts.operation_beside {
+    if let Some(operation) = &facts.requests.operation_beside {
         return Some(awaited_operation(operation, settings));
     }
     let text = format!("control plane {} must be running first", stopped.label());
@@ -411,7 +419,7 @@ fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold
 
 /// For a control plane, returns another control plane that is not running.
 pub(super) fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
-    let mut others = facts.control_planes.iter();
+    let mut others = facts.others.control_planes.iter();
     // After a restore, nothing is known about it.
     let may_run = |other: &TalosMachine| is_configured(other) || ready(other).is_none();
     // If all control planes lock the leader out, it could otherwise repair none of them, wherever it runs.
@@ -426,6 +434,6 @@ pub(super) fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
 /// Whether this control plane has been down for a while, and another one is down too. Both may need the change to recover, and would otherwise wait
 /// for each other. In a restore, the others run only after the endpoint does.
 pub(super) fn needs_repair(facts: &Facts, settings: &Settings) -> bool {
-    let is_down = facts.stopped_for >= settings.settle && rules::health(facts, settings).is_some();
-    (is_down || facts.restore_awaits_endpoint) && stopped_control_plane(facts).is_some()
+    let is_down = facts.ages.stopped >= settings.settle && rules::health(facts, settings).is_some();
+    (is_down || facts.requests.restore_awaits_endpoint) && stopped_control_plane(facts).is_some()
 }

@@ -1,12 +1,10 @@
 //! Selects the worker that boots a staged change before the only control plane does [order-by-harm].
 
 use super::rollout::is_control_plane;
-use crate::config::content::Content;
-use crate::machines::change::ChangeState;
+use crate::last_change::{Content, LastChange};
 use crate::machines::is_known_not_to_boot;
-use crate::node::membership::{condition_of, health, node_of};
+use crate::node::membership::{health, node_of};
 use ichor_crds::TalosMachine;
-use ichor_crds::conditions::CHANGE_FAILED;
 
 /// Returns that worker among the selected machines of a cluster with one control plane.
 pub fn select<'a>(
@@ -32,10 +30,9 @@ pub fn runs_ichor(machine: &TalosMachine, own_node: Option<&str>) -> bool {
 
 /// Returns what a healthy machine has staged. A revert leaves no record, and a correction keeps the condition of its failure.
 pub fn new_staged_change(machine: &TalosMachine) -> Option<Content> {
-    let record = machine.status.as_ref()?.unproven_change.as_ref()?;
-    let is_new = ChangeState::of(machine) == ChangeState::Staged
-        && condition_of(machine, CHANGE_FAILED).is_none();
-    (is_new && is_healthy(machine)).then(|| Content::of_record(record))
+    let last = LastChange::of(machine);
+    let change = last.newly_staged()?;
+    is_healthy(machine).then(|| change.content.clone())
 }
 
 fn is_healthy(machine: &TalosMachine) -> bool {

@@ -2,6 +2,7 @@
 
 use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, drained, rollout};
+use crate::last_change::staged_hash;
 use crate::operations::steps::Step;
 use ichor_crds::{MachineOperationStatus, RollingReboot, TalosMachine};
 
@@ -16,7 +17,7 @@ pub(super) fn kind(block: &RollingReboot) -> Kind<'_> {
 impl Planner for &RollingReboot {
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         rollout::batches(cluster, self.max_unavailable, |machine| {
-            self.only_required != Some(true) || is_staged(machine)
+            self.only_required != Some(true) || staged_hash(machine).is_some()
         })
     }
 
@@ -35,10 +36,4 @@ impl Planner for &RollingReboot {
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
         rollout::result("were rebooted", machines)
     }
-}
-
-/// Whether Ichor has sent the machine a configuration for its next boot.
-fn is_staged(machine: &TalosMachine) -> bool {
-    let record = machine.status.as_ref().and_then(|it| it.reboot.as_ref());
-    record.is_some_and(|record| record.config_hash.is_some())
 }

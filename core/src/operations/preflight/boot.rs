@@ -1,11 +1,10 @@
 //! Checks that each machine would come back from its reboot [ask-talos-about-use].
 
 use super::{Facts, Finding, Hold, Reading, Readings};
-use crate::machines::change::{ChangeState, Release};
+use crate::last_change::LastChange;
+use crate::last_change::{ChangeState, Release};
 use crate::machines::is_known_not_to_boot;
 use crate::node::controllers::{self, NextBoot, Subnets};
-use crate::node::membership::condition_of;
-use ichor_crds::conditions::CHANGE_FAILED;
 use ichor_crds::{Acceptance, TalosMachine};
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
@@ -83,13 +82,17 @@ fn subnet_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
 
 /// Whether the status shows that the machine has staged what its objects declare, and that these no longer have its failed change.
 fn has_staged_correction(machine: &TalosMachine) -> bool {
+    let last = LastChange::of(machine);
     let is_corrected = matches!(
-        ChangeState::of(machine),
+        last.state(),
         ChangeState::Released(Release::Corrected) | ChangeState::Staged
-    ) && condition_of(machine, CHANGE_FAILED).is_some();
+    ) && last.has_verdict();
+    let declared = machine
+        .status
+        .as_ref()
+        .and_then(|status| status.config_hash.as_ref());
     is_corrected
-        && machine.status.as_ref().is_some_and(|status| {
-            let staged = status.reboot.as_ref();
-            staged.is_some_and(|staged| staged.config_hash == status.config_hash)
-        })
+        && last
+            .reboot
+            .is_some_and(|staged| staged.config_hash.as_ref() == declared)
 }

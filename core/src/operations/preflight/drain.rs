@@ -4,6 +4,7 @@ use super::{Facts, Finding, Hold, Readings, Verdict, by_machine, judge};
 use crate::cluster::drain::{self, DrainSettings, Obstacle};
 use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::{Database, Guard, Guarded};
+use crate::last_change::staged_hash;
 use crate::node::membership::is_running;
 use crate::operations::kinds::{Batch, Request};
 use crate::operations::steps::always_drains;
@@ -130,13 +131,9 @@ fn without_room(facts: &Facts<'_>, nodes: &[String], capacity: &Capacity) -> Opt
         listed(&drained),
         listed(&full)
     ));
-    let mut statuses = facts.rebooted().flat_map(|machine| &machine.status);
-    let has_staged = statuses.any(|status| {
-        status
-            .reboot
-            .as_ref()
-            .is_some_and(|staged| staged.config_hash.is_some())
-    });
+    let has_staged = facts
+        .rebooted()
+        .any(|machine| staged_hash(machine).is_some());
     if has_staged && facts.operation.spec.kind == OperationKind::Reboot {
         return Some(finding);
     }

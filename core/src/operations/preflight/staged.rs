@@ -1,10 +1,10 @@
 //! Checks what machines boot into: a change that has failed on another one [one-gate], or a Talos that a cancelled upgrade has installed.
 
 use super::{Facts, Finding, Hold, Readings, by_machine};
-use crate::config::content::Content;
 use crate::config::image::Installer;
 use crate::config::sections;
-use crate::machines::change::{ChangeState, gate};
+use crate::last_change::{ChangeState, unproven_content};
+use crate::machines::change::gate;
 use crate::machines::staged_warning;
 use crate::node::calls::installation_on;
 use crate::operations::Kind;
@@ -72,12 +72,8 @@ fn has_staged_etcd(machine: &TalosMachine) -> bool {
             "cluster.etcd" | "EtcdMemberConfig"
         )
     };
-    let record = machine
-        .status
-        .as_ref()
-        .and_then(|status| status.unproven_change.as_deref());
     ChangeState::of(machine) == ChangeState::Staged
-        && record.is_some_and(|record| Content::of_record(record).paths().iter().any(is_of_etcd))
+        && unproven_content(machine).is_some_and(|change| change.paths().iter().any(is_of_etcd))
 }
 
 /// No revert reaches a machine that is off.

@@ -10,6 +10,7 @@ mod start;
 #[cfg(test)]
 mod tests;
 
+use crate::last_change::reboot_record;
 pub use crate::machines::{RebootProgress, is_rolling};
 pub use progress::progress;
 pub(super) use revise::{is_uncordoning, revised, staged};
@@ -33,7 +34,7 @@ pub fn is_policy_reboot(operation: &TalosOperation) -> bool {
 
 /// Whether a change of a machine may start an operation.
 pub fn affects_policy(before: &TalosMachine, now: &TalosMachine) -> bool {
-    record(before) != record(now) || before.spec.paused != now.spec.paused
+    reboot_record(before) != reboot_record(now) || before.spec.paused != now.spec.paused
 }
 
 /// Whether a change of a machine may let the operation go on.
@@ -47,19 +48,15 @@ pub fn is_wanted(cluster: &TalosCluster, machine: &TalosMachine, hash: &str) -> 
     due(cluster, machine).is_some_and(|it| it.config_hash.as_deref() == Some(hash))
 }
 
-fn record(machine: &TalosMachine) -> Option<&RebootRecord> {
-    machine.status.as_ref()?.reboot.as_deref()
-}
-
 /// Returns the record of a machine that may reboot now. The specs are newer than the status.
 fn due<'a>(cluster: &TalosCluster, machine: &'a TalosMachine) -> Option<&'a RebootRecord> {
     let is_paused = cluster.spec.paused == Some(true) || machine.spec.paused == Some(true);
     let may_reboot = is_rolling(cluster) && !is_paused && machine.is_approved();
-    record(machine).filter(|it| may_reboot && it.automatic == Some(true))
+    reboot_record(machine).filter(|it| may_reboot && it.automatic == Some(true))
 }
 
 /// Returns the ID of the change that a machine has staged, whether it is due or not.
 fn staged_change(machine: &TalosMachine) -> Option<&String> {
-    let staged = record(machine).filter(|it| it.config_hash.is_some())?;
+    let staged = reboot_record(machine).filter(|it| it.config_hash.is_some())?;
     staged.change.as_ref()
 }

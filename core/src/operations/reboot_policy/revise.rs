@@ -1,8 +1,9 @@
 //! Keeps the entries of the policy's operation in line with its machines. Nobody has asked for it, so it must not wait for a resume where the
 //! machines show how to go on.
 
-use super::{due, is_rolling, record, staged_change};
-use crate::machines::change::{ChangeState, Release, gate};
+use super::{due, is_rolling, staged_change};
+use crate::last_change::{ChangeState, Release, reboot_record};
+use crate::machines::change::gate;
 use crate::node::membership::{health, is_ready, is_running, is_silent};
 use crate::operations::kinds::{MACHINES_MAX, canary, is_control_plane, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
@@ -37,7 +38,7 @@ pub(in crate::operations) fn staged(
     if entry.boot_id.is_none() {
         entry.change = staged_change(machine).cloned();
     }
-    let boot_id = record(machine).and_then(|it| it.boot_id.clone());
+    let boot_id = reboot_record(machine).and_then(|it| it.boot_id.clone());
     StagedConfiguration { boot_id }
 }
 

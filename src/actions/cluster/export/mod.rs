@@ -7,6 +7,7 @@ mod readme;
 
 pub use folder::{OBJECTS, TALOSCONFIG, read_file};
 pub use git::{for_git, outside_git};
+use ichor_core::last_change::staged_hash;
 pub use objects::Declared;
 
 use crate::actions::config::{self, Access, Answers, ClusterObjects};
@@ -174,10 +175,7 @@ impl Export {
                 )),
             ),
         };
-        let status = objects.machine.status.as_ref();
-        let is_staged = status
-            .and_then(|it| it.reboot.as_ref())
-            .is_some_and(|it| it.config_hash.is_some());
+        let is_staged = staged_hash(&objects.machine).is_some();
         let staged = is_staged
             .then(|| "it has staged a change, which takes effect at its next boot".to_owned());
         self.warnings.extend(

@@ -1,9 +1,10 @@
 //! The API server of the simulation, and the stores that follow it.
 
 use super::world::World;
-use crate::machines::change::ChangeState;
+use crate::last_change::ChangeState;
+use crate::last_change::is_trying;
+use crate::machines::Stored;
 use crate::machines::tests::stored;
-use crate::machines::{Stored, is_trying};
 use ichor_crds::{TalosMachine, TalosMachineStatus, TalosOperation};
 
 /// The record of a call whose outcome is not stored yet.

@@ -5,6 +5,7 @@ use super::world::World;
 use crate::config::configuration::Rendered;
 use crate::config::links::{Links, Network};
 use crate::git::pruned::Count;
+use crate::last_change::Content;
 use crate::machine_reconciler::{
     Compared, FirstConfiguration, Process, ReadOn, Reader, Response, SharedMemory, Unread, Writer,
 };
@@ -298,7 +299,7 @@ impl Reader for Controller<'_, '_> {
     ) -> Result<FirstConfiguration, Unread> {
         Ok(FirstConfiguration {
             keys: String::new(),
-            rendered: Some(Ok(self.request("render_first").await.render(self.index))),
+            rendered: FirstRender::Rendered(self.request("render_first").await.render(self.index)),
         })
     }
 
@@ -315,15 +316,16 @@ impl Reader for Controller<'_, '_> {
         )
     }
 
-    async fn patches_of_last_change(
+    async fn patches_of_change(
         &self,
         _: &Self::Cluster,
-        machine: &TalosMachine,
+        _: &TalosMachine,
+        change: &Content,
     ) -> Option<Vec<String>> {
         let mut world = self.world();
         world.trace("patches_of_last_change", self.index);
         let role = world.machines[self.index].role;
-        Some(world.wanted(self.index).of_last_change(role, machine))
+        Some(world.wanted(self.index).of_change(role, change))
     }
 
     async fn live_machine(&self, _: &str) -> anyhow::Result<Option<Parsed<TalosMachine>>> {

@@ -14,9 +14,10 @@ mod talos;
 mod trace;
 mod world;
 
+use super::transitions;
 pub(super) use operations::completed_power_off;
 use patches::{Setting, Value};
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Mutex;
 use world::{Event, World};
@@ -35,7 +36,10 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
         !seeds.is_empty(),
         "ICHOR_SEEDS must select a seed, as 7..8 does"
     );
-    let digests = play_all(seeds);
+    let (digests, taken) = play_all(seeds);
+    let mut missed = transitions::in_code();
+    missed.retain(|transition| !taken.contains(*transition));
+    println!("transitions that no seed has reached: {missed:?}");
     if let Some(path) = std::env::var_os("ICHOR_DIGESTS") {
         let lines: Vec<_> = digests
             .iter()
@@ -51,8 +55,9 @@ fn a_failed_change_stays_and_a_correction_gets_through() {
     assert_eq!(failed, [0; 0]);
 }
 
-/// Returns the digest of each seed, or `None` where a requirement has failed.
-fn play_all(seeds: Range<u64>) -> BTreeMap<u64, Option<String>> {
+/// Returns the digest of each seed, or `None` where a requirement has failed, and the transitions
+/// that any seed has reached.
+fn play_all(seeds: Range<u64>) -> (BTreeMap<u64, Option<String>>, BTreeSet<String>) {
     // Each thread renders the configurations for itself, which pays off only with many seeds.
     let threads = if seeds.end - seeds.start > 100 {
         std::thread::available_parallelism().map_or(1, usize::from)
@@ -60,6 +65,7 @@ fn play_all(seeds: Range<u64>) -> BTreeMap<u64, Option<String>> {
         1
     };
     let digests = Mutex::new(BTreeMap::new());
+    let taken = Mutex::new(BTreeSet::new());
     std::thread::scope(|scope| {
         for first in 0..threads {
             let share = seeds.clone().skip(first).step_by(threads);
@@ -68,10 +74,14 @@ fn play_all(seeds: Range<u64>) -> BTreeMap<u64, Option<String>> {
                     let digest = std::panic::catch_unwind(|| play(seed)).ok();
                     digests.lock().expect("no panic").insert(seed, digest);
                 }
+                taken.lock().expect("no panic").extend(transitions::take());
             });
         }
     });
-    digests.into_inner().expect("no panic")
+    (
+        digests.into_inner().expect("no panic"),
+        taken.into_inner().expect("no panic"),
+    )
 }
 
 #[test]

@@ -5,6 +5,7 @@ use super::world::{Machine, World};
 use crate::Parsed;
 use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
+use crate::machines::Actor;
 use crate::node::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
 use crate::node::controllers::NextBoot;
 use crate::operations::preflight::{self, Hold, Readings, needs_preflight};
@@ -69,8 +70,8 @@ impl World {
         open.cloned().map(Parsed::from).collect()
     }
 
-    pub fn request(&self, index: usize) -> Option<String> {
-        acting::request(&self.machines[index].object, [], &self.open_operations())
+    pub fn request(&self, index: usize) -> Option<Actor> {
+        acting::actor(&self.machines[index].object, [], &self.open_operations())
     }
 
     /// Whether an operation has rebooted a machine, and waits for its return.

@@ -2,9 +2,9 @@
 
 use crate::config::configuration::tests::secrets;
 use crate::config::configuration::{Objects, Rendered, Update};
-use crate::config::content::patches_of_last_change;
+use crate::config::content::patches_of_change;
+use crate::last_change::Content;
 use crate::machines::tests::upkeep::{between, joined, objects};
-use ichor_crds::TalosMachine;
 use serde_json::json;
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -113,19 +113,13 @@ impl Patches {
         UPDATES.with_borrow_mut(|all| all.entry((role, runs, self)).or_insert_with(update).clone())
     }
 
-    /// Returns the names of the patches that have parts of the last change of a machine.
-    pub fn of_last_change(self, role: Role, machine: &TalosMachine) -> Vec<String> {
-        let record = machine
-            .status
-            .as_ref()
-            .and_then(|status| status.unproven_change.clone());
-        let parts = record.iter().flat_map(|record| record.parts.clone());
+    /// Returns the names of the patches that have parts of a change.
+    pub fn of_change(self, role: Role, change: &Content) -> Vec<String> {
+        let parts = change.parts().iter().map(ToString::to_string);
         let key = (role, self, parts.collect());
         let find = || {
-            let mut objects = self.objects(role);
-            let status = objects.machine.status.get_or_insert_default();
-            status.unproven_change = record;
-            Vec::from_iter(patches_of_last_change(&objects, &secrets()).expect("a render"))
+            let names = patches_of_change(&self.objects(role), &secrets(), change);
+            Vec::from_iter(names.expect("a render"))
         };
         SOURCES.with_borrow_mut(|all| all.entry(key).or_insert_with(find).clone())
     }

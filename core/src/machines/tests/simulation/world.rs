@@ -8,10 +8,10 @@ use super::schedule::Work;
 use super::talos::KubeletController;
 use super::trace::Trace;
 use crate::git::pruned;
+use crate::last_change::{self, ChangeState, has_failed_try};
 use crate::machine_reconciler::SharedMemory;
-use crate::machines::change::{self, ChangeState};
+use crate::machines::is_powered_off;
 use crate::machines::tests::{cluster, configured, machine, now, ready};
-use crate::machines::{has_failed_try, is_powered_off};
 use crate::node::controllers::{self, Failed, KUBELET_SERVICE, Purpose};
 use crate::node::membership::{has_joined, is_running};
 use crate::operations::reboot_policy::is_policy_reboot;
@@ -700,7 +700,7 @@ impl World {
     fn decide_for_ichor(&mut self, dead_control_planes: usize) {
         // After a reboot, a call that was recorded but never sent looks like a repair by hand.
         let is_undone = |machine: &Machine| {
-            ChangeState::of(&machine.object).failure() == Some(change::Failure::Undone)
+            ChangeState::of(&machine.object).failure() == Some(last_change::Failure::Undone)
         };
         // The machine cannot show that the rest of its failed change is harmless.
         let cannot_prove = |machine: &Machine| {

@@ -12,10 +12,9 @@ mod waiting;
 pub(super) use turn::awaits_correction;
 pub use turn::{Intent, Rank, Turn};
 
+use crate::last_change::{ChangeState, Failure, LastChange, try_record};
 use crate::machines::change::defects::may_not_boot;
-use crate::machines::change::tries::try_record;
 use crate::machines::change::verdict::is_silent_or_unhealthy;
-use crate::machines::change::{ChangeState, Failure};
 use crate::machines::{Facts, Outcome, Settings, Trial};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 use k8s_openapi::jiff::Timestamp;
@@ -60,8 +59,7 @@ impl Rollout {
             if let Some(current) = Current::resumed(machine, at, now) {
                 rollout.current.insert(machine.name_any(), current);
             }
-            let status = machine.status.as_ref();
-            if let Some(change) = status.and_then(|it| it.rebooted_by_change.clone()) {
+            if let Some(change) = LastChange::of(machine).rebooted_by {
                 rollout.outcomes.insert(change, Outcome::Rebooted);
             }
         }
@@ -72,10 +70,12 @@ impl Rollout {
     pub fn record(&self, machine: &str, status: &mut TalosMachineStatus, at: Timestamp) {
         let current = self.current.get(machine);
         let current = current.or_else(|| self.followers.get(machine));
-        status.trial = current.map(|it| Box::new(it.to_record(status, at)));
-        if let Some(change) = self.rebooted.get(machine) {
-            status.rebooted_by_change = Some(change.clone());
-        }
+        LastChange::edit(status, |last| {
+            last.trial = current.map(|current| Box::new(current.to_record(last, at)));
+            if let Some(change) = self.rebooted.get(machine) {
+                last.rebooted_by = Some(change.clone());
+            }
+        });
     }
 
     /// Whether a machine is being changed on its own.

@@ -1,16 +1,18 @@
 //! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
 use super::turn::Turn;
+use crate::last_change::{
+    ChangeState, LastChange, has_failed_try, is_active, is_trying, reboot_record, trial_record,
+    try_record, unproven_content,
+};
 use crate::machines::change::defects::{Usability, usability};
-use crate::machines::change::reboot::{has_inherited, is_active, record, was_requested};
-use crate::machines::change::record::content;
-use crate::machines::change::tries::{has_failed_try, is_trying, try_record};
-use crate::machines::change::{ChangeState, verdict::is_blamed};
+use crate::machines::change::reboot::{has_inherited, was_requested};
+use crate::machines::change::verdict::is_blamed;
 use crate::machines::{Facts, Settings, Trial, is_same, rules};
 use crate::node::controllers::Part;
 use crate::node::health::Health;
 use crate::support::time::{as_stored, elapsed};
-use ichor_crds::{TalosMachine, TalosMachineStatus, TrialRecord, TryRecord};
+use ichor_crds::{TalosMachine, TrialRecord, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
@@ -73,7 +75,7 @@ impl Current {
     /// Continues with the record of another process.
     pub(super) fn resumed(machine: &TalosMachine, at: Timestamp, now: Instant) -> Option<Self> {
         let status = machine.status.as_ref()?;
-        let trial = status.trial.as_ref()?;
+        let trial = trial_record(machine)?;
         let turn = Turn {
             machine: machine.name_any(),
             boot: trial.boot_id.clone(),
@@ -85,13 +87,14 @@ impl Current {
             ..Turn::default()
         };
         let steps = trial.started_at.iter().chain(&status.applied_at);
-        let steps = steps.chain(record(machine).and_then(|it| it.recorded_at.as_ref()));
+        let steps = steps.chain(reboot_record(machine).and_then(|it| it.recorded_at.as_ref()));
         let earlier = steps.map(|step| elapsed(step.0, at)).min();
-        let drains = record(machine).is_some_and(|it| is_active(it) && it.recorded_at.is_none());
+        let drains =
+            reboot_record(machine).is_some_and(|it| is_active(it) && it.recorded_at.is_none());
         Some(Self {
             // However old a recorded change is, others wait until this process has judged it.
             earlier: earlier
-                .filter(|_| !drains && status.unproven_change.is_none())
+                .filter(|_| !drains && unproven_content(machine).is_none())
                 .unwrap_or_default(),
             // The machine may have failed meanwhile. A drain changes nothing yet.
             ready_since: drains.then_some(now),
@@ -102,13 +105,13 @@ impl Current {
     }
 
     /// Returns the record for a status of the machine. For a worker in a batch it never changes, so it needs no write of its own.
-    pub(super) fn to_record(&self, status: &TalosMachineStatus, at: Timestamp) -> TrialRecord {
+    pub(super) fn to_record(&self, last: &LastChange, at: Timestamp) -> TrialRecord {
         let turn = &self.turn;
         let change = Some(turn.change.clone());
-        let before = status.trial.as_ref().filter(|it| it.change == change);
+        let before = last.trial.as_ref().filter(|it| it.change == change);
         let started_at = before.and_then(|it| it.started_at.clone());
         let is_suspect =
-            self.would_explain_reboot() && !status.reboot.as_deref().is_some_and(is_active);
+            self.would_explain_reboot() && !last.reboot.as_deref().is_some_and(is_active);
         TrialRecord {
             change,
             started_at: started_at.or_else(|| Some(Time(as_stored(at)))),
@@ -153,7 +156,7 @@ impl Current {
         let seen = facts.running();
         let seen = seen.filter(|seen| is_same(&facts.machine, &seen.identity));
         let boot = seen.and_then(|seen| seen.boot_id.as_ref());
-        self.is_rebooted |= facts.request.is_some() || has_inherited(facts);
+        self.is_rebooted |= facts.requests.actor.is_some() || has_inherited(facts);
         if seen.is_some() && runs && boot == self.turn.boot.as_ref() {
             self.ran_until = now;
         }
@@ -195,11 +198,7 @@ impl Current {
     }
 
     fn is_recorded(&self, facts: &Facts) -> bool {
-        let stored = facts
-            .machine
-            .status
-            .as_ref()
-            .and_then(|status| status.trial.as_ref()?.change.as_ref());
+        let stored = trial_record(&facts.machine).and_then(|trial| trial.change.as_ref());
         stored == Some(&self.turn.change)
     }
 
@@ -218,7 +217,7 @@ impl Current {
 
 /// Whether a control plane runs a change of its static Pods that has no verdict yet. With its only API server, Ichor restarts, too.
 fn restarts_static_pods(facts: &Facts) -> bool {
-    let paths = content(&facts.machine).map(|change| change.paths());
+    let paths = unproven_content(&facts.machine).map(|change| change.paths());
     let mut paths = paths.into_iter().flatten();
     facts.is_control_plane()
         && !has_failed_try(&facts.machine)

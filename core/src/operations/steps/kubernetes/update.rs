@@ -3,7 +3,8 @@
 use super::images::Installed;
 use crate::cluster::etcd::Etcd;
 use crate::config::configuration::Rendered;
-use crate::node::calls::{Method, Order, is_trying};
+use crate::last_change::is_trying;
+use crate::node::calls::{Method, Order};
 use crate::node::presence::Presence;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::baseline::Baseline;

@@ -2,7 +2,7 @@
 
 use super::members::{may_power_off, may_reboot, member_to_remove};
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::is_trying;
+use crate::last_change::is_trying;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::Report;
 use crate::operations::steps::task::Task;

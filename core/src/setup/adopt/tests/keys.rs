@@ -2,8 +2,9 @@
 
 use super::layouts::{ISSUER, OTHER_KEY, bundle, objects_of, patched, providers, template};
 use super::*;
-use crate::config::content::{Content, declared};
+use crate::config::content::declared;
 use crate::config::encryption;
+use crate::last_change::Content;
 use ichor_crds::ClusterCa;
 use ichor_machineconfig::Encryption;
 
@@ -144,15 +145,10 @@ fn the_change_of_a_lost_machine_is_recognized_in_the_places_that_it_has() {
             .expect("an update");
         assert_eq!(update.risks.keys, [""; 0]);
         let change = Content::Parts(Vec::new()).followed_by(&update);
-        objects
-            .machine
-            .status
-            .get_or_insert_default()
-            .unproven_change = change.to_record().map(Box::new);
-        assert!(change.is_in(&declared(&objects, &secrets).expect("a render")));
+        assert!(change.is_in(&declared(&objects, &secrets, Some(&change)).expect("a render")));
         assert!(change.reaches(&objects.render_first(&secrets).expect("a render"), true));
         objects.cluster = plan.cluster;
-        assert!(!change.is_in(&declared(&objects, &secrets).expect("a render")));
+        assert!(!change.is_in(&declared(&objects, &secrets, Some(&change)).expect("a render")));
     }
 }
 

@@ -1,31 +1,28 @@
 //! The rules that keep a risky change from a machine: until a person accepts it [accept-risky-changes], or for good [keys-never-change].
 
-use super::record::content;
-use super::state::{ChangeState, Failure, try_again};
+mod messages;
+
+pub(crate) use messages::accept_command;
+
+use super::text::try_again;
 use super::{tries, verdict};
 use crate::cluster::vip;
 use crate::config::configuration::{Update, hash};
-use crate::config::content::Content;
-use crate::config::encryption::COMPLETE_BUNDLE;
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
-use crate::config::untried::{ADVICE, Untried};
+use crate::config::untried::Untried;
+use crate::last_change::{ChangeState, Content, Failure, unproven_content};
 use crate::machines::change::reboot::recorded;
 use crate::machines::change::settings::learned;
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
-use crate::node::readyz::silence_warning;
-use crate::support::text::{LINE_MAX, lines, listed, namespace_flag, shorten};
 use ichor_crds::conditions::machine as reason;
-use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
+use ichor_crds::{Acceptance, RiskyChange};
 use ichor_machineconfig::network::virtual_addresses;
 use ichor_machineconfig::{Config, Effect, Keys, Part};
-use kube::ResourceExt;
+use messages::{Cause, Missing, describe};
 
 /// Maximum number of changes in a status.
 const LISTED_MAX: usize = 32;
-/// The remedy for a failed change. It has no command, because the only one that fits every change would send it again.
-pub(super) const REVERT: &str =
-    "Revert or correct all of the change, or accept tryAgain if it is not the cause";
 
 /// Whether Ichor knows that the objects describe the machine: it has sent it a configuration, or has found it running the rendered one. After a
 /// restore, patches may still be missing.
@@ -47,8 +44,11 @@ pub(crate) fn is_drift(facts: &Facts, update: &Update) -> bool {
 /// depend on it.
 pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
-    let others = facts.control_planes.iter().map(|other| &***other);
-    let is_rotated = keys_differ(facts.keys.as_deref(), others.chain([&facts.machine]));
+    let others = facts.others.control_planes.iter().map(|other| &***other);
+    let is_rotated = keys_differ(
+        facts.objects.keys.as_deref(),
+        others.chain([&facts.machine]),
+    );
     let is_in_use = update
         .risks
         .keys
@@ -57,11 +57,7 @@ pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Optio
     if update.risks.keys.is_empty() || (is_drift(facts, update) && !is_rotated && !is_in_use) {
         return None;
     }
-    let text = format!(
-        "Secret {} has other values than the machine for {}. Ichor never replaces keys: store the bundle that the cluster uses ({COMPLETE_BUNDLE}), or repair the machine with talosctl",
-        facts.cluster.as_ref().ok()?.spec.secrets_bundle_ref.name,
-        update.risks.keys.join(", ")
-    );
+    let text = messages::other_keys(facts.cluster.as_ref().ok()?, &update.risks.keys);
     // Secrets are not watched.
     Some(Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck))
 }
@@ -70,7 +66,7 @@ pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Optio
 pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let (cluster, update) = (facts.cluster.as_ref().ok()?, upkeep.update()?);
     let failed_try = tries::same_failed_try(facts, update);
-    let is_undone = verdict::judge(facts, settings) == ChangeState::Failed(Failure::Undone)
+    let is_undone = verdict::judged_state(facts, settings) == ChangeState::Failed(Failure::Undone)
         && verdict::repeats_undone(facts, update);
     // A machine that has got the change back by hand only has to stay healthy.
     let undone = try_again(&facts.machine).filter(|_| is_undone && !update.differences.is_empty());
@@ -95,78 +91,32 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
         required.push(untried.entry.clone());
     }
     let required = within_limit(required);
-    let missing = required.iter().filter(|it| is_missing(it));
-    let missing: Vec<String> = missing.map(describe).collect();
-    if missing.is_empty() {
+    let entries: Vec<&RiskyChange> = required
+        .iter()
+        .filter(|change| is_missing(change))
+        .collect();
+    if entries.is_empty() {
         return None;
     }
-    let mut sentences = vec![shorten(&listed(&missing), LINE_MAX)];
-    sentences.extend(lines(&update.risks.warnings));
-    let moves_endpoint = required
-        .iter()
-        .any(|change| change.setting == Acceptance::ENDPOINT && is_missing(change));
-    let endpoint = facts
-        .running()
-        .and_then(|seen| seen.health.endpoint.as_ref());
-    if moves_endpoint {
-        sentences.extend(endpoint.and_then(|probe| silence_warning(&probe.answer)));
-    }
-    let mut revert = "Revert the change";
-    if let Some(untried) = untried.filter(|untried| is_missing(&untried.entry)) {
-        let changes = untried.entry.current.as_deref().unwrap_or_default();
-        sentences.push(format!(
-            "{} stands for {changes}. {ADVICE}",
-            Acceptance::WITHOUT_TRY
-        ));
-        revert = "Otherwise, revert the change";
-    }
-    let missing = sentences.join(". ");
-    let command = accept_command(cluster);
-    let (reason, text) = if failed_try.as_ref().is_some_and(is_missing) {
-        let staged = recorded(facts)
-            .map(|_| " Do not reboot it: an earlier change is staged, and may contain the same.");
-        let text = format!(
-            "{}, and the machine runs its earlier configuration.{} {REVERT}",
-            tries::NOT_CONFIRMED,
-            staged.unwrap_or_default()
-        );
-        (reason::NETWORK_TRY_FAILED, text)
+    let (reason, cause) = if failed_try.as_ref().is_some_and(is_missing) {
+        (reason::NETWORK_TRY_FAILED, Cause::FailedTry)
     } else if again.as_ref().is_some_and(is_missing) {
-        let paths: Vec<String> = update
-            .differences
-            .iter()
-            .map(|it| it.path.clone())
-            .collect();
-        let text = format!(
-            "the machine was never seen healthy with its last change, and Talos or a user has undone it. It differs from its objects in {}. \
-             {REVERT}",
-            shorten(&listed(&paths), LINE_MAX)
-        );
-        (reason::CHANGE_UNDONE, text)
+        (reason::CHANGE_UNDONE, Cause::Undone)
     } else if update.risks.unknown.iter().any(is_missing) {
-        let text = format!(
-            "this changes settings that this version of Ichor does not know: {missing}. Revert it, or accept it: {command}"
-        );
-        (reason::AWAITING_ACCEPTANCE, text)
-    } else if has_record(facts)
-        && !(update.corrections.is_empty() && learned(facts, update).is_empty())
-    {
-        let text = format!(
-            "this release of Ichor follows Talos more closely, and would change the machine: {missing}. Edit the patches, or accept it: {command}"
-        );
-        (reason::AWAITING_ACCEPTANCE, text)
-    } else if has_record(facts) {
-        let text = format!(
-            "this change could cut off the cluster: {missing}. {revert}, or accept it: {command}"
-        );
-        (reason::AWAITING_ACCEPTANCE, text)
+        (reason::AWAITING_ACCEPTANCE, Cause::UnknownSettings)
+    } else if !has_record(facts) {
+        (reason::AWAITING_ACCEPTANCE, Cause::UnknownMachine)
+    } else if update.corrections.is_empty() && learned(facts, update).is_empty() {
+        (reason::AWAITING_ACCEPTANCE, Cause::Risky)
     } else {
-        let text = format!(
-            "Ichor has no record of this machine, and the objects differ from what it runs: {missing}. Restore the missing objects, or accept \
-             the difference: {command}"
-        );
-        (reason::AWAITING_ACCEPTANCE, text)
+        (reason::AWAITING_ACCEPTANCE, Cause::NewRelease)
     };
+    let missing = Missing {
+        cause,
+        entries,
+        untried: untried.filter(|untried| is_missing(&untried.entry)),
+    };
+    let text = missing.explain(facts, cluster, update);
     Some(Hold {
         awaits: required,
         ..Hold::person(reason, text).with_recheck(settings.probe)
@@ -178,7 +128,11 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
 pub(crate) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok()?;
-    let statuses = facts.control_planes.iter().flat_map(|other| &other.status);
+    let statuses = facts
+        .others
+        .control_planes
+        .iter()
+        .flat_map(|other| &other.status);
     let running: Vec<_> = statuses.flat_map(|it| &it.cluster_settings).collect();
     let first = Config::parse(facts.rendered()?.text()).ok()?;
     let wanted = cluster_settings(&first).into_iter();
@@ -191,16 +145,11 @@ pub(crate) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold>
     let awaits = within_limit(awaits.chain(unknown.clone()).collect());
     let mut missing = awaits.iter();
     let missing = missing.find(|it| !cluster.spec.accept.contains(&it.acceptance()))?;
-    let what = if unknown.contains(missing) {
-        "a setting that this version of Ichor does not know"
+    let text = if unknown.contains(missing) {
+        messages::unknown_first_setting(cluster, missing)
     } else {
-        "another setting than the control planes run"
+        messages::other_first_setting(cluster, missing)
     };
-    let text = format!(
-        "the machine would get {what}: {}. Revert it, or accept it: {}",
-        describe(missing),
-        accept_command(cluster)
-    );
     Some(Hold {
         awaits,
         ..Hold::person(reason::AWAITING_ACCEPTANCE, text).with_recheck(settings.recheck)
@@ -216,19 +165,11 @@ pub(crate) fn of_missing_vip(facts: &Facts, settings: &Settings) -> Option<Hold>
     if virtual_addresses(&first).contains(&address.parse().ok()?) {
         return None;
     }
-    let text = format!(
-        "the control plane could not hold the VIP of the endpoint. {}",
-        vip::remedy(address)
-    );
+    let text = messages::missing_vip(address);
     Some(Hold {
         awaits: vec![change(Acceptance::WITHOUT_VIP, address, None)],
         ..Hold::person(reason::AWAITING_ACCEPTANCE, text).with_recheck(settings.recheck)
     })
-}
-
-pub(crate) fn accept_command(cluster: &TalosCluster) -> String {
-    let flag = namespace_flag(cluster.metadata.namespace.as_deref());
-    format!("ichor cluster accept {}{flag}", cluster.name_any())
 }
 
 /// Whether the addresses of the machine are read for a new list of subnets. A revert must not depend on them, and the preflight judges a
@@ -252,8 +193,11 @@ pub fn needs_subnet_check(facts: &Facts) -> bool {
 
 /// Returns the parts of an update that revert no unproven change, if any part reverts one.
 fn beyond_reverts<'a>(facts: &Facts, update: &'a Update) -> Option<Vec<&'a Part>> {
-    let others = facts.unsettled.iter().map(|other| &***other);
-    let mut unproven: Vec<_> = others.chain([&facts.machine]).filter_map(content).collect();
+    let others = facts.others.unsettled.iter().map(|other| &***other);
+    let mut unproven: Vec<_> = others
+        .chain([&facts.machine])
+        .filter_map(unproven_content)
+        .collect();
     // A record without values would pass each edit of its sections as a revert.
     unproven.retain(|change| matches!(change, Content::Parts(_)));
     let is_new = |part: &&Part| !unproven.iter().any(|change| change.is_reverted_by(part));
@@ -331,8 +275,4 @@ fn within_limit(mut changes: Vec<RiskyChange>) -> Vec<RiskyChange> {
         changes.push(change(Acceptance::OTHER_SETTINGS, &value, None));
     }
     changes
-}
-
-fn describe(change: &RiskyChange) -> String {
-    format!("{} = {}", change.setting, change.value)
 }

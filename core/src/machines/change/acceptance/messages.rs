@@ -1,0 +1,155 @@
+//! The messages of a machine whose change waits for an acceptance, or must never be sent.
+
+use crate::cluster::vip;
+use crate::config::configuration::Update;
+use crate::config::encryption::COMPLETE_BUNDLE;
+use crate::config::untried::{ADVICE, Untried};
+use crate::last_change::staged_hash;
+use crate::machines::Facts;
+use crate::machines::change::text::REVERT;
+use crate::machines::change::tries::NOT_CONFIRMED;
+use crate::node::readyz::silence_warning;
+use crate::support::text::{LINE_MAX, lines, listed, namespace_flag, shorten};
+use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
+use kube::ResourceExt as _;
+
+/// Why an update needs an acceptance.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Cause {
+    /// The same network settings were tried, and Talos has reverted them.
+    FailedTry,
+    /// The same change was sent, and Talos or a person has taken it back.
+    Undone,
+    /// The update changes settings that this release does not know.
+    UnknownSettings,
+    /// Ichor has never seen the machine run what its objects declare.
+    UnknownMachine,
+    /// This release renders the same objects differently than the one before.
+    NewRelease,
+    /// The update could cut off the cluster.
+    Risky,
+}
+
+/// The acceptances that an update lacks.
+pub(super) struct Missing<'a> {
+    pub(super) cause: Cause,
+    pub(super) entries: Vec<&'a RiskyChange>,
+    /// The entry among them that stands for several changes that Talos cannot try.
+    pub(super) untried: Option<&'a Untried>,
+}
+
+impl Missing<'_> {
+    /// Returns the message of the condition `Ready`.
+    pub(super) fn explain(&self, facts: &Facts, cluster: &TalosCluster, update: &Update) -> String {
+        let missing = self.details(facts, update);
+        let command = accept_command(cluster);
+        match self.cause {
+            Cause::FailedTry => {
+                let warning = if staged_hash(&facts.machine).is_some() {
+                    " Do not reboot it: an earlier change is staged, and may contain the same."
+                } else {
+                    ""
+                };
+                format!(
+                    "{NOT_CONFIRMED}, and the machine runs its earlier configuration.{warning} {REVERT}"
+                )
+            }
+            Cause::Undone => format!(
+                "the machine was never seen healthy with its last change, and Talos or a user has undone it. It differs from its objects in {}. \
+                 {REVERT}",
+                update.changed_paths()
+            ),
+            Cause::UnknownSettings => format!(
+                "this changes settings that this version of Ichor does not know: {missing}. Revert it, or accept it: {command}"
+            ),
+            Cause::UnknownMachine => format!(
+                "Ichor has no record of this machine, and the objects differ from what it runs: {missing}. Restore the missing objects, or accept \
+                 the difference: {command}"
+            ),
+            Cause::NewRelease => format!(
+                "this release of Ichor follows Talos more closely, and would change the machine: {missing}. Edit the patches, or accept it: {command}"
+            ),
+            Cause::Risky => {
+                let revert = if self.untried.is_some() {
+                    "Otherwise, revert the change"
+                } else {
+                    "Revert the change"
+                };
+                format!(
+                    "this change could cut off the cluster: {missing}. {revert}, or accept it: {command}"
+                )
+            }
+        }
+    }
+
+    /// Lists the entries, followed by the warnings about them.
+    fn details(&self, facts: &Facts, update: &Update) -> String {
+        let entries: Vec<String> = self.entries.iter().copied().map(describe).collect();
+        let mut sentences = vec![shorten(&listed(&entries), LINE_MAX)];
+        sentences.extend(lines(&update.risks.warnings));
+        let moves_endpoint = self
+            .entries
+            .iter()
+            .any(|entry| entry.setting == Acceptance::ENDPOINT);
+        if moves_endpoint
+            && let Some(seen) = facts.running()
+            && let Some(probe) = &seen.health.endpoint
+        {
+            sentences.extend(silence_warning(&probe.answer));
+        }
+        if let Some(untried) = self.untried {
+            let changes = untried.entry.current.as_deref().unwrap_or_default();
+            sentences.push(format!(
+                "{} stands for {changes}. {ADVICE}",
+                Acceptance::WITHOUT_TRY
+            ));
+        }
+        sentences.join(". ")
+    }
+}
+
+pub(super) fn other_keys(cluster: &TalosCluster, fields: &[&str]) -> String {
+    format!(
+        "Secret {} has other values than the machine for {}. Ichor never replaces keys: store the bundle that the cluster uses ({COMPLETE_BUNDLE}), or repair the machine with talosctl",
+        cluster.spec.secrets_bundle_ref.name,
+        fields.join(", ")
+    )
+}
+
+pub(super) fn unknown_first_setting(cluster: &TalosCluster, entry: &RiskyChange) -> String {
+    let what = "a setting that this version of Ichor does not know";
+    first_setting(cluster, what, entry)
+}
+
+pub(super) fn other_first_setting(cluster: &TalosCluster, entry: &RiskyChange) -> String {
+    first_setting(
+        cluster,
+        "another setting than the control planes run",
+        entry,
+    )
+}
+
+fn first_setting(cluster: &TalosCluster, what: &str, entry: &RiskyChange) -> String {
+    format!(
+        "the machine would get {what}: {}. Revert it, or accept it: {}",
+        describe(entry),
+        accept_command(cluster)
+    )
+}
+
+pub(super) fn missing_vip(address: &str) -> String {
+    format!(
+        "the control plane could not hold the VIP of the endpoint. {}",
+        vip::remedy(address)
+    )
+}
+
+/// Returns the command that shows and accepts the changes that wait in a cluster.
+pub(crate) fn accept_command(cluster: &TalosCluster) -> String {
+    let flag = namespace_flag(cluster.metadata.namespace.as_deref());
+    format!("ichor cluster accept {}{flag}", cluster.name_any())
+}
+
+pub(super) fn describe(change: &RiskyChange) -> String {
+    format!("{} = {}", change.setting, change.value)
+}

@@ -1,0 +1,79 @@
+//! Questions about a faulty machine that `judge`, `on_send` and the rollout all ask.
+
+use super::contact::{Arrival, Contact};
+use super::observation::Observation;
+use crate::last_change::{ChangeState, Failure, LastChange};
+use crate::machines::Trial;
+use std::time::Duration;
+
+/// Whether the machine is silent or unhealthy. The endpoint of the cluster counts only through the
+/// trial, because it may depend on another machine.
+pub(super) fn is_down(contact: &Contact<'_>, trial: Trial) -> bool {
+    let works = contact
+        .response()
+        .is_some_and(|response| response.is_up && response.passes_checks);
+    trial == Trial::Failed || !works
+}
+
+/// Whether the machine has been healthy for the settle time with what it runs.
+pub(super) fn has_stayed_healthy(seen: &Observation<'_>, trial: Trial, settle: Duration) -> bool {
+    trial == Trial::Passed
+        && !is_down(&seen.contact, trial)
+        && seen.time_since(seen.healthy_since) >= settle
+}
+
+/// Whether a fault of the machine counts against its change.
+///
+/// A fault from before the change does not, unless the change was meant to correct it. Otherwise,
+/// every change would fail on a machine that is sick anyway, and that would hold even a revert.
+pub(super) fn is_blamed(last: &LastChange, seen: &Observation<'_>) -> bool {
+    let Some(change) = last.unproven() else {
+        return false;
+    };
+    let response = seen.contact.response();
+    if response.is_some_and(|response| response.has_defect) {
+        return true;
+    }
+    let trial = last.trial.as_deref();
+    // Without a quorum, no control plane recovers before the others have the change, too.
+    if trial.is_some_and(|trial| trial.repairs == Some(true)) {
+        return false;
+    }
+    let was_ready = trial.is_some_and(|trial| trial.was_ready == Some(true));
+    let is_new_fault = change
+        .recorded_at
+        .is_none_or(|recorded_at| seen.unhealthy_since >= recorded_at);
+    let has_stopped = match response {
+        None => trial.is_some() || last.was_staged(),
+        Some(response) => last.was_staged() && !response.is_up,
+    };
+    was_ready || is_new_fault || has_stopped || last.has_verdict()
+}
+
+/// Whether a change of Ichor keeps the machine from working. Such a machine gets every edit,
+/// because any of them may be its repair.
+pub(super) fn is_broken(last: &LastChange, seen: &Observation<'_>, trial: Trial) -> bool {
+    if !is_down(&seen.contact, trial) || last.state() == ChangeState::Failed(Failure::Undone) {
+        return false;
+    }
+    // Early in a trial, the kubelet may only be restarting. A staged change has no trial of its
+    // own, so a running trial belongs to an earlier change, and excuses nothing.
+    let may_be_restarting = matches!(trial, Trial::Watched(_)) && !last.was_staged();
+    let may_have_arrived = seen.contact.arrival(last.unproven()) != Arrival::Pending;
+    last.has_verdict() || (!may_be_restarting && may_have_arrived && is_blamed(last, seen))
+}
+
+/// Whether Ichor has staged an edit after the recorded change, and the machine still has that edit
+/// for its next boot. This explains why the machine does not run all parts of its record.
+pub(super) fn has_staged_edit(last: &LastChange, seen: &Observation<'_>) -> bool {
+    let (Some(change), Some(staged)) = (last.unproven(), &last.reboot) else {
+        return false;
+    };
+    let Some(staged_hash) = staged.config_hash.as_deref() else {
+        return false;
+    };
+    let is_later = staged.boot_id != change.staged_on && Some(staged_hash) == seen.next_hash;
+    // If the call for a further edit was lost, the machine still has the edit before that one.
+    let is_unanswered = staged.boot_id.is_none() && seen.next_hash != seen.running_hash;
+    !change.is_undone && (is_later || is_unanswered)
+}

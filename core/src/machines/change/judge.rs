@@ -1,0 +1,353 @@
+//! Judges the last change of a machine after a reading. What was not read leaves the state as it is.
+
+use super::blame::{has_staged_edit, has_stayed_healthy, is_blamed, is_down};
+use super::contact::{Arrival, Contact};
+use super::observation::{Awaited, Compared, Observation};
+use super::text::describe_failure;
+use crate::config::configuration::Update;
+use crate::last_change::{
+    ChangeState, Failure, LastChange, Record, Release, Stated, Unproven, Verdict,
+};
+use crate::machines::Trial;
+use std::time::Duration;
+
+/// Maximum number of patches in the condition `FailedPatches`.
+const PATCHES_MAX: usize = 32;
+
+/// What a reading does to a change. A transition may lead to the state that the change has already.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum ReadTransition {
+    /// The reading decides nothing.
+    Unchanged,
+    /// The machine has stayed healthy with the change.
+    Proven,
+    /// The machine was wiped, and its change holds nothing.
+    Wiped,
+    /// The machine is still on the boot on which the change was staged.
+    AwaitsBoot,
+    /// The machine still runs the configuration that the change should have replaced.
+    NotArrived,
+    /// The machine has the change, and has not failed so far.
+    Arrived,
+    /// Talos or a person has taken the change back.
+    Undone,
+    /// The machine responds, but has not stayed healthy.
+    Unhealthy,
+    /// The machine has stopped responding.
+    Lost,
+    /// The change has failed, and the objects no longer have it.
+    Corrected,
+    /// The change has failed, and a person has accepted `tryAgain`.
+    Accepted,
+}
+
+/// The result of [`judge`].
+#[derive(Debug)]
+pub(super) struct Judgement {
+    pub(super) transition: ReadTransition,
+    pub(super) record: Record,
+}
+
+/// Returns the record that follows from the stored one and a reading. `settle` is the time for
+/// which a machine must stay healthy, or unhealthy, before that counts.
+pub(super) fn judge(
+    last: &LastChange,
+    seen: &Observation<'_>,
+    trial: Trial,
+    settle: Duration,
+) -> Judgement {
+    let transition = choose(last, seen, trial, settle);
+    Judgement {
+        transition,
+        record: record_in(transition.state_after(last.state()), last, seen, trial),
+    }
+}
+
+impl ReadTransition {
+    pub(super) fn state_after(self, before: ChangeState) -> ChangeState {
+        match self {
+            Self::Unchanged => before,
+            Self::Proven | Self::Wiped => ChangeState::Settled,
+            Self::AwaitsBoot => ChangeState::Staged,
+            Self::NotArrived => ChangeState::Unanswered,
+            Self::Arrived => ChangeState::Settling,
+            Self::Undone => ChangeState::Failed(Failure::Undone),
+            Self::Unhealthy => ChangeState::Failed(Failure::Unhealthy),
+            Self::Lost => ChangeState::Failed(Failure::Lost),
+            Self::Corrected => ChangeState::Released(Release::Corrected),
+            Self::Accepted => ChangeState::Released(Release::Accepted),
+        }
+    }
+}
+
+/// The rules, in the order in which they apply.
+fn choose(
+    last: &LastChange,
+    seen: &Observation<'_>,
+    trial: Trial,
+    settle: Duration,
+) -> ReadTransition {
+    let state = last.state();
+    let has_failed = state.failure().is_some();
+    if state == ChangeState::Settled || seen.contact == Contact::NotRead {
+        return ReadTransition::Unchanged;
+    }
+    // A worker that Ichor has powered off is silent, but it cannot have booted its change.
+    if state == ChangeState::Staged && seen.contact == Contact::PoweredOff {
+        return ReadTransition::Unchanged;
+    }
+    // Flux applies the objects of a commit one by one. Meanwhile, the failed patch may be missing
+    // for a moment, which would look like its revert. So a failure stays until the edits stop.
+    if has_failed && !seen.is_commit_whole {
+        return ReadTransition::Unchanged;
+    }
+    if seen.is_commit_whole && is_proven(last, seen, trial, settle) {
+        return ReadTransition::Proven;
+    }
+    if seen.contact == Contact::Wiped && !has_failed {
+        return ReadTransition::Wiped;
+    }
+    let Some(change) = last.unproven() else {
+        return ReadTransition::Unchanged;
+    };
+
+    // `None` if the objects were not rendered.
+    let is_declared = || {
+        let declared = seen.declared?;
+        Some(
+            if last.record.verdict() == Some(&Verdict::CorrectedInPart) {
+                change.content.is_in(declared)
+            } else {
+                change.content.remains_in(declared)
+            },
+        )
+    };
+    let stays = match state {
+        // Only its confirmation or its deadline ends a try.
+        ChangeState::Trying | ChangeState::Released(Release::Accepted) => true,
+        // The hold returns when the failed change returns to the objects.
+        ChangeState::Released(Release::Corrected) => is_declared() != Some(true),
+        ChangeState::Settled
+        | ChangeState::Unanswered
+        | ChangeState::Staged
+        | ChangeState::Settling
+        | ChangeState::Failed(_) => false,
+    };
+    if stays {
+        return ReadTransition::Unchanged;
+    }
+
+    match failure(last, change, seen, trial, settle) {
+        Some(_) if seen.is_commit_whole && is_declared() == Some(false) => {
+            ReadTransition::Corrected
+        }
+        Some(_) if seen.has_try_again => ReadTransition::Accepted,
+        Some(Failure::Undone) => ReadTransition::Undone,
+        Some(Failure::Unhealthy) => ReadTransition::Unhealthy,
+        Some(Failure::Lost) => ReadTransition::Lost,
+        None => match seen.contact.arrival(Some(change)) {
+            Arrival::Unknown => ReadTransition::Unchanged,
+            Arrival::Arrived => ReadTransition::Arrived,
+            Arrival::Pending if change.staged_on.is_some() => ReadTransition::AwaitsBoot,
+            Arrival::Pending => ReadTransition::NotArrived,
+        },
+    }
+}
+
+/// Whether the machine works, and runs the parts of its change as the objects declare them.
+fn is_proven(last: &LastChange, seen: &Observation<'_>, trial: Trial, settle: Duration) -> bool {
+    let has_endpoint = seen
+        .contact
+        .response()
+        .is_some_and(|response| !response.lacks_endpoint);
+    if trial != Trial::Passed || is_down(&seen.contact, trial) || !has_endpoint {
+        return false;
+    }
+    let is_as_declared = match (seen.compared, last.unproven()) {
+        (Compared::Unknown, _) => false,
+        (Compared::Unchanged, _) | (Compared::Now(_), None) => true,
+        (Compared::Now(update), Some(change)) => {
+            let awaits_edit = change.content.is_touched_by(update)
+                && !has_recovered(last, change, update, seen, trial, settle);
+            !awaits_edit && !is_undone(last, change, update, seen)
+        }
+    };
+    // A staged change has no trial, so the settle time is measured here.
+    let has_settled = !last.was_staged()
+        || match seen.contact.arrival(last.unproven()) {
+            Arrival::Arrived => {
+                !is_return_awaited(last, seen) && seen.time_since(seen.healthy_since) >= settle
+            }
+            // The change was reverted before the boot, but the next boot may still have it.
+            Arrival::Pending => seen.next_hash == seen.running_hash,
+            Arrival::Unknown => false,
+        };
+    is_as_declared && has_settled
+}
+
+/// Whether the machine of a failed change has stayed healthy with all parts that its objects still
+/// have, and gets the edits of the other parts only at its next boot. That boot may be weeks away,
+/// and the failure would hold harmless parts on all other machines until then.
+fn has_recovered(
+    last: &LastChange,
+    change: &Unproven,
+    update: &Update,
+    seen: &Observation<'_>,
+    trial: Trial,
+    settle: Duration,
+) -> bool {
+    let content = &change.content;
+    last.state().failure().is_some()
+        && seen.needs_reboot
+        && content.remains_in(&update.rendered)
+        && (has_staged_edit(last, seen) || !content.rest_in(&update.rendered).comes_with(update))
+        && has_stayed_healthy(seen, trial, settle)
+}
+
+/// Returns how the change has failed, if it has. An earlier failure stays until the change is
+/// proven, even while the machine works.
+fn failure(
+    last: &LastChange,
+    change: &Unproven,
+    seen: &Observation<'_>,
+    trial: Trial,
+    settle: Duration,
+) -> Option<Failure> {
+    let arrival = seen.contact.arrival(Some(change));
+    // A staged change has no trial. If its machine has one, that is the trial of an earlier change.
+    let fails_own_trial = trial == Trial::Failed && change.staged_on.is_none();
+    // A change that has not arrived breaks nothing. But if only the call of a second edit was lost,
+    // the machine runs the earlier parts of the record, and may fail their trial.
+    if arrival == Arrival::Pending && !fails_own_trial {
+        return None;
+    }
+    let is_taken_back = |update| is_undone(last, change, update, seen);
+    if seen.contact == Contact::Wiped || seen.update().is_some_and(is_taken_back) {
+        return Some(Failure::Undone);
+    }
+    let earlier = last.state().failure();
+    if !is_down(&seen.contact, trial) {
+        return earlier;
+    }
+    // Only a comparison can show that the machine runs an undone change again.
+    let is_compared = seen.update().is_some() && arrival == Arrival::Arrived;
+    if earlier == Some(Failure::Undone) && !is_compared {
+        return earlier;
+    }
+    let is_overdue = match trial {
+        // The verdict on a trial does not wait for a request. The request may outlast the time for
+        // which the rollout keeps the other machines back.
+        Trial::Failed if fails_own_trial => true,
+        Trial::Watched(_) => false,
+        Trial::Failed | Trial::Passed => {
+            let recorded_at = change.recorded_at.unwrap_or(seen.stamp.now);
+            seen.time_since(seen.unhealthy_since.max(recorded_at)) >= settle
+                && !is_return_awaited(last, seen)
+        }
+    };
+    if earlier.is_none() && !(is_overdue && is_blamed(last, seen)) {
+        None
+    } else if seen.contact.response().is_some() {
+        Some(Failure::Unhealthy)
+    } else {
+        Some(Failure::Lost)
+    }
+}
+
+/// Whether a request still gives the machine time to come back.
+fn is_return_awaited(last: &LastChange, seen: &Observation<'_>) -> bool {
+    match seen.awaited {
+        Awaited::No => false,
+        Awaited::ByRequest => true,
+        // If the machine has booted its change already, the policy is preparing a second reboot for
+        // an edit, and has stopped waiting for the first one. It may yet skip this machine, and
+        // then only a verdict keeps the change from the next one.
+        Awaited::BeforePolicyReboot => {
+            !(last.was_staged() && seen.contact.arrival(last.unproven()) == Arrival::Arrived)
+        }
+    }
+}
+
+/// Whether the objects still ask for a change that Talos or a person has taken back
+/// [repair-by-hand-wins]. Adding a setting by hand to the same section counts as a repair, too.
+fn is_undone(
+    last: &LastChange,
+    change: &Unproven,
+    update: &Update,
+    seen: &Observation<'_>,
+) -> bool {
+    let content = &change.content;
+    let lacks_part = content.rest_in(&update.rendered).comes_with(update);
+    // Ichor has applied this very render, so every difference comes from somebody else.
+    let was_edited = change.is_undone || seen.applied_hash == Some(update.rendered.hash());
+    let differs = lacks_part
+        || (was_edited && content.shares_section(update) && content.is_in(&update.rendered));
+    differs
+        && seen.contact.arrival(Some(change)) == Arrival::Arrived
+        && !has_staged_edit(last, seen)
+}
+
+/// Returns the record that says that the change is in this state.
+fn record_in(
+    state: ChangeState,
+    last: &LastChange,
+    seen: &Observation<'_>,
+    trial: Trial,
+) -> Record {
+    let mut patches: Vec<String> = Vec::new();
+    let verdict = match state {
+        ChangeState::Settled => return Record::default(),
+        ChangeState::Unanswered
+        | ChangeState::Trying
+        | ChangeState::Staged
+        | ChangeState::Settling => {
+            (last.has_verdict() && is_down(&seen.contact, trial)).then_some(Verdict::Retrying)
+        }
+        ChangeState::Failed(failure) => {
+            let known = seen.patches.unwrap_or(last.record.failed_patches());
+            patches.extend(known.iter().take(PATCHES_MAX).cloned());
+            let message =
+                describe_failure(failure, last, &patches, seen.declared, seen.cause(failure));
+            Some(Verdict::Failed { failure, message })
+        }
+        // As `Corrected`, the parts that the objects still have would bring the hold back.
+        ChangeState::Released(Release::Corrected)
+            if last.record.verdict() == Some(&Verdict::CorrectedInPart)
+                && last.unproven().is_some() =>
+        {
+            return last.record.clone();
+        }
+        ChangeState::Released(Release::Corrected) => Some(Verdict::Corrected),
+        ChangeState::Released(Release::Accepted) => Some(Verdict::Accepted),
+    };
+    Record {
+        change: last.unproven().map(|change| change_in(state, change, seen)),
+        verdict: verdict.map(|verdict| Stated::new(verdict, seen.stamp)),
+        patches: (!patches.is_empty()).then(|| Stated::new(patches, seen.stamp)),
+    }
+}
+
+fn change_in(state: ChangeState, stored: &Unproven, seen: &Observation<'_>) -> Unproven {
+    let mut change = stored.clone();
+    change.is_undone = state == ChangeState::Failed(Failure::Undone);
+    if seen.contact.arrival(Some(stored)) == Arrival::Arrived {
+        change.replaces = None;
+    }
+    // The record follows each edit that the machine has booted. With the old value in the record,
+    // that part would seem undone if it returned to the objects. And after a repair by hand, Ichor
+    // would send the fatal value again.
+    let runs_change = matches!(
+        state,
+        ChangeState::Settling | ChangeState::Failed(Failure::Unhealthy)
+    );
+    if runs_change
+        && seen.is_commit_whole
+        && let Some(update) = seen.update()
+    {
+        let edited = stored.content.clone().with_running_edits(update);
+        if !edited.is_empty() {
+            change.content = edited;
+        }
+    }
+    change
+}

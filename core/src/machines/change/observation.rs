@@ -1,0 +1,143 @@
+//! The facts from which `judge` and `on_send` decide. None of them is a verdict on the change.
+
+use super::contact::Contact;
+use super::defects;
+use super::reboot::next_hash;
+use super::text::try_again;
+use super::tries::running_hash;
+use crate::config::configuration::{Rendered, Update};
+use crate::last_change::{Failure, Stamp};
+use crate::machines::{Comparison, Facts};
+use crate::node::membership::{health, is_powered_off};
+use crate::support::time::elapsed;
+use ichor_machineconfig::Effect;
+use k8s_openapi::jiff::Timestamp;
+use std::time::Duration;
+
+/// One reading of a machine and of its objects.
+#[derive(Debug)]
+pub(super) struct Observation<'a> {
+    pub(super) stamp: Stamp,
+    pub(super) contact: Contact<'a>,
+    /// Since when the status has shown the machine as healthy; now, if it does not.
+    pub(super) healthy_since: Timestamp,
+    /// Since when the status has shown the machine as unhealthy; now, if it does not.
+    pub(super) unhealthy_since: Timestamp,
+    /// Which request expects the machine to be away.
+    pub(super) awaited: Awaited,
+
+    /// The running configuration, compared with the rendered one.
+    pub(super) compared: Compared<'a>,
+    /// Whether that difference takes effect only at a boot.
+    pub(super) needs_reboot: bool,
+    /// The hash of the configuration that Ichor has last applied or found.
+    pub(super) applied_hash: Option<&'a str>,
+    pub(super) running_hash: Option<&'a str>,
+    /// The hash of the configuration for the next boot.
+    pub(super) next_hash: Option<&'a str>,
+
+    /// What the objects declare, if they were rendered.
+    pub(super) declared: Option<&'a Rendered>,
+    /// Whether the edits of the objects have stopped [whole-commits].
+    pub(super) is_commit_whole: bool,
+    /// Whether `spec.accept` has the `tryAgain` of the recorded change.
+    pub(super) has_try_again: bool,
+
+    /// For the message: the patches with parts of the recorded change, if they were rendered.
+    pub(super) patches: Option<&'a [String]>,
+    /// For the message: the failing controllers of Talos, or the silent name servers.
+    pub(super) defect: Option<String>,
+    /// For the message: the controllers that failed before the change was undone.
+    pub(super) earlier_defect: Option<String>,
+}
+
+/// The result of comparing the running configuration with the rendered one.
+#[derive(Clone, Copy, Debug)]
+pub(super) enum Compared<'a> {
+    /// One of the two is not available, or the machine waits for its turn.
+    Unknown,
+    /// They were equal, and neither has changed since then.
+    Unchanged,
+    /// They were compared just now. The update may have no differences.
+    Now(&'a Update),
+}
+
+/// Whether a request that has not failed acts on the machine.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Awaited {
+    No,
+    /// The reboot policy has the machine in progress, but has not sent the reboot yet.
+    BeforePolicyReboot,
+    ByRequest,
+}
+
+impl<'a> Observation<'a> {
+    pub(super) fn of(facts: &'a Facts) -> Self {
+        let upkeep = facts.upkeep.as_ref();
+        let compared = match upkeep.map(|upkeep| &upkeep.comparison) {
+            Some(Comparison::Unchanged) => Compared::Unchanged,
+            Some(Comparison::Update(update)) => Compared::Now(update),
+            Some(Comparison::Waits(_) | Comparison::Unreadable | Comparison::NotRendered(_))
+            | None => Compared::Unknown,
+        };
+        let awaited = if !facts.requests.is_awaited {
+            Awaited::No
+        } else if facts.is_with_reboot_policy() && facts.requests.rebooted_on.is_none() {
+            Awaited::BeforePolicyReboot
+        } else {
+            Awaited::ByRequest
+        };
+        let status = facts.machine.status.as_ref();
+        Self {
+            stamp: facts.stamp(),
+            contact: Contact::of(facts),
+            healthy_since: health_since(facts, "True"),
+            unhealthy_since: health_since(facts, "False"),
+            awaited,
+            compared,
+            needs_reboot: upkeep.is_some_and(|upkeep| upkeep.effect() == Effect::Reboot),
+            applied_hash: status.and_then(|status| status.applied_hash.as_deref()),
+            running_hash: running_hash(facts),
+            next_hash: next_hash(facts),
+            declared: facts.declared(),
+            is_commit_whole: facts.objects.edits_end_in.is_none(),
+            has_try_again: try_again(&facts.machine)
+                .zip(facts.cluster.as_ref().ok())
+                .is_some_and(|(entry, cluster)| cluster.spec.accept.contains(&entry.acceptance())),
+            patches: facts.objects.failed_patches.found().map(Vec::as_slice),
+            defect: defects::describe(facts),
+            earlier_defect: defects::describe_earlier(&facts.machine),
+        }
+    }
+
+    /// Returns the result of a comparison that was made just now.
+    pub(super) fn update(&self) -> Option<&'a Update> {
+        match self.compared {
+            Compared::Now(update) => Some(update),
+            Compared::Unknown | Compared::Unchanged => None,
+        }
+    }
+
+    /// Returns what a failed change has broken, if Ichor knows more than the machine's health.
+    pub(super) fn cause(&self, failure: Failure) -> Option<&str> {
+        match failure {
+            Failure::Undone => self.defect.as_deref().or(self.earlier_defect.as_deref()),
+            Failure::Unhealthy | Failure::Lost => self.defect.as_deref(),
+        }
+    }
+
+    pub(super) fn time_since(&self, start: Timestamp) -> Duration {
+        elapsed(start, self.stamp.now)
+    }
+}
+
+/// Returns since when the condition `Healthy` has had this status. If it has another one, or if the
+/// machine was powered off, the current reading is the first that counts.
+fn health_since(facts: &Facts, status: &str) -> Timestamp {
+    match health(&facts.machine) {
+        Some(healthy) if healthy.status == status && !is_powered_off(&facts.machine) => {
+            healthy.last_transition_time.0
+        }
+        Some(_) | None => facts.now,
+    }
+}

@@ -1,0 +1,342 @@
+//! Decides what a call that sends a configuration does to the record of the machine's last change.
+
+use super::blame::{has_staged_edit, has_stayed_healthy, is_broken, is_down};
+use super::contact::Arrival;
+use super::judge::judge;
+use super::observation::Observation;
+use crate::config::configuration::Update;
+use crate::last_change::{Content, Failure, LastChange, Record, Stated, Unproven, Verdict};
+use crate::machines::Trial;
+use crate::support::time::as_stored;
+use std::time::Duration;
+
+/// The configuration that a machine is about to get.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Call<'a> {
+    /// Its first one, in maintenance mode.
+    First,
+    /// The one that it runs, which replaces the staged one.
+    Unstage,
+    /// A changed one.
+    Update(&'a Update, Mode),
+}
+
+/// How a changed configuration takes effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Mode {
+    /// At once.
+    Apply,
+    /// At once, and Talos reverts it unless Ichor can still connect.
+    TryNetwork,
+    /// At once, and Talos reverts it unless the API server and the kubelet of the only control
+    /// plane work.
+    TryOnlyControlPlane,
+    /// At the next boot.
+    Stage,
+}
+
+/// What a call does to the record.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum SendTransition {
+    /// The update gets a verdict of its own. The parts of an earlier unproven change stay in the
+    /// record, because either change may cause a fault.
+    New,
+    /// The update reverts all of a change that has not broken the machine. The record ends.
+    Revert,
+    /// The machine works again after a failure, but has yet to stay healthy. The update may break
+    /// it anew, so the update joins the record, and the verdict stays.
+    InRecovery,
+    /// The update reverts all of the change from which the machine is recovering. The record ends.
+    RevertInRecovery,
+    /// The machine is broken, and keeps a part of its change, so the verdict stays.
+    BesideFailure,
+    /// The machine is broken, and the update replaces its whole change. Only the update's parts in
+    /// the same sections are recorded, and they get a verdict of their own.
+    Correction,
+    /// The machine is broken, and the update only reverts its change. The record ends.
+    RevertOfFailure,
+    /// The machine gets its first configuration, or drops the staged one. The record ends.
+    Discard,
+}
+
+/// The result of [`on_send`].
+#[derive(Debug)]
+pub(super) struct Sent {
+    pub(super) transition: SendTransition,
+    /// The record to store before the call. It remains if the call or its response is lost.
+    pub(super) before: Record,
+    /// The record to store when Talos has accepted the call.
+    pub(super) after: Record,
+}
+
+/// Returns the records for before and after a call. The reading on which the call rests is judged
+/// first.
+pub(super) fn on_send(
+    last: &LastChange,
+    call: Call<'_>,
+    seen: &Observation<'_>,
+    trial: Trial,
+    settle: Duration,
+) -> Sent {
+    let (update, mode) = match call {
+        Call::Update(update, mode) => (update, mode),
+        Call::First | Call::Unstage => {
+            return Sent {
+                transition: SendTransition::Discard,
+                before: last.record.clone(),
+                after: Record::default(),
+            };
+        }
+    };
+    let judgement = judge(last, seen, trial, settle);
+    let earlier = match &judgement.record.change {
+        // Whole sections do not show what an update reverts. If they have not arrived, the update
+        // has all that the machine will get.
+        Some(Unproven {
+            content: Content::Sections { .. },
+            ..
+        }) if seen.contact.arrival(last.unproven()) == Arrival::Pending => Content::NOTHING,
+        Some(change) => change.content.clone(),
+        None => Content::NOTHING,
+    };
+    let sending = Sending {
+        last,
+        seen,
+        trial,
+        update,
+        mode,
+        failure: judgement.transition.state_after(last.state()).failure(),
+        judged: judgement.record,
+        earlier,
+    };
+    match sending.relation() {
+        Relation::New => sending.new_change(settle),
+        Relation::InRecovery => sending.in_recovery(),
+        Relation::BesideFailure => sending.beside_failure(),
+        Relation::Correction => sending.correction(),
+    }
+}
+
+impl SendTransition {
+    /// Whether the update goes to a machine whose change has failed, or is about to.
+    pub(super) fn follows_failure(self) -> bool {
+        match self {
+            Self::New | Self::Revert | Self::Discard => false,
+            Self::InRecovery
+            | Self::RevertInRecovery
+            | Self::BesideFailure
+            | Self::Correction
+            | Self::RevertOfFailure => true,
+        }
+    }
+}
+
+/// How an update relates to the recorded change. Each case begins the transition of the same name,
+/// or a revert if nothing remains to record.
+enum Relation {
+    New,
+    InRecovery,
+    BesideFailure,
+    Correction,
+}
+
+/// An update, and what is known about its machine.
+struct Sending<'a> {
+    last: &'a LastChange,
+    seen: &'a Observation<'a>,
+    trial: Trial,
+    update: &'a Update,
+    mode: Mode,
+    /// The record after the reading.
+    judged: Record,
+    /// The failure in that record.
+    failure: Option<Failure>,
+    /// The content in that record.
+    earlier: Content,
+}
+
+impl Sending<'_> {
+    fn relation(&self) -> Relation {
+        // Without a new record, a try that Talos has undone would be sent again and again.
+        if self.mode == Mode::TryOnlyControlPlane {
+            return Relation::New;
+        }
+        let rendered = &self.update.rendered;
+        let is_down = is_down(&self.seen.contact, self.trial);
+        let keeps_part = self.earlier.remains_in(rendered);
+        match self.failure {
+            None if !is_broken(self.last, self.seen, self.trial) => Relation::New,
+            Some(Failure::Undone) if !self.earlier.is_in(rendered) => {
+                // The undone parts may have been harmless, and the parts that still run may be the
+                // cause. A new trial would not keep other machines from staging those.
+                let rest = self.earlier.rest_in(rendered);
+                let runs_some = rest.missing_before(self.update) != rest;
+                if self.mode == Mode::Apply && runs_some && is_down {
+                    Relation::BesideFailure
+                } else {
+                    Relation::New
+                }
+            }
+            // A record is either staged or on trial, so a staged update gets its record only when
+            // the verdict has ended.
+            Some(Failure::Lost | Failure::Unhealthy) if !is_down && self.mode != Mode::Stage => {
+                Relation::InRecovery
+            }
+            Some(Failure::Unhealthy) if keeps_part => Relation::BesideFailure,
+            None if keeps_part && has_staged_edit(self.last, self.seen) => Relation::BesideFailure,
+            None | Some(_) if keeps_part && !self.earlier.comes_with(self.update) => {
+                Relation::BesideFailure
+            }
+            None | Some(_) => Relation::Correction,
+        }
+    }
+
+    fn new_change(&self, settle: Duration) -> Sent {
+        let mut content = self.earlier.followed_by(self.update);
+        // If the parts that the machine runs stayed in the record, their failure on another machine
+        // would hold a reboot that does not bring them.
+        if self.mode == Mode::Stage && has_stayed_healthy(self.seen, self.trial, settle) {
+            content = content.missing_before(self.update);
+        }
+        if content.is_empty() {
+            return self.revert(SendTransition::Revert, None);
+        }
+        self.restart(SendTransition::New, content, None)
+    }
+
+    fn in_recovery(&self) -> Sent {
+        let content = self.earlier.followed_by(self.update);
+        if content.is_empty() {
+            return self.revert(SendTransition::RevertInRecovery, None);
+        }
+        let change = self.unproven(content);
+        Sent {
+            transition: SendTransition::InRecovery,
+            before: Record {
+                change: Some(self.unanswered(&change)),
+                ..self.last.record.clone()
+            },
+            after: Record {
+                change: Some(change),
+                ..self.judged.clone()
+            },
+        }
+    }
+
+    /// Only what replaces an edited part joins the record. A broken machine says nothing about
+    /// other settings, and they would be held on all other machines.
+    fn beside_failure(&self) -> Sent {
+        // The verdict is stored before the call. If the process were killed in between, the next
+        // one would wait for the trial of this update before it judges, and other machines could
+        // stage the failed change meanwhile.
+        let before = if self.failure.is_some() {
+            self.judged.clone()
+        } else {
+            self.last.record.clone()
+        };
+        let is_applied = self.mode == Mode::Apply;
+        // An earlier edit that is still on trial may have repaired the machine. This update may
+        // then break it anew, so all of it joins the record.
+        let may_be_repaired = is_applied && matches!(self.trial, Trial::Watched(_));
+        let edited = self
+            .earlier
+            .clone()
+            .with_replacements(self.update)
+            .with_new_parts(self.update, |_| may_be_repaired)
+            .with_edits(&self.update.rendered, |_| is_applied);
+        // The boot into a staged edit may end all contact, and nothing would show then which value
+        // the machine has got.
+        let stages_edit = self.mode == Mode::Stage && is_broken(self.last, self.seen, self.trial);
+        // Edits are recorded only with Talos's response. After a lost call, they would look undone.
+        let mut after = self.judged.clone();
+        if let Some(change) = &mut after.change
+            && !edited.is_empty()
+            && (self.failure == Some(Failure::Unhealthy) || is_applied || stages_edit)
+        {
+            change.content = edited;
+        }
+        Sent {
+            transition: SendTransition::BesideFailure,
+            before,
+            after,
+        }
+    }
+
+    fn correction(&self) -> Sent {
+        let content = self.earlier.followed_by(self.update).within(&self.earlier);
+        if content.is_empty() {
+            return self.revert(SendTransition::RevertOfFailure, Some(Verdict::Corrected));
+        }
+        self.restart(SendTransition::Correction, content, Some(Verdict::Retrying))
+    }
+
+    /// A revert ends the record only with Talos's response. If the record ended first and the call
+    /// were lost, nothing would hold the change that the machine still runs.
+    fn revert(&self, transition: SendTransition, verdict: Option<Verdict>) -> Sent {
+        Sent {
+            transition,
+            before: self.last.record.clone(),
+            after: Record {
+                verdict: verdict.map(|verdict| Stated::anew(verdict, self.seen.stamp)),
+                ..Record::default()
+            },
+        }
+    }
+
+    /// Replaces both the change and its verdict, already before the call.
+    fn restart(
+        &self,
+        transition: SendTransition,
+        content: Content,
+        verdict: Option<Verdict>,
+    ) -> Sent {
+        let change = self.unproven(content);
+        let verdict = verdict.map(|verdict| Stated::new(verdict, self.seen.stamp));
+        Sent {
+            transition,
+            before: Record {
+                change: Some(self.unanswered(&change)),
+                verdict: verdict.clone(),
+                patches: None,
+            },
+            after: Record {
+                change: Some(change),
+                verdict,
+                patches: None,
+            },
+        }
+    }
+
+    /// Returns the change as it is recorded after Talos's response.
+    fn unproven(&self, content: Content) -> Unproven {
+        let mut change = Unproven {
+            content,
+            recorded_at: Some(as_stored(self.seen.stamp.now)),
+            staged_on: None,
+            replaces: None,
+            is_undone: false,
+        };
+        if self.mode == Mode::Stage {
+            change.staged_on = self.seen.contact.boot_id().map(str::to_owned);
+            // A staged change passes here in each reconcile, and keeps its time. A new time would
+            // end its `tryAgain`, and would cause a write each time.
+            if let Some(staged) = &self.judged.change
+                && staged.staged_on == change.staged_on
+                && staged.content.has_same_entries(&change.content)
+            {
+                change.recorded_at = staged.recorded_at.or(change.recorded_at);
+            }
+        }
+        change
+    }
+
+    /// Returns the change as it is recorded before the call. It names the configuration that it
+    /// replaces, because a lost call would otherwise look like a repair by hand.
+    fn unanswered(&self, change: &Unproven) -> Unproven {
+        let mut change = change.clone();
+        if self.mode == Mode::Apply && change.content.comes_with(self.update) {
+            change.replaces = self.seen.contact.revision().map(str::to_owned);
+        }
+        change
+    }
+}

@@ -1,0 +1,142 @@
+//! Tests the decisions about the records of earlier releases. Upgrading Ichor changes no machine.
+
+use super::gate::{is_held, judged, lost, silent};
+use super::undone::changed;
+use super::upkeep::{ENV, SYSCTL, joined, member, objects, outcome, update};
+use super::*;
+use crate::config::configuration::hash;
+use crate::config::sections::fingerprint;
+use crate::last_change::ChangeState;
+use ichor_crds::conditions::CHANGE_FAILED;
+use ichor_machineconfig::Config;
+use serde_json::Value;
+
+const WITH_LABEL: &str = "machine: {sysctls: {vm.x: \"1\"}, nodeLabels: {a: b}}";
+
+/// Returns a worker whose status also has these fields.
+fn with_status(fields: Value) -> TalosMachine {
+    let mut machine = joined("worker");
+    let mut status = json!(machine.status);
+    let Value::Object(fields) = fields else {
+        panic!("no fields");
+    };
+    status.as_object_mut().expect("a status").extend(fields);
+    machine.status = serde_json::from_value(status).expect("a status");
+    machine
+}
+
+/// Releases up to 0.3.0 recorded a reboot without an operation, and without the ID of its change.
+fn with_reboot(is_draining: bool, is_accepted: bool) -> TalosMachine {
+    let staged = update(&joined("worker"), "", ENV).rendered;
+    let time = |is_set: bool| if is_set { ago(Duration::ZERO) } else { None };
+    with_status(json!({"reboot": {
+        "configHash": staged.hash(), "bootID": "boot-2", "recordedAt": time(true),
+        "drainStartedAt": time(is_draining), "acceptedAt": time(is_accepted),
+    }}))
+}
+
+/// Release 0.4.0 recorded whole sections. Up to 0.5.0, their lists were not sorted.
+fn with_sections() -> TalosMachine {
+    let rendered = objects(&joined("worker"), SYSCTL).render_first(&secrets());
+    let config = Config::parse(rendered.expect("a render").text()).expect("a configuration");
+    let mut machine = changed(SYSCTL);
+    let status = machine.status.get_or_insert_default();
+    let record = status.unproven_change.get_or_insert_default();
+    record.parts = vec!["machine.sysctls".to_owned()];
+    record.hash = Some(fingerprint(&config, &record.parts));
+    machine
+}
+
+fn with_verdict(mut machine: TalosMachine, reason: &str, message: &str) -> TalosMachine {
+    for verdict in &mut machine.status.get_or_insert_default().conditions {
+        if verdict.type_ == CHANGE_FAILED {
+            reason.clone_into(&mut verdict.reason);
+            message.clone_into(&mut verdict.message);
+        }
+    }
+    machine
+}
+
+#[test]
+fn each_old_form_keeps_its_decision() {
+    let long_id = hash(r#"objects [("machine.sysctls.vm.x", Some("1"))]"#);
+    let failed_try =
+        json!({"networkHash": "old", "recordedAt": ago(Duration::ZERO), "failed": true});
+    let corrected_in_part = with_verdict(
+        judged(silent(lost(WITH_LABEL), Some(""))),
+        "Corrected",
+        "the objects no longer have the change that has failed",
+    );
+    // The form; what the machine runs, and what its objects have; then its state, its plan, its
+    // reason, and whether another machine waits before it gets SYSCTL.
+    let cases = [
+        (
+            with_reboot(true, true),
+            "",
+            ENV,
+            "Settled report Rebooting false",
+        ),
+        (
+            with_reboot(false, true),
+            "",
+            ENV,
+            "Settled report RebootRequired false",
+        ),
+        (
+            with_reboot(false, false),
+            "",
+            ENV,
+            "Settled stage RebootRequired false",
+        ),
+        (
+            with_sections(),
+            SYSCTL,
+            SYSCTL,
+            "Settling report Converged false",
+        ),
+        (
+            with_sections(),
+            "",
+            SYSCTL,
+            "Settling report ChangeUndone false",
+        ),
+        (
+            judged(silent(with_sections(), Some(SYSCTL))),
+            "",
+            SYSCTL,
+            "Failed(Lost) report ChangeUndone true",
+        ),
+        (
+            with_status(json!({"trial": {"change": long_id}})),
+            SYSCTL,
+            SYSCTL,
+            "Settled report Converged true",
+        ),
+        (
+            with_status(json!({"networkTry": failed_try})),
+            "",
+            "",
+            "Settled report Converged false",
+        ),
+        (
+            corrected_in_part,
+            SYSCTL,
+            SYSCTL,
+            "Released(Corrected) report Converged false",
+        ),
+        (
+            with_verdict(lost(SYSCTL), "OfAnotherRelease", "it has failed"),
+            "",
+            SYSCTL,
+            "Failed(Unhealthy) report ChangeUndone true",
+        ),
+    ];
+    let want = Vec::from_iter(cases.iter().map(|case| case.3));
+    let got = cases.map(|(machine, runs, wanted, _)| {
+        let state = ChangeState::of(&machine);
+        let holds = is_held(&machine, "", SYSCTL);
+        let (plan, reason) = outcome(&member(machine, runs, wanted));
+        format!("{state:?} {plan} {reason} {holds}")
+    });
+    assert_eq!(got.as_slice(), want);
+}
