@@ -6,21 +6,22 @@
 pub mod backup;
 pub mod cilium;
 pub mod cluster;
+pub mod common;
 pub mod config;
 pub mod forecast;
 pub mod git;
 pub mod last_change;
 pub mod machine_reconciler;
 pub mod machines;
-pub mod node;
+pub mod migration;
 pub mod operations;
 pub mod overview;
 pub mod policies;
 pub mod reclaim;
 pub mod setup;
-pub mod support;
+pub mod talos;
 
-pub use support::next::Next;
-pub use support::notice::Notice;
-pub use support::parsed::{InPart, Parsed};
-pub use support::recorded::Recorded;
+pub use common::next::Next;
+pub use common::notice::Notice;
+pub use common::parsed::{InPart, Parsed};
+pub use common::recorded::Recorded;

@@ -2,8 +2,8 @@
 
 use super::http;
 use super::kubernetes::endpoint;
+use ichor_core::common::text::{host_of, listed};
 use ichor_core::config::image::Registration;
-use ichor_core::support::text::{host_of, listed};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use std::error::Error;
@@ -218,11 +218,11 @@ impl Factory {
 
 fn cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
-        return ichor_core::support::text::NO_RESPONSE.to_owned();
+        return ichor_core::common::text::NO_RESPONSE.to_owned();
     }
     let first: &dyn Error = error;
     let root = std::iter::successors(Some(first), |it| (*it).source()).last();
-    ichor_core::support::text::remote(&root.unwrap_or(first).to_string())
+    ichor_core::common::text::remote(&root.unwrap_or(first).to_string())
 }
 
 #[cfg(test)]

@@ -4,10 +4,10 @@ use crate::kit::digest::{Digest, digest};
 use crate::kit::memory::Memory;
 use crate::kit::{Kind, Manager, Store, Waker, spec_changed};
 use crate::runtime::clock;
+use ichor_core::common::applied::is_applied;
 use ichor_core::git::pruned::{Count, is_new_and_failed};
 use ichor_core::git::quiet::Burst;
 use ichor_core::git::tools::Tool;
-use ichor_core::support::applied::is_applied;
 use ichor_crds::{
     ALLOW_UNKNOWN, LocalReference, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
 };

@@ -22,8 +22,8 @@ mod workers;
 
 pub use history::History;
 pub use ichor_core::Next;
-pub use ichor_core::support::status::spec_changed;
-pub use ichor_core::support::{digest, memory};
+pub use ichor_core::common::status::spec_changed;
+pub use ichor_core::common::{digest, memory};
 pub use index::Stored;
 pub use keys::{Key, Kind};
 pub use manager::{Manager, Waker};
@@ -31,8 +31,8 @@ pub use reflector::WATCH_SECONDS;
 pub use store::Store;
 pub use stores::{Stores, Watched};
 
+use ichor_core::common::applied::{LAST_APPLIED, is_applied};
 use ichor_core::git::tools::Tool;
-use ichor_core::support::applied::{LAST_APPLIED, is_applied};
 use ichor_crds::GROUP;
 use kube::Resource;
 use std::error::Error;

@@ -5,7 +5,7 @@ use super::overwritten::Overwritten;
 use super::{Next, is_conflict};
 use crate::runtime::clock;
 use ichor_core::Notice;
-use ichor_core::support::status::{same, set_progress};
+use ichor_core::common::status::{same, set_progress};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::api::PostParams;
 use kube::core::object::HasStatus;

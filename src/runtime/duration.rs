@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-pub use ichor_core::support::time::parse_duration as parse;
+pub use ichor_core::common::time::parse_duration as parse;
 
 /// Parses a duration for a spec or a certificate, which cannot have a fraction of a second.
 pub fn parse_seconds(text: &str) -> Result<Duration, String> {
@@ -48,7 +48,7 @@ mod tests {
             ("3601s", Some("1h1s")),
             ("10m0.5s", None),
         ] {
-            let written = parse_seconds(text).map(ichor_core::support::time::format_duration);
+            let written = parse_seconds(text).map(ichor_core::common::time::format_duration);
             assert_eq!(written.ok().as_deref(), want, "{text}");
         }
     }

@@ -13,12 +13,12 @@ use ichor_api::{self as api, Health, Objects};
 use ichor_core::cluster::access;
 use ichor_core::cluster::database::format_rounded;
 use ichor_core::cluster::skew::Running;
+use ichor_core::common::requester::user_name;
 use ichor_core::operations::{Request, step_label};
 use ichor_core::overview::{
     Assessment, Dialog, FailedChange, Inventory, Item, Level, Standing, Step, awaits_approval,
     cause_log,
 };
-use ichor_core::support::requester::user_name;
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
     AUTOMATIC, Acceptance, CaRotation, MachineOperationPhase, MachineOperationStatus,
@@ -434,7 +434,7 @@ pub fn patch(patch: &TalosConfigPatch) -> api::Patch {
         name: patch.name_any(),
         state: state(&assess_patch(patch)).into(),
         cluster: spec.cluster_ref.name.clone(),
-        target: visible(&ichor_core::support::text::listed(&target)),
+        target: visible(&ichor_core::common::text::listed(&target)),
         priority: spec.priority,
         machines: status.machines.unwrap_or_default(),
         applied_machines: status.applied_machines.unwrap_or_default(),

@@ -5,7 +5,7 @@ use axum::response::{IntoResponse, Response};
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use http::{HeaderValue, header};
-use ichor_core::support::warning::Warning;
+use ichor_core::common::warning::Warning;
 use ichor_crds::text::escape;
 use json_patch::Patch;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Status;

@@ -5,7 +5,7 @@ use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Secret};
 use crate::object_names::validate_reference;
 use crate::request::{AdmissionKind, Change, Facts, Snapshot};
-use ichor_core::support::warning::{Warning, WarningKind};
+use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_crds::text::{is_hidden, quoted};
 use ichor_crds::{
     COPIED, DECIDED_BY, DECISION_ID, LocalReference, NodeAddress, REQUEST_ID, REQUESTED_AT,

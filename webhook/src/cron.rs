@@ -1,7 +1,7 @@
 //! Validates schedules: cron with a time zone.
 
 use crate::field::FieldError;
-use ichor_core::support::time::cron::Schedule;
+use ichor_core::common::time::cron::Schedule;
 use jiff::tz::TimeZone;
 
 /// Requires a valid schedule that occurs at least once: the 30th of February never does.

@@ -7,7 +7,7 @@ use crate::field::FieldError;
 use crate::lookups::Lookups;
 use crate::owners;
 use crate::request::{AdmissionKind, Change, Facts, FieldRule, Snapshot};
-use ichor_core::support::warning::Warning;
+use ichor_core::common::warning::Warning;
 use std::collections::BTreeMap;
 use tokio::join;
 

@@ -1,9 +1,9 @@
 //! Warns about installer images that are no longer published.
 
 use crate::versions::Minor;
+use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::image::Upgrade;
 use ichor_core::operations::preflight::overlay_change;
-use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::{TalosClusterSpec, TalosMachine};
 
 /// Talos's generic installer up to v1.13. From v1.14 on, only the image factory publishes installers (siderolabs/talos,

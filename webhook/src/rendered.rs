@@ -5,9 +5,9 @@ use crate::denial::FailedLookup;
 use crate::field::FieldError;
 use crate::lookups::{Found, Lookups};
 use crate::ports::Selector;
+use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::target::applies;
-use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{
     LocalReference, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,

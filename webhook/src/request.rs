@@ -4,7 +4,7 @@ use crate::denial::FailedLookup;
 use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::Paths;
-use ichor_core::support::warning::Warning;
+use ichor_core::common::warning::Warning;
 use ichor_crds::{ABANDON, MachineTarget, Selectable};
 use kube::core::object::{HasSpec, HasStatus};
 use serde::de::DeserializeOwned;
@@ -19,7 +19,7 @@ pub(crate) type Rule<K> = fn(&Snapshot<K>) -> Vec<FieldError>;
 pub(crate) type WarningRule<K> = fn(&Snapshot<K>) -> Option<Warning>;
 /// Lists such rules. One that returns only a text warns about a probable mistake in the whole object.
 macro_rules! warnings {
-    ($($rule:expr),* $(,)?) => { &[$(|snapshot| $rule(snapshot).map(ichor_core::support::warning::Warning::from)),*] };
+    ($($rule:expr),* $(,)?) => { &[$(|snapshot| $rule(snapshot).map(ichor_core::common::warning::Warning::from)),*] };
 }
 pub(crate) use warnings;
 /// Returns the reason why an object may not be deleted, with the remedy.

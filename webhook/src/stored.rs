@@ -1,9 +1,9 @@
 //! An object in a review, of which only the required parts are decoded.
 
 use crate::request::Origin;
+use ichor_core::common::applied::{LAST_APPLIED, is_applied};
 use ichor_core::config::target::blank;
 use ichor_core::git::tools::Tool;
-use ichor_core::support::applied::{LAST_APPLIED, is_applied};
 use jiff::Timestamp;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, ObjectMeta};
 use kube::core::DynamicObject;

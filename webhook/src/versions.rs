@@ -1,6 +1,6 @@
 //! The versions of Talos and Kubernetes that run in a cluster.
 
-pub(crate) use ichor_core::support::version::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
+pub(crate) use ichor_core::common::version::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
 
 use crate::machine_state::{is_in_maintenance, runs_configuration};
 use ichor_core::Parsed;

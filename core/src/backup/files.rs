@@ -1,7 +1,7 @@
 //! The files of a snapshot: the snapshot itself, the objects of its cluster if it is encrypted, and its record, which is written last.
 
-use crate::support::text::listed;
-use crate::support::time::{elapsed, parse_duration};
+use crate::common::text::listed;
+use crate::common::time::{elapsed, parse_duration};
 use ichor_crds::{Snapshot, TalosEtcdBackup};
 use k8s_openapi::jiff::{Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt as _;

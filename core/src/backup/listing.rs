@@ -5,7 +5,7 @@
 use super::files::{File, is_named, is_taken_by};
 use super::schedule::is_suspended;
 use super::status::SNAPSHOTS_MAX;
-use crate::support::time::elapsed;
+use crate::common::time::elapsed;
 use ichor_crds::conditions::SNAPSHOT_MISSING;
 use ichor_crds::{Snapshot, TalosEtcdBackup, TalosEtcdBackupStatus, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

@@ -1,7 +1,7 @@
 //! Where a backup stores its snapshots.
 
-use crate::node::address::addresses;
-use crate::support::text::host_of;
+use crate::common::text::host_of;
+use crate::talos::address::addresses;
 use ichor_crds::{TalosCluster, TalosEtcdBackup, TalosMachine};
 use kube::ResourceExt as _;
 

@@ -1,9 +1,9 @@
 //! Decides when a snapshot is taken: on schedule, on request, and before an upgrade.
 
+use crate::common::time::cron::Schedule;
+use crate::common::time::elapsed;
 use crate::operations::steps::Wait;
 use crate::operations::{Kind, SnapshotTime};
-use crate::support::time::cron::Schedule;
-use crate::support::time::elapsed;
 use ichor_crds::conditions::backup::SNAPSHOT_FAILED;
 use ichor_crds::conditions::{READY, operation::AWAITING_SNAPSHOT};
 use ichor_crds::{

@@ -1,8 +1,8 @@
 //! Builds the status of a TalosEtcdBackup.
 
 use super::schedule::{after, is_suspended, stale_at};
-use crate::support::text::{LINE_MAX, shorten};
-use crate::support::time::elapsed;
+use crate::common::text::{LINE_MAX, shorten};
+use crate::common::time::elapsed;
 use crate::{Next, Notice};
 use ichor_crds::conditions::{READY, SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER, backup as reason};
 use ichor_crds::{TalosEtcdBackup, TalosEtcdBackupStatus, condition};

@@ -3,11 +3,11 @@
 
 pub use crate::cluster::deleted_restore;
 
-use crate::node::membership::{is_ready, is_running};
+use crate::common::text::namespace_flag;
+use crate::common::time::elapsed;
 use crate::operations::steps::Step;
 use crate::operations::{Class, Kind, is_over};
-use crate::support::text::namespace_flag;
-use crate::support::time::elapsed;
+use crate::talos::membership::{is_ready, is_running};
 use ichor_crds::conditions::{ETCD_WIPED, READY, cluster as reason};
 use ichor_crds::{
     MachineOperationPhase, TalosCluster, TalosClusterStatus, TalosMachine, TalosOperation,

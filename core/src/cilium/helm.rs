@@ -3,8 +3,8 @@
 use super::Found;
 use super::job::{HelmJob, objects};
 use super::plan::{Request, plan};
-use crate::node::limits::Limits;
-use crate::node::outcome::Outcome;
+use crate::talos::limits::Limits;
+use crate::talos::outcome::Outcome;
 use serde_json::Value;
 use std::time::Duration;
 

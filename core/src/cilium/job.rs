@@ -2,10 +2,10 @@
 
 use super::plan::Attempt;
 use super::{Found, values};
-use crate::node::limits::Limits;
-use crate::node::outcome::Outcome;
-use crate::support::text::{listed, remote};
-use crate::support::time::in_words;
+use crate::common::text::{listed, remote};
+use crate::common::time::in_words;
+use crate::talos::limits::Limits;
+use crate::talos::outcome::Outcome;
 use serde_json::{Value, json};
 use std::time::Duration;
 

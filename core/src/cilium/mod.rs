@@ -8,14 +8,14 @@ mod report;
 #[cfg(test)]
 mod tests;
 
-pub use crate::node::outcome::Outcome;
+pub use crate::talos::outcome::Outcome;
 pub use helm::{BeforeHelm, HelmAction, HelmRun, NewJob, await_helm, start_helm};
 pub use job::{HelmJob, JOB, NAMESPACE, SECRET, VALUES, job_name, objects, rollout};
 pub use plan::{Attempt, Base, Request, plan, step_error};
 pub use report::{Facts, is_polled, report};
 
 use crate::cluster::manifests::is_of_git;
-use crate::support::text::hash;
+use crate::common::text::hash;
 use ichor_crds::{CiliumSettings, CniHandover, CniProvider, TalosCluster};
 use ichor_machineconfig::{Config, Typos, network};
 use serde_json::Value;

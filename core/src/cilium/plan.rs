@@ -1,8 +1,8 @@
 //! Decides whether Helm may run, and with which values.
 
 use super::{ControlPlane, Found, Owner, handover, settings, values_hash};
-use crate::support::text::host_of;
-use crate::support::version::Minor;
+use crate::common::text::host_of;
+use crate::common::version::Minor;
 use ichor_crds::conditions::{CILIUM, cluster::HANDOVER_UNCONFIRMED};
 use ichor_crds::{CiliumSettings, CniHandover, TalosCluster};
 use serde::{Deserialize, Serialize};

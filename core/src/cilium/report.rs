@@ -2,8 +2,8 @@
 
 use super::plan::{REPLACES_PROXY, handover_refusal, other_network};
 use super::{ControlPlane, Found, Owner, handover, settings, values_hash};
-use crate::support::automatic::automatic;
-use crate::support::text::{LINE_MAX, namespace_flag, shorten};
+use crate::common::automatic::automatic;
+use crate::common::text::{LINE_MAX, namespace_flag, shorten};
 use ichor_crds::conditions::{CILIUM, cluster as reason};
 use ichor_crds::{
     CiliumSettings, CiliumUpgrade, CniHandover, CniHandoverPhase, OperationKind, TalosCluster,

@@ -1,7 +1,7 @@
 //! The rules of a defragmentation of etcd, which the controller and the command line share [disarm-only-nospace].
 
 use super::database::{describe, is_nearly_full, percent_of_quota};
-use crate::node::halt::Halt;
+use crate::talos::halt::Halt;
 use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_crds::{EtcdAlarm, EtcdDatabase, TalosMachine};
 use kube::ResourceExt as _;

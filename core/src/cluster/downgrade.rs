@@ -1,9 +1,9 @@
 //! Decides whether machines can go back one minor release of Talos [go-back-one-minor]. Admission and the preflight both ask.
 
 use super::skew::{Product, Running};
+use crate::common::version::{Minor, is_older};
 use crate::config::patch_text::contract_of;
 use crate::last_change::reboot_record;
-use crate::support::version::{Minor, is_older};
 use ichor_crds::{MachineRole, SettingsRecord, TalosClusterSpec, TalosMachine, UpgradePolicy};
 
 /// The first release of Talos with each minor release of etcd (`DefaultEtcdVersion` in `pkg/machinery/constants`).

@@ -1,8 +1,8 @@
 //! Decides which pods of a Node are evicted before its machine reboots, by the rules of `kubectl drain`.
 
 use super::budgets::Budget;
-use crate::support::text::{LINE_MAX, listed, shorten};
-use crate::support::time::parse_duration;
+use crate::common::text::{LINE_MAX, listed, shorten};
+use crate::common::time::parse_duration;
 use ichor_crds::TalosCluster;
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;

@@ -1,8 +1,8 @@
 //! Determines whether a control plane is a member of etcd, and which one, from its own answers and those of the other control planes.
 
 use crate::cluster::quorum::majority;
-use crate::node::calls::{Cause, EtcdAnswer, ReadFailure};
-use crate::support::text::namespace_flag;
+use crate::common::text::namespace_flag;
+use crate::talos::calls::{Cause, EtcdAnswer, ReadFailure};
 use ichor_crds::EtcdMemberView;
 use ichor_crds::text::bounded;
 use std::collections::BTreeSet;

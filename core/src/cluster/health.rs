@@ -1,8 +1,8 @@
 //! Reports in the status of a cluster how many of its machines are healthy, and which versions they run.
 
 use super::versions::{VERSIONS_MAX, versions};
-use crate::node::membership::health;
-use crate::support::text::listed;
+use crate::common::text::listed;
+use crate::talos::membership::health;
 use ichor_crds::conditions::{HEALTHY, health as reason};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
 use k8s_openapi::jiff::Timestamp;

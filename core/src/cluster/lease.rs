@@ -3,7 +3,7 @@
 //! As in client-go, the lease of another process expires by the time at which *this* process last saw it change, and never by the times
 //! written in it, because the clocks of two machines may differ by any amount.
 
-use crate::support::time::elapsed;
+use crate::common::time::elapsed;
 use k8s_openapi::api::coordination::v1::{Lease, LeaseSpec};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::MicroTime;
 use k8s_openapi::jiff::Timestamp;

@@ -1,8 +1,8 @@
 //! Compares the objects of a cluster with the bootstrap manifests of Talos, which creates them but never updates or deletes them.
 
-use crate::node::membership::is_running;
-use crate::support::text::{LINE_MAX, listed, shorten};
-use crate::support::version::numbers;
+use crate::common::text::{LINE_MAX, listed, shorten};
+use crate::common::version::numbers;
+use crate::talos::membership::is_running;
 use ichor_crds::conditions::{MANIFESTS_DIFFER, cluster as reason};
 use ichor_crds::{
     ManifestObject, ManifestState, TalosCluster, TalosClusterStatus, TalosMachine, condition,

@@ -1,6 +1,6 @@
 //! The few fields of a Kubernetes Node that say what can run on it.
 
-use crate::node::membership::{is_powered_off, node_of};
+use crate::talos::membership::{is_powered_off, node_of};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::DISK_PRESSURE;
 use serde::Deserialize;

@@ -3,7 +3,7 @@
 //! An upgrade leaves machines alone that run a newer minor release than its target. So a cluster whose machines differ can always go on: with the
 //! next minor release of its oldest machines.
 
-use crate::support::version::{Minor, is_older, numbers};
+use crate::common::version::{Minor, is_older, numbers};
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::without_variant;
 

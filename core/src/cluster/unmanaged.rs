@@ -1,8 +1,8 @@
 //! Reports the Nodes of a cluster that have no approved TalosMachine. They get no patch and no upgrade, and no shutdown reaches them.
 
-use crate::node::identity::has_uuid_of;
-use crate::node::membership::node_of;
-use crate::support::text::{listed, namespace_flag};
+use crate::common::text::{listed, namespace_flag};
+use crate::talos::identity::has_uuid_of;
+use crate::talos::membership::node_of;
 use ichor_crds::conditions::UNMANAGED_NODES;
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
 use k8s_openapi::jiff::Timestamp;

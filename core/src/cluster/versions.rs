@@ -1,7 +1,7 @@
 //! Compares the versions that the machines of a cluster run with those in its spec.
 
+use crate::common::version::is_older;
 use crate::config::image::Upgrade;
-use crate::support::version::is_older;
 use ichor_crds::conditions::{VERSIONS_DIFFER, cluster as reason};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, UpgradePolicy, condition};
 use ichor_machineconfig::without_variant;
@@ -35,7 +35,7 @@ fn lacked_parts(cluster: &TalosCluster, machine: &TalosMachine) -> Option<Vec<St
 fn other_images(images: &[OtherImage<'_>]) -> Option<String> {
     let first = images.first()?;
     let alike = images.iter().filter(|it| it.lacks == first.lacks).count();
-    let lacks = crate::support::text::listed(&first.lacks);
+    let lacks = crate::common::text::listed(&first.lacks);
     let (text, named) = match alike {
         _ if first.lacks.is_empty() => {
             let text = format!(

@@ -2,8 +2,8 @@
 //!
 //! The status of the cluster remembers the address, because no machine shows it after the last control plane that had it is gone.
 
-use crate::node::membership::is_in_maintenance;
-use crate::support::text::host_of;
+use crate::common::text::host_of;
+use crate::talos::membership::is_in_maintenance;
 use ichor_crds::{Acceptance, EndpointVip, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_machineconfig::network::virtual_addresses;

@@ -4,8 +4,8 @@
 //! through the API server, and notes a lasting failure on its Lease, where `ichor status` reads it.
 
 use super::lease::holder;
-use crate::support::text::remote;
-use crate::support::time::as_stored;
+use crate::common::text::remote;
+use crate::common::time::as_stored;
 use ichor_crds::GROUP;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::jiff::Timestamp;

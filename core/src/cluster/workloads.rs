@@ -2,7 +2,7 @@
 //! of Nodes that are down.
 
 use super::manifests::Id;
-use crate::support::time::elapsed;
+use crate::common::time::elapsed;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
 use k8s_openapi::jiff::Timestamp;
 use kube::core::Selector;

@@ -2,9 +2,9 @@
 //! less [compare-by-meaning].
 
 use super::lookup::{MAIN, find};
+use crate::common::text::hash;
+use crate::common::version::Minor;
 use crate::last_change::LastChange;
-use crate::support::text::hash;
-use crate::support::version::Minor;
 use ichor_crds::conditions::machine::{INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED};
 use ichor_crds::conditions::{CHANGE_ASSESSED, READY};
 use ichor_crds::{Install, TalosMachine};

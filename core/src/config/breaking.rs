@@ -1,6 +1,6 @@
 //! The settings that a release of Talos breaks. The source is `hack/release.toml` of siderolabs/talos.
 
-use crate::support::version::Minor;
+use crate::common::version::Minor;
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::Config;
 use serde_json::Value;

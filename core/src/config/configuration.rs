@@ -1,7 +1,7 @@
 //! Renders the configuration of a machine from the objects of Ichor, for the controller and the command line.
 
+pub use crate::common::text::hash;
 use crate::last_change::LastChange;
-pub use crate::support::text::hash;
 pub use ichor_machineconfig::kubernetes_version;
 
 use crate::config::assessment::{Assessment, Basis};

@@ -2,7 +2,7 @@
 
 use super::lookup::{MAIN, find};
 use super::patch_text::SPLIT_CONTRACT;
-use crate::support::version::Minor;
+use crate::common::version::Minor;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, RiskyChange, is_object_name};
 use ichor_machineconfig::{Concealed, Config, network};

@@ -1,8 +1,8 @@
 //! Reads what the configuration of a machine means for its next installer.
 
 use super::configuration::INSTALL_IMAGE;
-use crate::support::text::hash;
-use crate::support::version::Minor;
+use crate::common::text::hash;
+use crate::common::version::Minor;
 use ichor_crds::BootImage;
 use serde_json::Value;
 

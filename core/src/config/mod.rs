@@ -15,7 +15,6 @@ pub mod install_settings;
 pub mod lifetime;
 pub mod links;
 mod lookup;
-pub mod migrate;
 pub mod patch_text;
 pub(crate) mod reach;
 mod reboot_cause;

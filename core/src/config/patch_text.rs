@@ -3,7 +3,7 @@
 
 pub use ichor_machineconfig::contract_of;
 
-use crate::support::text::listed;
+use crate::common::text::listed;
 use ichor_crds::{ALLOW_UNKNOWN, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
 use ichor_machineconfig::{
     Allowed, CRI_FILE, Concealed, Config, Finding, Patch, Typos, repeated_customization,

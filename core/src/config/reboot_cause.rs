@@ -1,7 +1,7 @@
 //! Says which patches cause a change, which of them needs a reboot, and what waits behind it. Talos takes a configuration only as a whole.
 
 use super::sections;
-use crate::support::text::{LINE_MAX, listed, shorten};
+use crate::common::text::{LINE_MAX, listed, shorten};
 use ichor_crds::TalosConfigPatch;
 use ichor_machineconfig::{Config, Difference, Effect, Inventory, Part, effect};
 use kube::ResourceExt;

@@ -1,7 +1,7 @@
 //! Divides a configuration into sections: a field of the main document such as `machine.kubelet`, or all documents of one kind. They stand for a
 //! change whose settings are not listed.
 
-use crate::support::text::hash;
+use crate::common::text::hash;
 use ichor_crds::text::bounded;
 use ichor_machineconfig::Config;
 use serde_json::Value;

@@ -1,6 +1,6 @@
 //! Asks one question for all changes that cannot use try mode because a reboot is needed, too [accept-risky-changes].
 
-use crate::support::text::{hash, listed};
+use crate::common::text::{hash, listed};
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, RiskyChange};
 use ichor_machineconfig::{Concealed, Difference};

@@ -5,7 +5,7 @@ use crate::cluster::vip;
 use crate::config::image::{Installer, Origin, Source, update_record};
 use crate::config::install_settings::InstallSettings;
 use crate::git::pruned;
-use crate::node::membership::node_of;
+use crate::talos::membership::node_of;
 use ichor_crds::conditions::{NEEDS_REBOOT, READY, machine::CONVERGED};
 use ichor_crds::{
     BootImage, EndpointVip, MachineRole, TalosCluster, TalosClusterSpec, TalosMachine,

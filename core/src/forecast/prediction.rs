@@ -10,8 +10,8 @@ use crate::git::pruned::Count;
 use crate::machines::{
     Facts, Hold, Reading, Running, Stored, expected, is_rolling, risks_only_kubelet,
 };
-use crate::node::membership::has_joined;
 use crate::operations::steps::window::recurrence;
+use crate::talos::membership::has_joined;
 use ichor_crds::{Acceptance, MachineRole, RiskyChange, TalosCluster, TalosMachine};
 use ichor_machineconfig::{Config, Effect, Secrets, effect};
 use std::sync::Arc;

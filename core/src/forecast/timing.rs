@@ -2,11 +2,11 @@
 
 use super::Upgrade;
 use crate::cluster::skew::Product;
+use crate::common::text::listed;
+use crate::common::version::Minor;
 use crate::config::assessment::{is_ephemeral, is_volume_size};
 use crate::config::configuration::Objects;
 use crate::config::sections;
-use crate::support::text::listed;
-use crate::support::version::Minor;
 use ichor_machineconfig::{Config, Difference, Effect, contract_of};
 use std::collections::BTreeSet;
 

@@ -2,11 +2,11 @@
 
 use super::{Change, Side, Upgrade};
 use crate::cluster::skew::{Product, Running};
+use crate::common::version::is_older;
 use crate::config::breaking;
 use crate::config::image::{self, Source};
 use crate::operations::policy::{self, Decision};
 use crate::operations::preflight;
-use crate::support::version::is_older;
 use ichor_crds::{OperationKind, TalosCluster, TalosMachine};
 use ichor_machineconfig::{Concealed, Secrets};
 

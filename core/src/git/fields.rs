@@ -4,7 +4,7 @@
 //! `.` for the parent itself.
 
 use super::tools::{Tool, is_ichor};
-use crate::support::applied::LAST_APPLIED;
+use crate::common::applied::LAST_APPLIED;
 use serde_json::{Map, Value};
 
 /// The field manager of `kubectl apply --server-side`. It is no [`Tool`], because it neither prunes nor reverts an edit by itself.

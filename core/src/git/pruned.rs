@@ -2,7 +2,7 @@
 //!
 //! The condition `Pruned` records that the cluster has had at least two patches and storages. Its reason says which of them count.
 
-use crate::support::time::as_stored;
+use crate::common::time::as_stored;
 use ichor_crds::conditions::{CHANGE_FAILED, PRUNED, READY, cluster as reason};
 use ichor_crds::{Acceptance, TalosCluster, TalosClusterStatus, TalosConfigPatch, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

@@ -1,9 +1,9 @@
 use super::pruned::{Count, Edits, Folder};
 use super::quiet::Burst;
 use super::*;
+use crate::common::applied::LAST_APPLIED;
 use crate::overview::operation::State;
 use crate::overview::{revert, sentences};
-use crate::support::applied::LAST_APPLIED;
 use ichor_crds::TalosCluster;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::{Value, json};

@@ -5,7 +5,7 @@ use super::{
     Checks, Content, ControllerWarning, FailedChecks, Failure, LastChange, Record, Stated,
     Unproven, Verdict,
 };
-use crate::support::earlier;
+use crate::common::earlier;
 use ichor_crds::conditions::{
     CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, FAILED_PATCHES, HAD_NO_NAME_SERVER,
     UNSAFE_TO_REBOOT, change as reason,

@@ -76,7 +76,7 @@ fn stored_conditions() -> impl Strategy<Value = Vec<Condition>> {
     let messages = vec![
         "",
         "z, nameServers, a",
-        crate::support::earlier::PARTIAL_CORRECTION,
+        crate::common::earlier::PARTIAL_CORRECTION,
     ];
     let values = vec((select(reasons), select(messages), time()), kinds.len());
     (subsequence(kinds, 0..=7).prop_shuffle(), values).prop_map(|(kinds, values)| {

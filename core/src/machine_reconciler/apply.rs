@@ -7,12 +7,12 @@ use super::timers::tried_for;
 use super::turns::{self, with_rollout};
 use super::writer::{Response, Writer};
 use crate::Next;
+use crate::common::status::spec_changed;
 use crate::machines::{
     ApplyPlan, Comparison, ConfirmPlan, Facts, record_answers, report_operation, report_refusal,
     report_turn, tries_api_server,
 };
-use crate::node::calls::Answer;
-use crate::support::status::spec_changed;
+use crate::talos::calls::Answer;
 use kube::ResourceExt as _;
 
 /// Sends a changed configuration when the machine has its turn.

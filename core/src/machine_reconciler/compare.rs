@@ -13,7 +13,7 @@ use crate::machines::{
     needs_addresses, needs_dry_run, needs_staged, needs_subnet_check, reboot_since,
     responds_unhealthy,
 };
-use crate::node::calls::Cause;
+use crate::talos::calls::Cause;
 use ichor_crds::TalosMachine;
 use kube::ResourceExt as _;
 use std::time::Duration;
@@ -159,7 +159,7 @@ fn state_of(facts: &Facts, objects: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::node::calls::ReadFailure;
+    use crate::talos::calls::ReadFailure;
 
     #[test]
     fn a_machine_may_forbid_to_read_its_next_configuration() {

@@ -5,10 +5,10 @@ use super::report::report;
 use super::writer::Writer;
 use super::{apply, stored};
 use crate::Next;
+use crate::common::status::spec_changed;
 use crate::machines::change::gate;
 use crate::machines::{Facts, Plan};
 use crate::operations::holds_configurations;
-use crate::support::status::spec_changed;
 use kube::ResourceExt as _;
 
 /// Carries out a plan. Returns when the machine is reconciled again.

@@ -1,9 +1,9 @@
 //! What this process remembers about a machine between two reconciles. There may be 10,000 machines, so rare parts are boxed.
 
+use crate::common::digest::{Digest, digest};
+use crate::common::memory::Memory;
 use crate::last_change::LastChange;
 use crate::machines::{Rollout, RunningConfiguration, Turn};
-use crate::support::digest::{Digest, digest};
-use crate::support::memory::Memory;
 use ichor_crds::TalosMachineStatus;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::HashMap;

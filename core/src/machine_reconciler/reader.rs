@@ -10,10 +10,10 @@ use crate::machines::{
     Comparison, Connection, ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading,
     Servers, Stored,
 };
-use crate::node::calls::ReadFailure;
-use crate::node::controllers::Subnets;
-use crate::node::health::Health;
-use crate::node::volumes::Volumes;
+use crate::talos::calls::ReadFailure;
+use crate::talos::controllers::Subnets;
+use crate::talos::health::Health;
+use crate::talos::volumes::Volumes;
 use async_trait::async_trait;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
 use std::net::IpAddr;

@@ -7,11 +7,11 @@ use crate::machines::{
     Ages, Declarations, ExtraChecks, Facts, Leader, Others, Reading, Requests, Stored, Trial,
     reboot_since,
 };
-use crate::node::calls::{Cause, ReadFailure};
 use crate::operations::acting::{actor, awaits, has_powered_off, rebooted_on, replaces};
 use crate::operations::awaits_endpoint;
 use crate::operations::beside::operation_on;
 use crate::operations::reboot_policy::{self, RebootProgress};
+use crate::talos::calls::{Cause, ReadFailure};
 use ichor_crds::TalosMachine;
 use kube::ResourceExt as _;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::reader::Reader;
 use crate::Next;
 use crate::machines::{ApplyPlan, BootstrapPlan, ConfigurationPlan, Facts, Report};
-use crate::node::calls::Answer;
+use crate::talos::calls::Answer;
 use async_trait::async_trait;
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 

@@ -2,8 +2,8 @@
 
 use super::hold::{Hold, set_condition};
 use super::{Facts, Reading};
-use crate::node::calls::Cause;
-use crate::node::membership::node_of;
+use crate::talos::calls::Cause;
+use crate::talos::membership::node_of;
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::{LOCKED_OUT, machine as reason};
 use kube::ResourceExt as _;

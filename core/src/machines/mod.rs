@@ -19,8 +19,8 @@ pub mod storages;
 mod tests;
 mod upkeep;
 
-pub use crate::node::address::{addresses, is_spec_endpoint};
-pub use crate::node::membership::{
+pub use crate::talos::address::{addresses, is_spec_endpoint};
+pub use crate::talos::membership::{
     condition_of, health, is_locked_out, is_powered_off, is_running, node_of,
 };
 pub use change::acceptance::needs_subnet_check;

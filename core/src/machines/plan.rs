@@ -8,7 +8,7 @@ use crate::machines::joining::record::{BootstrapPlan, ConfigurationPlan};
 use crate::machines::status::report::{Report, report};
 use crate::machines::upkeep::{self, ApplyPlan, Change, ConfirmPlan, confirmation};
 use crate::machines::{Comparison, FirstRender, Settings, rules};
-use crate::node::health::Etcd;
+use crate::talos::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 
 /// The connection on which a machine was read. It also carries the next call to the machine [same-connection].

@@ -3,8 +3,8 @@
 use super::hold::{Hold, set_condition};
 use super::{Facts, Reading, Settings, is_same};
 use crate::last_change::staged_hash;
-use crate::node::calls::Cause;
-use crate::node::membership::{condition_of, is_in_maintenance, is_powered_off};
+use crate::talos::calls::Cause;
+use crate::talos::membership::{condition_of, is_in_maintenance, is_powered_off};
 use ichor_crds::conditions::{HEALTHY, MACHINE_OFF, POWERED_OFF, WAITING, machine as reason};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 

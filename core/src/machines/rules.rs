@@ -1,6 +1,7 @@
 //! The rules that keep a machine from being ready, in the order in which they apply: approval, cluster, secrets, identity, versions, number
 //! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
+use crate::common::version::{Minor, too_old};
 use crate::config::encryption::{COMPLETE_BUNDLE, lacking};
 use crate::config::rotation::is_switching;
 use crate::machines::change::reboot::is_rebooting;
@@ -16,11 +17,10 @@ use crate::machines::joining::installation;
 use crate::machines::joining::order::{etcd_reason, is_joining, is_next, precedes};
 use crate::machines::joining::{bootstrap, rivals};
 use crate::machines::{FirstRender, Settings, keys_differ, power};
-use crate::node::calls::Cause;
-use crate::node::disks;
-use crate::node::health::{API_SERVER_LOG, API_SERVER_UNSEEN, ApiServer, Etcd};
-use crate::node::membership::{has_joined, is_running, is_silent};
-use crate::support::version::{Minor, too_old};
+use crate::talos::calls::Cause;
+use crate::talos::disks;
+use crate::talos::health::{API_SERVER_LOG, API_SERVER_UNSEEN, ApiServer, Etcd};
+use crate::talos::membership::{has_joined, is_running, is_silent};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{Approval, IdentityMatch, TalosMachine};
 use ichor_machineconfig::Config;

@@ -38,8 +38,8 @@ use super::*;
 use crate::config::configuration::tests::secrets;
 use crate::config::configuration::{Objects, Rendered};
 use crate::last_change::is_trying;
-use crate::node::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
-use crate::node::health::{Etcd, Health};
+use crate::talos::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
+use crate::talos::health::{Etcd, Health};
 use crate::{Next, Parsed};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, READY, machine as reason};
 use ichor_crds::{
@@ -124,10 +124,10 @@ fn existing() -> TalosCluster {
     cluster
 }
 
-fn disk(path: &str) -> crate::node::disks::Disk {
+fn disk(path: &str) -> crate::talos::disks::Disk {
     let disk = json!({"path": path, "transport": "sata"});
     let disk: HardwareDisk = serde_json::from_value(disk).expect("a disk");
-    crate::node::disks::Disk::from(&disk)
+    crate::talos::disks::Disk::from(&disk)
 }
 
 fn in_maintenance(number: u8) -> Reading {

@@ -8,12 +8,12 @@ use super::kinds::Request;
 use super::preflight::is_held;
 use super::status::has_blocked_drain;
 use super::steps::{Task, Wait};
+use crate::common::time::elapsed;
 use crate::last_change::ChangeState;
 use crate::last_change::trial_record;
 use crate::machines::Stored;
-use crate::node::calls::Method;
-use crate::node::membership::health;
-use crate::support::time::elapsed;
+use crate::talos::calls::Method;
+use crate::talos::membership::health;
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineRole, TalosMachine, TalosOperation,

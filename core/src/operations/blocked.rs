@@ -3,7 +3,7 @@
 use super::conflicts::is_over;
 use super::kinds::{Class, Kind};
 use super::preflight::is_held;
-use crate::support::text::namespace_flag;
+use crate::common::text::namespace_flag;
 use ichor_crds::conditions::{ROLLOUT_BLOCKED, cluster as reason};
 use ichor_crds::{AUTOMATIC, TalosCluster, TalosClusterStatus, TalosOperation, condition};
 use k8s_openapi::jiff::Timestamp;

@@ -2,7 +2,7 @@
 
 use super::kinds::Kind;
 use super::wipe;
-use crate::support::time::{elapsed, in_words};
+use crate::common::time::{elapsed, in_words};
 use ichor_crds::TalosOperation;
 use ichor_crds::conditions::{WAITING, machine, operation as reason};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

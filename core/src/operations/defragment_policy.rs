@@ -5,9 +5,9 @@ use super::kinds::Request;
 use super::policy::is_being_adopted;
 use super::steps::window;
 use crate::cluster::database::{DEFAULT_QUOTA, unused};
-use crate::node::membership::is_running;
-use crate::support::automatic::automatic;
-use crate::support::time::elapsed;
+use crate::common::automatic::automatic;
+use crate::common::time::elapsed;
+use crate::talos::membership::is_running;
 use ichor_crds::{
     AUTOMATIC, DefragmentPolicy, EtcdAlarm, EtcdDatabase, OperationKind, TalosCluster,
     TalosClusterStatus, TalosMachine, TalosOperation, TalosOperationSpec,

@@ -6,8 +6,8 @@
 use crate::cluster::vip;
 use crate::last_change::{ChangeState, Failure};
 use crate::last_change::{trial_record, unproven_content};
-use crate::node::address::is_host_of;
-use crate::node::membership::{is_running, ready};
+use crate::talos::address::is_host_of;
+use crate::talos::membership::{is_running, ready};
 use ichor_crds::conditions::machine::REBOOTING;
 use ichor_crds::{MachineRole, TalosCluster, TalosMachine};
 use kube::ResourceExt as _;

@@ -6,9 +6,9 @@ use super::shutdown::Deadline;
 use super::withdrawal::{is_automatic, is_withdrawn};
 use super::{CONSENT, Halt, OperationFacts, Report, in_progress, late_return};
 use crate::Next;
+use crate::common::applied::is_applied;
+use crate::common::time::{elapsed, in_words};
 use crate::git::tools::Tool;
-use crate::support::applied::is_applied;
-use crate::support::time::{elapsed, in_words};
 use ichor_crds::OperationKind::{
     CiliumUpgrade, EtcdRestore, KubernetesUpgrade, ReplaceControlPlane, TalosUpgrade,
 };

@@ -1,11 +1,11 @@
 //! Tests the sentences of record 0095, and those of record 0067 about copies.
 
 use super::*;
-use crate::node::calls::{Cause, ReadFailure};
+use crate::common::applied::LAST_APPLIED;
 use crate::operations::run_tests::{Plan, decide};
 use crate::operations::steps::tests::Fake;
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
-use crate::support::applied::LAST_APPLIED;
+use crate::talos::calls::{Cause, ReadFailure};
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, OperationKind};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{ManagedFieldsEntry, Time};
 

@@ -8,9 +8,9 @@ use super::conclude::said;
 use super::kinds::Request;
 use super::status::Draft;
 use crate::cluster::skew::Running;
-use crate::node::membership::health;
+use crate::common::text::listed;
 use crate::operations::steps::Step;
-use crate::support::text::listed;
+use crate::talos::membership::health;
 use ichor_crds::{MachineOperationStatus, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 

@@ -5,7 +5,7 @@
 
 use super::Wait;
 use super::consent::CONSENT;
-use crate::support::time::elapsed;
+use crate::common::time::elapsed;
 use ichor_crds::conditions::{NEEDS_MANUAL_ACTION, machine, operation, reclaim};
 use ichor_crds::{TalosOperation, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;

@@ -69,8 +69,8 @@ pub use transition::{has_had_effect, has_installed, needs_lock, only_reboot, out
 pub use withdrawal::was_withdrawn;
 
 use crate::Next;
+use crate::common::time::elapsed;
 use crate::operations::steps::Limits;
-use crate::support::time::elapsed;
 use consent::{CONSENT, Consent};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine, TalosOperation,

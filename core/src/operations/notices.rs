@@ -2,7 +2,7 @@
 
 use crate::Notice;
 use crate::cluster::disruption::Transition as _;
-use crate::support::text::listed;
+use crate::common::text::listed;
 use ichor_crds::conditions::{COMPLETE, operation as reason};
 use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationStatus};
 

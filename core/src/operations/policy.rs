@@ -7,12 +7,12 @@ use super::kinds::{Kind, Request, hold};
 use super::reboot_policy::is_policy_reboot;
 use super::withdrawal::{CATCH_UP, is_automatic, is_corrected};
 use crate::cluster::skew::{self, Product, Running};
+use crate::common::automatic::automatic;
+use crate::common::earlier;
+use crate::common::text::hash;
+use crate::common::version::{Minor, is_older};
 use crate::config::image::{Installer, Source, Upgrade};
 use crate::operations::is_over;
-use crate::support::automatic::automatic;
-use crate::support::earlier;
-use crate::support::text::hash;
-use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::{
     ADOPTED, AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, OperationKind,

@@ -1,7 +1,7 @@
 //! The changes that an operation makes in the status of its machine.
 
 use super::kinds::{NodeAction, Request};
-use crate::node::address::record_address;
+use crate::talos::address::record_address;
 use ichor_crds::conditions::{COMPLETE, REMOVAL};
 use ichor_crds::{
     NodeAddress, OperationPhase, TalosMachine, TalosMachineStatus, TalosOperation, condition,

@@ -2,7 +2,6 @@
 
 use crate::Next;
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::{Cause, EtcdAnswer, Order, Power};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{
     self, Absence, Action, Change, NodeDeletion, Progress, State, Step, Task,
@@ -12,6 +11,7 @@ use crate::operations::{
     CONSENT, Entry, OperationFacts, Report, RequestPlan, Settings, Turn, conclude, entry as enter,
     moved, next, removal, without_removal,
 };
+use crate::talos::calls::{Cause, EtcdAnswer, Order, Power};
 use ichor_crds::conditions::machine::CLUSTER_SHUTTING_DOWN;
 use ichor_crds::{
     Approval, EtcdMemberView, MachineOperationPhase, MachineRole, OperationPhase,

@@ -4,8 +4,8 @@ use super::in_progress;
 use super::kinds::{Request, all_steps};
 use crate::cluster::disruption::Transition;
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::{Method, is_installing};
 use crate::operations::steps::{Presence, Step, is_back};
+use crate::talos::calls::{Method, is_installing};
 use ichor_crds::{MachineOperationStatus, OperationPhase, TalosMachine, TalosOperation, is_copied};
 use serde_json::{Value, json};
 
@@ -87,8 +87,8 @@ pub fn only_reboot(operation: &TalosOperation) -> Option<&str> {
 mod tests {
     use super::*;
     use crate::cluster::disruption::in_transition;
-    use crate::node::calls::Stage;
     use crate::operations::tests::{at, begun, machine, snapshot};
+    use crate::talos::calls::Stage;
     use ichor_crds::{
         EtcdMemberView, MachineOperationPhase, OperationKind, RebootRecord, TalosMachine,
     };

@@ -2,10 +2,10 @@
 
 use super::OperationFacts;
 use super::kinds::{Kind, Request, all_steps};
+use crate::common::earlier;
+use crate::common::version::Minor;
 use crate::config::image::Upgrade;
 use crate::operations::steps::Purpose;
-use crate::support::earlier;
-use crate::support::version::Minor;
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{
     AUTOMATIC, MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine,

@@ -1,11 +1,11 @@
 //! Reads from an operation why its machines may be off, silent or not healthy.
 
 use super::minute;
+use crate::common::requester::Requester;
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::operations::{
     Class, NodeAction, Request, holds_back, is_over, is_restoring, step_label, wipe,
 };
-use crate::support::requester::Requester;
 use ichor_crds::MachineOperationPhase::{Completed, InProgress, Pending, Stopped};
 use ichor_crds::conditions::{POWERED_OFF, reclaim::UNREACHABLE};
 use ichor_crds::{MachineOperationStatus, TalosOperation};

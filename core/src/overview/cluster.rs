@@ -7,9 +7,9 @@ use crate::backup::wiped::deleted_restore;
 use crate::cluster::database::{is_nearly_full, percent_of_quota};
 use crate::cluster::defragment::CORRUPT;
 use crate::cluster::{declares_versions, pressure, runs_ichor};
+use crate::common::text::listed;
 use crate::git::tools::Tool;
-use crate::node::address::dns_name;
-use crate::support::text::listed;
+use crate::talos::address::dns_name;
 use crate::{cilium, setup::discovery};
 use ichor_crds::conditions::{
     BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, PRUNED, READY, UNMANAGED_NODES,

@@ -3,7 +3,7 @@
 
 use super::{Assessment, Level, minute};
 use crate::cluster::webhook_check::Outage;
-use crate::support::time::elapsed;
+use crate::common::time::elapsed;
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;

@@ -3,7 +3,7 @@
 use super::inventory::{MACHINE, PATCH};
 use super::machine::Awaits;
 use super::{Dialog, Inventory, Item, Level, MachineDigest, Step};
-use crate::support::text::{listed, without_repetition};
+use crate::common::text::{listed, without_repetition};
 use ichor_crds::conditions::CHANGE_FAILED;
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;

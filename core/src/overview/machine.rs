@@ -5,16 +5,16 @@ use super::warnings::Warning;
 use super::{Assessment, Level, SCHEDULED, minute};
 use crate::cluster::access::is_control_plane;
 use crate::cluster::skew::Running;
+use crate::common::text::listed;
 use crate::git::tools::Tool;
 use crate::last_change::{
     ChangeState, LastChange, Verdict, failed_patches, has_only_failed_try, reboot_record,
 };
 use crate::machines::{LONG_WAITS, is_left_off, staged_warning};
-use crate::node::calls::installation_on;
-use crate::node::membership::{
+use crate::talos::calls::installation_on;
+use crate::talos::membership::{
     condition_of, has_joined, health, is_in_maintenance, is_ready, is_running, ready,
 };
-use crate::support::text::listed;
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
     AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF,

@@ -14,13 +14,13 @@ use super::{
     Assessment, ClusterDigest, Dialog, Inventory, Item, Level, MachineDigest, SpecMatch, Step,
     is_plain, sentences,
 };
+use crate::common::applied::is_applied;
+use crate::common::version::{Minor, is_older};
 use crate::git::tools::Tool;
 use crate::operations::preflight::{unaccepted, unconfirmed_claims};
 use crate::operations::queue::waiting_reason;
 use crate::operations::steps::{IF_IT_HANGS, IF_IT_STAYS_DOWN};
 use crate::operations::{Class, Request, wipe};
-use crate::support::applied::is_applied;
-use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::operation::{
     CLUSTER_PAUSED, MACHINE_PAUSED, MEMBER_UNHEALTHY, NO_WINDOW, STEP_FAILED, TWO_CONTROL_PLANES,
 };

@@ -1,6 +1,6 @@
 //! One thing that a person can do next [remedies-are-values].
 
-use crate::support::text::ichor_command;
+use crate::common::text::ichor_command;
 use ichor_crds::OperationKind;
 
 /// A next step. Its text may come from machines, and is not escaped.

@@ -1,8 +1,8 @@
 //! What is wrong with a machine although it is ready and healthy.
 
 use super::{Assessment, Level, Step};
-use crate::node::membership::{condition_of, is_powered_off};
-use crate::support::text::listed;
+use crate::common::text::listed;
+use crate::talos::membership::{condition_of, is_powered_off};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::controller::{BREAKS_NEXT_BOOT, SETTING_NOT_APPLIED};
 use ichor_crds::conditions::volume::VOLUMES_NOT_READ;

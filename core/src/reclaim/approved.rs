@@ -2,8 +2,8 @@
 
 use super::facts::ApprovedMachine;
 use crate::Parsed;
-use crate::node::calls::{Cause, ReadFailure};
-use crate::node::identity::{Sign, has_mac, sign};
+use crate::talos::calls::{Cause, ReadFailure};
+use crate::talos::identity::{Sign, has_mac, sign};
 use ichor_crds::{ReclaimInspection, TalosMachine};
 use kube::ResourceExt;
 

@@ -7,9 +7,9 @@ use super::rules::Assessment;
 use super::step::Ending;
 use super::tries;
 use crate::cluster::quorum::{self, Effect};
-use crate::support::earlier;
-use crate::support::text::{lines, listed};
-use crate::support::time::elapsed;
+use crate::common::earlier;
+use crate::common::text::{lines, listed};
+use crate::common::time::elapsed;
 use ichor_crds::conditions::WAITING;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{

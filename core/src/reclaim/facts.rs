@@ -1,8 +1,8 @@
 //! The facts that the rules use, as plain data: a machine, the approved machines that it may be, and competing requests.
 
 use crate::cluster::drain::PodFacts;
-use crate::node::calls::{EtcdAnswer, OtherLink};
-use crate::node::identity::{Sign, canonical};
+use crate::talos::calls::{EtcdAnswer, OtherLink};
+use crate::talos::identity::{Sign, canonical};
 use ichor_crds::{MachineIdentity, MachineReclaim, ReclaimInspection, SystemUuid, is_copied};
 use k8s_openapi::jiff::Timestamp;
 

@@ -5,10 +5,10 @@ use super::rules::{Assessment, without_ichor};
 use super::step::{Consent, Ending, Step, machine_answers};
 use super::transition::lock_of;
 use super::{Settings, consent, tries};
-use crate::node::calls::EtcdAnswer;
-use crate::node::halt::Wait;
-use crate::support::text::listed;
-use crate::support::time::elapsed;
+use crate::common::text::listed;
+use crate::common::time::elapsed;
+use crate::talos::calls::EtcdAnswer;
+use crate::talos::halt::Wait;
 use ichor_crds::conditions::WAITING;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{

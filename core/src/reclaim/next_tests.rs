@@ -125,7 +125,7 @@ fn a_local_address_ends_the_request_unless_allowed() {
 
 #[test]
 fn the_refusal_of_wrong_keys_names_a_wipe_that_needs_none() {
-    use crate::node::calls::{Cause, ReadFailure};
+    use crate::talos::calls::{Cause, ReadFailure};
     let step = Step::from(ReadFailure::new(Cause::WrongCa, "another CA"));
     assert_eq!(ends(&step), Some(reason::TALOS_CONNECT_FAILED));
     let text = format!("{step:?}");

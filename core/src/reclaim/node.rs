@@ -1,6 +1,6 @@
 //! Decides what happens to the Kubernetes Node of a wiped machine (record 0136, "The Kubernetes Node").
 
-use crate::node::identity::has_uuid_of;
+use crate::talos::identity::has_uuid_of;
 use ichor_crds::{
     MachineReclaim, MachineRole, ReclaimInspection, SystemUuid, is_object_name, node_name,
 };

@@ -1,8 +1,8 @@
 //! Tests the plans for what was read.
 
 use super::*;
-use crate::node::calls::Cause;
-use crate::node::identity::Sign;
+use crate::talos::calls::Cause;
+use crate::talos::identity::Sign;
 use ichor_crds::conditions::UUID_MISMATCH;
 use ichor_crds::{
     LocalReference, MachineIdentity, MachineReclaimSpec, MachineRole, ReclaimInspection,

@@ -1,7 +1,7 @@
 //! The record of a reset, which is written before the reset is sent [at-most-once].
 
 use crate::Recorded;
-use crate::node::calls::Order;
+use crate::talos::calls::Order;
 use ichor_crds::{MachineReclaim, MachineReclaimStatus};
 
 /// A reset that was decided after a fresh reading of the machine, with `F` as the proof. It becomes the order to send the reset when its

@@ -4,10 +4,10 @@
 use super::facts::{ApprovedMachine, Facts};
 use crate::cluster::drain::{PodController, PodFacts};
 use crate::cluster::quorum::{self, Effect};
-use crate::node::address::has_host;
-use crate::node::calls::{EtcdAnswer, LinkDefect, OtherLink, PROXY_NOT_USED};
-use crate::node::identity::Sign;
-use crate::support::text::{listed, namespace_flag};
+use crate::common::text::{listed, namespace_flag};
+use crate::talos::address::has_host;
+use crate::talos::calls::{EtcdAnswer, LinkDefect, OtherLink, PROXY_NOT_USED};
+use crate::talos::identity::Sign;
 use ichor_crds::text::{bounded, quoted};
 use ichor_crds::{ABANDON, IdentityMatch, MachineReclaimSpec, MachineRole};
 
@@ -497,7 +497,7 @@ fn lost_claims(case: &Case) -> Option<Verdict> {
     } else {
         "may destroy"
     };
-    let lost = crate::support::text::listed(&impact.lost);
+    let lost = crate::common::text::listed(&impact.lost);
     Some(Verdict::Warn(format!(
         "the wipe {verb} the last copy of these PVCs: {lost}"
     )))

@@ -1,8 +1,8 @@
 //! Tests what is written to a status, and when nothing is written.
 
 use super::*;
+use crate::common::status::same;
 use crate::reclaim::notices;
-use crate::support::status::same;
 use ichor_crds::{MachineReclaimSpec, ReclaimInspection};
 
 fn at(second: i64) -> Timestamp {

@@ -1,7 +1,7 @@
 //! The steps of a reclaim, the reasons to wait, and the ways in which it ends.
 
-use crate::node::calls::{Cause, ReadFailure};
-use crate::node::halt::{Halt, Wait};
+use crate::talos::calls::{Cause, ReadFailure};
+use crate::talos::halt::{Halt, Wait};
 use ichor_crds::ReclaimPhase;
 use ichor_crds::conditions::reclaim as reason;
 use std::time::Duration;

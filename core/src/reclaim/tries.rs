@@ -4,8 +4,8 @@
 //! leads to more tries.
 
 use super::step::Ending;
-use crate::node::calls::NotCarriedOut;
-use crate::node::halt::Wait;
+use crate::talos::calls::NotCarriedOut;
+use crate::talos::halt::Wait;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{MachineReclaimStatus, ResetTries};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -2,11 +2,11 @@
 
 use super::Settings;
 use super::step::Ending;
-use crate::node::calls::Stage;
-use crate::node::effect::{Call, Effect};
-use crate::node::identity::canonical;
-use crate::node::presence::Presence;
-use crate::support::time::elapsed;
+use crate::common::time::elapsed;
+use crate::talos::calls::Stage;
+use crate::talos::effect::{Call, Effect};
+use crate::talos::identity::canonical;
+use crate::talos::presence::Presence;
 use ichor_crds::conditions::reclaim as reason;
 use ichor_crds::{MachineReclaimSpec, ReclaimProgress, ResetRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

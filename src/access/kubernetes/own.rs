@@ -5,7 +5,7 @@ use super::object::{ManagedFields, Node};
 use super::twins::Freshness;
 use super::{AccessRefused, NODES, Nodes};
 use http::StatusCode;
-use ichor_core::node::identity::{has_uuid_of, reports_placeholder};
+use ichor_core::talos::identity::{has_uuid_of, reports_placeholder};
 use ichor_crds::text::{bounded, quoted};
 use ichor_crds::{NodeAddress, SystemUuid};
 use jiff::Timestamp;

@@ -3,7 +3,7 @@
 use super::{KubernetesAccess, Route, TIMEOUT, endpoint};
 use crate::access::clusters::Managed;
 use http_body_util::{BodyExt as _, Collected, Limited};
-use ichor_core::node::readyz::{Answer, Probe, Question, Server};
+use ichor_core::talos::readyz::{Answer, Probe, Question, Server};
 use kube::Client;
 use kube::client::Body;
 use std::time::Duration;

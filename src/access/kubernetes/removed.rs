@@ -2,8 +2,8 @@
 
 use super::{AccessRefused, Nodes};
 use http_body_util::BodyExt as _;
+use ichor_core::common::version::Minor;
 use ichor_core::operations::steps::removed::{requested_api, stored_apis};
-use ichor_core::support::version::Minor;
 use kube::client::Body;
 use serde_json::Value;
 use std::collections::BTreeSet;

@@ -6,7 +6,7 @@ use super::{AccessRefused, NODES, Nodes, OwnNode, TIMEOUT};
 use crate::runtime::fence::Fence;
 use http::StatusCode;
 use http_body_util::{BodyExt as _, Limited};
-use ichor_core::support::text::remote;
+use ichor_core::common::text::remote;
 use ichor_crds::text::bounded;
 use kube::api::{Patch, PatchParams};
 use kube::client::Body;
@@ -105,7 +105,7 @@ impl Nodes {
                 Err(AccessRefused::TooLarge(self.cluster.clone()))
             }
             Ok(Err(error)) => Err(self.failed(&error)),
-            Err(_) => Err(self.unavailable(ichor_core::support::text::NO_RESPONSE)),
+            Err(_) => Err(self.unavailable(ichor_core::common::text::NO_RESPONSE)),
         }
     }
 
@@ -145,7 +145,7 @@ impl Nodes {
         let text = bounded(&error.to_string(), ERROR_MAX);
         tracing::info!(cluster = %self.cluster, error = text, "a request to a Kubernetes API failed");
         self.unavailable(match endpoint::cause(error) {
-            endpoint::TIMED_OUT => ichor_core::support::text::NO_RESPONSE,
+            endpoint::TIMED_OUT => ichor_core::common::text::NO_RESPONSE,
             cause => cause,
         })
     }

@@ -3,7 +3,7 @@
 use super::object::{Annotations, ManagedFields};
 use super::own::LABELS;
 use super::{AccessRefused, Nodes, OwnNode};
-use ichor_core::node::settings::NodeSettings;
+use ichor_core::talos::settings::NodeSettings;
 use k8s_openapi::api::core::v1::Taint;
 use serde::Deserialize;
 use serde_json::json;

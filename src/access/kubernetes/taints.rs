@@ -3,7 +3,7 @@
 use super::list::NODES_MAX;
 use super::{AccessRefused, NODES, Nodes, OwnNode, object};
 use http::StatusCode;
-use ichor_core::node::settings::{NodeSettings, OWN_TAINTS};
+use ichor_core::talos::settings::{NodeSettings, OWN_TAINTS};
 use ichor_crds::{YES, is_object_name};
 use k8s_openapi::api::core::v1::Taint;
 use kube::api::{ListParams, PostParams};

@@ -9,7 +9,7 @@ use super::object::{NAME_MAX, Node};
 use super::{AccessRefused, NODES, Nodes};
 use crate::runtime::clock;
 use ichor_core::cluster::nodes::NodeList;
-use ichor_core::node::identity::has_uuid_of;
+use ichor_core::talos::identity::has_uuid_of;
 use ichor_crds::SystemUuid;
 use ichor_crds::text::{bounded, quoted};
 use kube::api::ListParams;

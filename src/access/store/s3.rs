@@ -2,7 +2,7 @@
 
 use super::StoreError;
 use crate::access::kubernetes::endpoint;
-use ichor_core::support::text::host_of;
+use ichor_core::common::text::host_of;
 use ichor_crds::{S3_KEYS, S3_TOKEN_KEY, S3Destination};
 use k8s_openapi::api::core::v1::Secret;
 use object_store::aws::{AmazonS3, AmazonS3Builder, Checksum};
@@ -220,7 +220,7 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
             false,
         ),
         None if is_unreachable && has_timed_out => (
-            format!("{place}: {}", ichor_core::support::text::NO_RESPONSE),
+            format!("{place}: {}", ichor_core::common::text::NO_RESPONSE),
             true,
         ),
         None if has_broken && !is_unreachable => (

@@ -2,10 +2,10 @@
 
 use super::failure::{ReadError, quoted_answer};
 use super::machines::Machine;
+use ichor_core::common::text::Redactor;
 use ichor_core::config::configuration::{Rendered, hash};
 use ichor_core::machines::DryRun;
-use ichor_core::node::calls::Answer;
-use ichor_core::support::text::Redactor;
+use ichor_core::talos::calls::Answer;
 use ichor_machineconfig::Config;
 use ichor_talos::{ApplyMode, ApplyReport, Kind, TalosError};
 use std::cell::LazyCell;

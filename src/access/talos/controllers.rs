@@ -3,13 +3,13 @@
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
 use crate::access::clusters::Managed;
+use ichor_core::common::text::field;
 use ichor_core::config::links::{Address, Link, Network};
 use ichor_core::config::risks::subnet_lists_of_boot;
 use ichor_core::config::subnets::SubnetList;
 use ichor_core::last_change::LastChange;
 use ichor_core::machines::ControllerLog;
-use ichor_core::node::controllers::{self, Event, Failed, NextBoot, Subnets};
-use ichor_core::support::text::field;
+use ichor_core::talos::controllers::{self, Event, Failed, NextBoot, Subnets};
 use ichor_crds::{NodeAddress, TalosMachine};
 use ichor_machineconfig::Config;
 use ichor_talos::{Connection, TalosError};

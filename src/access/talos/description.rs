@@ -1,8 +1,8 @@
 //! Reads what a machine reports about itself.
 
-use ichor_core::node::calls::{LinkDefect, OtherLink, Stage};
-use ichor_core::node::health::{Health, Node};
-use ichor_core::support::text::{field, remote};
+use ichor_core::common::text::{field, remote};
+use ichor_core::talos::calls::{LinkDefect, OtherLink, Stage};
+use ichor_core::talos::health::{Health, Node};
 use ichor_crds::text::bounded;
 use ichor_crds::{MachineIdentity, MachineRole};
 use ichor_talos::{Class, Connection, Identity, MachineType, Readiness, TalosError};

@@ -2,10 +2,10 @@
 
 use crate::access::clusters::CredentialUnavailable;
 use crate::access::kubernetes::AccessRefused;
+use ichor_core::common::text::remote;
 use ichor_core::machine_reconciler::Unread;
-use ichor_core::node::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
 use ichor_core::operations::steps::{Contact, StepError};
-use ichor_core::support::text::remote;
+use ichor_core::talos::calls::{Answer, Cause, NotCarriedOut, ReadFailure};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_talos::{Class, Kind, Outcome, TalosError};
 

@@ -5,8 +5,8 @@
 
 use super::failure::ReadError;
 use super::machines::Machine;
-use ichor_core::support::text::remote;
-use ichor_core::support::version::Minor;
+use ichor_core::common::text::remote;
+use ichor_core::common::version::Minor;
 use ichor_talos::{Connection, Log, Stage, TalosError};
 
 /// The first version that reports an `UnattendedInstallConfig`.

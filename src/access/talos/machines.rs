@@ -11,7 +11,7 @@ use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use crate::runtime::metrics::Metrics;
 use ichor_certs::Role;
-use ichor_core::node::calls::{Cause, PROXY_NOT_USED};
+use ichor_core::talos::calls::{Cause, PROXY_NOT_USED};
 use ichor_crds::{TalosCluster, TalosMachine};
 use ichor_talos::{Connection, Credential, Dialer, DialerOptions, Guard, LeaseLost};
 use std::net::IpAddr;

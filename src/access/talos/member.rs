@@ -10,6 +10,7 @@ use ichor_certs::Role;
 use ichor_core::Recorded;
 use ichor_core::cluster::access::lacks_rbac;
 use ichor_core::cluster::database::quota;
+use ichor_core::common::text::field;
 use ichor_core::config::configuration::{hash, kubernetes_version};
 use ichor_core::config::encryption;
 use ichor_core::config::install_settings::InstallSettings;
@@ -18,10 +19,9 @@ use ichor_core::machines::{
     ControlPlaneSettings, Discovered, RunningConfiguration, Trace, control_plane_keys,
     first_settings_record, is_same,
 };
-use ichor_core::node::calls::Answer;
-use ichor_core::node::health::Etcd;
-use ichor_core::node::volumes::declares_volumes;
-use ichor_core::support::text::field;
+use ichor_core::talos::calls::Answer;
+use ichor_core::talos::health::Etcd;
+use ichor_core::talos::volumes::declares_volumes;
 use ichor_crds::{EtcdDatabase, NodeAddress, TalosMachine};
 use ichor_machineconfig::{Config, network};
 use ichor_talos::{Connection, EtcdStatus, Kind, TalosError};

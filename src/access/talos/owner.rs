@@ -4,7 +4,7 @@ use super::failure::ReadError;
 use super::machines::{Machine, Machines};
 use crate::access::clusters::{Managed, Unreadable};
 use crate::runtime::clock;
-use ichor_core::node::calls::Cause;
+use ichor_core::talos::calls::Cause;
 
 /// The managed cluster that a machine belongs to. Its certificate must be verified with the CA of the cluster [ca-decides].
 #[derive(Debug)]

@@ -4,7 +4,7 @@ use super::description::{id, machine_identity, stage};
 use super::machines::{Access, Machines};
 use ichor_certs::Role;
 use ichor_certs::pinned::Fingerprint;
-use ichor_core::node::presence::Presence;
+use ichor_core::talos::presence::Presence;
 use ichor_crds::{IdentityMatch, MachineIdentity};
 use ichor_talos::{Class, Connection, Kind, TalosError};
 use std::net::IpAddr;

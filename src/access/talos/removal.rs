@@ -9,7 +9,7 @@ use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
 use ichor_certs::Role;
 use ichor_core::cluster::etcd::{Candidate, Etcd, Replies, conclude};
-use ichor_core::node::calls::{Answer, NotCarriedOut};
+use ichor_core::talos::calls::{Answer, NotCarriedOut};
 use ichor_crds::TalosMachine;
 use ichor_talos::{Class, Connection, TalosError};
 use kube::ResourceExt;

@@ -6,7 +6,7 @@ use crate::actions::api::error::bounded;
 use crate::actions::api::object::{self, of_cluster};
 use crate::actions::text::{ichor_command, not_found};
 use anyhow::{Context as _, ensure};
-use ichor_core::support::text::listed;
+use ichor_core::common::text::listed;
 use ichor_crds::{TalosCluster, TalosMachine};
 use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;

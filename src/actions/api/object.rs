@@ -1,7 +1,7 @@
 //! Creates and reads objects with the rights of the user.
 
 use crate::actions::api::error::{ActionError, bounded};
-use ichor_core::support::schema::without_empty_metadata;
+use ichor_core::common::schema::without_empty_metadata;
 use ichor_core::{InPart, Parsed};
 use k8s_openapi::NamespaceResourceScope;
 use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams, PostParams};

@@ -3,8 +3,8 @@
 use crate::actions::api::error::ActionError;
 use ichor_certs::MintError;
 use ichor_certs::bundle::ValueError;
+use ichor_core::common::text::remote;
 use ichor_core::config::configuration::ConfigurationError;
-use ichor_core::support::text::remote;
 use ichor_machineconfig::SecretsError;
 use ichor_talos::{CredentialError, Kind, TalosError, TalosconfigError};
 use std::net::IpAddr;

@@ -1,7 +1,7 @@
 //! Finds the settings of a patch that later patches override.
 
+use ichor_core::common::text::listed;
 use ichor_core::config::configuration::Objects;
-use ichor_core::support::text::listed;
 use ichor_crds::TalosConfigPatch;
 use ichor_machineconfig::Secrets;
 use kube::ResourceExt as _;

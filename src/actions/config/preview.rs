@@ -4,6 +4,7 @@
 use super::error::ConfigError;
 use super::overrides::overrides;
 use super::patch::replace_patches;
+use ichor_core::common::version::too_old;
 use ichor_core::config::assessment;
 use ichor_core::config::configuration::{ConfigurationError, Objects};
 use ichor_core::config::fleet::{Fleet, Verdict};
@@ -13,7 +14,6 @@ use ichor_core::forecast::{Edit, Predictor, Reboot};
 use ichor_core::last_change::LastChange;
 use ichor_core::machines::condition_of;
 use ichor_core::machines::patches::hostnames;
-use ichor_core::support::version::too_old;
 use ichor_crds::conditions::NEEDS_REBOOT;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,

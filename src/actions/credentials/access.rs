@@ -10,7 +10,7 @@ use crate::runtime::clock;
 use anyhow::{Context as _, ensure};
 use ichor_certs::access::{PrivateKey, Signed, Summary};
 use ichor_core::cluster::access::{State, requester, state};
-use ichor_core::support::time::format_duration;
+use ichor_core::common::time::format_duration;
 use ichor_crds::{
     AccessApproval, LocalReference, TalosAccessRequest, TalosAccessRequestSpec, TalosCluster,
     TalosRole,

@@ -8,7 +8,7 @@ pub mod offline;
 use crate::actions::credentials::control_planes;
 use crate::actions::machine::live::{Keyring, ReadAccess, read_access};
 use futures::future::join_all;
-use ichor_core::support::text::remote;
+use ichor_core::common::text::remote;
 use ichor_crds::{EtcdDatabase, TalosCluster, TalosMachine};
 use ichor_talos::{Dialer, EtcdMember, EtcdStatus};
 use kube::Client;

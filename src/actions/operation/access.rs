@@ -7,7 +7,7 @@ use crate::runtime::clock;
 use anyhow::Context as _;
 use ichor_certs::Role;
 use ichor_certs::mint::mint_client;
-use ichor_core::node::readyz::{Answer, Question};
+use ichor_core::talos::readyz::{Answer, Question};
 use ichor_crds::TalosCluster;
 use ichor_talos::Credential;
 use kube::{Client, ResourceExt as _};

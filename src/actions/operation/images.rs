@@ -4,10 +4,10 @@ use crate::access::Factory;
 use crate::actions::api::cluster::approved_machines;
 use anyhow::Context as _;
 use ichor_core::cluster::skew::{self, Running};
+use ichor_core::common::version::is_older;
 use ichor_core::config::image::{
     EMPTY_SCHEMATIC, Installer, Origin, PUBLIC_FACTORY, Source, factory_url, running_schematic,
 };
-use ichor_core::support::version::is_older;
 use ichor_crds::{BootImage, MachineRole, TalosCluster};
 use kube::Client;
 

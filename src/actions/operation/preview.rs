@@ -4,11 +4,11 @@ use super::{planned, readings};
 use crate::actions::text::rows::visible;
 use crate::runtime::clock;
 use ichor_core::cluster::skew::Running;
+use ichor_core::common::text::listed;
 use ichor_core::config::breaking::release_notes;
 use ichor_core::operations::preflight::{self, Facts, Hold};
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::{Batch, Kind, Procedure, Request};
-use ichor_core::support::text::listed;
 use ichor_crds::{
     Acceptance, ManifestObject, ManifestState, TalosMachine, TalosOperation, TalosOperationSpec,
 };

@@ -11,8 +11,8 @@ use anyhow::{Context as _, Result, bail, ensure};
 use http::{Request, StatusCode};
 use ichor_certs::SecretsBundle;
 use ichor_certs::bundle::CaPair;
+use ichor_core::common::text::hash;
 use ichor_core::config::rotation::in_use;
-use ichor_core::support::text::hash;
 use ichor_crds::{
     BUNDLE_KEY, CaRotation, ClusterCa, LocalReference, OperationKind, RotatedCa, RotationPass,
     TalosCluster, TalosOperation,

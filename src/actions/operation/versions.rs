@@ -2,7 +2,7 @@
 
 use crate::actions::api::cluster::approved_machines;
 use ichor_core::cluster::skew::{Product, Running};
-use ichor_core::support::version::is_older;
+use ichor_core::common::version::is_older;
 use ichor_crds::{TalosCluster, TalosClusterSpec};
 use kube::Client;
 use serde::Serialize;

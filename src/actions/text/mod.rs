@@ -2,8 +2,8 @@
 
 pub mod rows;
 
-use ichor_core::support::requester::Requester;
-pub use ichor_core::support::text::ichor_command;
+use ichor_core::common::requester::Requester;
+pub use ichor_core::common::text::ichor_command;
 use ichor_crds::TalosMachine;
 use ichor_crds::text::{escape, escape_lines};
 use kube::ResourceExt as _;

@@ -5,7 +5,7 @@ use crate::actions::config::ConfigError;
 use crate::actions::machine::live::Monitor;
 use crate::actions::text::rows::{paragraph, row};
 use crate::runtime::clock;
-use ichor_core::support::text::remote;
+use ichor_core::common::text::remote;
 use ichor_talos::{ApiServer, Connection};
 
 /// Reads what the machine reports about itself.

@@ -24,8 +24,8 @@ pub use vitals::{failing_service, vitals_rows};
 use crate::actions::api::conditions::{find, if_true};
 use crate::actions::text::requester;
 use crate::actions::text::rows::{Row, paragraph, row, visible};
+use ichor_core::common::text::without_repetition;
 use ichor_core::overview::{Assessment, Level, Standing, Step};
-use ichor_core::support::text::without_repetition;
 use ichor_crds::conditions::{
     CHANGE_ASSESSED, CHANGE_FAILED, CILIUM, DISK_PRESSURE, FAILED_CHECKS, FAILED_PATCHES,
     HAD_NO_NAME_SERVER, HEALTHY, LOCKED_OUT, MAINS_POWER, NEEDS_REBOOT, PAUSED, POWERED_OFF, READY,

@@ -14,7 +14,7 @@ use crate::cli::output::{self, OutputFormat, resource_name};
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{duration, file, names};
 use anyhow::{Context as _, Result};
-use ichor_core::support::time::format_duration;
+use ichor_core::common::time::format_duration;
 use ichor_crds::{BackupRetention, TalosEtcdBackup};
 use kube::{Client, ResourceExt as _};
 use std::path::PathBuf;

@@ -10,7 +10,7 @@ use crate::cli::connect::KubeArgs;
 use crate::cli::outcome::Outcome;
 use crate::cli::scope::{self, ClusterName};
 use crate::cli::screen::{Label, Line, Screen};
-use ichor_core::support::text::listed;
+use ichor_core::common::text::listed;
 use ichor_crds::{Acceptance, TalosCluster};
 use kube::ResourceExt as _;
 

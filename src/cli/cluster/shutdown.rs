@@ -6,8 +6,8 @@ use crate::cli::operation::{EXIT_CODES, StartArgs, start};
 use crate::cli::outcome::Outcome;
 use crate::cli::scope::{self, ClusterName};
 use crate::runtime::duration;
+use ichor_core::common::time::format_duration;
 use ichor_core::operations::shutdown::SHORTEST_AND_LONGEST;
-use ichor_core::support::time::format_duration;
 use std::time::Duration;
 
 /// Arguments of `ichor cluster shutdown`.

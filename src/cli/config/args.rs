@@ -6,8 +6,8 @@ use crate::cli::offline::{OFFLINE, OfflineArgs};
 use crate::runtime::names;
 use clap::builder::{PathBufValueParser, TypedValueParser};
 use clap::{Args, Subcommand, ValueEnum};
-use ichor_core::config::migrate::{CONTRACT, PARTS};
-use ichor_core::support::version::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
+use ichor_core::common::version::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
+use ichor_core::migration::{CONTRACT, PARTS};
 use ichor_crds::MachineRole;
 use std::path::{Path, PathBuf};
 

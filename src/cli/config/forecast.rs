@@ -5,7 +5,7 @@ use super::print;
 use crate::actions::config::forecast::{self, State};
 use crate::runtime::{encode, file};
 use anyhow::{Context as _, Result, ensure};
-use ichor_core::support::schema::Schemas;
+use ichor_core::common::schema::Schemas;
 use ichor_webhook::Settings;
 use std::path::PathBuf;
 use std::process::ExitCode;

@@ -4,7 +4,7 @@ use super::args::MigrateArgs;
 use super::{counted, print};
 use crate::actions::config::migrate;
 use crate::cli::connect::dialer;
-use ichor_core::config::migrate::{Options, PARTS, Report};
+use ichor_core::migration::{Options, PARTS, Report};
 use ichor_crds::text::escape_lines;
 use std::process::ExitCode;
 

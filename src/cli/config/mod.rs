@@ -22,7 +22,7 @@ use crate::runtime::{clock, file};
 use anyhow::Context as _;
 use args::{CommonArgs, DiffArgs};
 use ichor_core::config::configuration::Objects;
-use ichor_core::config::migrate::CONTRACT;
+use ichor_core::migration::CONTRACT;
 use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;
 use ichor_machineconfig::{Config, DIFFERENCES_MAX};

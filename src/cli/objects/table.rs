@@ -5,7 +5,7 @@ use crate::actions::api::object::Namespaced;
 use crate::actions::text::{columns, requester};
 use http::HeaderValue;
 use http::header::ACCEPT;
-use ichor_core::support::requester::user_name;
+use ichor_core::common::requester::user_name;
 use ichor_crds::text::escape;
 use kube::Client;
 use kube::api::ListParams;

@@ -11,7 +11,7 @@ use crate::cli::errors;
 use crate::cli::interrupt::Interrupts;
 use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen, WIDE};
-use ichor_core::node::disks::BEFORE_GIVING_AWAY;
+use ichor_core::talos::disks::BEFORE_GIVING_AWAY;
 use ichor_crds::text::escape;
 use ichor_crds::{LocalReference, MachineReclaim, NodeAddress};
 use kube::Client;

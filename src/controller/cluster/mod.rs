@@ -22,14 +22,14 @@ use ichor_core::cluster::{
     Secrets, add_health, affects_health, notices, report, unmanaged, unmanaged_nodes, versions,
 };
 use ichor_core::cluster::{database, nodes::NodeList, pressure, vip};
+use ichor_core::common::applied::is_applied;
+use ichor_core::common::text::remote;
 use ichor_core::config::rotation;
 use ichor_core::git::{pruned, quiet, tools::Tool};
 use ichor_core::machines::is_powered_off;
 use ichor_core::machines::{configures_machines, is_running, keys_differ, keys_hash};
 use ichor_core::operations::{blocked, is_over, reboot_policy};
 use ichor_core::policies::{self, POLICIES};
-use ichor_core::support::applied::is_applied;
-use ichor_core::support::text::remote;
 use ichor_crds::{
     ManifestObject, TalosCluster, TalosClusterStatus, TalosConfigPatch, TalosMachine,
     TalosOperation, TalosStorage,

@@ -6,11 +6,11 @@ use crate::access::{Maintenance, Probe};
 use crate::kit::{Key, Stored, status};
 use crate::runtime::clock;
 use ichor_core::Notice;
+use ichor_core::common::text::{field, namespace_flag};
 use ichor_core::machines::first_status;
 use ichor_core::setup::discovery::{
     Decision, Finding, Incumbent, Place, Sighting, decide, expected_at, missed,
 };
-use ichor_core::support::text::{field, namespace_flag};
 use ichor_crds::{TalosCluster, TalosMachine};
 use kube::api::PostParams;
 use kube::{Resource, ResourceExt};

@@ -23,7 +23,7 @@ use crate::runtime::fence::Fence;
 use crate::runtime::lease::{Observed, observe};
 use futures::future::join_all;
 use ichor_core::cluster::disruption::Transition;
-use ichor_core::node::calls::{Cause, ReadFailure};
+use ichor_core::talos::calls::{Cause, ReadFailure};
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::{Api, Client};
 use lease::DisruptionLease;

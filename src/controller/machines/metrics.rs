@@ -151,7 +151,7 @@ fn replace<L: Clone + Eq + Hash>(family: &Family<L, Gauge>, values: HashMap<L, i
 mod tests {
     use super::*;
     use crate::runtime::metrics::text;
-    use ichor_core::support::status::set_progress;
+    use ichor_core::common::status::set_progress;
     use ichor_crds::conditions::machine::{
         APPLIED, CLUSTER_TRANSITIONING, DRAIN_BLOCKED, JOINING, NOT_RUNNING,
     };

@@ -9,7 +9,7 @@ use ichor_core::machine_reconciler::{Look, cluster_of, uid};
 use ichor_core::machines::{
     Facts, Reading, Report, may_uncordon, node_settings, report_node_failure,
 };
-use ichor_core::node::settings::NodeSettings;
+use ichor_core::talos::settings::NodeSettings;
 use ichor_crds::{MachineRole, TalosMachine};
 use kube::ResourceExt;
 

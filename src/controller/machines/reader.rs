@@ -14,10 +14,10 @@ use ichor_core::machine_reconciler::{Compared, FirstConfiguration, Reader, Unrea
 use ichor_core::machines::{
     ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading, Servers, Stored,
 };
-use ichor_core::node::controllers::Subnets;
-use ichor_core::node::health::Health;
-use ichor_core::node::volumes::Volumes;
 use ichor_core::operations::beside::operation_on;
+use ichor_core::talos::controllers::Subnets;
+use ichor_core::talos::health::Health;
+use ichor_core::talos::volumes::Volumes;
 use ichor_crds::{NodeAddress, TalosCluster, TalosMachine};
 use std::net::IpAddr;
 

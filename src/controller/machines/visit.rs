@@ -6,6 +6,7 @@ use crate::kit::live;
 use crate::runtime::clock;
 use futures::future::join_all;
 use ichor_certs::CertificateAuthority;
+use ichor_core::common::text::field;
 use ichor_core::config::image;
 use ichor_core::last_change::is_trying;
 use ichor_core::machine_reconciler::{Timer, age, uid};
@@ -13,8 +14,7 @@ use ichor_core::machines::{
     Connection, Evidence, Reading, Running, Stored, Trace, Waiting, is_new, is_same,
     tries_api_server, tries_kubelet,
 };
-use ichor_core::node::calls::{Cause, ReadFailure};
-use ichor_core::support::text::field;
+use ichor_core::talos::calls::{Cause, ReadFailure};
 use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
 use kube::ResourceExt;
 use std::net::{IpAddr, SocketAddr};

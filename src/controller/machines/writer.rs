@@ -12,7 +12,7 @@ use ichor_core::machines::FirstRender;
 use ichor_core::machines::{
     ApplyPlan, BootstrapPlan, ConfigurationPlan, Facts, Report, bootstrapped, configured,
 };
-use ichor_core::node::calls::Answer;
+use ichor_core::talos::calls::Answer;
 use ichor_core::{Notice, Parsed};
 use ichor_crds::conditions::machine::TALOS_WARNING;
 use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus};

@@ -3,8 +3,8 @@
 use super::context::Context;
 use crate::kit::{Next, status};
 use crate::runtime::clock;
-use ichor_core::node::calls::Answer;
 use ichor_core::operations::{OperationFacts, Report, answered, removal};
+use ichor_core::talos::calls::Answer;
 use ichor_crds::{RETRY, TalosMachine, TalosMachineStatus, TalosOperation, TalosOperationStatus};
 use kube::ResourceExt;
 use kube::api::{Patch, PatchParams, PostParams};

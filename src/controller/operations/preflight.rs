@@ -3,10 +3,10 @@
 use super::context::Context;
 use crate::kit::Key;
 use futures::future::join_all;
-use ichor_core::node::controllers::NextBoot;
 use ichor_core::operations::preflight::{self, Facts, Reading, Readings, RunningEndpoint};
 use ichor_core::operations::steps::{StepError, Task};
 use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halted};
+use ichor_core::talos::controllers::NextBoot;
 use ichor_crds::{MachineRole, TalosMachine};
 use kube::ResourceExt as _;
 use std::borrow::Cow;

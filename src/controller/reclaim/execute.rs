@@ -7,11 +7,11 @@ use crate::kit::Next;
 use crate::kit::status;
 use crate::runtime::clock;
 use ichor_core::Parsed;
-use ichor_core::node::calls::Answer;
 use ichor_core::reclaim::{
     self, Cleanup, Draft, NodeOutcome, NodeStep, Plan, Report, ResetPlan, Snapshot, after_reset,
     has_record_of, is_unchanged,
 };
+use ichor_core::talos::calls::Answer;
 use ichor_crds::{MachineReclaim, MachineReclaimStatus, SystemUuid};
 use kube::ResourceExt;
 use std::time::Duration;

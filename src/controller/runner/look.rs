@@ -8,8 +8,8 @@ use ichor_core::cluster::etcd::Etcd;
 use ichor_core::machines::{
     describe_new_hardware, has_other_parts, is_same, other_addresses, recognise,
 };
-use ichor_core::node::calls::Cause;
 use ichor_core::operations::steps::Presence;
+use ichor_core::talos::calls::Cause;
 use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;

@@ -5,7 +5,7 @@ use crate::controller::services::Services;
 use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use ichor_core::Recorded;
-use ichor_core::node::calls::{Answer, InstallCall, NotCarriedOut, Order};
+use ichor_core::talos::calls::{Answer, InstallCall, NotCarriedOut, Order};
 use ichor_crds::InstallationRecord;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::PostParams;

@@ -14,7 +14,7 @@ use ichor_core::machines::storages::{
     Seen, add_pending, notices, report, report_unavailable, shows,
 };
 use ichor_core::machines::{configures_machines, patches};
-use ichor_core::node::calls::ReadFailure;
+use ichor_core::talos::calls::ReadFailure;
 use ichor_crds::{TalosMachine, TalosStorage, TalosStorageStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::Api;

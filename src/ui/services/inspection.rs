@@ -11,7 +11,7 @@ use connectrpc::{
 };
 use futures::{StreamExt as _, stream};
 use ichor_api as api;
-use ichor_core::support::time::elapsed;
+use ichor_core::common::time::elapsed;
 use ichor_talos::Connection;
 use jiff::Timestamp;
 use std::sync::Arc;

@@ -12,7 +12,7 @@ use crate::ui::error::{failed, invalid};
 use crate::ui::state::Ui;
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
-use ichor_core::support::text::listed;
+use ichor_core::common::text::listed;
 use ichor_crds::Acceptance;
 use ichor_crds::TalosConfigPatch;
 use ichor_crds::text::escape_lines;

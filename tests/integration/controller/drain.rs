@@ -7,7 +7,7 @@ use ichor::access::{AccessRefused, Nodes, OwnNode};
 use ichor::runtime::clock;
 use ichor::runtime::fence::Fence;
 use ichor_core::cluster::drain::{Drain, DrainSettings};
-use ichor_core::node::settings::NodeSettings;
+use ichor_core::talos::settings::NodeSettings;
 use ichor_crds::Taint;
 use ichor_ground::{ControlPlane, Kubectl, ensure_eq, eventually};
 use kube::config::{KubeConfigOptions, Kubeconfig};

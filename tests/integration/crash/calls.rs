@@ -2,7 +2,7 @@
 //! `OperationKind` does not compile without its row. The matrix fails if the scenario of a row does not record and send its call.
 
 use crate::crash::points::Scenario::{self, Deadline, OlderUpgrade, Operation, SilentMember};
-use ichor_core::node::calls::{InstallCall, Order, Power};
+use ichor_core::talos::calls::{InstallCall, Order, Power};
 use ichor_crds::OperationKind::{
     self, ApplyManifests, CaRotation, CiliumUpgrade, EtcdDefragment, EtcdRestore,
     KubernetesUpgrade, PowerOff, Reboot, Remove, ReplaceControlPlane, Reset, Shutdown,

@@ -3,8 +3,8 @@
 use anyhow::{Context as _, Result, ensure};
 use ichor::runtime::clock;
 use ichor_core::cluster::lease::holder;
+use ichor_core::common::time::elapsed;
 use ichor_core::config::configuration::Objects;
-use ichor_core::support::time::elapsed;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_ground::controller::NAMESPACE;
 use ichor_ground::{Kubectl, eventually};

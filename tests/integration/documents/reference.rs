@@ -2,8 +2,8 @@
 
 use super::read;
 use anyhow::{Context as _, Result, ensure};
+use ichor_core::common::version::Minor;
 use ichor_core::setup::discovery::Reason;
-use ichor_core::support::version::Minor;
 use ichor_crds::conditions::{self, machine, reclaim};
 
 const REASONS: &str = "docs/guides/condition-reasons.md";

@@ -3,9 +3,9 @@
 #[cfg(test)]
 mod tests;
 
-use crate::node::membership::is_in_maintenance;
-use crate::support::applied::is_applied;
-use crate::support::time::{elapsed, parse_duration};
+use crate::common::applied::is_applied;
+use crate::common::time::{elapsed, parse_duration};
+use crate::talos::membership::is_in_maintenance;
 use crate::{Next, Notice};
 use ichor_crds::conditions::{READY, access as reason};
 use ichor_crds::{

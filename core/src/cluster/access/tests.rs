@@ -1,7 +1,7 @@
 //! The states of a request.
 
 use super::*;
-use crate::support::applied::LAST_APPLIED;
+use crate::common::applied::LAST_APPLIED;
 use ichor_crds::REQUEST_ID;
 use serde_json::{Value, json};
 

@@ -4,7 +4,7 @@ use super::claims::{Claim, Place};
 use super::objects::{CephDaemon, LonghornVolume, Replica};
 use super::{Fate, Inventory, Wipe};
 use crate::cluster::nodes::KubernetesNode;
-use crate::support::text::listed;
+use crate::common::text::listed;
 use ichor_crds::Snapshot;
 use std::collections::{BTreeSet, HashMap};
 

@@ -13,7 +13,7 @@ pub use claims::{Claim, PersistentVolume};
 pub use impact::{ALL, Impact, UNKNOWN, by_certainty, unconfirmed};
 
 use super::nodes::KubernetesNode;
-use crate::node::membership::node_of;
+use crate::talos::membership::node_of;
 use ichor_crds::{MachineRole, TalosMachine};
 use objects::{CephDaemon, LonghornNode, LonghornVolume, Replica, Setting};
 use std::collections::{BTreeMap, BTreeSet};

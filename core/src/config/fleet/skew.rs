@@ -1,7 +1,7 @@
 //! Checks the images of Kubernetes that a patch sets. A patch changes them at once, without the order of an upgrade [no-skipped-minors].
 
+use crate::common::version::Minor;
 use crate::config::image::Installer;
-use crate::support::version::Minor;
 use ichor_machineconfig::{Component, Config, image_version};
 
 /// What is wrong with an image.

@@ -1,12 +1,12 @@
 //! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
 
 use super::{Fleet, claims, is_control_plane, kubernetes_version, skew};
+use crate::common::version::Minor;
+use crate::common::warning::{Warning, WarningKind};
 use crate::config::lookup::find;
 use crate::config::patch_text::{
     allowed_by, concealed, contract_of, is_unread, typo_warning, with_file_sources,
 };
-use crate::support::version::Minor;
-use crate::support::warning::{Warning, WarningKind};
 use ichor_crds::TalosMachine;
 use ichor_crds::text::bounded;
 use ichor_machineconfig::{

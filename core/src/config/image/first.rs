@@ -7,7 +7,7 @@ use super::installer::{
 };
 use super::schematic::{EMPTY_SCHEMATIC, Schematic};
 use super::source::{Registration, Source};
-use crate::support::version::{Minor, is_older, too_old};
+use crate::common::version::{Minor, is_older, too_old};
 use ichor_crds::{BootImage, Hardware, TalosClusterSpec};
 
 /// The first version that may install nothing without an installer image.

@@ -2,7 +2,7 @@
 
 use super::installer::Installer;
 use super::source::Source;
-use crate::support::version::Minor;
+use crate::common::version::Minor;
 use ichor_crds::{TalosClusterSpec, TalosMachine, TalosMachineStatus};
 
 /// Returns that installer. Another version or schematic than after the installation shows that somebody else has upgraded the machine since.

@@ -1,8 +1,8 @@
 //! The names of installer images, and what they say about their content.
 
 use super::schematic::EMPTY_SCHEMATIC;
-use crate::support::text::listed;
-use crate::support::version::Minor;
+use crate::common::text::listed;
+use crate::common::version::Minor;
 use ichor_crds::BootImage;
 
 /// Host of the Image Factory of Sidero Labs.

@@ -3,8 +3,8 @@
 use super::installed::new_installation;
 use super::source::Source;
 use super::upgrade::{Upgrade, running_arguments};
+use crate::common::text::field;
 use crate::config::install_settings::InstallSettings;
-use crate::support::text::field;
 use ichor_crds::BootImage;
 use ichor_crds::{ImageRecord, TalosClusterSpec, TalosMachine};
 

@@ -7,8 +7,8 @@ use super::installer::{
 };
 use super::schematic::{EMPTY_SCHEMATIC, Schematic};
 use super::source::{Registration, Source};
-use crate::support::text::listed;
-use crate::support::version::Minor;
+use crate::common::text::listed;
+use crate::common::version::Minor;
 use ichor_crds::{BootImage, TalosClusterSpec, TalosMachine};
 
 /// The first version without a stock installer.

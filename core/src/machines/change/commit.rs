@@ -7,7 +7,7 @@ use crate::git::pruned::{Folder, Scope};
 use crate::last_change::{ChangeState, unproven_content};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings};
-use crate::node::membership::ready;
+use crate::talos::membership::ready;
 use ichor_crds::conditions::machine as reason;
 
 /// `ChangePending`, while more edits may follow.

@@ -10,8 +10,8 @@ use crate::last_change::{
     unproven_content,
 };
 use crate::machines::{ControllerLog, Facts, NameServers, Reading, is_same};
-use crate::node::controllers::{self, Failed, Part, Purpose};
-use crate::node::membership::health;
+use crate::talos::controllers::{self, Failed, Part, Purpose};
+use crate::talos::membership::health;
 use ichor_crds::conditions::controller as reason;
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 

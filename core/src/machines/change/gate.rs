@@ -12,7 +12,7 @@ use crate::last_change::{
 };
 use crate::machines::hold::Hold;
 use crate::machines::{Comparison, Facts, Settings};
-use crate::node::membership::{is_ready, is_silent};
+use crate::talos::membership::{is_ready, is_silent};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
 

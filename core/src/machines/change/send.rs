@@ -4,10 +4,10 @@ use super::blame::{has_staged_edit, has_stayed_healthy, is_broken, is_down};
 use super::contact::Arrival;
 use super::judge::judge;
 use super::observation::Observation;
+use crate::common::time::as_stored;
 use crate::config::configuration::Update;
 use crate::last_change::{Content, Failure, LastChange, Record, Stated, Unproven, Verdict};
 use crate::machines::Trial;
-use crate::support::time::as_stored;
 use std::time::Duration;
 
 /// The configuration that a machine is about to get.

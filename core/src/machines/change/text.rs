@@ -1,9 +1,9 @@
 //! Names a change and its failure, in messages and in `spec.accept`.
 
+use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::config::configuration::Rendered;
 use crate::config::risks::change;
 use crate::last_change::{Content, Failure, LastChange};
-use crate::support::text::{LINE_MAX, listed, shorten};
 use ichor_crds::{Acceptance, RiskyChange, TalosMachine};
 use kube::ResourceExt as _;
 

@@ -1,9 +1,9 @@
 //! Compares the configuration of a running machine with the rendered one.
 
+use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::config::configuration::{Rendered, Update};
 use crate::config::links::Network;
-use crate::node::disks::{Disk, selects_system_disk};
-use crate::support::text::{LINE_MAX, listed, shorten};
+use crate::talos::disks::{Disk, selects_system_disk};
 use ichor_machineconfig::{Effect, effect};
 use std::time::Duration;
 

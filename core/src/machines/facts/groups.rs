@@ -4,8 +4,8 @@ use super::{ControllerLog, Evidence, NameServers, RebootProgress, Servers, Store
 use crate::config::configuration::Rendered;
 use crate::config::links::Links;
 use crate::git::pruned::Count;
-use crate::node::controllers::Subnets;
-use crate::node::volumes::Volumes;
+use crate::talos::controllers::Subnets;
+use crate::talos::volumes::Volumes;
 use std::fmt;
 use std::time::Duration;
 

@@ -1,7 +1,7 @@
 //! Compares the identity that a machine reports with that of its TalosMachine.
 
-use crate::node::identity::has_mac;
-use crate::support::text::namespace_flag;
+use crate::common::text::namespace_flag;
+use crate::talos::identity::has_mac;
 use ichor_crds::text::bounded;
 use ichor_crds::{ABANDON, IdentityMatch, MachineIdentity, TalosMachine};
 use kube::ResourceExt as _;

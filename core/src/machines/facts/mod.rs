@@ -15,11 +15,11 @@ use crate::machines::facts::comparison::{DryRun, Upkeep};
 use crate::machines::facts::groups::{
     Actor, Ages, Declarations, ExtraChecks, FirstRender, Others, Requests,
 };
-use crate::node::calls::ReadFailure;
-use crate::node::controllers::Failed;
-use crate::node::disks::Disk;
-use crate::node::halt::Wait;
-use crate::node::health::Health;
+use crate::talos::calls::ReadFailure;
+use crate::talos::controllers::Failed;
+use crate::talos::disks::Disk;
+use crate::talos::halt::Wait;
+use crate::talos::health::Health;
 use ichor_crds::{
     Acceptance, Hardware, MachineIdentity, MachineOperationStatus, MachineRole, NodeAddress,
     RebootPolicy, TalosCluster, TalosMachine, node_name,

@@ -2,8 +2,8 @@
 
 use crate::machines::facts::identity::is_same;
 use crate::machines::facts::{Facts, Reading};
-use crate::node::address::addresses;
-use crate::node::calls::Cause;
+use crate::talos::address::addresses;
+use crate::talos::calls::Cause;
 use ichor_crds::{NodeAddress, TalosMachine};
 
 /// Whether the machine may have moved: nothing answers at its known address, or another machine does.

@@ -1,7 +1,7 @@
 //! Recognizes a new cluster that waits for its CNI.
 
 use super::Facts;
-use crate::node::health::Node;
+use crate::talos::health::Node;
 use ichor_crds::{Acceptance, TalosMachineStatus};
 
 /// Whether the machine only lacks the pod network of a cluster that has never had one. It counts as ready, because people and tools wait for

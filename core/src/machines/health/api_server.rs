@@ -63,7 +63,7 @@ pub(crate) fn with_unchecked(text: &str, facts: &Facts) -> String {
         .into_iter()
         .flat_map(|it| it.health.probes());
     let unchecked: Vec<String> = probes
-        .filter_map(crate::node::readyz::Probe::unchecked)
+        .filter_map(crate::talos::readyz::Probe::unchecked)
         .collect();
     if unchecked.is_empty() {
         return text.to_owned();

@@ -1,13 +1,13 @@
 //! Warns if the configuration of a machine has an address or a VIP on a link that the machine lacks. Talos waits for that link without a word.
 
+use crate::common::text::{LINE_MAX, shorten};
 use crate::config::links::Links;
 use crate::config::risks::is_network_path;
 use crate::last_change::unproven_content;
 use crate::machines::change::defects::{is_own_reading, runs_unproven};
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Trial};
-use crate::node::membership::condition_of;
-use crate::support::text::{LINE_MAX, shorten};
+use crate::talos::membership::condition_of;
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::LINK_MISSING;
 

@@ -1,9 +1,9 @@
 //! Says how to repair a control plane whose etcd has worked before, and does not work any more.
 
+use crate::common::text::namespace_flag;
 use crate::last_change::ChangeState;
 use crate::machines::{Facts, Settings};
-use crate::node::membership::{has_joined, is_running};
-use crate::support::text::namespace_flag;
+use crate::talos::membership::{has_joined, is_running};
 
 /// Returns the advice once etcd has had the time to start. A wipe needs a quorum of the others, and repairs no failed change.
 pub(crate) fn repair(facts: &Facts, settings: &Settings) -> Option<String> {

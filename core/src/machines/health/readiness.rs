@@ -7,8 +7,8 @@ use crate::machines::facts::identity::is_same;
 use crate::machines::facts::pod_network::awaits_pod_network;
 use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::{Hold, set_condition};
-use crate::node::health::{Etcd, NO_LEADER};
-use crate::node::membership::{has_joined, health, is_running, ready};
+use crate::talos::health::{Etcd, NO_LEADER};
+use crate::talos::membership::{has_joined, health, is_running, ready};
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::{
     ETCD_HAS_LEADER, HEALTHY, health as health_reason, machine as reason,

@@ -4,7 +4,7 @@ use crate::last_change::ChangeState;
 use crate::last_change::unproven_content;
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Servers, Trial, is_same};
-use crate::node::membership::condition_of;
+use crate::talos::membership::condition_of;
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::SERVERS_UNREACHABLE;
 

@@ -3,8 +3,8 @@
 use crate::machines::Facts;
 use crate::machines::change::defects::{is_own_reading, runs_unproven};
 use crate::machines::hold::set_condition;
-use crate::node::controllers::{Subnets, describe_subnets};
-use crate::node::membership::condition_of;
+use crate::talos::controllers::{Subnets, describe_subnets};
+use crate::talos::membership::condition_of;
 use ichor_crds::conditions::OUTSIDE_SUBNETS;
 use ichor_crds::{Acceptance, TalosMachineStatus};
 

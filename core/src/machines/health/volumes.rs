@@ -1,11 +1,11 @@
 //! Reports the declared volumes that do not work. They hold nothing, because a change or a reboot may be their repair.
 
+use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::machines::change::defects::is_own_reading;
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Settings};
-use crate::node::membership::condition_of;
-use crate::node::volumes::{Problem, Unready, Volumes};
-use crate::support::text::{LINE_MAX, listed, shorten};
+use crate::talos::membership::condition_of;
+use crate::talos::volumes::{Problem, Unready, Volumes};
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::{VOLUME_FAILED, volume as reason};
 use std::time::Duration;

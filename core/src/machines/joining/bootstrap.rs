@@ -8,9 +8,9 @@ use crate::machines::facts::{Discovered, Evidence, Facts, Reading, Stored, Trace
 use crate::machines::hold::Hold;
 use crate::machines::joining::order::{etcd_reason, is_joining, is_new, precedes};
 use crate::machines::joining::rivals::named_node;
-use crate::node::address::addresses;
-use crate::node::health::Etcd;
-use crate::node::membership::{has_joined, is_running};
+use crate::talos::address::addresses;
+use crate::talos::health::Etcd;
+use crate::talos::membership::{has_joined, is_running};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, cluster as cluster_reason, machine as reason};
 use ichor_crds::text::quoted;
 use ichor_crds::{

@@ -4,7 +4,7 @@ use crate::config::configuration::install_image;
 use crate::machines::Settings;
 use crate::machines::facts::Facts;
 use crate::machines::hold::Hold;
-use crate::{config::image, node::installation};
+use crate::{config::image, talos::installation};
 use ichor_crds::conditions::machine::RENDER_FAILED;
 use ichor_machineconfig::Config;
 

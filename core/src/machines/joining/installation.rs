@@ -3,14 +3,14 @@
 //! Until Talos is installed, its configuration is only in memory, so a restart brings back maintenance mode. An installer that has begun to write
 //! may leave the configuration on a disk that does not boot, and Talos then takes that disk for an installation.
 
+use crate::common::earlier;
+use crate::common::time::in_words;
 use crate::machines::Settings;
 use crate::machines::facts::{Facts, Reading};
 use crate::machines::hold::{Hold, approve, set_condition};
 use crate::machines::joining::order::is_new;
-use crate::node::health::Etcd;
-use crate::node::membership::{condition_of, ready};
-use crate::support::earlier;
-use crate::support::time::in_words;
+use crate::talos::health::Etcd;
+use crate::talos::membership::{condition_of, ready};
 use ichor_crds::conditions::{INSTALLER_FAILED, machine::INSTALLING};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 

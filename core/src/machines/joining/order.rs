@@ -1,9 +1,9 @@
 //! Determines the order in which machines join their cluster.
 
-use crate::node::membership::{
+use crate::common::time::elapsed;
+use crate::talos::membership::{
     has_joined, is_configured, is_in_maintenance, is_ready, is_running, ready,
 };
-use crate::support::time::elapsed;
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{MachineRole, TalosMachine};
 use k8s_openapi::jiff::Timestamp;

@@ -2,13 +2,13 @@
 //! may send the call [at-most-once].
 
 use crate::Recorded;
+use crate::common::time::as_stored;
 use crate::config::configuration::Rendered;
 use crate::last_change::{LastChange, Record};
 use crate::machines::facts::Facts;
 use crate::machines::hold::set_ready;
 use crate::machines::joining::bootstrap::has_retry;
-use crate::node::calls::{Answer, NotCarriedOut};
-use crate::support::time::as_stored;
+use crate::talos::calls::{Answer, NotCarriedOut};
 use ichor_crds::conditions::{BOOTSTRAP_LOST, machine as reason};
 use ichor_crds::{
     BootstrapRecord, TalosCluster, TalosClusterStatus, TalosMachine, TalosMachineStatus,

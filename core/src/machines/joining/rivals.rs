@@ -1,8 +1,8 @@
 //! Finds values that must be unique but are shared by two approved machines [unique-approved-machines]. As in admission, each machine's spec is
 //! compared with the other's spec, address and Kubernetes Node.
 
-use crate::node::address::{declared, found_at};
-use crate::node::membership::is_configured;
+use crate::talos::address::{declared, found_at};
+use crate::talos::membership::is_configured;
 use ichor_crds::{NodeAddress, TalosMachine, node_name};
 
 /// Names the value that two machines share, such as `UUID`.

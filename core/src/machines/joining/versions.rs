@@ -6,7 +6,7 @@ use crate::config::image::{
 };
 use crate::machines::facts::{Facts, configures_machines};
 use crate::machines::joining::order::is_new;
-use crate::node::membership::{is_in_maintenance, is_running, ready};
+use crate::talos::membership::{is_in_maintenance, is_running, ready};
 use ichor_crds::{Hardware, MachineRole, TalosCluster, TalosMachine};
 
 /// Returns the lowest Kubernetes version that the other approved control planes of the cluster run. If none of them runs, this is the version in

@@ -5,12 +5,12 @@ pub mod hostnames;
 #[cfg(test)]
 mod tests;
 
+use crate::common::text::listed;
 use crate::config::patch_text::{empty_item_warning, other_contract, typo_warning};
 use crate::config::target::applies;
 use crate::last_change::failed_patches;
 use crate::machines::{Stored, configures_machines, is_left_off};
-use crate::node::membership::{condition_of, is_in_maintenance, ready};
-use crate::support::text::listed;
+use crate::talos::membership::{condition_of, is_in_maintenance, ready};
 use ichor_crds::conditions::{
     CHANGE_FAILED, MACHINE_OFF, NEEDS_REBOOT, READY, WAITING, machine as reason,
 };

@@ -5,6 +5,9 @@ pub(super) mod report;
 use crate::Notice;
 use crate::cluster::database;
 use crate::cluster::declares_versions;
+use crate::common::status::set_progress;
+use crate::common::text::field;
+use crate::common::version::Minor;
 use crate::config::image::{self, Upgrade};
 use crate::last_change::LastChange;
 use crate::machines::change::{settings, tries};
@@ -23,11 +26,8 @@ use crate::machines::inside::show_lockout;
 use crate::machines::joining::installation::show_failure;
 use crate::machines::power;
 use crate::machines::rules::pending;
-use crate::node::address::record_address;
-use crate::node::membership::{MAINTENANCE, condition_of, ready};
-use crate::support::status::set_progress;
-use crate::support::text::field;
-use crate::support::version::Minor;
+use crate::talos::address::record_address;
+use crate::talos::membership::{MAINTENANCE, condition_of, ready};
 use ichor_crds::conditions::{
     AWAITING_POD_NETWORK, PAUSED, READY, RECONCILING, STALLED, VERSIONS_DIFFER,
 };

@@ -4,11 +4,11 @@
 mod tests;
 
 use crate::Notice;
+use crate::common::text::{field, listed, shorten};
 use crate::config::target::applies;
 use crate::machines::is_left_off;
 use crate::machines::{Stored, patches};
-use crate::node::calls::{Cause, ReadFailure};
-use crate::support::text::{field, listed, shorten};
+use crate::talos::calls::{Cause, ReadFailure};
 use ichor_crds::conditions::MACHINE_OFF;
 use ichor_crds::conditions::storage::SIZE_DIFFERS;
 use ichor_crds::conditions::{FAILED, READY, WAITING, machine as reason, reclaim::UNREACHABLE};

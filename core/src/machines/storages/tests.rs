@@ -1,7 +1,7 @@
 //! Tests what a TalosStorage reports about its volumes.
 
 use super::*;
-use crate::support::status::same;
+use crate::common::status::same;
 use serde_json::{Value, json};
 use std::sync::Arc;
 

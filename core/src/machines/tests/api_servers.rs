@@ -4,7 +4,7 @@
 use super::gate::{is_held, judged};
 use super::upkeep::{SYSCTL, joined, member, objects, outcome, spec, stopped};
 use super::*;
-use crate::node::readyz::{Answer as Readyz, Probe, Question, Server};
+use crate::talos::readyz::{Answer as Readyz, Probe, Question, Server};
 use ichor_crds::{Acceptance, EndpointVip};
 use std::time::Instant;
 

@@ -3,9 +3,9 @@
 use super::undone::sent;
 use super::upkeep::{ENV, SYSCTL, joined, member, outcome};
 use super::*;
-use crate::node::health::ApiServer;
 use crate::operations::beside::{awaited_change, contender, operation_on};
 use crate::operations::{self, OperationFacts};
+use crate::talos::health::ApiServer;
 use ichor_crds::{OperationKind, TalosOperation, TrialRecord};
 use serde_json::Value;
 

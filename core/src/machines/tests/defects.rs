@@ -5,7 +5,7 @@ use super::upkeep::{SYSCTL, joined, member, outcome, spec};
 use super::*;
 use crate::config::links::{Link, Links};
 use crate::last_change::{ChangeState, Failure, Release};
-use crate::node::controllers::{self, Event};
+use crate::talos::controllers::{self, Event};
 use ichor_crds::conditions::{CHANGE_FAILED, CONTROLLER_WARNING, FAILED_CHECKS, LINK_MISSING};
 use std::time::Instant;
 

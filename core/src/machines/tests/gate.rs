@@ -8,7 +8,7 @@ use crate::config::sections::fingerprint;
 use crate::last_change::Content;
 use crate::last_change::{ChangeState, Failure, Release};
 use crate::machines::change::gate::of_boot;
-use crate::node::health::Node;
+use crate::talos::health::Node;
 use ichor_machineconfig::Config;
 
 const OTHER_SYSCTL: &str = "machine: {sysctls: {vm.y: \"1\"}}";

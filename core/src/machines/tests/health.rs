@@ -2,8 +2,8 @@
 
 use super::upkeep::{ENV, SYSCTL, joined, member, outcome, spec, stopped};
 use super::*;
-use crate::node::health::{ApiServer, Node};
-use crate::node::membership::is_running;
+use crate::talos::health::{ApiServer, Node};
+use crate::talos::membership::is_running;
 use ichor_crds::{Acceptance, RebootPolicy};
 
 fn no_cni() -> Vec<Acceptance> {
@@ -209,7 +209,7 @@ fn members_of_etcd_without_api_servers_are_repaired_one_at_a_time() {
 
 #[test]
 fn the_time_of_a_wait_does_not_include_a_closed_window() {
-    use crate::support::status::set_progress;
+    use crate::common::status::set_progress;
     let week = Duration::from_hours(7 * 24);
     let long_ago = ago(week).expect("a time");
     for (before, since) in [

@@ -1,9 +1,9 @@
 //! Tests what a machine reports between its first configuration and a working API server.
 
 use super::*;
-use crate::node::health::{ApiServer, Node};
-use crate::node::membership::is_running;
-use crate::node::readyz::{Answer, Probe, Question, Server};
+use crate::talos::health::{ApiServer, Node};
+use crate::talos::membership::is_running;
+use crate::talos::readyz::{Answer, Probe, Question, Server};
 
 /// Returns a control plane that got its first configuration long ago, and has joined if it has a Node.
 fn control_plane(node: Option<&str>, reading: Reading) -> Facts {

@@ -3,7 +3,7 @@
 use super::undone::{only, sent};
 use super::upkeep::{ENV, joined, member, outcome, spec};
 use super::*;
-use crate::node::health::Node;
+use crate::talos::health::Node;
 
 const FLAG: &str = "machine: {kubelet: {extraArgs: {max-podz: '200'}}}";
 

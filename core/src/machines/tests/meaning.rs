@@ -2,7 +2,7 @@
 
 use super::upkeep::{joined, member, objects, outcome, upkeep};
 use super::*;
-use crate::node::disks::Disk;
+use crate::talos::disks::Disk;
 use ichor_crds::RebootRecord;
 
 const FILES: &str = "machine: {files: [{op: create, path: /var/a}, {op: create, path: /var/b}]}";

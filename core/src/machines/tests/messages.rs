@@ -81,7 +81,7 @@ fn the_reconciler_adds_nothing_to_the_status_of_a_discovered_machine() {
         facts.machine.status = Some(first.clone());
         facts.others.control_planes = others;
         let mut report = reported(&facts);
-        crate::support::status::set_progress(
+        crate::common::status::set_progress(
             &mut report.status.conditions,
             report.needs_person,
             now(),

@@ -3,7 +3,7 @@
 use super::undone::sent;
 use super::upkeep::{SYSCTL, joined, member, upkeep};
 use super::*;
-use crate::node::health::Node;
+use crate::talos::health::Node;
 
 /// Returns a machine that is described by these words, and its turn for a patch.
 fn asking(words: &str) -> (TalosMachine, Turn) {

@@ -4,7 +4,7 @@ use super::upkeep::{ENV, SYSCTL, is_due, joined, member, outcome, spec, update, 
 use super::*;
 use crate::cluster::disruption::Transition;
 use crate::cluster::etcd;
-use crate::node::halt::Wait;
+use crate::talos::halt::Wait;
 use ichor_crds::{EtcdMemberView, MachineOperationStatus, RebootPolicy, RebootRecord};
 
 /// Returns a worker whose reboot an earlier release has requested on this boot.

@@ -25,7 +25,7 @@ fn seen(number: u8, boot: &str, is_ready: bool) -> Facts {
     let seen = running(&mut facts);
     seen.boot_id = Some(boot.to_owned());
     if !is_ready {
-        seen.health.node = crate::node::health::Node::NotReady(None);
+        seen.health.node = crate::talos::health::Node::NotReady(None);
     }
     facts
 }

@@ -6,7 +6,7 @@ use super::*;
 use crate::config::links::{Address, Link, Network};
 use crate::config::risks::subnet_lists_of_boot;
 use crate::last_change::LastChange;
-use crate::node::controllers::Subnets;
+use crate::talos::controllers::Subnets;
 use ichor_crds::Acceptance;
 use ichor_crds::conditions::OUTSIDE_SUBNETS;
 use ichor_machineconfig::Config;

@@ -2,8 +2,8 @@
 
 use super::upkeep::{ENV, SYSCTL, is_due, joined, member, outcome, spec, upkeep};
 use super::*;
-use crate::node::health::{ApiServer, Node};
-use crate::node::readyz::{self, Probe, Question, Server};
+use crate::talos::health::{ApiServer, Node};
+use crate::talos::readyz::{self, Probe, Question, Server};
 use ichor_crds::RiskyChange;
 
 const FLAG: &str = "cluster: {apiServer: {extraArgs: {v: \"2\"}}}";

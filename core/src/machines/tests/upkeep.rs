@@ -1,8 +1,8 @@
 //! Tests how a machine that runs is kept at what the objects say.
 
 use super::*;
+use crate::common::status::same;
 use crate::config::configuration::Update;
-use crate::support::status::same;
 use ichor_crds::{DriftPolicy, RebootPolicy, RebootRecord, TalosConfigPatch};
 use ichor_machineconfig::Config;
 
@@ -317,7 +317,7 @@ fn the_configuration_of_a_converged_machine_is_recorded_whatever_it_waits_for() 
         let mut facts = member(joined("worker"), SYSCTL, SYSCTL);
         change(&mut facts);
         let rendered = update(&facts.machine, SYSCTL, SYSCTL).rendered;
-        let kubernetes = crate::node::halt::Wait::new(reason::APPLY_FAILED, "it does not answer");
+        let kubernetes = crate::talos::halt::Wait::new(reason::APPLY_FAILED, "it does not answer");
         let obstacle = report_wait(&facts, kubernetes, &SETTINGS);
         let report = reported(&facts);
         assert_eq!(ready(&report.status).1, reason, "{what}");

@@ -2,7 +2,7 @@
 
 use super::upkeep::{SYSCTL, joined, member, outcome};
 use super::*;
-use crate::node::volumes::{VolumeStatus, Volumes};
+use crate::talos::volumes::{VolumeStatus, Volumes};
 use ichor_crds::conditions::VOLUME_FAILED;
 
 fn read(id: &str, phase: &str, disk: &str) -> Volumes {

@@ -5,6 +5,7 @@
 //! the rollback.
 
 use crate::Next;
+use crate::common::time::{as_stored, elapsed};
 use crate::config::configuration::Update;
 use crate::last_change::{ChangeState, Failure, LastChange, has_failed_try, try_record};
 use crate::machines::change::defects::{Usability, may_keep_old_pods, usability, write_defects};
@@ -19,9 +20,8 @@ use crate::machines::change::tries::{
 use crate::machines::health::readiness::show_health;
 use crate::machines::hold::set_ready;
 use crate::machines::{Facts, Report, Settings, rules};
-use crate::node::address::record_address;
-use crate::node::health::{ApiServer, Node};
-use crate::support::time::{as_stored, elapsed};
+use crate::talos::address::record_address;
+use crate::talos::health::{ApiServer, Node};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{TalosMachineStatus, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -2,7 +2,7 @@
 //! removes its own stale cordons.
 
 use crate::machines::{Facts, configures_machines};
-use crate::node::settings::NodeSettings;
+use crate::talos::settings::NodeSettings;
 
 /// Returns the labels and taints for the Node of a machine. `None` if Ichor does not change the Node, or if the machine has none and its spec was
 /// processed before.

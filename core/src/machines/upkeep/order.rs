@@ -2,14 +2,14 @@
 
 use super::rollout::{Rank, Turn, awaits_correction};
 use super::rules::needs_repair;
+use crate::common::text::host_of;
 use crate::config::configuration::Update;
 use crate::last_change::ChangeState;
 use crate::last_change::unproven_content;
 use crate::machines::change::verdict::is_silent_or_unhealthy;
 use crate::machines::{Facts, Running, Settings, Trial};
-use crate::node::health::Etcd;
-use crate::node::readyz::Answer;
-use crate::support::text::host_of;
+use crate::talos::health::Etcd;
+use crate::talos::readyz::Answer;
 use kube::ResourceExt as _;
 use std::net::IpAddr;
 

@@ -6,7 +6,7 @@ use crate::machines::change::reboot::{staged_change, was_requested};
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings};
 use crate::machines::{RebootProgress, is_rolling};
-use crate::node::membership::has_joined;
+use crate::talos::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
 use kube::ResourceExt as _;
 

@@ -1,6 +1,8 @@
 //! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
 use super::confirmation;
+use crate::common::text::{LINE_MAX, listed, shorten};
+use crate::common::version::{Minor, too_old};
 use crate::config::assessment::{Basis, is_install_disk};
 use crate::config::configuration::{Rendered, Update};
 use crate::config::risks;
@@ -16,9 +18,7 @@ use crate::machines::hold::Hold;
 use crate::machines::{
     Comparison, DryRun, Facts, Settings, Stored, Trial, Upkeep, configures_machines, inside, rules,
 };
-use crate::node::membership::{is_configured, is_locked_out, is_running, ready};
-use crate::support::text::{LINE_MAX, listed, shorten};
-use crate::support::version::{Minor, too_old};
+use crate::talos::membership::{is_configured, is_locked_out, is_running, ready};
 use ichor_crds::conditions::machine as reason;
 use ichor_crds::{DriftPolicy, TalosMachine};
 use ichor_machineconfig::Effect;

@@ -3,7 +3,7 @@
 use super::rollout::is_control_plane;
 use crate::last_change::{Content, LastChange};
 use crate::machines::is_known_not_to_boot;
-use crate::node::membership::{health, node_of};
+use crate::talos::membership::{health, node_of};
 use ichor_crds::TalosMachine;
 
 /// Returns that worker among the selected machines of a cluster with one control plane.

@@ -4,8 +4,8 @@ use super::declaration::{Holds, Kind, SnapshotTime, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
 use crate::cluster::skew::{Product, Running};
+use crate::common::version::Minor;
 use crate::operations::steps::{ApplyManifests, CheckApis, Prepare, Step, Update};
-use crate::support::version::Minor;
 use ichor_crds::{KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine};
 use ichor_machineconfig::Component;
 

@@ -2,12 +2,12 @@
 
 use super::declaration::{Kind, Scope, Verb};
 use super::{Cluster, Planner, drained};
-use crate::node::disks::BEFORE_GIVING_AWAY;
+use crate::common::text::namespace_flag;
 use crate::operations::steps::Step::{
     self, DeleteMachine, DeleteNode, Drain, Evacuate, LeaveEtcd, PowerOff, Reboot, Reset,
 };
 use crate::operations::steps::{Terms, volumes};
-use crate::support::text::namespace_flag;
+use crate::talos::disks::BEFORE_GIVING_AWAY;
 use ichor_crds::{MachineOperationStatus, NodeOperation, TalosMachine};
 
 pub(super) const BLOCK: &str = "node";

@@ -3,10 +3,10 @@
 
 use super::declaration::{Class, Kind, Scope, Verb};
 use super::{Cluster, Planner, node};
-use crate::node::membership::{condition_of, is_running};
+use crate::common::text::namespace_flag;
 use crate::operations::endpoint::is_down;
 use crate::operations::steps::{Step, Terms, volumes};
-use crate::support::text::namespace_flag;
+use crate::talos::membership::{condition_of, is_running};
 use ichor_crds::conditions::LOCKED_OUT;
 use ichor_crds::{MachineOperationStatus, ReplaceControlPlane, TalosMachine};
 

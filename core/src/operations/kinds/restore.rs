@@ -4,11 +4,11 @@ use super::declaration::{Class, Holds, Kind, Verb};
 use super::rollout::{self, is_control_plane};
 use super::{Cluster, Planner};
 use crate::cluster::{runs_ichor, vip};
-use crate::node::address::is_host_of;
-use crate::node::membership::{is_configured, is_in_maintenance};
 use crate::operations::steps::{
     CheckSnapshot, OWN_CLUSTER, Step, UploadSnapshot, WipeEtcd, volumes,
 };
+use crate::talos::address::is_host_of;
+use crate::talos::membership::{is_configured, is_in_maintenance};
 use ichor_crds::{EtcdRestore, MachineOperationStatus, TalosMachine};
 
 /// Number of kubelets that are restarted at the same time.

@@ -2,8 +2,8 @@
 
 use super::Cluster;
 use crate::cluster::manifests::source;
-use crate::node::membership::{is_powered_off, node_of};
-use crate::support::text::listed;
+use crate::common::text::listed;
+use crate::talos::membership::{is_powered_off, node_of};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, MachineRole, TalosCluster, TalosMachine,
 };

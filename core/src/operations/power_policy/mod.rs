@@ -9,9 +9,9 @@ use super::shutdown::{AGAIN_PREFIX, Deadline, Need, is_for_power_cut};
 use super::{is_over, was_withdrawn};
 use crate::cluster::ups::{Supply, UpsError, UpsReading};
 use crate::cluster::ups_warning;
-use crate::support::automatic::automatic;
-use crate::support::requester::POWER_CUT_PREFIX;
-use crate::support::time::{format_duration, in_words, parse_duration};
+use crate::common::automatic::automatic;
+use crate::common::requester::POWER_CUT_PREFIX;
+use crate::common::time::{format_duration, in_words, parse_duration};
 use ichor_crds::conditions::{MAINS_POWER, UPS_WARNING, cluster as reason};
 use ichor_crds::{
     ClusterShutdown, MachineOperationPhase, OperationKind, OperationPhase, PowerCut, TalosCluster,

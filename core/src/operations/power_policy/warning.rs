@@ -5,7 +5,7 @@
 use super::{Facts, MARGIN, Watch};
 use crate::cluster::ups::{Flags, Supply, UpsReading};
 use crate::cluster::ups_warning;
-use crate::support::time::format_duration;
+use crate::common::time::format_duration;
 use ichor_crds::conditions::{UPS_WARNING, cluster as reason};
 use ichor_crds::{TalosClusterStatus, condition};
 

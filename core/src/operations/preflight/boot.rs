@@ -4,7 +4,7 @@ use super::{Facts, Finding, Hold, Reading, Readings};
 use crate::last_change::LastChange;
 use crate::last_change::{ChangeState, Release};
 use crate::machines::is_known_not_to_boot;
-use crate::node::controllers::{self, NextBoot, Subnets};
+use crate::talos::controllers::{self, NextBoot, Subnets};
 use ichor_crds::{Acceptance, TalosMachine};
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;

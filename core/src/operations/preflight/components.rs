@@ -1,7 +1,7 @@
 //! Finds the images of the components of Kubernetes after an upgrade, and the settings that would stop them.
 
+use crate::common::version::Minor;
 use crate::operations::steps::removed;
-use crate::support::version::Minor;
 use ichor_crds::{MachineRole, TalosMachine};
 use ichor_machineconfig::{Component, Config, at_version};
 use std::collections::{BTreeMap, BTreeSet};

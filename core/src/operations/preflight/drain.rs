@@ -4,12 +4,12 @@ use super::{Facts, Finding, Hold, Readings, Verdict, by_machine, judge};
 use crate::cluster::drain::{self, DrainSettings, Obstacle};
 use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::{Database, Guard, Guarded};
+use crate::common::text::listed;
 use crate::last_change::staged_hash;
-use crate::node::membership::is_running;
 use crate::operations::kinds::{Batch, Request};
 use crate::operations::steps::always_drains;
 use crate::operations::withdrawal::is_automatic;
-use crate::support::text::listed;
+use crate::talos::membership::is_running;
 use ichor_crds::{Acceptance, OperationKind};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -2,13 +2,13 @@
 
 use super::{Facts, Finding, Hold, Readings, RunningEndpoint, judge};
 use crate::cluster::vip::can_hold;
-use crate::node::address::{dns_name, has_host, is_host_of};
-use crate::node::membership::{has_joined, is_in_maintenance, is_ready};
+use crate::common::text::listed;
 use crate::operations::endpoint::{
     self, Departure, Manner, has_failed_endpoint, is_down, may_go_back,
 };
 use crate::operations::kinds::{is_control_plane, is_member};
-use crate::support::text::listed;
+use crate::talos::address::{dns_name, has_host, is_host_of};
+use crate::talos::membership::{has_joined, is_in_maintenance, is_ready};
 use ichor_crds::{DriftPolicy, MachineOperationPhase, TalosMachine};
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;

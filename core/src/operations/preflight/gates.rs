@@ -1,9 +1,9 @@
 //! Checks what the operation would wait for: a maintenance window, the health checks of its cluster, and storage.
 
 use super::{Facts, Finding, Readings, judge};
+use crate::common::text::listed;
 use crate::operations::kinds::Start;
 use crate::operations::steps::window::closed;
-use crate::support::text::listed;
 
 pub(super) fn window(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let wait = match facts.kind().start {

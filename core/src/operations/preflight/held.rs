@@ -3,10 +3,10 @@
 use super::{Finding, Hold, texts};
 use crate::Next;
 use crate::cluster::volumes::unconfirmed;
+use crate::common::text::{LINE_MAX, shorten};
 use crate::operations::steps::{Step, Task, volumes};
 use crate::operations::withdrawal::is_automatic;
 use crate::operations::{Halt, Kind, OperationFacts, Report, Settings, halted};
-use crate::support::text::{LINE_MAX, shorten};
 use ichor_crds::conditions::machine::CHANGE_PENDING;
 use ichor_crds::conditions::operation::{FINDING_UNCONFIRMED, IN_PROGRESS};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;

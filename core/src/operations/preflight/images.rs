@@ -1,10 +1,10 @@
 //! Checks what machines lose with the image of an upgrade [keep-what-runs].
 
 use super::{Facts, Finding, Hold, Readings, by_machine, judge};
+use crate::common::text::listed;
+use crate::common::version::is_older;
 use crate::config::image::{Exchange, Installer, Schematic, Upgrade, running_arguments};
 use crate::operations::withdrawal::is_automatic;
-use crate::support::text::listed;
-use crate::support::version::is_older;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, BootImage, TalosMachine};
 

@@ -1,9 +1,9 @@
 //! Checks what a new version of Kubernetes removes. The first stages of the upgrade check it again.
 
 use super::{Facts, Finding, Readings, judge};
+use crate::common::text::listed;
+use crate::common::version::Minor;
 use crate::operations::kinds::Request;
-use crate::support::text::listed;
-use crate::support::version::Minor;
 
 impl<'a> Facts<'a> {
     /// Returns the version and the release to which Kubernetes is upgraded.

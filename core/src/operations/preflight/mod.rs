@@ -26,7 +26,7 @@ pub use held::{accepted, hold, is_held, needs_preflight, unaccepted, unconfirmed
 pub(crate) use images::of_exchange;
 pub use images::overlay_change;
 
-use crate::support::text::listed;
+use crate::common::text::listed;
 use ichor_crds::Acceptance;
 
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;

@@ -6,10 +6,10 @@ use crate::config::sections;
 use crate::last_change::{ChangeState, unproven_content};
 use crate::machines::change::gate;
 use crate::machines::staged_warning;
-use crate::node::calls::installation_on;
 use crate::operations::Kind;
 use crate::operations::kinds::is_control_plane;
 use crate::operations::steps::Step;
+use crate::talos::calls::installation_on;
 use ichor_crds::{Acceptance, TalosMachine};
 
 /// Only the step `Reboot` counts. A shutdown and a restore have none, and must never wait for a patch.

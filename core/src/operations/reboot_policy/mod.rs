@@ -17,7 +17,7 @@ pub(super) use revise::{is_uncordoning, revised, staged};
 pub use start::{Decision, decide, unconfirmed};
 
 use super::kinds::Request;
-use crate::node::membership::{is_ready, is_running};
+use crate::talos::membership::{is_ready, is_running};
 use ichor_crds::{AUTOMATIC, RebootRecord, TalosCluster, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 

@@ -3,7 +3,7 @@
 use super::is_policy_reboot;
 use super::start::{is_open, unconfirmed};
 use crate::machines::RebootProgress;
-use crate::node::halt::Wait;
+use crate::talos::halt::Wait;
 use ichor_crds::conditions::{WAITING, machine as reason, operation, reclaim};
 use ichor_crds::{MachineOperationPhase, TalosCluster, TalosOperation};
 use kube::ResourceExt as _;

@@ -2,13 +2,13 @@
 //! machines show how to go on.
 
 use super::{due, is_rolling, staged_change};
+use crate::common::time::elapsed;
 use crate::last_change::{ChangeState, Release, reboot_record};
 use crate::machines::change::gate;
-use crate::node::membership::{health, is_ready, is_running, is_silent};
 use crate::operations::kinds::{MACHINES_MAX, canary, is_control_plane, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
 use crate::operations::{CONSENT, OperationFacts, worker_first};
-use crate::support::time::elapsed;
+use crate::talos::membership::{health, is_ready, is_running, is_silent};
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
 use ichor_crds::conditions::{WAITING, machine::CLUSTER_TRANSITIONING};
 use ichor_crds::{MachineOperationStatus, OperationPhase, TalosCluster, TalosMachine};

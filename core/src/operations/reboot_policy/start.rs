@@ -1,7 +1,7 @@
 //! Decides when the reboot policy starts an operation.
 
 use super::{PREFIX, due, is_policy_reboot, is_rolling, staged_change};
-use crate::support::automatic::automatic;
+use crate::common::automatic::automatic;
 use ichor_crds::{
     AutomaticReboot, OperationKind, OperationPhase, RollingReboot, TalosCluster, TalosMachine,
     TalosOperation, TalosOperationSpec, is_copied,

@@ -4,13 +4,13 @@ mod worker_first;
 
 use super::*;
 use crate::cluster::drain::Drain;
-use crate::node::calls::Stage;
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{self, Action, Drained, Lock, Presence, Progress, Task};
 use crate::operations::tests::{SETTINGS, machine, snapshot};
 use crate::operations::{
     Entry, OperationFacts, Plan, Turn, conclude, entry, is_over, needs_lock, next, waits_for,
 };
+use crate::talos::calls::Stage;
 use ichor_crds::MachineOperationPhase::{self, Completed, Held, InProgress, Pending};
 use ichor_crds::conditions::{READY, WAITING, machine as reason};
 use ichor_crds::{MaintenanceWindow, OperationKind, RebootPolicy, TalosOperationSpec, condition};

@@ -2,13 +2,13 @@
 
 use super::stage::{entry, is_last, is_own};
 use crate::Recorded;
-use crate::node::calls::{Cause, Order, Power, ReadFailure};
-use crate::node::membership::node_of;
+use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::operations::record::recorded;
 use crate::operations::status::Draft;
 use crate::operations::steps::record;
 use crate::operations::{Halt, OperationFacts, Report, Settings};
-use crate::support::text::{LINE_MAX, listed, shorten};
+use crate::talos::calls::{Cause, Order, Power, ReadFailure};
+use crate::talos::membership::node_of;
 use ichor_crds::conditions::{operation as reason, reclaim::NOT_READY};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation,

@@ -1,7 +1,7 @@
 //! The times of a shutdown with a deadline, and what decides about its end [shutdown-fits-a-battery].
 
+use crate::common::time::{elapsed, parse_duration};
 use crate::operations::Request;
-use crate::support::time::{elapsed, parse_duration};
 use ichor_crds::conditions::{COMPLETE, operation as reason};
 use ichor_crds::{AUTOMATIC, OperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;

@@ -6,11 +6,11 @@ use super::deadline::{Deadline, Need, is_for_power_cut};
 use super::plan::Plan;
 use super::stage::{entry, is_last, is_own, recorded};
 use crate::Next;
-use crate::node::calls::{Order, Power, ReadFailure, Stage};
+use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::operations::status::Draft;
 use crate::operations::steps::record;
 use crate::operations::{Halt, OperationFacts, Settings};
-use crate::support::text::{LINE_MAX, listed, shorten};
+use crate::talos::calls::{Order, Power, ReadFailure, Stage};
 use ichor_crds::MachineOperationPhase::{InProgress, Pending, Stopped};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::{operation as reason, reclaim::NOT_READY};
@@ -330,7 +330,7 @@ fn note<F>(
 
 /// Whether a shutdown would interrupt an installation or a wipe. From Talos 1.13 on, the stage does not show the installation of an upgrade.
 fn writes_its_disk<F>(machine: &TalosMachine, answer: &Answering<F>) -> bool {
-    let is_installing = crate::node::calls::is_installing(machine, Some(&answer.boot_id));
+    let is_installing = crate::talos::calls::is_installing(machine, Some(&answer.boot_id));
     match answer.stage {
         Stage::Resetting | Stage::Other => true,
         Stage::Booting | Stage::Running | Stage::Rebooting | Stage::ShuttingDown => is_installing,

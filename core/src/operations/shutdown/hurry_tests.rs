@@ -1,10 +1,10 @@
 //! Tests the rules of a shutdown with a deadline [shutdown-fits-a-battery]. It is created at second 100, and has 3 minutes.
 
 use super::*;
-use crate::node::calls::{Answer, Cause, NotCarriedOut};
 use crate::operations::shutdown::{AGAIN_PREFIX, is_incomplete, is_superseded};
 use crate::operations::tests::{SETTINGS, at, machine, snapshot};
 use crate::operations::{Entry, answered, entry, waits_for, was_withdrawn};
+use crate::talos::calls::{Answer, Cause, NotCarriedOut};
 use ichor_crds::{
     AUTOMATIC, ClusterShutdown, InstallationRecord, OperationKind, OperationPhase, TalosOperation,
     YES,

@@ -4,9 +4,9 @@ use super::ask::{BurstPlan, FirstLook, ask};
 use super::stage::is_shut_down;
 use super::watch::{Budgets, Seen, interrupted, watch};
 use crate::Next;
-use crate::node::calls::{Answer, NotCarriedOut, ReadFailure};
 use crate::operations::halted;
 use crate::operations::{OperationFacts, Report, Settings};
+use crate::talos::calls::{Answer, NotCarriedOut, ReadFailure};
 
 /// The result of a [`Visit`](super::Visit).
 #[derive(Debug)]

@@ -1,10 +1,10 @@
 //! Tests the sentences of record 0067 about the order of a shutdown and the return of the machines.
 
 use super::*;
-use crate::node::calls::{Cause, Order, Power, Stage};
 use crate::operations::shutdown::{Burst, Visit, is_superseded, visit};
 use crate::operations::tests::{SETTINGS, at, machine, snapshot};
 use crate::operations::{CONSENT, Entry, Presence, entry};
+use crate::talos::calls::{Cause, Order, Power, Stage};
 use ichor_crds::{
     Approval, MachineOperationPhase, OperationKind, OperationPhase, TalosMachineStatus,
     TalosOperationStatus,

@@ -3,11 +3,11 @@
 use super::ask::FirstLook;
 use super::stage::is_shut_down;
 use crate::Next;
-use crate::node::effect::{Call, Effect};
+use crate::common::text::{LINE_MAX, listed, shorten};
+use crate::common::time::in_words;
 use crate::operations::status::{called, was_not_asked};
 use crate::operations::{OperationFacts, Presence, Report, Settings};
-use crate::support::text::{LINE_MAX, listed, shorten};
-use crate::support::time::in_words;
+use crate::talos::effect::{Call, Effect};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -15,13 +15,13 @@ use crate::cluster::disruption::Transition as _;
 use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
 use crate::cluster::quorum::majority;
+use crate::common::seeded_tests::Random;
 use crate::config::configuration::Rendered;
-use crate::node::calls::{
-    Answer, Cause, EtcdAnswer, InstallCall, NotCarriedOut, Order, Power, ReadFailure,
-};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{Action, Drained, Kubelet, Lock, Progress, Task};
-use crate::support::seeded_tests::Random;
+use crate::talos::calls::{
+    Answer, Cause, EtcdAnswer, InstallCall, NotCarriedOut, Order, Power, ReadFailure,
+};
 use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
 use ichor_crds::{
     EtcdMemberView, MachineOperationPhase, OperationKind, OperationPhase, RETRY, TalosMachine,

@@ -1,10 +1,10 @@
 //! Restores three control planes and a worker.
 
 use super::killed::{Model, kill_at_every_write};
-use crate::node::calls::{Cause, Order};
 use crate::operations::steps::tests::Fake;
 use crate::operations::steps::{Action, EtcdData, RestoreAction, Task};
 use crate::operations::tests::{machine, snapshot};
+use crate::talos::calls::{Cause, Order};
 use ichor_crds::{AccessMode, MachineOperationStatus, OperationKind};
 use serde_json::json;
 use std::collections::BTreeSet;

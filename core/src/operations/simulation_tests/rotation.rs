@@ -3,10 +3,10 @@
 use super::killed::{Model, kill_at_every_write};
 use crate::config::configuration::Rendered;
 use crate::config::rotation::in_use;
-use crate::node::calls::Order;
 use crate::operations::steps::tests::{Fake, configuration, new_cas};
 use crate::operations::steps::{Action, NewCas, Pods, Task, Workload, WorkloadKind};
 use crate::operations::tests::{at, machine, snapshot};
+use crate::talos::calls::Order;
 use ichor_crds::{ClusterCa, MachineOperationStatus, OperationKind};
 use ichor_machineconfig::{Config, Trust};
 use k8s_openapi::jiff::Timestamp;

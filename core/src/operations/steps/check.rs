@@ -1,9 +1,9 @@
 //! The health checks of a cluster: CEL expressions about its objects. Their results never show a value of an object, because whoever reads
 //! the status may have no rights in that cluster.
 
-use crate::node::halt::Wait;
-use crate::support::expression::{converted, with_stack};
-use crate::support::text::{LINE_MAX, shorten};
+use crate::common::expression::{converted, with_stack};
+use crate::common::text::{LINE_MAX, shorten};
+use crate::talos::halt::Wait;
 use cel::parser::Parser;
 use cel::{Context, ExecutionError, IdedExpr};
 use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;

@@ -2,10 +2,10 @@
 
 use super::error::StepError;
 use super::task::{Progress, Task};
-use crate::node::calls::Stage;
-use crate::node::effect::{Call, Effect};
-use crate::node::presence::Presence;
-use crate::support::time::in_words;
+use crate::common::time::in_words;
+use crate::talos::calls::Stage;
+use crate::talos::effect::{Call, Effect};
+use crate::talos::presence::Presence;
 use ichor_crds::MachineOperationStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

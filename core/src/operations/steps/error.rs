@@ -1,7 +1,7 @@
 //! Why a step cannot go on.
 
-use crate::node::calls::ReadFailure;
-use crate::node::halt::{Halt, Wait};
+use crate::talos::calls::ReadFailure;
+use crate::talos::halt::{Halt, Wait};
 
 /// What was read, or why it could not be read.
 pub(super) type Read<T> = Result<T, Halt>;

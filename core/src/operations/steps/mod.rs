@@ -27,10 +27,10 @@ pub(crate) mod tests;
 pub mod volumes;
 pub mod window;
 
-pub use crate::node::halt::{Halt, Wait};
-pub use crate::node::limits::Limits;
-pub use crate::node::outcome::Outcome;
-pub use crate::node::presence::Presence;
+pub use crate::talos::halt::{Halt, Wait};
+pub use crate::talos::limits::Limits;
+pub use crate::talos::outcome::Outcome;
+pub use crate::talos::presence::Presence;
 pub use action::{Action, Change, Drained, NodeDeletion, Pull, RestoreAction, Then};
 pub use cilium::StartHelm;
 pub use declaration::{Declaration, Lock, Purpose};
@@ -49,7 +49,7 @@ pub(crate) use task::record;
 pub use task::{Progress, Record, StagedConfiguration, State, Task, Terms, UpgradeGoal};
 
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::Method;
+use crate::talos::calls::Method;
 use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine};
 use rules::{Rules, calling, plain};
 

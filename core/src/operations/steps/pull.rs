@@ -5,8 +5,8 @@
 
 use super::declaration::Lock;
 use super::task::{Progress, State, Task};
-use crate::node::halt::Halt;
-use crate::support::time::elapsed;
+use crate::common::time::elapsed;
+use crate::talos::halt::Halt;
 use ichor_crds::conditions::{PULL_KEEPS_FAILING, operation::PULL_FAILED, reclaim::NOT_READY};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosOperation, TalosOperationStatus,

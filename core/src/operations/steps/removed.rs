@@ -1,7 +1,7 @@
 //! Finds what a cluster uses, and the next release of Kubernetes no longer has.
 
-use crate::support::text::remote;
-use crate::support::version::Minor;
+use crate::common::text::remote;
+use crate::common::version::Minor;
 use ichor_machineconfig::{Component, Config};
 use serde_json::Value;
 

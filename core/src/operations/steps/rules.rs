@@ -6,8 +6,8 @@ use super::error::StepError;
 use super::reader::{Proof, Reader};
 use super::task::{Progress, State, Task};
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::{Method, Order};
-use crate::node::presence::Presence;
+use crate::talos::calls::{Method, Order};
+use crate::talos::presence::Presence;
 use async_trait::async_trait;
 use ichor_crds::MachineOperationStatus;
 

@@ -2,8 +2,8 @@
 //! because some warnings of Ceph never end [storage-no-worse].
 
 use super::check::Check;
-use crate::node::halt::Wait;
-use crate::support::text::{LINE_MAX, listed, shorten};
+use crate::common::text::{LINE_MAX, listed, shorten};
+use crate::talos::halt::Wait;
 use ichor_crds::conditions::machine::HEALTH_CHECK_FAILED;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_crds::text::bounded;

@@ -3,12 +3,12 @@
 use super::Step;
 use super::declaration::Purpose;
 use super::error::StepError;
+use crate::common::text::{LINE_MAX, shorten};
 use crate::config::image::{Registration, Upgrade};
-use crate::node::calls::Order;
-use crate::node::halt::Halt;
-use crate::node::limits::Limits;
-use crate::node::membership::is_running;
-use crate::support::text::{LINE_MAX, shorten};
+use crate::talos::calls::Order;
+use crate::talos::halt::Halt;
+use crate::talos::limits::Limits;
+use crate::talos::membership::is_running;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, NodeAddress, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;

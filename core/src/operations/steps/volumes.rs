@@ -2,8 +2,8 @@
 
 use super::task::{Progress, State, Task};
 use crate::cluster::volumes::{Impact, UNKNOWN, by_certainty, unconfirmed};
-use crate::node::halt::Halt;
-use crate::support::text::listed;
+use crate::common::text::listed;
+use crate::talos::halt::Halt;
 use ichor_crds::conditions::operation::DATA_LOSS_UNCONFIRMED;
 use ichor_crds::{MachineOperationStatus, VolumeCheck};
 

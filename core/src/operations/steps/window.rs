@@ -1,8 +1,8 @@
 //! Decides whether a rollout may take its next machines down at this time.
 
-use crate::node::halt::Wait;
-use crate::support::time::cron::Schedule;
-use crate::support::time::parse_duration;
+use crate::common::time::cron::Schedule;
+use crate::common::time::parse_duration;
+use crate::talos::halt::Wait;
 use ichor_crds::conditions::machine::OUTSIDE_WINDOW;
 use ichor_crds::conditions::operation::NO_WINDOW;
 use ichor_crds::{MaintenanceWindow, TalosCluster, TalosOperationSpec};

@@ -1,7 +1,7 @@
 //! Why a machine is not adopted. The texts contain paths, but no values [never-show-secrets].
 
 use super::{Derived, Member};
-use crate::support::text::namespace_flag;
+use crate::common::text::namespace_flag;
 use ichor_crds::TalosConfigPatch;
 use std::fmt;
 use std::net::IpAddr;

@@ -2,8 +2,8 @@
 //! running cluster.
 
 use super::{Input, Member};
+use crate::common::text::listed;
 use crate::config::encryption::COMPLETE_BUNDLE;
-use crate::support::text::listed;
 use ichor_crds::MachineRole;
 use ichor_crds::text::bounded;
 use ichor_machineconfig::{Config, Encryption, Issuers, Keys};

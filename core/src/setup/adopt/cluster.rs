@@ -3,7 +3,7 @@
 use super::render::Renderer;
 use super::specs::{OF_CLUSTER, networks, plain};
 use super::{Input, Member};
-use crate::support::version::Minor;
+use crate::common::version::Minor;
 use ichor_crds::{MachineRole, TalosCluster};
 use ichor_machineconfig::CONTRACTS;
 use std::cmp::Reverse;

@@ -25,9 +25,9 @@ pub use own::OwnFile;
 pub use patches::Derived;
 pub use secrecy::{Reason, SecretText};
 
+use crate::common::version::Minor;
 use crate::config::lifetime::Lifetime;
-use crate::node::identity::new_uuid_advice;
-use crate::support::version::Minor;
+use crate::talos::identity::new_uuid_advice;
 use ichor_crds::{
     ADOPTED, Acceptance, AccessMode, BootImage, IdentityMatch, MachineIdentity, MachineRole,
     TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,

@@ -1,8 +1,8 @@
 //! What a person should know about machines that are adopted as they are.
 
 use super::{Described, Input, Member};
+use crate::common::text::listed;
 use crate::config::encryption::lacks_key;
-use crate::support::text::listed;
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::Config;
 use std::collections::BTreeSet;

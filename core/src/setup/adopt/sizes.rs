@@ -2,7 +2,7 @@
 
 use super::patches::TEXT_MAX;
 use super::{Cause, Derived, Member};
-use crate::support::text::listed;
+use crate::common::text::listed;
 use ichor_crds::text::quoted;
 use ichor_machineconfig::Config;
 

@@ -1,8 +1,8 @@
 //! Finds the specs of a cluster and of its machines in their configurations.
 
 use super::{Cause, Described, Input, Member, image};
+use crate::common::version::{Minor, is_older};
 use crate::config::configuration::kubernetes_version;
-use crate::support::version::{Minor, is_older};
 use ichor_crds::{
     ADOPTED, Approval, CniProvider, CniSettings, DrainSettings, Install, LocalReference,
     MachineAddressing, MachineNetwork, MachineRole, Network, Route, TalosCluster, TalosClusterSpec,

@@ -653,7 +653,7 @@ fn boards_with_one_uuid_are_told_how_to_get_their_own() {
             "{:?}",
             plan.blocked
         );
-        let in_maintenance = crate::node::identity::new_uuid_advice(&members[2].identity, None);
+        let in_maintenance = crate::talos::identity::new_uuid_advice(&members[2].identity, None);
         assert!(!in_maintenance.contains("talosctl"), "{in_maintenance}");
     }
 }

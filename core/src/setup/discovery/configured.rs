@@ -2,7 +2,7 @@
 
 use super::finding::{Finding, Place, Reason};
 use super::known::Known;
-use crate::support::text::namespace_flag;
+use crate::common::text::namespace_flag;
 use ichor_crds::SystemUuid;
 
 /// Whether a machine belongs to a managed cluster [ca-decides].

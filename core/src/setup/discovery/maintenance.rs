@@ -2,10 +2,10 @@
 //! claims cannot be trusted, so nothing is ever sent to it as a result.
 
 use super::finding::{Finding, Place, Reason};
+use crate::common::status::same;
+use crate::common::text::namespace_flag;
 use crate::machines::is_same;
-use crate::node::identity::new_uuid_advice;
-use crate::support::status::same;
-use crate::support::text::namespace_flag;
+use crate::talos::identity::new_uuid_advice;
 use ichor_crds::text::quoted;
 use ichor_crds::{
     Approval, Hardware, IdentityMatch, LocalReference, MachineIdentity, NodeAddress, TalosMachine,

@@ -187,7 +187,7 @@ spec:
   validationActions: [Warn]
 ---
 # Only warns about the deletion of a wipe or a shutdown that an applied file would create again. The kinds are those of
-# core/src/git/repeats.rs, and "applied" is as in core/src/support/applied.rs.
+# core/src/git/repeats.rs, and "applied" is as in core/src/common/applied.rs.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy
 metadata:

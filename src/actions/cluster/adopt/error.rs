@@ -1,8 +1,8 @@
 //! Why an adoption fails. The texts contain no secrets.
 
 use crate::actions::api::error::ActionError;
+use ichor_core::common::text::listed;
 use ichor_core::setup::adopt::{Blocked, NoBundle, Plan};
-use ichor_core::support::text::listed;
 use ichor_crds::ABANDON;
 use ichor_talos::{Class, TalosError};
 use jiff::Timestamp;

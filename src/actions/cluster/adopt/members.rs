@@ -4,8 +4,8 @@ use super::{AdoptError, Members, Request};
 use crate::access::machine_identity;
 use crate::actions::api::error::bounded;
 use futures::{StreamExt as _, stream};
+use ichor_core::common::text::listed;
 use ichor_core::setup::adopt::{Blocked, Cause, Member, Stored};
-use ichor_core::support::text::listed;
 use ichor_crds::IdentityMatch;
 use ichor_crds::text::bounded as printable;
 use ichor_machineconfig::{Config, network};
@@ -267,7 +267,7 @@ impl<'a> Finder<'a> {
             identity: machine_identity(&identity),
             talos_version: printable(&version.tag, NAME_MAX),
             image: crate::access::boot_image(&image),
-            factory: ichor_core::support::text::field(&image.factory_url, 256),
+            factory: ichor_core::common::text::field(&image.factory_url, 256),
             system_disk: system.map(|it| it.device),
             config: config.map_err(|error| Unread::Config(error.to_string()))?,
         };

@@ -7,9 +7,9 @@ use crate::access::{
 use crate::runtime::clock;
 use anyhow::{Context as _, Result, bail};
 use futures::future::join_all;
-use ichor_core::node::calls::{Answer, Cause, NotCarriedOut};
-use ichor_core::node::health::Etcd;
 use ichor_core::setup::init::{Configured, Facts, Member, Seen, Sent, Step, decide};
+use ichor_core::talos::calls::{Answer, Cause, NotCarriedOut};
+use ichor_core::talos::health::Etcd;
 use ichor_crds::NodeAddress;
 use ichor_talos::{Connection, Credential, Kind, MachineType, Stage, TalosError};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -23,9 +23,9 @@ use crate::actions::credentials::{ClientConfig, Merged};
 use crate::runtime::clock;
 use anyhow::{Result, ensure};
 use folder::{Folder, Keys};
+use ichor_core::common::version::{Minor, OLDEST_KUBERNETES};
 use ichor_core::config::configuration::Rendered;
 use ichor_core::setup::init::State;
-use ichor_core::support::version::{Minor, OLDEST_KUBERNETES};
 use ichor_crds::{
     MachineRole, NodeAddress, TalosCluster, TalosConfigPatch, TalosRole, is_object_name, node_name,
 };

@@ -3,9 +3,9 @@
 use super::Report;
 use super::state::{CLUSTER, MACHINE, Objects, PATCH, STORAGE, State, called, cluster_of, key};
 use super::warnings::{Edited, Warnings};
+use ichor_core::common::schema::{Mistake, Schemas};
+use ichor_core::common::text::listed;
 use ichor_core::git::tools::{TOOLS, Tool};
-use ichor_core::support::schema::{Mistake, Schemas};
-use ichor_core::support::text::listed;
 use ichor_webhook::{DryRun, Settings};
 use serde::Deserialize as _;
 use serde_json::Value;

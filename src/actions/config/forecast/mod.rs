@@ -15,8 +15,8 @@ pub use state::State;
 pub use text::{markdown, text};
 
 use anyhow::{Result, ensure};
+use ichor_core::common::schema::Schemas;
 use ichor_core::forecast::Forecast;
-use ichor_core::support::schema::Schemas;
 use ichor_webhook::Settings;
 use serde::Serialize;
 use std::collections::BTreeSet;

@@ -6,10 +6,10 @@ use super::state::{CLUSTER, MACHINE, Objects, PATCH, STORAGE, State, cluster_of,
 use crate::actions::api::bundle::merge_string_data;
 use crate::actions::api::object::of_kind;
 use anyhow::{Context as _, Result, ensure};
+use ichor_core::common::applied::is_applied;
+use ichor_core::common::text::{hash, listed};
 use ichor_core::forecast::{Side, forecast, running_status};
 use ichor_core::git::pruned::{Count, Folder};
-use ichor_core::support::applied::is_applied;
-use ichor_core::support::text::{hash, listed};
 use ichor_crds::{BUNDLE_KEY, TalosCluster, TalosMachine};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;

@@ -7,9 +7,9 @@ use crate::actions::config::validate::{
     Disputes, Source, load_objects, read_as_flux, secret_names, secrets_in,
 };
 use anyhow::{Result, ensure};
+use ichor_core::common::schema::Schemas;
 use ichor_core::config::patch_text::contract_of;
 use ichor_core::forecast::running_status;
-use ichor_core::support::schema::Schemas;
 use ichor_crds::{TalosCluster, TalosConfigPatch, TalosEtcdBackup, TalosMachine, TalosStorage};
 use ichor_machineconfig::CONTRACTS;
 use k8s_openapi::api::core::v1::Secret;

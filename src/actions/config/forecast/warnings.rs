@@ -2,7 +2,7 @@
 
 use super::Report;
 use super::state::{MACHINE, called};
-use ichor_core::support::warning::{Warning, WarningKind};
+use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_webhook::DryRun;
 use serde_json::Value;
 

@@ -3,8 +3,8 @@
 use crate::actions::config::{Access, ConfigError, connect};
 use crate::runtime::clock;
 use futures::{StreamExt as _, stream};
-use ichor_core::config::migrate::{lost_arguments, may_use_grub};
-use ichor_core::support::text::listed;
+use ichor_core::common::text::listed;
+use ichor_core::migration::{lost_arguments, may_use_grub};
 use ichor_crds::{TalosCluster, TalosMachine};
 use ichor_talos::{Credential, Dialer};
 use kube::Client;

@@ -6,9 +6,7 @@ use crate::actions::config::validate::{
 use crate::runtime::file::{input_bytes, is_standard_input, name};
 use anyhow::{Context as _, Result, ensure};
 use ichor_certs::file::{self, FileError};
-use ichor_core::config::migrate::{
-    CONTRACT, File, Options, Report, Saved, has_old_patch, plan_files,
-};
+use ichor_core::migration::{CONTRACT, File, Options, Report, Saved, has_old_patch, plan_files};
 use ichor_crds::{GROUP, VERSION};
 use std::fs;
 use std::io::Write as _;

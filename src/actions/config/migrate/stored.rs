@@ -6,7 +6,7 @@ use crate::actions::api::error::bounded;
 use crate::actions::api::object;
 use crate::actions::config::{read_cluster, read_secrets, store_patch};
 use anyhow::{Context as _, Result};
-use ichor_core::config::migrate::{CONTRACT, Options, Origin, Report, Subject, plan};
+use ichor_core::migration::{CONTRACT, Options, Origin, Report, Subject, plan};
 use ichor_crds::{TalosCluster, TalosConfigPatch};
 use ichor_talos::Dialer;
 use kube::api::Patch;

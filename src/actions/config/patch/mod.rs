@@ -3,10 +3,10 @@
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::object;
 use crate::runtime::names;
+use ichor_core::common::schema::without_empty_metadata;
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::target::applies;
 use ichor_core::config::target::blank;
-use ichor_core::support::schema::without_empty_metadata;
 use ichor_crds::text::quoted;
 use ichor_crds::{
     ALLOW_UNKNOWN, LocalReference, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec,

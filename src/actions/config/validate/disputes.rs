@@ -8,7 +8,7 @@ use super::selection::{Selection, inputs};
 use super::sourceignore::may_be_ignored;
 use crate::runtime::file::{input_bytes, name};
 use anyhow::{Context as _, Result};
-use ichor_core::support::text::{hash, listed};
+use ichor_core::common::text::{hash, listed};
 use ichor_crds::GROUP;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;

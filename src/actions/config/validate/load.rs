@@ -6,8 +6,8 @@ use super::{
 };
 use crate::actions::api::bundle::merge_string_data;
 use anyhow::{Result, ensure};
-use ichor_core::support::schema::Schemas;
-use ichor_core::support::text::hash;
+use ichor_core::common::schema::Schemas;
+use ichor_core::common::text::hash;
 use k8s_openapi::api::core::v1::Secret;
 use serde_json::Value;
 use std::collections::{BTreeMap, HashMap, HashSet};

@@ -29,9 +29,9 @@ pub use selection::Selection;
 pub use single::check_object;
 
 use anyhow::{Result, ensure};
+use ichor_core::common::schema::{Mistake, Schemas};
+use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::setup::discovery::DISCOVER_NOW;
-use ichor_core::support::schema::{Mistake, Schemas};
-use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::{ABANDON, ADOPTED, BACKUP_NOW, GROUP, RETRY, VERSION};
 use ichor_webhook::{DryRun, Settings};
 use report::Object;
@@ -345,7 +345,7 @@ fn report_missing_cluster(object: &mut Object<'_>, clusters: &[String], report: 
             "no TalosCluster is in these files, so no machine is rendered; add its file".to_owned(),
         )
     } else {
-        let names = ichor_core::support::text::listed(clusters);
+        let names = ichor_core::common::text::listed(clusters);
         (
             Severity::Error,
             format!("no TalosCluster in these files has this name; they have {names}"),

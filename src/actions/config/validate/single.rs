@@ -2,7 +2,7 @@
 
 use super::REQUESTS;
 use anyhow::{Result, bail};
-use ichor_core::support::schema::Schemas;
+use ichor_core::common::schema::Schemas;
 use ichor_webhook::{DryRun, Settings};
 use serde::Serialize;
 

@@ -7,10 +7,10 @@ use crate::actions::config::ClusterObjects;
 use crate::actions::files::git_folder::documents;
 use crate::actions::machine::approval::{ApprovalRequest, Installation};
 use anyhow::{Context as _, Result, bail};
+use ichor_core::common::version::too_old;
 use ichor_core::config::image::{Source, schematic_to_register};
 use ichor_core::machines::{addresses, is_same};
 use ichor_core::setup::init::{install_image, moves_to};
-use ichor_core::support::version::too_old;
 use ichor_crds::{
     Hardware, MachineRole, MachineTarget, NodeAddress, TalosClusterSpec, TalosMachine,
     TalosMachineSpec, TalosMachineStatus,

@@ -23,10 +23,10 @@ use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::{join_all, try_join_all};
 use ichor_core::backup::{is_named, objects_of};
 use ichor_core::cluster::volumes::Wipe;
-use ichor_core::node::calls::Answer;
+use ichor_core::common::text::namespace_flag;
 use ichor_core::operations::preflight;
 use ichor_core::operations::{self, Entry, OperationFacts, Plan, Settings, Turn, step_label};
-use ichor_core::support::text::namespace_flag;
+use ichor_core::talos::calls::Answer;
 use ichor_crds::conditions::COMPLETE;
 use ichor_crds::{
     ABANDON, AccessMode, MachineOperationPhase, OperationPhase, RETRY, TalosCluster, TalosMachine,

@@ -198,7 +198,7 @@ impl Source {
         let hint = (!folders.is_empty()).then(|| {
             format!(
                 "; it has the folders {}",
-                ichor_core::support::text::listed(&folders)
+                ichor_core::common::text::listed(&folders)
             )
         });
         ensure!(

@@ -9,7 +9,7 @@ use crate::actions::text::rows::{Row, list};
 use ichor_core::config::claims::patched_addresses;
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::patch_text::is_unread;
-use ichor_core::node::disks::{Disk, may_match};
+use ichor_core::talos::disks::{Disk, may_match};
 use ichor_crds::{HardwareDisk, TalosCluster, TalosMachine};
 use ichor_machineconfig::Config;
 use kube::{Api, Client, ResourceExt};

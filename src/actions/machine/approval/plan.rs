@@ -1,9 +1,9 @@
 //! Plans an approval. A person confirms the fingerprint and the disk before it is written.
 
 use crate::actions::text::rows::{visible, volume};
-use ichor_core::node::disks::{self, Disk};
-use ichor_core::node::installation::link_with_current_mac;
-use ichor_core::support::text::namespace_flag;
+use ichor_core::common::text::namespace_flag;
+use ichor_core::talos::disks::{self, Disk};
+use ichor_core::talos::installation::link_with_current_mac;
 use ichor_crds::{
     Approval as State, Hardware, HardwareDisk, Install, LocalReference, MachineAddressing,
     MachineNetwork, MachineRole, NodeAddress, Route, TalosMachine, TalosMachineSpec,

@@ -2,7 +2,7 @@
 
 use crate::actions::credentials::{talos_folder, write_private};
 use ichor_certs::access::PrivateKey;
-use ichor_core::support::text::hash;
+use ichor_core::common::text::hash;
 use std::collections::HashMap;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, PoisonError};

@@ -3,7 +3,7 @@
 use crate::actions::config::ConfigError;
 use crate::actions::text::rows::visible;
 use anyhow::{Context as _, ensure};
-use ichor_core::support::text::LogLines;
+use ichor_core::common::text::LogLines;
 use ichor_talos::{Connection, Log};
 use std::collections::VecDeque;
 use std::time::Duration;

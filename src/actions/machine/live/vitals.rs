@@ -1,7 +1,7 @@
 //! The services, load and disks of a machine. Its texts are made fit to be shown.
 
 use crate::actions::config::ConfigError;
-use ichor_core::support::text::remote;
+use ichor_core::common::text::remote;
 use ichor_talos::{Connection, Diagnostic, Load, Mount, ServiceState, TalosError};
 use std::collections::BTreeMap;
 use std::time::Duration;

@@ -8,9 +8,9 @@ use crate::actions::machine::discovery;
 use crate::runtime::clock;
 use http_body_util::BodyExt as _;
 use ichor_core::Parsed;
+use ichor_core::common::text::listed;
 use ichor_core::overview::{Installation, Inventory, LEADER_LEASE, Level, briefs, sentences};
 use ichor_core::setup::discovery::Reason;
-use ichor_core::support::text::listed;
 use ichor_crds::{
     Approval, MachineReclaim, NodeAddress, TalosAccessRequest, TalosCluster, TalosConfigPatch,
     TalosEtcdBackup, TalosMachine, TalosOperation,

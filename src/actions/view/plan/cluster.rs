@@ -5,9 +5,9 @@ use crate::actions::operation::versions::Edit;
 use crate::actions::operation::{new_operation, new_restore};
 use crate::actions::text::rows::visible;
 use ichor_core::Parsed;
+use ichor_core::common::time::format_duration;
+use ichor_core::common::version::Minor;
 use ichor_core::operations::{Request, Start};
-use ichor_core::support::time::format_duration;
-use ichor_core::support::version::Minor;
 use ichor_crds::{
     CaRotation, ClusterCa, ClusterShutdown, EtcdAlarm, EtcdDefragment, MachineRole, ManifestState,
     OperationKind, TalosCluster, TalosClusterSpec, TalosEtcdBackup, TalosMachine, TalosOperation,

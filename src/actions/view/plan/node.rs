@@ -5,9 +5,9 @@ use crate::actions::operation::NodeRequest;
 use crate::actions::view::machine_view;
 use crate::runtime::clock;
 use ichor_core::machines::is_known_not_to_boot;
-use ichor_core::node::disks::MAY_BE_READ;
 use ichor_core::operations::REMOVE_IF_GONE;
 use ichor_core::overview::Inventory;
+use ichor_core::talos::disks::MAY_BE_READ;
 use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
 
 /// What an operation does to its one machine.

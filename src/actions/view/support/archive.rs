@@ -4,7 +4,7 @@ use crate::runtime::clock;
 use anyhow::{Context as _, ensure};
 use flate2::Compression;
 use flate2::write::GzEncoder;
-use ichor_core::support::text::Redactor;
+use ichor_core::common::text::Redactor;
 use ichor_crds::text::escape_lines;
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;

@@ -3,7 +3,7 @@
 use crate::access::keychain::Keychain;
 use crate::actions::api::object;
 use crate::actions::config::{read_keychain, read_secrets};
-use ichor_core::support::text::Redactor;
+use ichor_core::common::text::Redactor;
 use ichor_crds::{TalosCluster, TalosConfigPatch};
 use kube::api::ListParams;
 use kube::{Client, ResourceExt as _};

@@ -7,9 +7,9 @@ use crate::runtime::clock;
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use ichor_core::Next;
-use ichor_core::node::calls::Answer;
 use ichor_core::operations::shutdown::{Burst, Deadline, Plan, TICK, withheld};
 use ichor_core::operations::{OperationFacts, Report};
+use ichor_core::talos::calls::Answer;
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -91,7 +91,7 @@ async fn named(name: String, answer: impl Future<Output = Answer>) -> (String, A
 #[cfg(test)]
 mod tests {
     use super::*;
-    use ichor_core::node::calls::NotCarriedOut;
+    use ichor_core::talos::calls::NotCarriedOut;
 
     async fn answer_after((delay, answer): (Duration, Answer)) -> Answer {
         tokio::time::sleep(delay).await;

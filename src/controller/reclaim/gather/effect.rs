@@ -7,11 +7,11 @@ use crate::controller::reclaim::context::{Context, purpose};
 use crate::kit::{Key, Stored};
 use ichor_certs::pinned::Fingerprint;
 use ichor_core::cluster::disruption::Transition as _;
-use ichor_core::node::effect::Call;
-use ichor_core::node::presence::Presence;
 use ichor_core::reclaim::{
     FollowUp, Followed, NodeObservation, Observation, Reading, Snapshot, follow_up, name_of,
 };
+use ichor_core::talos::effect::Call;
+use ichor_core::talos::presence::Presence;
 use ichor_crds::{
     IdentityMatch, MachineIdentity, MachineReclaim, NodeAddress, ReclaimInspection, ResetRecord,
     TalosMachine,

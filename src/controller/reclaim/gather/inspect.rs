@@ -6,13 +6,13 @@ use crate::controller::reclaim::context::Context;
 use crate::kit::live;
 use crate::runtime::fence::Fence;
 use ichor_core::cluster::volumes::{Fate, Wipe};
-use ichor_core::node::calls::{Cause, ReadFailure};
-use ichor_core::node::identity::{Sign, has_uuid_of};
+use ichor_core::common::text::{field, not_listed};
 use ichor_core::reclaim::{
     ApprovedMachine, CompetingReclaim, Facts, Findings, Reading, ReadyNode, Stored, candidates,
     name_of,
 };
-use ichor_core::support::text::{field, not_listed};
+use ichor_core::talos::calls::{Cause, ReadFailure};
+use ichor_core::talos::identity::{Sign, has_uuid_of};
 use ichor_crds::{
     MachineReclaim, MachineReclaimSpec, MachineRole, NodeAddress, NodeView, ReclaimInspection,
     TalosMachine, is_object_name,

@@ -9,10 +9,10 @@ use ichor_core::cluster::defragment::Members;
 use ichor_core::cluster::etcd::Etcd;
 use ichor_core::config::configuration::Rendered;
 use ichor_core::config::install_settings::InstallSettings;
-use ichor_core::node::calls::Cause;
 use ichor_core::operations::steps::{
     Components, Connection, Contact, Presence, Report, StepError, Task,
 };
+use ichor_core::talos::calls::Cause;
 use ichor_crds::{BootImage, MachineRole, TalosCluster, TalosMachine};
 use kube::ResourceExt as _;
 use serde_json::Value;

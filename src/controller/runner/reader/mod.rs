@@ -18,12 +18,12 @@ use ichor_core::cluster::etcd::Etcd;
 use ichor_core::cluster::volumes::objects::LonghornNode;
 use ichor_core::cluster::volumes::{Impact, Wipe};
 use ichor_core::cluster::workloads::Rollout;
-use ichor_core::node::calls::Cause;
+use ichor_core::common::version::Minor;
 use ichor_core::operations::steps::{
     Absence, ClusterReader, Connection, Contact, Keychain, LastSnapshot, Pods, Reader,
     RestoreReader, Sighting, StepError, Task,
 };
-use ichor_core::support::version::Minor;
+use ichor_core::talos::calls::Cause;
 use ichor_crds::{CaRotation, NodeAddress};
 use jiff::Timestamp;
 use std::time::Duration;

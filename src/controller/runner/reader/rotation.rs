@@ -7,10 +7,10 @@ use crate::controller::runner::look::address;
 use crate::runtime::clock;
 use async_trait::async_trait;
 use ichor_certs::bundle::CaPair;
-use ichor_core::node::calls::Cause;
 use ichor_core::operations::steps::{
     Connection, Contact, Credentials, Keychain, NewCa, NewCas, StepError, Task,
 };
+use ichor_core::talos::calls::Cause;
 use ichor_crds::conditions::reclaim::CREDENTIAL_UNAVAILABLE;
 use ichor_crds::{BUNDLE_KEY, CaRotation, ClusterCa, RotatedCas};
 use jiff::Timestamp;

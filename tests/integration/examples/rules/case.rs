@@ -2,7 +2,7 @@
 
 use crate::examples::ground::{Ground, example};
 use anyhow::{Context, Result, bail, ensure};
-use ichor_core::support::schema::Schemas;
+use ichor_core::common::schema::Schemas;
 use kube::api::{DynamicObject, Patch, PatchParams, PostParams};
 use serde_json::{Value, json};
 

@@ -13,7 +13,7 @@ mod storage;
 use crate::examples::ground::Ground;
 use anyhow::{Result, ensure};
 use case::{Case, Rule};
-use ichor_core::support::schema::Schemas;
+use ichor_core::common::schema::Schemas;
 use k8s_openapi::apiextensions_apiserver::pkg::apis::apiextensions::v1::{
     JSONSchemaProps, JSONSchemaPropsOrArray, JSONSchemaPropsOrBool,
 };

@@ -5,7 +5,7 @@ use crate::cli::terminal::{check_output, run};
 use crate::machines::{NewCluster, ground};
 use anyhow::{Result, ensure};
 use ichor_core::machines::NO_POD_NETWORK;
-use ichor_core::node::health::API_SERVER_UNSEEN;
+use ichor_core::talos::health::API_SERVER_UNSEEN;
 use ichor_crds::conditions::machine::{
     CLUSTER_TRANSITIONING, CONVERGED, JOINING, NOT_RUNNING, UNHEALTHY,
 };

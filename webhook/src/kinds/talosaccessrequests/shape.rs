@@ -4,7 +4,7 @@ use crate::common::readable_text;
 use crate::field::FieldError;
 use crate::object_names::validate_reference;
 use ichor_core::cluster::access::INSPECTION;
-use ichor_core::support::time::parse_duration;
+use ichor_core::common::time::parse_duration;
 use ichor_crds::text::is_hidden;
 use ichor_crds::{TalosAccessRequest, TalosRole};
 use x509_parser::asn1_rs::Any;

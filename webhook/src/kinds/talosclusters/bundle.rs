@@ -12,7 +12,7 @@ use crate::object_names::named;
 use crate::ports::{BundleLookup, LookupError, Selector};
 use ichor_certs::bundle::ValueError;
 use ichor_core::Parsed;
-use ichor_core::support::warning::Warning;
+use ichor_core::common::warning::Warning;
 use ichor_crds::{ADOPTED, BUNDLE_KEY, TalosCluster, TalosClusterSpec};
 use kube::ResourceExt;
 use std::collections::HashMap;

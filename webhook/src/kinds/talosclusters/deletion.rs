@@ -5,7 +5,7 @@ use super::{Facts, Findings, Snapshot, machines};
 use crate::denial::FailedLookup;
 use crate::lookups::Lookups;
 use crate::request::Change;
-use ichor_core::support::text::namespace_flag;
+use ichor_core::common::text::namespace_flag;
 use ichor_crds::{ABANDON, TalosMachine};
 use tokio::try_join;
 

@@ -3,8 +3,8 @@
 use super::Facts;
 use crate::cron::{schedule_error, zone_error};
 use crate::field::FieldError;
+use ichor_core::common::time::cron::Schedule;
 use ichor_core::operations::steps::check::Check;
-use ichor_core::support::time::cron::Schedule;
 
 pub(super) fn windows(facts: &Facts) -> Vec<FieldError> {
     let all = facts

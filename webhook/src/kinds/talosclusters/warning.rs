@@ -5,10 +5,10 @@ use crate::common::short;
 use crate::installer_image::{overlay_warning, unpublished_image_warning};
 use crate::kinds::talosconfigpatches::trial::broken_by;
 use ichor_core::cluster::warnings::Planned;
+use ichor_core::common::text::namespace_flag;
+use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::lifetime::meant_setting;
 use ichor_core::setup::discovery::DISCOVER_NOW;
-use ichor_core::support::text::namespace_flag;
-use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::{ABANDON, Acceptance, RETRY, TalosClusterSpec};
 use kube::ResourceExt;
 

@@ -3,11 +3,11 @@
 use super::trial::contract;
 use super::{Snapshot, text_field};
 use crate::lookups::ClusterLookup;
+use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::configuration::install_image;
 use ichor_core::config::ignored;
 use ichor_core::config::image::has_other_schematic;
 use ichor_core::config::target::applies;
-use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::{MachineRole, TalosConfigPatchSpec, TalosMachine};
 use ichor_machineconfig::{Allowed, CONTRACTS, Config, Patch, sample};
 

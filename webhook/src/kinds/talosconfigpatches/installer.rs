@@ -3,7 +3,7 @@
 use super::trial::contract;
 use crate::installer_image::unpublished_image_warning;
 use crate::lookups::ClusterLookup;
-use ichor_core::support::warning::Warning;
+use ichor_core::common::warning::Warning;
 use ichor_crds::{MachineRole, TalosConfigPatch};
 use ichor_machineconfig::{Allowed, Patch, sample};
 

@@ -7,10 +7,10 @@ use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::rendered::{self, Cluster};
 use crate::target::{Overlap, Target};
+use ichor_core::common::warning::Warning;
 use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::patch_text::{empty_item_warning, other_contract};
 use ichor_core::machines::patches::hostnames;
-use ichor_core::support::warning::Warning;
 use ichor_crds::{
     MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec, TalosMachine,
 };

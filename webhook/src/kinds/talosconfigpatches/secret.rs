@@ -6,7 +6,7 @@ use crate::denial::FailedLookup;
 use crate::field::FieldError;
 use crate::lookups::{Lookups, Secret};
 use crate::patch_secret::{PatchSecretError, patch_text};
-use ichor_core::support::warning::{Warning, WarningKind};
+use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_crds::{LocalReference, TalosConfigPatchSpec};
 
 /// The Secret of a request.

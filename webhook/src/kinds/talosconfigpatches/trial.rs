@@ -7,10 +7,10 @@ use super::text_field;
 use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::target::{Overlap, Target};
+use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::patch_text::{
     allowed, concealed, contract_of, for_role, is_unread, other_contract, parse,
 };
-use ichor_core::support::warning::{Warning, WarningKind};
 use ichor_crds::text::bounded_bytes;
 use ichor_crds::{MachineRole, TalosClusterSpec, TalosConfigPatch, TalosConfigPatchSpec};
 use ichor_machineconfig::{Allowed, CONTRACTS, Circumstances, Forbidden, Patch, Rejection, Trial};

@@ -2,7 +2,7 @@
 
 use crate::cron;
 use crate::field::FieldError;
-use ichor_core::support::time::cron::Schedule;
+use ichor_core::common::time::cron::Schedule;
 use ichor_crds::TalosEtcdBackup;
 
 /// Snapshots at shorter intervals, in minutes, cause a warning.

@@ -6,8 +6,8 @@ use crate::common::{
 use crate::endpoint::dial_error;
 use crate::field::FieldError;
 use crate::object_names::validate_reference;
-use ichor_core::support::time::parse_duration;
-use ichor_core::support::warning::Warning;
+use ichor_core::common::time::parse_duration;
+use ichor_core::common::warning::Warning;
 use ichor_crds::{BACKUP_NOW, S3_KEYS, TalosEtcdBackup};
 
 type Facts = crate::request::Facts<TalosEtcdBackup>;

@@ -5,7 +5,7 @@
 use super::{Facts, approves, revokes_approval};
 use crate::field::FieldError;
 use crate::request::Change;
-use ichor_core::support::text::namespace_flag;
+use ichor_core::common::text::namespace_flag;
 use ichor_crds::ABANDON;
 
 pub(super) fn revocation_requires_annotation(facts: &Facts) -> Vec<FieldError> {

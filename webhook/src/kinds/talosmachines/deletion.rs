@@ -6,8 +6,8 @@ use crate::denial::FailedLookup;
 use crate::lookups::Lookups;
 use crate::ports::Selector;
 use crate::request::Change;
+use ichor_core::common::text::namespace_flag;
 use ichor_core::operations::{Kind, is_over};
-use ichor_core::support::text::namespace_flag;
 use ichor_crds::{ABANDON, TalosMachineSpec, TalosOperation};
 use tokio::try_join;
 

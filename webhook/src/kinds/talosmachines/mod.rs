@@ -207,7 +207,7 @@ impl AdmissionKind for TalosMachine {
 /// 1. `spec.approval` changes to `Approved`, or has this value on create.
 /// 2. `spec.approval` changes from `Approved` to another value, after which a reclaim can wipe the machine.
 /// 3. A field changes that is a part of what is approved: it decides which machine gets which configuration, or which
-///    Pods its Node gets, or a reclaim recognizes the machine by it (`ichor_core::node::identity`). This includes machines that
+///    Pods its Node gets, or a reclaim recognizes the machine by it (`ichor_core::talos::identity`). This includes machines that
 ///    are not approved yet, because their fields stay when a person or a script approves them.
 /// 4. The labels of the object change. They decide which patches and volumes the machine gets.
 /// 5. The annotation `ichor.maesh.dev/abandon` changes to `true`.

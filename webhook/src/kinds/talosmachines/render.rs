@@ -7,8 +7,8 @@ use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Lookups};
 use crate::ports::Selector;
 use crate::rendered::{self, Cluster, RENDERS, Sources};
+use ichor_core::common::warning::Warning;
 use ichor_core::config::fleet::Verdict;
-use ichor_core::support::warning::Warning;
 use ichor_crds::TalosMachine;
 use tokio::try_join;
 

@@ -8,8 +8,8 @@ use crate::lookups::ClusterLookup;
 use crate::machine_state::is_configured;
 use crate::object_names::validate_reference;
 use crate::target::{label_key, label_value};
-use ichor_core::support::text::namespace_flag;
-use ichor_core::support::version::too_old;
+use ichor_core::common::text::namespace_flag;
+use ichor_core::common::version::too_old;
 use ichor_crds::{
     MachineRole, NODE_ROLE, NodeAddress, Taint, TalosMachineSpec, is_worker_role, kubelet_may_set,
     node_name,

@@ -3,7 +3,7 @@
 use super::{Snapshot, approves};
 use crate::installer_image::{overlay_warning, unpublished_image_warning};
 use ichor_core::cluster::warnings::Planned;
-use ichor_core::support::warning::{Warning, WarningKind};
+use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_crds::ABANDON;
 
 /// Configurations are sent only to a machine with the approved certificate [pin-maintenance-certificate]. The warning does not

@@ -8,9 +8,9 @@ use crate::lookups::ClusterLookup;
 use crate::versions::{Minor, may_run, running};
 use ichor_core::cluster::downgrade::Downgrade;
 use ichor_core::cluster::skew::{self, Product};
+use ichor_core::common::warning::Warning;
 use ichor_core::config::target::includes;
 use ichor_core::operations::Request;
-use ichor_core::support::warning::Warning;
 use ichor_crds::{CniProvider, TalosCluster, TalosMachine, TalosOperationSpec};
 
 pub(super) fn talos(snapshot: &Snapshot) -> Vec<FieldError> {

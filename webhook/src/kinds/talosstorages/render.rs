@@ -4,8 +4,8 @@ use super::{Snapshot, names, sizes};
 use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
 use crate::rendered::{self, Cluster};
+use ichor_core::common::warning::Warning;
 use ichor_core::config::fleet::Verdict;
-use ichor_core::support::warning::Warning;
 use ichor_crds::{TalosStorage, TalosStorageSpec};
 
 /// The volumes must be valid by themselves, and then in the rendered configurations.

@@ -106,7 +106,7 @@ impl Schematic {
             // After a typo, the name of an unknown field may be a part of a value.
             _ if let Some(typo) = Typos::of(text).first() => format!("has a typo: {typo}"),
             text if text.starts_with("unknown field") => {
-                format!("has an {}", crate::support::text::shorten(&text, 256))
+                format!("has an {}", crate::common::text::shorten(&text, 256))
             }
             _ => "has a value of the wrong type; compare it with the example in docs/guides/add-extension.md".to_owned(),
         })?;

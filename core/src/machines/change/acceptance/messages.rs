@@ -1,6 +1,7 @@
 //! The messages of a machine whose change waits for an acceptance, or must never be sent.
 
 use crate::cluster::vip;
+use crate::common::text::{LINE_MAX, lines, listed, namespace_flag, shorten};
 use crate::config::configuration::Update;
 use crate::config::encryption::COMPLETE_BUNDLE;
 use crate::config::untried::{ADVICE, Untried};
@@ -8,8 +9,7 @@ use crate::last_change::staged_hash;
 use crate::machines::Facts;
 use crate::machines::change::text::REVERT;
 use crate::machines::change::tries::NOT_CONFIRMED;
-use crate::node::readyz::silence_warning;
-use crate::support::text::{LINE_MAX, lines, listed, namespace_flag, shorten};
+use crate::talos::readyz::silence_warning;
 use ichor_crds::{Acceptance, RiskyChange, TalosCluster};
 use kube::ResourceExt as _;
 

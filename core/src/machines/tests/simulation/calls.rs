@@ -6,8 +6,8 @@ use crate::config::configuration::Rendered;
 use crate::machine_reconciler::Unread;
 use crate::machines::tests::{failure, in_maintenance, runs};
 use crate::machines::{ApplyPlan, ConfigurationPlan, Connection, DryRun, Reading};
-use crate::node::calls::{Answer, Cause};
-use crate::node::health::{Etcd, Node};
+use crate::talos::calls::{Answer, Cause};
+use crate::talos::health::{Etcd, Node};
 use ichor_crds::TalosMachineStatus;
 
 impl World {

@@ -11,11 +11,11 @@ use crate::machine_reconciler::{
 };
 use crate::machines::tests::SETTINGS;
 use crate::machines::*;
-use crate::node::calls::Answer;
-use crate::node::controllers::Subnets;
-use crate::node::health::Health;
-use crate::node::volumes::Volumes;
 use crate::operations::beside::operation_on;
+use crate::talos::calls::Answer;
+use crate::talos::controllers::Subnets;
+use crate::talos::health::Health;
+use crate::talos::volumes::Volumes;
 use crate::{Next, Parsed};
 use async_trait::async_trait;
 use ichor_crds::{

@@ -6,8 +6,6 @@ use crate::Parsed;
 use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
 use crate::machines::Actor;
-use crate::node::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
-use crate::node::controllers::NextBoot;
 use crate::operations::preflight::{self, Hold, Readings, needs_preflight};
 use crate::operations::reboot_policy::{self, is_policy_reboot};
 use crate::operations::steps::tests::{Fake, decided, succeeded};
@@ -16,6 +14,8 @@ use crate::operations::{
     self, Entry, OperationFacts, Plan, Procedure, Report, RequestPlan, Settings, Turn, acting,
     beside, is_over,
 };
+use crate::talos::calls::{Answer, Cause, EtcdAnswer, Order, Stage};
+use crate::talos::controllers::NextBoot;
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::{EtcdMemberView, MachineOperationPhase, TalosMachine, TalosOperation};
 use ichor_machineconfig::{Difference, Effect};

@@ -1,7 +1,7 @@
 //! The controller of Talos that makes the spec of the kubelet, on one machine of the simulation.
 
 use crate::machines::tests::now;
-use crate::node::controllers::{self, Event, Failed};
+use crate::talos::controllers::{self, Event, Failed};
 use std::time::Duration;
 
 /// Talos pauses for 30 to 90 seconds, once a controller has failed for a while.

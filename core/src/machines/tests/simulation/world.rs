@@ -7,15 +7,15 @@ use super::patches::{Part, Patches, Setting, Value};
 use super::schedule::Work;
 use super::talos::KubeletController;
 use super::trace::Trace;
+use crate::common::seeded_tests::Random;
 use crate::git::pruned;
 use crate::last_change::{self, ChangeState, has_failed_try};
 use crate::machine_reconciler::SharedMemory;
 use crate::machines::is_powered_off;
 use crate::machines::tests::{cluster, configured, machine, now, ready};
-use crate::node::controllers::{self, Failed, KUBELET_SERVICE, Purpose};
-use crate::node::membership::{has_joined, is_running};
 use crate::operations::reboot_policy::is_policy_reboot;
-use crate::support::seeded_tests::Random;
+use crate::talos::controllers::{self, Failed, KUBELET_SERVICE, Purpose};
+use crate::talos::membership::{has_joined, is_running};
 use ichor_crds::{
     Acceptance, RebootPolicy, RiskyChange, TalosCluster, TalosMachine, TalosOperation,
 };

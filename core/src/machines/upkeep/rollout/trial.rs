@@ -1,6 +1,7 @@
 //! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
 use super::turn::Turn;
+use crate::common::time::{as_stored, elapsed};
 use crate::last_change::{
     ChangeState, LastChange, has_failed_try, is_active, is_trying, reboot_record, trial_record,
     try_record, unproven_content,
@@ -9,9 +10,8 @@ use crate::machines::change::defects::{Usability, usability};
 use crate::machines::change::reboot::{has_inherited, was_requested};
 use crate::machines::change::verdict::is_blamed;
 use crate::machines::{Facts, Settings, Trial, is_same, rules};
-use crate::node::controllers::Part;
-use crate::node::health::Health;
-use crate::support::time::{as_stored, elapsed};
+use crate::talos::controllers::Part;
+use crate::talos::health::Health;
 use ichor_crds::{TalosMachine, TrialRecord, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;

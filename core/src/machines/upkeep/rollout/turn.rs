@@ -1,7 +1,7 @@
 //! The place of one machine in a rollout. A bad change should reach first the machine that the cluster misses least [order-by-harm].
 
 use crate::last_change::ChangeState;
-use crate::node::membership::health;
+use crate::talos::membership::health;
 use ichor_crds::conditions::health::UNHEALTHY;
 use ichor_crds::{MachineRole, TalosMachine};
 

@@ -139,7 +139,7 @@ fn only_a_failed_check_of_its_drain_costs_the_worker_its_place() {
 fn a_worker_to_which_ichor_has_moved_loses_its_place() {
     for mut site in Site::with_one_control_plane() {
         site.run(1);
-        site.snapshot.own_node = crate::node::membership::node_of(&site.snapshot.machines[1]);
+        site.snapshot.own_node = crate::talos::membership::node_of(&site.snapshot.machines[1]);
         site.run(50);
         assert_ne!(site.reboots[0], "b");
     }

@@ -10,8 +10,8 @@ pub(super) use await_helm::AwaitHelm;
 pub use start_helm::StartHelm;
 
 use super::task::{Progress, State, Task};
-use crate::node::halt::Halt;
-use crate::node::outcome::Outcome;
+use crate::talos::halt::Halt;
+use crate::talos::outcome::Outcome;
 
 /// Determines what follows from a step. After a failure, a resume begins with a new Job, because the values may have been corrected.
 fn progress<F>(task: &Task, outcome: Outcome) -> Progress<F> {

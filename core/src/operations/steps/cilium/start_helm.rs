@@ -2,13 +2,13 @@
 
 use super::progress;
 use crate::cilium::{BeforeHelm, ControlPlane, Request, job_name, start_helm};
-use crate::node::outcome::Outcome;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, Task};
+use crate::talos::outcome::Outcome;
 use async_trait::async_trait;
 use ichor_crds::TalosCluster;
 use ichor_crds::conditions::operation::UPGRADING;

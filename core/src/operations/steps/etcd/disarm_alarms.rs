@@ -3,8 +3,6 @@
 use super::{MAY_BE_LOST, read_members, unobserved};
 use crate::cluster::defragment::{Members, RAISE_QUOTA};
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::{Method, Order};
-use crate::node::presence::Presence;
 use crate::operations::steps::Step;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -12,6 +10,8 @@ use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::CallingStep;
 use crate::operations::steps::task::{Progress, Task};
+use crate::talos::calls::{Method, Order};
+use crate::talos::presence::Presence;
 use async_trait::async_trait;
 use ichor_crds::MachineOperationStatus;
 use ichor_crds::conditions::operation::DEFRAGMENTING;

@@ -1,10 +1,10 @@
 //! Tests the steps of a defragmentation.
 
 use crate::cluster::defragment::{Member, Members};
-use crate::node::calls::Order;
 use crate::operations::steps::tests::{Fake, decided, task};
 use crate::operations::steps::{Action, Halt, State, Step, Task, record};
 use crate::operations::tests::{LIMITS, at};
+use crate::talos::calls::Order;
 use ichor_crds::{EtcdAlarm, EtcdDatabase};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 

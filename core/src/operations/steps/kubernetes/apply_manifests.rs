@@ -1,12 +1,12 @@
 //! For the whole cluster: updates the objects from the bootstrap manifests.
 
-use crate::node::halt::Halt;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{Read, StepError};
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
+use crate::talos::halt::Halt;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::APPLYING_MANIFESTS;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

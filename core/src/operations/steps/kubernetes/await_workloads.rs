@@ -2,15 +2,15 @@
 
 use super::apply_manifests;
 use crate::cluster::workloads::{Rollout, RolloutState};
-use crate::node::halt::Halt;
+use crate::common::text::listed;
+use crate::common::time::in_words;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
 use crate::operations::steps::error::{Read, StepError};
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
-use crate::support::text::listed;
-use crate::support::time::in_words;
+use crate::talos::halt::Halt;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::APPLYING_MANIFESTS;
 use std::time::Duration;

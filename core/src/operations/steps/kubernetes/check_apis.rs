@@ -2,15 +2,15 @@
 
 use super::images::release;
 use crate::cluster::etcd::Etcd;
-use crate::node::halt::Halt;
+use crate::common::text::listed;
+use crate::common::version::Minor;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{Read, StepError};
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{State, Task};
-use crate::support::text::listed;
-use crate::support::version::Minor;
+use crate::talos::halt::Halt;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::UPGRADING;
 use ichor_crds::conditions::reclaim::NOT_READY;

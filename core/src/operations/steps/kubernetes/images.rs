@@ -1,12 +1,12 @@
 //! Determines which images of Kubernetes a machine must change, and whether it can run the new version.
 
+use crate::common::text::listed;
+use crate::common::version::{Minor, is_older};
 use crate::config::configuration::Rendered;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Components, Connection, Kubelet, Report};
 use crate::operations::steps::removed;
 use crate::operations::steps::task::Task;
-use crate::support::text::listed;
-use crate::support::version::{Minor, is_older};
 use ichor_crds::conditions::reclaim::{KUBERNETES_UNAVAILABLE, NOT_READY};
 use ichor_machineconfig::{Component, Config, at_version, image_version};
 

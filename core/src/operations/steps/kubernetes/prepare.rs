@@ -1,7 +1,6 @@
 //! Checks that the machine can run a version of Kubernetes, and pulls its images.
 
 use super::images::Installed;
-use crate::node::halt::Halt;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
 use crate::operations::steps::error::StepError;
@@ -9,6 +8,7 @@ use crate::operations::steps::pull;
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, Task};
+use crate::talos::halt::Halt;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::UPGRADING;
 use ichor_crds::conditions::reclaim::NOT_READY;

@@ -3,11 +3,11 @@
 use super::{AwaitWorkloads, CheckApis, Prepare, Update, apply_manifests};
 use crate::cluster::workloads::tests::rollout;
 use crate::config::configuration::Rendered;
-use crate::node::calls::Order;
 use crate::operations::steps::rules::PlainStep as _;
 use crate::operations::steps::tests::{Fake, decided, made, succeeded, task};
 use crate::operations::steps::{Action, Halt, Kubelet, State, Step, Task, record};
 use crate::operations::tests::{LIMITS, at};
+use crate::talos::calls::Order;
 use ichor_crds::conditions::machine::TRYING_NETWORK;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use ichor_machineconfig::Component;

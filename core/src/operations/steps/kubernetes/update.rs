@@ -2,10 +2,9 @@
 
 use super::images::Installed;
 use crate::cluster::etcd::Etcd;
+use crate::common::time::in_words;
 use crate::config::configuration::Rendered;
 use crate::last_change::is_trying;
-use crate::node::calls::{Method, Order};
-use crate::node::presence::Presence;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -13,7 +12,8 @@ use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::CallingStep;
 use crate::operations::steps::task::{Progress, State, Task};
-use crate::support::time::in_words;
+use crate::talos::calls::{Method, Order};
+use crate::talos::presence::Presence;
 use async_trait::async_trait;
 use ichor_crds::MachineOperationStatus;
 use ichor_crds::conditions::machine::TRYING_NETWORK;

@@ -1,8 +1,8 @@
 //! Decides whether a machine that a person says is gone is really gone. Otherwise, its pods would run twice, and etcd would lose a member that
 //! works.
 
-use crate::node::halt::Halt;
 use crate::operations::steps::reader::Absence;
+use crate::talos::halt::Halt;
 
 type Rule = fn(&Absence) -> Option<String>;
 

@@ -1,8 +1,8 @@
 //! What the steps share that change only Kubernetes objects.
 
-use crate::node::halt::Halt;
 use crate::operations::steps::action::Change;
 use crate::operations::steps::task::{Progress, Task};
+use crate::talos::halt::Halt;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 
 /// Whether the Node is left to the person if Kubernetes does not answer. The cluster may have ended with its last control plane.

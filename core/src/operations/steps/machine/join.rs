@@ -1,14 +1,14 @@
 //! Waits until a new control plane votes in etcd, and is healthy. The reconciler of its TalosMachine gives it its configuration.
 
 use crate::cluster::etcd::Etcd;
-use crate::node::halt::Halt;
+use crate::common::time::in_words;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{Read, StepError};
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{State, Task};
-use crate::support::time::in_words;
+use crate::talos::halt::Halt;
 use async_trait::async_trait;
 use ichor_crds::conditions::READY;
 use ichor_crds::conditions::machine::JOINING;

@@ -2,10 +2,10 @@
 
 use crate::cluster::etcd::Etcd;
 use crate::cluster::quorum::{self, Effect};
-use crate::node::calls::EtcdAnswer;
-use crate::node::halt::{Halt, Wait};
+use crate::common::text::{listed, namespace_flag};
 use crate::operations::steps::task::Terms;
-use crate::support::text::{listed, namespace_flag};
+use crate::talos::calls::EtcdAnswer;
+use crate::talos::halt::{Halt, Wait};
 use ichor_crds::conditions::operation::{MEMBER_UNHEALTHY, TWO_CONTROL_PLANES};
 use ichor_crds::conditions::{machine::CLUSTER_TRANSITIONING, reclaim::NOT_READY};
 

@@ -3,7 +3,7 @@
 use super::stop::require_stoppable;
 use super::upgrade::Software;
 use crate::cluster::etcd::Etcd;
-use crate::node::halt::Halt;
+use crate::common::version::{Minor, is_older};
 use crate::operations::steps::action::{Action, Decision, Pull};
 use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
@@ -12,7 +12,7 @@ use crate::operations::steps::reader::{Proof, Reader, Report};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
 use crate::operations::steps::{Step, pull};
-use crate::support::version::{Minor, is_older};
+use crate::talos::halt::Halt;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::UPGRADING;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -2,10 +2,10 @@
 
 use crate::cluster::volumes::Impact;
 use crate::config::image::Upgrade;
-use crate::node::calls::{Cause, ReadFailure, Stage};
 use crate::operations::steps::tests::{Fake, decided, made, outcome, succeeded, task};
 use crate::operations::steps::{Action, Presence, Step, Task, UpgradeGoal, record, volumes};
 use crate::operations::tests::{LIMITS, at};
+use crate::talos::calls::{Cause, ReadFailure, Stage};
 use ichor_crds::VolumeCheck;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::Duration;

@@ -3,15 +3,15 @@
 //! Talos has two slots, and an installation writes the one that is not the default. A second installation on the same boot would overwrite the
 //! running version, to which Talos falls back. So the TalosMachine keeps the record of each installation, which outlives its operation.
 
+use crate::common::text::listed;
+use crate::common::version::Minor;
 use crate::config::image::Upgrade;
 use crate::config::install_settings::InstallSettings;
-use crate::node::calls::{InstallCall, Order};
 use crate::operations::steps::Step;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Connection, Report};
 use crate::operations::steps::task::{Progress, State, Task};
-use crate::support::text::listed;
-use crate::support::version::Minor;
+use crate::talos::calls::{InstallCall, Order};
 use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_crds::{BootImage, InstallationRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;

@@ -2,7 +2,6 @@
 
 use super::upgrade::Software;
 use crate::config::image::{EMPTY_SCHEMATIC, Installer, Upgrade};
-use crate::node::halt::Halt;
 use crate::operations::steps::Step;
 use crate::operations::steps::action::{Action, Change, Decision};
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
@@ -10,6 +9,7 @@ use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
+use crate::talos::halt::Halt;
 use async_trait::async_trait;
 use ichor_crds::MachineOperationStatus;
 use ichor_crds::conditions::operation::UPGRADING;

@@ -3,13 +3,13 @@
 use super::members::leaves_by_itself;
 use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::{Fate, Impact, UNKNOWN, Wipe, unconfirmed};
-use crate::node::calls::{Cause, EtcdAnswer};
-use crate::node::membership::node_of;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::error::{Read, StepError};
 use crate::operations::steps::reader::{ClusterReader, Connection, Contact, Report};
 use crate::operations::steps::task::Task;
 use crate::operations::steps::{Step, volumes};
+use crate::talos::calls::{Cause, EtcdAnswer};
+use crate::talos::membership::node_of;
 use ichor_crds::NodeAddress;
 use std::slice::from_ref;
 

@@ -2,9 +2,9 @@
 
 use super::machine::Contact;
 use crate::cluster::volumes::Impact;
-use crate::node::calls::Stage;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::task::Task;
+use crate::talos::calls::Stage;
 use async_trait::async_trait;
 use ichor_crds::EtcdRestore;
 use k8s_openapi::jiff::Timestamp;

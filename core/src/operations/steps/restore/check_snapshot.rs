@@ -2,7 +2,6 @@
 
 use super::{IS_WORKER, failed, open, unreadable};
 use crate::machines::is_joining;
-use crate::node::calls::Cause;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{Read, StepError};
@@ -10,6 +9,7 @@ use crate::operations::steps::reader::{Contact, EtcdData, EtcdHost, Proof, Reade
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, Task};
 use crate::operations::steps::volumes;
+use crate::talos::calls::Cause;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::RESTORING;
 use ichor_crds::conditions::reclaim::NOT_READY;

@@ -25,9 +25,9 @@ use super::action::Decision;
 use super::error::StepError;
 use super::reader::{Contact, EtcdData, EtcdHost, Reader, RestoreReader};
 use super::task::{Progress, State, Task};
-use crate::node::calls::{Cause, ReadFailure};
-use crate::node::halt::Halt;
-use crate::support::time::in_words;
+use crate::common::time::in_words;
+use crate::talos::calls::{Cause, ReadFailure};
+use crate::talos::halt::Halt;
 use ichor_crds::conditions::reclaim::NOT_READY;
 
 /// Why a controller does not restore its own cluster.

@@ -3,14 +3,14 @@
 use super::upload_snapshot::UploadSnapshot;
 use super::{failed, open, when_blank};
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::{Method, Order};
-use crate::node::presence::Presence;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Contact, EtcdData, EtcdHost, Proof, Reader};
 use crate::operations::steps::rules::CallingStep;
 use crate::operations::steps::task::{Progress, Task};
+use crate::talos::calls::{Method, Order};
+use crate::talos::presence::Presence;
 use async_trait::async_trait;
 use ichor_crds::MachineOperationStatus;
 use ichor_crds::conditions::operation::RESTORING;

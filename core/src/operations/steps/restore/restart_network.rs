@@ -1,13 +1,13 @@
 //! For the whole cluster: replaces the Pods of kube-proxy, the pod network and the cluster's DNS, whose watches are ahead of the restored etcd.
 
 use super::{awaited, open};
+use crate::common::text::listed;
 use crate::operations::steps::action::{Action, Decision, RestoreAction};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{Read, StepError};
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::Task;
-use crate::support::text::listed;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::RESTORING;
 

@@ -1,13 +1,13 @@
 //! Tests the steps of a restore.
 
 use super::{CheckSnapshot, UploadSnapshot, WipeEtcd};
-use crate::node::calls::Cause;
 use crate::operations::steps::EtcdData::{
     self, Blank, NotVoting, Starting, Unlisted, Voting, Worker,
 };
 use crate::operations::steps::tests::{Fake, decided, made, outcome, succeeded, task};
 use crate::operations::steps::{Action, Step};
 use crate::operations::tests::{LIMITS, at};
+use crate::talos::calls::Cause;
 use ichor_crds::{EtcdRestore, MachineOperationStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::json;

@@ -2,9 +2,6 @@
 
 use super::{HAS_DATA, IS_WORKER, UNLISTED, awaited, failed, open, unreadable};
 use crate::cluster::etcd::Etcd;
-use crate::node::calls::{Cause, Method, Order, Stage};
-use crate::node::effect::{Call, Effect};
-use crate::node::presence::Presence;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::effect::{LOST_CONFIGURATION, Pending, has_booted};
@@ -12,6 +9,9 @@ use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Contact, EtcdData, EtcdHost, Proof, Reader};
 use crate::operations::steps::rules::{CallingStep, was_requested};
 use crate::operations::steps::task::{Progress, Task};
+use crate::talos::calls::{Cause, Method, Order, Stage};
+use crate::talos::effect::{Call, Effect};
+use crate::talos::presence::Presence;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::RESTORING;
 use ichor_crds::{EtcdRestore, MachineOperationStatus};

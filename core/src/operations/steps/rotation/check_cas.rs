@@ -2,13 +2,13 @@
 
 use super::{parse, require_unshared};
 use crate::config::configuration::Rendered;
-use crate::node::calls::Cause;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Contact, NewCas, Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::Task;
+use crate::talos::calls::Cause;
 use async_trait::async_trait;
 use ichor_crds::CaRotation;
 use ichor_crds::conditions::operation::ROTATING;

@@ -1,13 +1,13 @@
 //! For the whole cluster: records the end of the rotation, and takes a snapshot.
 
 use super::{is_overdue, started_at};
-use crate::node::halt::Halt;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{LastSnapshot, NewCas, Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
+use crate::talos::halt::Halt;
 use async_trait::async_trait;
 use ichor_crds::CaRotation;
 use ichor_crds::conditions::operation::ROTATING;

@@ -5,12 +5,10 @@
 
 use super::{is_overdue, parse, require_unshared};
 use crate::cluster::etcd::Etcd;
+use crate::common::time::{elapsed, in_words};
 use crate::config::configuration::Rendered;
 use crate::config::rotation::{in_use, needed, next_pass};
 use crate::last_change::is_trying;
-use crate::node::calls::{Cause, Method, Order};
-use crate::node::halt::Halt;
-use crate::node::presence::Presence;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -20,7 +18,9 @@ use crate::operations::steps::reader::{
 };
 use crate::operations::steps::rules::CallingStep;
 use crate::operations::steps::task::{Progress, State, Task};
-use crate::support::time::{elapsed, in_words};
+use crate::talos::calls::{Cause, Method, Order};
+use crate::talos::halt::Halt;
+use crate::talos::presence::Presence;
 use async_trait::async_trait;
 use ichor_crds::ClusterCa::{Kubernetes, Talos};
 use ichor_crds::RotationPass::{Accept, Drop, Issue};

@@ -1,15 +1,15 @@
 //! For the whole cluster: waits until Pods get the new Kubernetes CA, and restarts those of the network.
 
 use super::started_at;
-use crate::node::halt::Halt;
+use crate::common::text::listed;
+use crate::common::time::in_words;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::{Read, StepError};
 use crate::operations::steps::reader::{Pods, Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
-use crate::support::text::listed;
-use crate::support::time::in_words;
+use crate::talos::halt::Halt;
 use async_trait::async_trait;
 use ichor_crds::conditions::operation::ROTATING;
 use ichor_crds::{CaRotation, ClusterCa, RotationPass};

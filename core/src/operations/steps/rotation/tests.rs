@@ -1,12 +1,12 @@
 //! The request is recorded at second 100. A machine settles for 60 seconds, shows an effect within 120, and is overdue after 900.
 
 use super::{Pass, RestartPods};
-use crate::node::calls::Cause;
 use crate::operations::steps::tests::{
     Fake, OLD_CA, configuration, decided, made, new_cas, outcome, succeeded, task, with_ca,
 };
 use crate::operations::steps::{Action, Pods, Step, Task, Workload, WorkloadKind, record};
 use crate::operations::tests::at;
+use crate::talos::calls::Cause;
 use ichor_crds::ClusterCa::{self, Kubernetes, Talos};
 use ichor_crds::RotationPass::{self, Accept, Drop, Issue};
 use ichor_crds::{CaRotation, MachineOperationPhase, RotatedCa, RotatedCas};

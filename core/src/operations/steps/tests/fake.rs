@@ -6,17 +6,17 @@ use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::objects::LonghornNode;
 use crate::cluster::volumes::{Impact, Wipe};
 use crate::cluster::workloads::Rollout;
+use crate::common::version::Minor;
 use crate::config::configuration::Rendered;
 use crate::config::install_settings::InstallSettings;
 use crate::config::rotation::in_use;
-use crate::node::calls::{Cause, ReadFailure, Stage};
 use crate::operations::steps::{
     Absence, ClusterReader, Components, Connection, Contact, Credentials, EtcdData, EtcdHost, Halt,
     Keychain, Kubelet, LastSnapshot, NewCa, NewCas, Pods, Presence, Proof, Reader, Report,
     RestoreImpact, RestoreReader, Sighting, StepError, Task,
 };
 use crate::operations::tests::{at, snapshot};
-use crate::support::version::Minor;
+use crate::talos::calls::{Cause, ReadFailure, Stage};
 use async_trait::async_trait;
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

@@ -92,7 +92,7 @@ pub(crate) fn outcome(progress: &Progress<()>) -> String {
 #[test]
 fn a_call_that_its_step_does_not_declare_is_never_recorded() {
     use super::rules::CallingStep as _;
-    let order = crate::node::calls::Order::DisarmAlarms(());
+    let order = crate::talos::calls::Order::DisarmAlarms(());
     let recorded = super::etcd::Defragment.record(&task(Step::Defragment), order);
     assert!(
         matches!(recorded, Err(super::StepError::Fail(why)) if why.contains("EtcdAlarmDisarm"))
@@ -103,7 +103,7 @@ fn a_call_that_its_step_does_not_declare_is_never_recorded() {
 fn a_call_is_not_recorded_twice_in_one_attempt() {
     use super::rules::CallingStep as _;
     let record = |task: &Task| {
-        super::etcd::DisarmAlarms.record(task, crate::node::calls::Order::DisarmAlarms(()))
+        super::etcd::DisarmAlarms.record(task, crate::talos::calls::Order::DisarmAlarms(()))
     };
     let mut task = task(Step::DisarmAlarms);
     task.entry = record(&task).expect("the first record").entry;

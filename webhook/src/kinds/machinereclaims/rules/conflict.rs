@@ -5,7 +5,7 @@ use crate::field::FieldError;
 use crate::kinds::machinereclaims::{Snapshot, inspected, matched, typed};
 use crate::request::Change;
 use ichor_core::Parsed;
-use ichor_core::support::text::namespace_flag;
+use ichor_core::common::text::namespace_flag;
 use ichor_crds::{MachineReclaim, NodeAddress, is_copied};
 use std::sync::Arc;
 

@@ -3,9 +3,9 @@
 //! Ichor may be unable to reach an API server that works, for example behind a firewall. So a missing answer counts only where an answer came
 //! before. The status of each control plane records this.
 
-use crate::node::address::dns_name;
-use crate::node::membership::{has_joined, is_in_maintenance};
-use crate::support::text::listed;
+use crate::common::text::listed;
+use crate::talos::address::dns_name;
+use crate::talos::membership::{has_joined, is_in_maintenance};
 use ichor_crds::{
     Acceptance, MachineRole, NodeAddress, TalosCluster, TalosMachine, TalosMachineStatus,
 };

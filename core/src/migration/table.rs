@@ -339,7 +339,7 @@ mod tests {
     use serde_json::Value;
 
     fn types() -> Value {
-        let table = include_str!("../../../../machineconfig/data/talos.json");
+        let table = include_str!("../../../machineconfig/data/talos.json");
         serde_json::from_str(table).expect("the types of Talos")
     }
 

@@ -1,7 +1,7 @@
 //! Ichor's objects in files.
 
 use super::{cluster_file, file, moved, options};
-use crate::config::migrate::Report;
+use crate::migration::Report;
 
 const LABELS: &str = "machine:\n  nodeLabels:\n    rack: r7 # upstairs\n";
 const MOUNTS: &str =

@@ -5,7 +5,7 @@ use super::table::{
     DISCOVERY, DNS, FLANNEL, Fate, HOSTNAME, INSTALL, KUBELET, MAIN, MANAGER, NETWORK, NODE, PRISM,
     PROXY, RESOLVER, SCHEDULER, TABLE, default, is_for_control_planes, is_new, kind_and_name,
 };
-use crate::support::text::host_of;
+use crate::common::text::host_of;
 use ichor_crds::Install;
 use ichor_machineconfig::{Config, disk_expression};
 use serde_json::{Map, Value, json};

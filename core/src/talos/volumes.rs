@@ -1,6 +1,6 @@
 //! Judges the volumes that a configuration declares. Talos stays ready without them.
 
-use crate::support::text::field;
+use crate::common::text::field;
 use ichor_machineconfig::Config;
 
 /// The kinds of their documents, each with the start of its IDs in Talos (`pkg/machinery/constants`).

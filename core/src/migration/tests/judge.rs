@@ -68,7 +68,7 @@ fn of_kind<K: DeserializeOwned>(text: &str, kind: &str) -> Vec<K> {
 
 /// Renders the machine with a role as the controller does.
 pub(super) fn render(text: &str, role: &str) -> String {
-    let bundle = include_str!("../../../../../machineconfig/tests/golden/v1.13/secrets.yaml");
+    let bundle = include_str!("../../../../machineconfig/tests/golden/v1.13/secrets.yaml");
     let mut machines: Vec<TalosMachine> = of_kind(text, "TalosMachine");
     machines.retain(|it| it.spec.identity.uuid == role);
     let machine = machines.remove(0);

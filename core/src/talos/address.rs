@@ -1,6 +1,6 @@
 //! The addresses of a machine, as its spec and its status name them.
 
-use crate::support::text::host_of;
+use crate::common::text::host_of;
 use ichor_crds::{NodeAddress, TalosMachine, TalosMachineStatus};
 
 /// Returns the addresses of a machine: its endpoint, those of its link, and the one where it was found.

@@ -4,7 +4,7 @@
 #[path = "cron_tests.rs"]
 mod tests;
 
-use crate::support::time::parse_duration;
+use crate::common::time::parse_duration;
 use croner::Cron;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};

@@ -1,14 +1,14 @@
 //! Collects the lines that have left the main document, and writes them as new documents.
 
-use crate::config::migrate::outline::{comments_in, indented};
-use crate::config::migrate::table::{MAIN, SWITCHED, is_for_control_planes, kind_and_name};
+use crate::migration::outline::{comments_in, indented};
+use crate::migration::table::{MAIN, SWITCHED, is_for_control_planes, kind_and_name};
 
 /// The lines for new documents, in the order in which the patch had them.
 #[derive(Default)]
 pub(super) struct Documents(Vec<Piece>);
 
 /// Lines of a new document.
-pub(in crate::config::migrate) struct Piece {
+pub(in crate::migration) struct Piece {
     pub document: String,
     /// Whether only control planes may get them. They are never in the same document as other lines.
     pub is_for_control_planes: bool,
@@ -23,7 +23,7 @@ pub(in crate::config::migrate) struct Piece {
 
 /// The machines that need a piece.
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub(in crate::config::migrate) enum Need {
+pub(in crate::migration) enum Need {
     Always,
     /// The piece is only a comment.
     Never,

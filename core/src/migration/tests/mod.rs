@@ -8,7 +8,7 @@ mod plain;
 mod repositories;
 mod secrets;
 
-use crate::config::migrate::{File, Options, PARTS, Report, plan_files};
+use crate::migration::{File, Options, PARTS, Report, plan_files};
 use ichor_crds::MachineRole;
 
 fn options(keep: &[&str]) -> Options {

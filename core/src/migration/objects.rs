@@ -6,7 +6,7 @@ use super::plan::{Options, Origin, Subject, plan};
 use super::report::Report;
 use super::secrets::{Secrets, Text};
 use super::table::CONTRACT;
-use crate::support::schema::without_empty_metadata;
+use crate::common::schema::without_empty_metadata;
 use ichor_crds::{GROUP, TalosCluster, TalosConfigPatch, TalosMachine};
 use kube::ResourceExt as _;
 use serde::de::DeserializeOwned;

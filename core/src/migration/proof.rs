@@ -3,11 +3,11 @@
 use super::effective::{AUTOMATIC_NAME, BY_ADDRESS, ISSUER, Settings, differing, settings};
 use super::omitted;
 use super::table::{self, CONTRACT, Fate, TABLE};
+use crate::common::text::listed;
+use crate::common::version::Minor;
 use crate::config::target::includes;
 use crate::config::{assessment, sections};
 use crate::last_change::LastChange;
-use crate::support::text::listed;
-use crate::support::version::Minor;
 use ichor_crds::{MachineRole, MachineTarget, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::{
     Concealed, Config, Effect, Input, Patch, RankedPatch, RenderError, Running, Secrets, Weight,

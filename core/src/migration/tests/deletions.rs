@@ -4,7 +4,7 @@
 use super::judge::{check, render};
 use super::{cluster_file, file, moved, options};
 use crate::config::configuration::hash;
-use crate::config::migrate::table::{Fate, TABLE};
+use crate::migration::table::{Fate, TABLE};
 use serde_json::{Value, json};
 
 /// The fields that the new format cannot omit, each with the accessor that changes.

@@ -5,7 +5,7 @@ mod selector;
 
 pub use selector::may_match;
 
-use crate::support::text::listed;
+use crate::common::text::listed;
 use ichor_crds::{HardwareDisk, Install};
 use std::collections::BTreeMap;
 

@@ -1,7 +1,7 @@
 //! Evaluates the CEL rules of a CRD, with those functions of Kubernetes that Ichor's rules use.
 
 use super::Mistake;
-use crate::support::expression::converted;
+use crate::common::expression::converted;
 use cel::extractors::This;
 use cel::objects::OptionalValue;
 use cel::{Context, DeclarationError, Env, Program};

@@ -1,7 +1,7 @@
 //! Folders of patches, as people keep them for talhelper and topf.
 
 use super::{cluster_file, file, moved, options, text_after};
-use crate::config::migrate::{Options, lost_arguments};
+use crate::migration::{Options, lost_arguments};
 use serde_json::json;
 
 fn for_both_roles() -> Options {

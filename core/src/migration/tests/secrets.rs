@@ -1,7 +1,7 @@
 //! Patches in Secrets [never-show-secrets].
 
 use super::{cluster_file, file, moved, options};
-use crate::config::migrate::{File, Origin, Report, Subject, has_old_patch, plan};
+use crate::migration::{File, Origin, Report, Subject, has_old_patch, plan};
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Plain Talos patches: their text, what is refused, and what is shown.
 
 use super::{file, moved, options, text_after};
-use crate::config::migrate::{Options, Saved};
+use crate::migration::{Options, Saved};
 
 const BEFORE: &str = r#"# About this file.
 machine:

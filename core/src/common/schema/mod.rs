@@ -6,7 +6,7 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-use crate::support::expression::with_stack;
+use crate::common::expression::with_stack;
 use ichor_crds::text::quoted;
 use ichor_crds::{crd_of, is_object_name, kind_names};
 use ichor_machineconfig::{is_label_key, is_label_value};

@@ -3,7 +3,7 @@
 use super::generated::{self, KEEP};
 use super::report::Report;
 use super::table::{CONTRACT, Part};
-use crate::support::text::{listed, namespace_flag};
+use crate::common::text::{listed, namespace_flag};
 use ichor_crds::{TalosCluster, TalosConfigPatch};
 use ichor_machineconfig::Effect;
 use kube::ResourceExt;

@@ -9,8 +9,8 @@ use super::rewrite::{
 use super::scenes::Stage;
 use super::table::{CONTRACT, PARTS, Part};
 use super::{notes, omitted, variables};
+use crate::common::version::Minor;
 use crate::config::patch_text::{allowed, concealed, contract_of, is_unread};
-use crate::support::version::Minor;
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
 use ichor_machineconfig::Effect;
 use ichor_machineconfig::{Error, Patch};

@@ -1,6 +1,6 @@
 //! The health check of a running machine, which statuses, rollouts and operations all use [one-health-check].
 
-use crate::node::readyz::{Answer, Probe};
+use crate::talos::readyz::{Answer, Probe};
 use ichor_crds::{Acceptance, EtcdAlarm, EtcdDatabase};
 
 /// The message of a control plane whose etcd has no quorum, or is cut off from it.
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn an_api_server_that_responds_is_not_blamed_for_its_kubelet() {
-        use crate::node::readyz::{Question, Server};
+        use crate::talos::readyz::{Question, Server};
         for (answer, want) in [
             (Answer::Ready, "the kubelet"),
             (Answer::Missing(String::new()), "the API server"),

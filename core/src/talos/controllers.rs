@@ -3,7 +3,7 @@
 //! Talos validates little when it takes a configuration. A controller that cannot use a setting fails, and keeps its old output, so the machine
 //! stays healthy until its next boot. Talos restarts the controller after a pause that grows to 90 seconds, and logs no success.
 
-use crate::support::text::{listed, namespace_flag};
+use crate::common::text::{listed, namespace_flag};
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::{Concealed, Config, Difference};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};

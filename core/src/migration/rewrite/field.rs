@@ -1,9 +1,9 @@
 //! Translates one field, as the table says. If its value cannot keep its text, that stays as a comment.
 
 use super::document::{Need, Piece, commented};
-use crate::config::migrate::effective::disk_match;
-use crate::config::migrate::outline::{Block, Entry, comments_in};
-use crate::config::migrate::table::{
+use crate::migration::effective::disk_match;
+use crate::migration::outline::{Block, Entry, comments_in};
+use crate::migration::table::{
     ADMISSION, API_SERVER, AUTHORIZER, CLUSTER, CONTROL_PLANE, DENIED_ARGUMENTS, DISCOVERY, DNS,
     FLANNEL, Fate, HOSTNAME, INSTALL, NODE, POD_SECURITY, RESOLVER, always, default,
 };
