@@ -2,78 +2,50 @@
 //!
 //! A request passes these steps, one module each:
 //!
-//! 1. [`serve`] accepts TLS 1.3 connections and drains them on shutdown (`server`).
-//! 2. [`router`] reads the body up to a limit and returns an HTTP error if it is not a review (`handler`, `body`).
-//! 3. `threads` moves large reviews to separate threads. `review` decodes the frame of the `AdmissionReview`, so that
-//!    even a request whose object cannot be decoded gets an answer with its UID [bounded-reviews].
-//! 4. `bounds` rejects objects that exceed a limit of their CRD. `admit` looks up what the rules of the kind require
-//!    through [`AccessReviewer`], [`Caches`] and [`References`] (`lookups`), then applies the rules, which are pure
-//!    functions, or sets defaults.
-//! 5. `answer` writes the response.
+//! 1. `server`: [`serve`] accepts TLS 1.3 connections and drains them on shutdown.
+//! 2. `routes`: [`router`] reads the body within the limits in `load`, and returns an HTTP error if
+//!    the body is not a review.
+//! 3. `review` decodes only the frame of the `AdmissionReview`, so that even a request whose object
+//!    cannot be decoded gets an answer with its UID [bounded-reviews]. It also rejects objects that
+//!    exceed a limit of their CRD, and writes the response.
+//! 4. `admission` decodes the objects, and then applies the rules or sets the defaults.
+//! 5. `lookups` reads what those rules require, through the `ports`: [`AccessReviewer`], [`Caches`]
+//!    and [`References`].
+//! 6. `kinds` has a folder for each kind, which implements the trait `AdmissionKind` in `request`.
+//!    Its rules are pure functions, and `rules` has those that several kinds share.
 //!
-//! Each kind has a folder below `kinds`, which implements the trait `AdmissionKind`.
+//! `offline` applies the same rules to files, for the command line.
 //!
 //! The host provides the certificates (as a [`rustls::ServerConfig`]), the metrics registry, the two ports and the
 //! caches, and reports readiness.
 
-mod admit;
-mod answer;
-mod blank;
-mod body;
-mod bounds;
-mod cache;
-mod common;
-mod copies;
-mod cron;
-mod denial;
-mod dry_run;
-mod endpoint;
-mod evaluate;
-mod field;
-mod fixed;
-mod git;
-mod handler;
-mod incomplete_bodies;
-mod installer_image;
+mod admission;
 mod kinds;
-mod limits;
-mod live;
+mod load;
 mod lookups;
-mod machine_state;
 mod metrics;
-mod mutate;
-mod object_names;
 mod offline;
-mod owners;
-mod patch_secret;
 mod paths;
 mod ports;
-mod recent;
 mod released;
-mod rendered;
 mod request;
 mod review;
-mod schematic;
+mod routes;
+mod rules;
 mod server;
 mod state;
-mod stored;
 #[cfg(any(test, feature = "stub"))]
 pub mod stub;
-mod target;
 #[cfg(test)]
 mod test_webhook;
-mod threads;
-mod versions;
 
-pub use cache::{Cache, Caches};
-pub use dry_run::DryRun;
-pub use handler::MAX_BODY_BYTES;
 pub use kinds::talosclusters::{ClusterSecrets, SharedSecrets};
 pub use kinds::{MUTATE_MACHINERECLAIMS, VALIDATE_MACHINERECLAIMS, resources, router};
-pub use live::LiveCluster;
 pub use metrics::Metrics;
-pub use offline::check_new_cluster;
-pub use patch_secret::{PatchSecretError, patch_text};
+pub use offline::dry_run::DryRun;
+pub use offline::new_cluster::check_new_cluster;
+pub use ports::cache::{Cache, Caches};
+pub use ports::live::LiveCluster;
 pub use ports::{
     Access, AccessQuestion, AccessReviewer, BundleLookup, LookupError, Page, References, Selector,
 };
@@ -82,6 +54,8 @@ pub use released::{
     Answer, Called, Candidates, Cause, Change, ClusterLookup, Denial, Facts, FieldError, Findings,
     Guards, Judged, Paths, Questions, Rule, Seen, Snapshot, Verb, Verdict, Warning, judge,
 };
+pub use routes::MAX_BODY_BYTES;
+pub use rules::patch_secret::{PatchSecretError, patch_text};
 pub use server::{
     ClientAuthorities, ServeError, ServeOptions, TlsError, serve, serve_plain, server_config,
 };

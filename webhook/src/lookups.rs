@@ -6,10 +6,10 @@
 //!
 //! A failed lookup returns a [`FailedLookup`], which denies the request [failed-lookups-deny].
 
-use crate::denial::{Denial, FailedLookup};
-use crate::object_names::named;
+use crate::ports::recent::{Field, ObjectId};
 use crate::ports::{Access, AccessQuestion, BundleLookup, LookupError, Page, Selector};
-use crate::recent::{Field, ObjectId};
+use crate::review::denial::{Denial, FailedLookup};
+use crate::review::object_names::named;
 use crate::state::Inner;
 use ichor_certs::bundle::ValueError;
 use ichor_core::{InPart, Parsed};
@@ -636,7 +636,7 @@ fn parse<K: InPart>(text: &str) -> Option<Parsed<K>> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::limits::BROAD_AT_ONCE;
+    use crate::load::limits::BROAD_AT_ONCE;
     use crate::stub::Stub;
     use crate::{Caches, Metrics, Settings, WebhookState};
     use ichor_crds::TalosMachine;

@@ -6,17 +6,17 @@
 #[cfg(test)]
 mod tests;
 
-pub use crate::field::{Cause, FieldError};
+pub use crate::review::field::{Cause, FieldError};
 
-use crate::cache::Caches;
-use crate::denial::{self, FailedLookup};
-use crate::evaluate::{evaluate, gather};
+use crate::admission::evaluate::{evaluate, gather};
 use crate::lookups::Lookups;
 use crate::metrics::Metrics;
+use crate::ports::cache::Caches;
 use crate::ports::{
     Access, AccessQuestion, AccessReviewer, BundleLookup, LookupError, Page, References, Selector,
 };
 use crate::request::{self, AdmissionKind};
+use crate::review::denial::{self, FailedLookup};
 use crate::state::{Settings, WebhookState};
 use async_trait::async_trait;
 use ichor_core::InPart;

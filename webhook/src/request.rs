@@ -1,9 +1,9 @@
 //! The trait [`AdmissionKind`], which each kind implements, and the facts and findings that its rules get.
 
-use crate::denial::FailedLookup;
-use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::Paths;
+use crate::review::denial::FailedLookup;
+use crate::review::field::FieldError;
 use ichor_core::common::warning::Warning;
 use ichor_crds::{ABANDON, MachineTarget, Selectable};
 use kube::core::object::{HasSpec, HasStatus};

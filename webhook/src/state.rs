@@ -1,10 +1,10 @@
 //! The state that all requests share.
 
-use crate::body::Budget;
-use crate::incomplete_bodies::IncompleteBodies;
-use crate::limits::LookupLimits;
-use crate::recent::RecentAdmissions;
-use crate::threads::ReviewThreads;
+use crate::load::body::Budget;
+use crate::load::incomplete_bodies::IncompleteBodies;
+use crate::load::limits::LookupLimits;
+use crate::load::threads::ReviewThreads;
+use crate::ports::recent::RecentAdmissions;
 use crate::{AccessReviewer, Caches, Metrics, References};
 use std::sync::Arc;
 use std::time::Duration;

@@ -1,9 +1,9 @@
 //! In-memory implementations of the ports, for tests and for benchmarks without access reviews [measure-beside-peers].
 //! They require the feature `stub`, so that no released binary can use them.
 
-pub use crate::fixed::caches;
+pub use crate::ports::fixed::caches;
 
-use crate::fixed;
+use crate::ports::fixed;
 use crate::ports::{
     Access, AccessQuestion, AccessReviewer, BundleLookup, LookupError, Page, References, Selector,
 };

@@ -1,5 +1,5 @@
 # Copies of requests start nothing: a new TalosOperation or MachineReclaim with annotations of admission comes from a backup
-# or an export. The webhook marks it with ichor.maesh.dev/copied=true (webhook/src/copies.rs). Without the webhook, nothing
+# or an export. The webhook marks it with ichor.maesh.dev/copied=true (webhook/src/rules/copies.rs). Without the webhook, nothing
 # marks it, so it is rejected. Removing the mark starts the request, which requires a verb: the policies ichor-wipe and
 # ichor-reclaim check theirs, and this one checks "update" for all other operations.
 apiVersion: admissionregistration.k8s.io/v1

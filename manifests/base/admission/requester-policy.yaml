@@ -1,5 +1,5 @@
 # Protects the annotations that admission sets: the requester, the time of the request, the person who decided, and the
-# IDs of the request and the decision. Without the webhook they are not set, and cannot be forged (the same rule as in webhook/src/common.rs). The
+# IDs of the request and the decision. Without the webhook they are not set, and cannot be forged (the same rule as in webhook/src/rules/common.rs). The
 # policy ichor-copies checks the time in new requests.
 apiVersion: admissionregistration.k8s.io/v1
 kind: ValidatingAdmissionPolicy

@@ -12,10 +12,10 @@ mod talosstorages;
 #[cfg(test)]
 mod tests;
 
-use crate::bounds;
-use crate::handler::{Webhooks, of};
 use crate::metrics::Metrics;
 use crate::request::AdmissionKind as _;
+use crate::review::bounds;
+use crate::routes::{Webhooks, of};
 use crate::state::WebhookState;
 use axum::Router;
 use prometheus_client::registry::Registry;

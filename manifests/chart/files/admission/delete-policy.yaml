@@ -1,6 +1,6 @@
 # Rules for deletions. The garbage collector deletes objects with their owners, so adding an owner reference requires
 # the verb "delete". Machines in use cannot be deleted. Both rules also apply without the webhook, with the messages of
-# webhook/src/owners.rs and webhook/src/kinds/talosmachines/deletion.rs.
+# webhook/src/rules/owners.rs and webhook/src/kinds/talosmachines/deletion.rs.
 #
 # Existing references are not checked again: the garbage collector removes stale ones and clears blockOwnerDeletion, and
 # the same file can be applied again.

@@ -4,13 +4,13 @@ mod rules;
 #[cfg(test)]
 mod tests;
 
-use crate::common::{cluster_exists, keep_stored_spelling};
-use crate::copies;
-use crate::denial::FailedLookup;
 use crate::lookups::{ClusterLookup, Found, Lookups, Permission, Secret};
 use crate::paths::{Paths, paths};
 use crate::ports::Selector;
 use crate::request::{AdmissionKind, Change, DefaultValue, FieldRule, Rule, WarningRule, warnings};
+use crate::review::denial::FailedLookup;
+use crate::rules::common::{cluster_exists, keep_stored_spelling};
+use crate::rules::copies;
 use ichor_crds::{
     MachineReclaim, MachineReclaimSpec, MachineReclaimStatus, NodeAddress, SystemUuid,
 };

@@ -1,7 +1,7 @@
 //! Only `approval` can change. Changing it requires verb `approve`, and the requester, identified by name and UID,
 //! cannot approve their own request [no-self-approval].
 
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use ichor_crds::{
     AccessApproval, REQUESTED_BY, REQUESTED_BY_UID, TalosAccessRequest, TalosAccessRequestSpec,
 };

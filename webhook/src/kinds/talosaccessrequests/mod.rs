@@ -6,11 +6,11 @@ mod shape;
 #[cfg(test)]
 mod tests;
 
-use crate::common::{self, cluster_missing};
-use crate::denial::FailedLookup;
 use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::{Paths, paths};
 use crate::request::{AdmissionKind, FieldRule, WarningRule, warnings};
+use crate::review::denial::FailedLookup;
+use crate::rules::common::{self, cluster_missing};
 use ichor_crds::{REQUESTED_BY, TalosAccessRequest, TalosAccessRequestSpec};
 
 type Facts = crate::request::Facts<TalosAccessRequest>;

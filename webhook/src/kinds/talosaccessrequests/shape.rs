@@ -1,8 +1,8 @@
 //! Validates the fields of a request on create. They are immutable afterwards.
 
-use crate::common::readable_text;
-use crate::field::FieldError;
-use crate::object_names::validate_reference;
+use crate::review::field::FieldError;
+use crate::review::object_names::validate_reference;
+use crate::rules::common::readable_text;
 use ichor_core::cluster::access::INSPECTION;
 use ichor_core::common::time::parse_duration;
 use ichor_crds::text::is_hidden;

@@ -4,12 +4,12 @@
 
 use super::shared_secrets::ClusterSecrets;
 use super::{Findings, Snapshot};
-use crate::common::{caller_may_read_secret, missing_secret_warning};
-use crate::denial::FailedLookup;
-use crate::field::FieldError;
 use crate::lookups::{Lookups, Secret};
-use crate::object_names::named;
 use crate::ports::{BundleLookup, LookupError, Selector};
+use crate::review::denial::FailedLookup;
+use crate::review::field::FieldError;
+use crate::review::object_names::named;
+use crate::rules::common::{caller_may_read_secret, missing_secret_warning};
 use ichor_certs::bundle::ValueError;
 use ichor_core::Parsed;
 use ichor_core::common::warning::Warning;

@@ -1,7 +1,7 @@
 //! Validates the settings of Cilium. Its Job is an administrator of the cluster, so choosing what it runs needs the right to write patches.
 
 use super::{Facts, Snapshot};
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use ichor_core::cilium::{values_error, values_hash};
 use ichor_crds::{CiliumSettings, GROUP, TalosClusterSpec};
 

@@ -2,9 +2,9 @@
 //! [abandon-before-delete].
 
 use super::{Facts, Findings, Snapshot, machines};
-use crate::denial::FailedLookup;
 use crate::lookups::Lookups;
 use crate::request::Change;
+use crate::review::denial::FailedLookup;
 use ichor_core::common::text::namespace_flag;
 use ichor_crds::{ABANDON, TalosMachine};
 use tokio::try_join;

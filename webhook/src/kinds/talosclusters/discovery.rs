@@ -1,8 +1,8 @@
 //! Validates `spec.discovery`, which determines the addresses that the controller connects to, and their number.
 
 use super::Facts;
-use crate::common::{node_address, unique_addresses};
-use crate::field::FieldError;
+use crate::review::field::FieldError;
+use crate::rules::common::{node_address, unique_addresses};
 use ichor_crds::{Cidr, CidrError, TalosClusterSpec, is_local_network};
 use std::collections::HashSet;
 

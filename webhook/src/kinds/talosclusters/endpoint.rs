@@ -1,9 +1,9 @@
 //! Validates `spec.endpoint`, the URL of the cluster's Kubernetes API, which the controller connects to.
 
 use super::{Facts, Snapshot};
-use crate::common::no_credentials_in_url;
-use crate::endpoint::{Endpoint, dial_error};
-use crate::field::FieldError;
+use crate::review::field::FieldError;
+use crate::rules::common::no_credentials_in_url;
+use crate::rules::endpoint::{Endpoint, dial_error};
 
 /// Rejects a URL with a password, because programs print URLs, and a URL with a local host: the host must be a machine
 /// or a load balancer.

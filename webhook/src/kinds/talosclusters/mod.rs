@@ -17,15 +17,15 @@ mod warning;
 
 pub use shared_secrets::{ClusterSecrets, SharedSecrets};
 
-use crate::blank;
-use crate::denial::FailedLookup;
 use crate::lookups::{Found, Lookups, Permission, Secret};
 use crate::paths::{Paths, paths};
 use crate::ports::{BundleLookup, Selector};
 use crate::request::{
     AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, WarningRule, warnings,
 };
-use crate::versions::{Minor, NEWEST_CONTRACT};
+use crate::review::denial::FailedLookup;
+use crate::rules::blank;
+use crate::rules::versions::{Minor, NEWEST_CONTRACT};
 use ichor_certs::bundle::ValueError;
 use ichor_crds::{
     ABANDON, ADOPTED, RETRY, TalosCluster, TalosClusterSpec, TalosConfigPatch, TalosMachine,

@@ -3,9 +3,9 @@
 
 use super::deletion::called;
 use super::{Facts, Snapshot};
-use crate::endpoint::Endpoint;
-use crate::field::FieldError;
-use crate::versions::Minor;
+use crate::review::field::FieldError;
+use crate::rules::endpoint::Endpoint;
+use crate::rules::versions::Minor;
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::patch_text::{SPLIT_CONTRACT, contract_of};
 use ichor_crds::{Cidr, CidrError, NodeAddress, TalosClusterSpec};

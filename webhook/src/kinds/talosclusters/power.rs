@@ -1,8 +1,8 @@
 //! Validates `spec.powerCut`. The controller connects to its server, whose answers can switch the cluster off.
 
 use super::Facts;
-use crate::endpoint::dial_error;
-use crate::field::FieldError;
+use crate::review::field::FieldError;
+use crate::rules::endpoint::dial_error;
 use ichor_crds::UpsAddress;
 
 /// Requires the address of a UPS whose server the controller would dial. A stored one is not checked again.

@@ -1,8 +1,8 @@
 //! Validates the maintenance windows and health checks of a cluster. A mistake in one would stop every rollout.
 
 use super::Facts;
-use crate::cron::{schedule_error, zone_error};
-use crate::field::FieldError;
+use crate::review::field::FieldError;
+use crate::rules::cron::{schedule_error, zone_error};
 use ichor_core::common::time::cron::Schedule;
 use ichor_core::operations::steps::check::Check;
 

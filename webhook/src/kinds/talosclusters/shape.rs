@@ -2,10 +2,10 @@
 
 use super::deletion::called;
 use super::{Facts, Snapshot};
-use crate::field::FieldError;
-use crate::object_names::validate_reference;
-use crate::schematic::validate_schematic;
-use crate::versions::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
+use crate::review::field::FieldError;
+use crate::review::object_names::validate_reference;
+use crate::rules::schematic::validate_schematic;
+use crate::rules::versions::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
 use ichor_crds::TalosClusterSpec;
 
 pub(super) fn secret_name(facts: &Facts) -> Vec<FieldError> {

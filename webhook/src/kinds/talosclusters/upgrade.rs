@@ -4,9 +4,9 @@
 //! Machines may differ. The oldest ones can catch up with a newer spec, and an older spec downgrades nothing.
 
 use super::{Facts, Snapshot};
-use crate::common::short;
-use crate::field::FieldError;
-use crate::versions::{Minor, may_run, running};
+use crate::review::field::FieldError;
+use crate::rules::common::short;
+use crate::rules::versions::{Minor, may_run, running};
 use ichor_core::cluster::skew::{self, Product};
 use ichor_crds::UpgradePolicy;
 

@@ -1,9 +1,9 @@
 //! Warnings about valid requests that are probably mistakes [warn-about-likely-mistakes].
 
 use super::{Facts, Snapshot};
-use crate::common::short;
-use crate::installer_image::{overlay_warning, unpublished_image_warning};
 use crate::kinds::talosconfigpatches::trial::broken_by;
+use crate::rules::common::short;
+use crate::rules::installer_image::{overlay_warning, unpublished_image_warning};
 use ichor_core::cluster::warnings::Planned;
 use ichor_core::common::text::namespace_flag;
 use ichor_core::common::warning::{Warning, WarningKind};

@@ -1,8 +1,8 @@
 //! Warns about an installer image that machines cannot pull.
 
 use super::trial::contract;
-use crate::installer_image::unpublished_image_warning;
 use crate::lookups::ClusterLookup;
+use crate::rules::installer_image::unpublished_image_warning;
 use ichor_core::common::warning::Warning;
 use ichor_crds::{MachineRole, TalosConfigPatch};
 use ichor_machineconfig::{Allowed, Patch, sample};

@@ -3,10 +3,10 @@
 
 use super::roles::Roles;
 use super::{Snapshot, text_field, trial};
-use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
-use crate::rendered::{self, Cluster};
-use crate::target::{Overlap, Target};
+use crate::review::field::FieldError;
+use crate::rules::rendered::{self, Cluster};
+use crate::rules::target::{Overlap, Target};
 use ichor_core::common::warning::Warning;
 use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::patch_text::{empty_item_warning, other_contract};

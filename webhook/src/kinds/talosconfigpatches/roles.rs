@@ -1,6 +1,6 @@
 //! The roles for which Talos must accept a patch.
 
-use crate::rendered::Sources;
+use crate::rules::rendered::Sources;
 use ichor_crds::{MachineRole, TalosConfigPatchSpec};
 use std::collections::HashSet;
 

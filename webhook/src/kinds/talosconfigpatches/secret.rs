@@ -1,11 +1,11 @@
 //! Reads the text of a patch from its Secret, if the caller may do so [caller-must-read-secret].
 
 use super::{Facts, Snapshot};
-use crate::common::caller_may_read_secret;
-use crate::denial::FailedLookup;
-use crate::field::FieldError;
 use crate::lookups::{Lookups, Secret};
-use crate::patch_secret::{PatchSecretError, patch_text};
+use crate::review::denial::FailedLookup;
+use crate::review::field::FieldError;
+use crate::rules::common::caller_may_read_secret;
+use crate::rules::patch_secret::{PatchSecretError, patch_text};
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_crds::{LocalReference, TalosConfigPatchSpec};
 

@@ -4,9 +4,9 @@
 
 use super::roles::Roles;
 use super::text_field;
-use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
-use crate::target::{Overlap, Target};
+use crate::review::field::FieldError;
+use crate::rules::target::{Overlap, Target};
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::patch_text::{
     allowed, concealed, contract_of, for_role, is_unread, other_contract, parse,

@@ -6,11 +6,11 @@ mod shape;
 #[cfg(test)]
 mod tests;
 
-use crate::common::cluster_missing;
-use crate::denial::FailedLookup;
 use crate::lookups::{ClusterLookup, Lookups, Secret};
 use crate::paths::{Paths, paths};
 use crate::request::{AdmissionKind, FieldRule, Rule, WarningRule, warnings};
+use crate::review::denial::FailedLookup;
+use crate::rules::common::cluster_missing;
 use ichor_crds::{TalosEtcdBackup, TalosEtcdBackupSpec};
 use tokio::try_join;
 

@@ -1,7 +1,7 @@
 //! Validates age public keys: nobody could decrypt a snapshot for a mistyped key. The keys are encoded in Bech32 (BIP
 //! 173), whose checksum detects mistakes.
 
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use bech32::Bech32;
 use bech32::primitives::decode::CheckedHrpstring;
 use ichor_crds::TalosEtcdBackup;

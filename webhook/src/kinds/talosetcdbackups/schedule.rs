@@ -1,7 +1,7 @@
 //! Validates the schedule of snapshots: cron with a time zone.
 
-use crate::cron;
-use crate::field::FieldError;
+use crate::review::field::FieldError;
+use crate::rules::cron;
 use ichor_core::common::time::cron::Schedule;
 use ichor_crds::TalosEtcdBackup;
 

@@ -1,11 +1,11 @@
 //! Validates the other fields of a backup.
 
-use crate::common::{
+use crate::review::field::FieldError;
+use crate::review::object_names::validate_reference;
+use crate::rules::common::{
     caller_may_read_secret, immutable_cluster, missing_secret_warning, no_credentials_in_url,
 };
-use crate::endpoint::dial_error;
-use crate::field::FieldError;
-use crate::object_names::validate_reference;
+use crate::rules::endpoint::dial_error;
 use ichor_core::common::time::parse_duration;
 use ichor_core::common::warning::Warning;
 use ichor_crds::{BACKUP_NOW, S3_KEYS, TalosEtcdBackup};

@@ -3,8 +3,8 @@
 //! with the same messages when the webhook is not running.
 
 use super::{Facts, approves, revokes_approval};
-use crate::field::FieldError;
 use crate::request::Change;
+use crate::review::field::FieldError;
 use ichor_core::common::text::namespace_flag;
 use ichor_crds::ABANDON;
 

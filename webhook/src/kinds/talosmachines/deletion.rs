@@ -2,10 +2,10 @@
 //! namespace is being deleted [abandon-before-delete].
 
 use super::{Facts, Findings, Snapshot, UNDER_WAY, called, is_approved};
-use crate::denial::FailedLookup;
 use crate::lookups::Lookups;
 use crate::ports::Selector;
 use crate::request::Change;
+use crate::review::denial::FailedLookup;
 use ichor_core::common::text::namespace_flag;
 use ichor_core::operations::{Kind, is_over};
 use ichor_crds::{ABANDON, TalosMachineSpec, TalosOperation};

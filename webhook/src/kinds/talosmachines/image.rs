@@ -3,11 +3,11 @@
 //! when the webhook is not running.
 
 use super::{Facts, Snapshot};
-use crate::denial::{Denial, FailedLookup};
-use crate::field::FieldError;
 use crate::lookups::{Lookups, Permission};
 use crate::request::AdmissionKind;
-use crate::schematic::validate_schematic;
+use crate::review::denial::{Denial, FailedLookup};
+use crate::review::field::FieldError;
+use crate::rules::schematic::validate_schematic;
 use ichor_crds::{TalosCluster, TalosMachine, TalosMachineSpec};
 
 /// Whether the request changes the image, or the cluster of a machine with an image.

@@ -1,9 +1,9 @@
 //! Denies the approval of a machine while an operation or a reclaim is in progress on it [one-actor-per-machine].
 
 use super::{Facts, Snapshot, addresses, approves};
-use crate::field::FieldError;
 use crate::kinds::machinereclaims::{is_unfinished, of_board};
 use crate::ports::Selector;
+use crate::review::field::FieldError;
 use ichor_core::operations::may_act_on;
 use kube::ResourceExt;
 

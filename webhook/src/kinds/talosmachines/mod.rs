@@ -11,14 +11,14 @@ mod tests;
 mod unique;
 mod warning;
 
-use crate::common::{cluster_missing, keep_stored_spelling};
-use crate::denial::{Denial, FailedLookup};
 use crate::lookups::{ClusterLookup, Found, Lookups, Permission};
 use crate::paths::{Paths, paths};
-use crate::rendered::Sources;
 use crate::request::{
     AdmissionKind, Change, DefaultValue, DeletionRule, FieldRule, Rule, WarningRule, warnings,
 };
+use crate::review::denial::{Denial, FailedLookup};
+use crate::rules::common::{cluster_missing, keep_stored_spelling};
+use crate::rules::rendered::Sources;
 use ichor_core::config::fleet::Verdict;
 use ichor_crds::{
     ABANDON, Approval, MachineReclaim, NODE_ROLE, NodeAddress, SystemUuid, TalosMachine,

@@ -2,11 +2,11 @@
 //! warnings, because objects may be created in any order [declare-in-any-order].
 
 use super::{Facts, Snapshot, approves, is_approved, unique};
-use crate::denial::FailedLookup;
-use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Lookups};
 use crate::ports::Selector;
-use crate::rendered::{self, Cluster, RENDERS, Sources};
+use crate::review::denial::FailedLookup;
+use crate::review::field::FieldError;
+use crate::rules::rendered::{self, Cluster, RENDERS, Sources};
 use ichor_core::common::warning::Warning;
 use ichor_core::config::fleet::Verdict;
 use ichor_crds::TalosMachine;

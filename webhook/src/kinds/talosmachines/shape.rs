@@ -1,13 +1,13 @@
 //! Validates the fields of a machine.
 
 use super::{Facts, Snapshot, approves, interface, is_approved};
-use crate::common::{canonical_address, node_address, readable_text, unique_addresses};
-use crate::field::FieldError;
 use crate::kinds::talosclusters::networks::inside;
 use crate::lookups::ClusterLookup;
-use crate::machine_state::is_configured;
-use crate::object_names::validate_reference;
-use crate::target::{label_key, label_value};
+use crate::review::field::FieldError;
+use crate::review::object_names::validate_reference;
+use crate::rules::common::{canonical_address, node_address, readable_text, unique_addresses};
+use crate::rules::machine_state::is_configured;
+use crate::rules::target::{label_key, label_value};
 use ichor_core::common::text::namespace_flag;
 use ichor_core::common::version::too_old;
 use ichor_crds::{

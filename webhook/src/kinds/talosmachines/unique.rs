@@ -3,8 +3,8 @@
 //! the Node.
 
 use super::{Facts, Snapshot, addresses, called, is_approved, uuids};
-use crate::field::FieldError;
 use crate::ports::Selector;
+use crate::review::field::FieldError;
 use ichor_crds::{NodeAddress, TalosMachine, TalosMachineSpec, node_name};
 
 /// Selects machines that may have the same values, when a machine is approved or an approved one gets another hostname

@@ -1,7 +1,7 @@
 //! Warnings about valid requests that are probably mistakes [warn-about-likely-mistakes].
 
 use super::{Snapshot, approves};
-use crate::installer_image::{overlay_warning, unpublished_image_warning};
+use crate::rules::installer_image::{overlay_warning, unpublished_image_warning};
 use ichor_core::cluster::warnings::Planned;
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_crds::ABANDON;

@@ -1,11 +1,11 @@
 //! Finds the machines that a name may refer to (record 0095). Only if there are none, it lists some machines of the
 //! cluster for the error message.
 
-use crate::denial::FailedLookup;
 use crate::kinds::talosmachines::link_addresses;
 use crate::lookups::{Found, Lookups};
-use crate::object_names::named;
 use crate::ports::{LookupError, Selector};
+use crate::review::denial::FailedLookup;
+use crate::review::object_names::named;
 use ichor_core::Parsed;
 use ichor_core::operations::Kind;
 use ichor_crds::{

@@ -1,7 +1,7 @@
 //! Confirmations that an operation requires before it wipes anything (record 0095).
 
 use super::Facts;
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use ichor_core::cluster::volumes::{ALL, UNKNOWN};
 use ichor_core::operations::Request;
 

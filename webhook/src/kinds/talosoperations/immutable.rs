@@ -1,7 +1,7 @@
 //! Only `paused` can change after creation [immutable-until-gone].
 
 use super::Facts;
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use ichor_core::operations::{Request, blocks};
 
 pub(super) fn only_paused_changes(facts: &Facts) -> Vec<FieldError> {

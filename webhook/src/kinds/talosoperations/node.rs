@@ -2,7 +2,7 @@
 
 use super::candidates::NAMED;
 use super::{Facts, Snapshot};
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use ichor_core::Parsed;
 use ichor_core::operations::Kind;
 use ichor_crds::TalosMachine;

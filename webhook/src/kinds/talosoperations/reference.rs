@@ -1,11 +1,11 @@
 //! Validates references to objects other than the cluster.
 
 use super::Snapshot;
-use crate::common::caller_may_read_secret;
-use crate::denial::FailedLookup;
-use crate::field::FieldError;
 use crate::lookups::Lookups;
-use crate::object_names::{machine_name, named};
+use crate::review::denial::FailedLookup;
+use crate::review::field::FieldError;
+use crate::review::object_names::{machine_name, named};
+use crate::rules::common::caller_may_read_secret;
 use ichor_core::Parsed;
 use ichor_core::operations::{Kind, Request};
 use ichor_crds::{

@@ -1,8 +1,8 @@
 //! Validates the fields of an operation.
 
 use super::{Facts, kind_name};
-use crate::field::FieldError;
-use crate::object_names::validate_reference;
+use crate::review::field::FieldError;
+use crate::review::object_names::validate_reference;
 use ichor_core::operations::{Request, blocks};
 
 pub(super) fn reference_names(facts: &Facts) -> Vec<FieldError> {

@@ -2,10 +2,10 @@
 //! if they can [go-back-one-minor].
 
 use super::Snapshot;
-use crate::field::FieldError;
-use crate::installer_image::unpublished_image_warning;
 use crate::lookups::ClusterLookup;
-use crate::versions::{Minor, may_run, running};
+use crate::review::field::FieldError;
+use crate::rules::installer_image::unpublished_image_warning;
+use crate::rules::versions::{Minor, may_run, running};
 use ichor_core::cluster::downgrade::Downgrade;
 use ichor_core::cluster::skew::{self, Product};
 use ichor_core::common::warning::Warning;

@@ -1,8 +1,8 @@
 //! Warnings about valid requests that are probably mistakes [warn-about-likely-mistakes].
 
 use super::{Snapshot, kind_name};
-use crate::common::short;
 use crate::request::Origin;
+use crate::rules::common::short;
 use ichor_core::cluster::warnings::Planned;
 use ichor_core::git::repeats;
 use ichor_core::operations::{Kind, NodeAction, Request, waits_for};

@@ -6,16 +6,16 @@ mod selector;
 #[cfg(test)]
 mod tests;
 
-use crate::blank;
-use crate::common::{cluster_missing, immutable_cluster};
-use crate::denial::FailedLookup;
-use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Lookups, Permission};
 use crate::paths::{Paths, paths};
 use crate::ports::Selector;
-use crate::rendered::{self, RENDERS, Sources};
 use crate::request::{AdmissionKind, FieldRule, Rule, WarningRule, warnings};
-use crate::target::labels;
+use crate::review::denial::FailedLookup;
+use crate::review::field::FieldError;
+use crate::rules::blank;
+use crate::rules::common::{cluster_missing, immutable_cluster};
+use crate::rules::rendered::{self, RENDERS, Sources};
+use crate::rules::target::labels;
 use ichor_core::config::fleet::Verdict;
 use ichor_crds::{MachineTarget, TalosMachine, TalosStorage, TalosStorageSpec, UserVolume};
 use ichor_machineconfig::{size_in_bytes, size_problem};

@@ -1,9 +1,9 @@
 //! Volume names must be unique on a machine: two TalosStorages with the same volume name would overwrite each other's
 //! configuration. Equal volumes are rendered once, so that one commit can rename a TalosStorage.
 
-use crate::common::short;
-use crate::field::FieldError;
-use crate::target::{Overlap, Target};
+use crate::review::field::FieldError;
+use crate::rules::common::short;
+use crate::rules::target::{Overlap, Target};
 use ichor_crds::{TalosStorage, TalosStorageSpec};
 use std::collections::{HashMap, HashSet};
 

@@ -1,9 +1,9 @@
 //! Judges a storage by the configurations of the machines that it targets, because patches may change its volumes.
 
 use super::{Snapshot, names, sizes};
-use crate::field::FieldError;
 use crate::lookups::ClusterLookup;
-use crate::rendered::{self, Cluster};
+use crate::review::field::FieldError;
+use crate::rules::rendered::{self, Cluster};
 use ichor_core::common::warning::Warning;
 use ichor_core::config::fleet::Verdict;
 use ichor_crds::{TalosStorage, TalosStorageSpec};

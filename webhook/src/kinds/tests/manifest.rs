@@ -1,7 +1,7 @@
 //! Generates the webhook configurations from the list of kinds.
 
 use super::super::KINDS;
-use crate::handler::Webhooks;
+use crate::routes::Webhooks;
 
 const FILE: &str = "../manifests/base/admission/webhooks.yaml";
 

@@ -1,9 +1,9 @@
 //! Rejects a second reclaim of the same UUID or address [one-actor-per-machine]. Two concurrent requests may both pass;
 //! the controller's mark for each UUID then decides.
 
-use crate::field::FieldError;
 use crate::kinds::machinereclaims::{Snapshot, inspected, matched, typed};
 use crate::request::Change;
+use crate::review::field::FieldError;
 use ichor_core::Parsed;
 use ichor_core::common::text::namespace_flag;
 use ichor_crds::{MachineReclaim, NodeAddress, is_copied};

@@ -1,8 +1,8 @@
 //! The UUID in `spec.confirmUUID` confirms the wipe (record 0136). It requires an inspection and is then final.
 
-use crate::field::FieldError;
 use crate::kinds::machinereclaims::{Facts, inspected, matched};
 use crate::request::Change;
+use crate::review::field::FieldError;
 use ichor_crds::{MachineReclaimSpec, MachineReclaimStatus};
 
 /// `confirmUUID` may not be set before there is an inspection to confirm [consent-after-inspection].

@@ -1,8 +1,8 @@
 //! Fields that cannot be set, cleared or changed after creation, even while the object is being deleted (record 0136)
 //! [immutable-until-gone].
 
-use crate::field::FieldError;
 use crate::kinds::machinereclaims::Facts;
+use crate::review::field::FieldError;
 use ichor_crds::{LocalReference, MachineReclaimSpec};
 
 const AGAIN: &str = "create another MachineReclaim";

@@ -1,10 +1,10 @@
 //! Validates the fields of the spec. CEL rules in the CRD check most of them too, and also apply without the webhook;
 //! the messages here include the remedy.
 
-use crate::common::{canonical_address, node_address};
-use crate::field::FieldError;
 use crate::kinds::machinereclaims::{Facts, spellings};
-use crate::object_names::validate_reference;
+use crate::review::field::FieldError;
+use crate::review::object_names::validate_reference;
+use crate::rules::common::{canonical_address, node_address};
 use ichor_crds::SystemUuid;
 
 /// Requires the IP address of one machine. Loopback and link-local addresses require `--allow-local-addresses`

@@ -1,8 +1,8 @@
 //! Validates the Secret with the talosconfig [caller-must-read-secret].
 
-use crate::common::caller_may_read_secret;
-use crate::field::FieldError;
 use crate::kinds::machinereclaims::Snapshot;
+use crate::review::field::FieldError;
+use crate::rules::common::caller_may_read_secret;
 use ichor_crds::TALOSCONFIG_SECRET_TYPE;
 
 const PATH: &str = "spec.credentialSecretRef.name";

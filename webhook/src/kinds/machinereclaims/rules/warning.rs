@@ -1,8 +1,8 @@
 //! Warnings about valid requests that are probably mistakes [warn-about-likely-mistakes]. The API server truncates
 //! warnings after 256 characters.
 
-use crate::common::short;
 use crate::kinds::machinereclaims::{Snapshot, inspected, typed};
+use crate::rules::common::short;
 use ichor_crds::MachineRole;
 
 /// `force` requires the cluster name (record 0136).

@@ -10,10 +10,10 @@ mod shape;
 mod warnings;
 
 use super::*;
-use crate::denial::Denial;
-use crate::evaluate::{Gathered, Verdict, evaluate};
-use crate::object_names::named;
+use crate::admission::evaluate::{Gathered, Verdict, evaluate};
 use crate::request::Change as ChangeOf;
+use crate::review::denial::Denial;
+use crate::review::object_names::named;
 use ichor_crds::{
     LocalReference, REQUESTED_BY, ReclaimInspection, ReclaimPhase, TALOSCONFIG_SECRET_TYPE,
 };

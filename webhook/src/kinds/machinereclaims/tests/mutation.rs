@@ -1,5 +1,5 @@
 use super::*;
-use crate::stored::Stored;
+use crate::admission::stored::Stored;
 use proptest::prelude::*;
 use serde_json::value::to_raw_value;
 use serde_json::{Value, json};
@@ -56,7 +56,8 @@ fn whole_patch(caller: &str, object: &Value, old: Option<&Value>) -> Vec<Value> 
         Some(_) => MachineReclaim::defaults(&snapshot.facts),
         None => Vec::new(),
     };
-    let patch = crate::mutate::patch(&snapshot.facts, defaults, None, &object, old.as_ref());
+    let patch =
+        crate::admission::mutate::patch(&snapshot.facts, defaults, None, &object, old.as_ref());
     match serde_json::to_value(patch).expect("patch") {
         Value::Array(operations) => operations,
         other => panic!("{other}"),

@@ -1,6 +1,6 @@
 //! The machines that an object targets: validates label selectors, and compares two targets.
 
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use ichor_crds::{MachineRole, MachineSelector, MachineTarget};
 use ichor_machineconfig::{is_label_key, is_label_value};
 use std::collections::HashSet;

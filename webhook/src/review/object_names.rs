@@ -1,6 +1,6 @@
 //! Validates the names of objects in references.
 
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use ichor_crds::{LocalReference, SystemUuid, is_object_name};
 
 /// The name in a reference, if it is valid.

@@ -1,6 +1,6 @@
 //! Validates schedules: cron with a time zone.
 
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use ichor_core::common::time::cron::Schedule;
 use jiff::tz::TimeZone;
 

@@ -1,12 +1,12 @@
 //! Applies the rules of a kind to a request, in the same order for every kind. Pure: the same facts and findings give
 //! the same verdict.
 
-use crate::common;
-use crate::denial::{Denial, FailedLookup};
-use crate::field::FieldError;
 use crate::lookups::Lookups;
-use crate::owners;
 use crate::request::{AdmissionKind, Change, Facts, FieldRule, Snapshot};
+use crate::review::denial::{Denial, FailedLookup};
+use crate::review::field::FieldError;
+use crate::rules::common;
+use crate::rules::owners;
 use ichor_core::common::warning::Warning;
 use std::collections::BTreeMap;
 use tokio::join;

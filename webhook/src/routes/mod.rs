@@ -1,11 +1,11 @@
 //! The HTTP routes of a kind: read, decode, dispatch, trace and count.
 
-use crate::admit::{self, Outcome};
-use crate::answer::Answer;
-use crate::body::{self, BodyError};
+use crate::admission::{self, Outcome};
+use crate::load::body::{self, BodyError};
 use crate::metrics::DecisionLabels;
 use crate::paths::Paths;
 use crate::request::AdmissionKind;
+use crate::review::answer::Answer;
 use crate::review::{self, ReviewError};
 use crate::state::WebhookState;
 use axum::Router;

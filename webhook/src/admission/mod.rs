@@ -1,21 +1,26 @@
 //! Answers one request: decode the objects, collect the facts (pure), look up the findings, apply the rules or build
 //! the patch (pure), answer.
 
-use crate::answer::{Answer, status};
-use crate::bounds::{self, BoundsError};
-use crate::copies::{self, ADMISSION_RECORDS};
-use crate::denial::{Denial, FailedLookup};
-use crate::evaluate::{Verdict, evaluate, gather};
-use crate::field::FieldError;
-use crate::git;
+pub(crate) mod evaluate;
+pub(crate) mod git;
+pub(crate) mod mutate;
+pub(crate) mod stored;
+
+use crate::admission::evaluate::{Verdict, evaluate, gather};
+use crate::admission::git;
+use crate::admission::mutate;
+use crate::admission::stored::Stored;
+use crate::load::threads::run_blocking;
 use crate::lookups::Lookups;
-use crate::mutate;
-use crate::recent::{ANY, ObjectId};
+use crate::ports::recent::{ANY, ObjectId};
 use crate::request::{AdmissionKind, Change, DefaultValue, Facts};
+use crate::review::answer::{Answer, status};
+use crate::review::bounds::{self, BoundsError};
+use crate::review::denial::{Denial, FailedLookup};
+use crate::review::field::FieldError;
 use crate::review::{Operation, Request, shorten};
+use crate::rules::copies::{self, ADMISSION_RECORDS};
 use crate::state::WebhookState;
-use crate::stored::Stored;
-use crate::threads::run_blocking;
 use ichor_crds::{COPIED, GROUP, REQUEST_ID, YES, is_request_id};
 use serde_json::value::RawValue;
 use tokio::time::Instant;

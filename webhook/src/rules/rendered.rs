@@ -1,10 +1,10 @@
 //! Judges a patch, a storage or a machine by the configurations that are rendered with it [check-the-render]. The
 //! controller applies the same rules before it acts, so they may use caches, and may leave out machines.
 
-use crate::denial::FailedLookup;
-use crate::field::FieldError;
 use crate::lookups::{Found, Lookups};
 use crate::ports::Selector;
+use crate::review::denial::FailedLookup;
+use crate::review::field::FieldError;
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::fleet::{Fleet, Verdict};
 use ichor_core::config::target::applies;
@@ -46,7 +46,7 @@ pub(crate) async fn machines(
     lookups: &Lookups<'_>,
     cluster: Option<&LocalReference>,
 ) -> Result<Found<TalosMachine>, FailedLookup> {
-    let name = crate::object_names::named(cluster);
+    let name = crate::review::object_names::named(cluster);
     let selector = name.map(|name| Selector::Field("spec.clusterRef.name", name.to_owned()));
     lookups
         .list_others(RENDERS, selector.into_iter().collect(), &[])

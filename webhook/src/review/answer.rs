@@ -172,8 +172,8 @@ impl IntoResponse for Answer {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::denial::Denial;
-    use crate::field::FieldError;
+    use crate::review::denial::Denial;
+    use crate::review::field::FieldError;
 
     #[test]
     fn an_answer_repeats_no_hidden_character_of_the_caller() {

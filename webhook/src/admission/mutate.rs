@@ -1,10 +1,10 @@
 //! Builds the patch of the mutating webhook [reapply-changes-nothing]: the recorded annotations and the defaults of the
 //! kind. The patch is minimal, and applying it again changes nothing.
 
-use crate::common::recorded_annotations;
-use crate::git::HANDED_OVER;
+use crate::admission::git::HANDED_OVER;
+use crate::admission::stored::Stored;
 use crate::request::{AdmissionKind, DefaultValue, Facts};
-use crate::stored::Stored;
+use crate::rules::common::recorded_annotations;
 use json_patch::jsonptr::PointerBuf;
 use json_patch::{AddOperation, Patch, PatchOperation, RemoveOperation, ReplaceOperation};
 use serde_json::{Value, json};

@@ -1,7 +1,7 @@
 //! Compares the text of an object with its size limits, without storing any of it.
 
 use super::schema::{Limits, any};
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use serde::de::{DeserializeSeed, Deserializer, Error, IgnoredAny, MapAccess, SeqAccess, Visitor};
 use std::borrow::Cow;
 use std::fmt;

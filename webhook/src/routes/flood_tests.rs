@@ -1,8 +1,8 @@
 //! Limits on the load that one client can cause. Requests pass through the router, because any Pod can send them.
 
 use super::*;
-use crate::incomplete_bodies;
-use crate::limits::AT_ONCE;
+use crate::load::incomplete_bodies;
+use crate::load::limits::AT_ONCE;
 use crate::stub::Stub;
 use crate::{Caches, Metrics, Settings, router};
 use bytes::Bytes;

@@ -1,6 +1,6 @@
 //! Validates the schematic in the spec of a cluster or of a machine.
 
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use ichor_core::config::image::Schematic;
 
 /// Requires a new schematic that an Image Factory would accept, and that has no secrets. The error does not repeat it [never-show-secrets].

@@ -1,10 +1,10 @@
 //! Rules and texts that several kinds share.
 
-use crate::copies;
-use crate::field::FieldError;
 use crate::lookups::{ClusterLookup, Secret};
-use crate::object_names::validate_reference;
 use crate::request::{AdmissionKind, Change, Facts, Snapshot};
+use crate::review::field::FieldError;
+use crate::review::object_names::validate_reference;
+use crate::rules::copies;
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_crds::text::{is_hidden, quoted};
 use ichor_crds::{

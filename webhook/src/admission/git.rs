@@ -1,7 +1,7 @@
 //! Treats the objects of Flux and Argo CD [git-wins]. Callers choose the name of their field manager, so nothing here admits a request.
 
+use crate::admission::stored::Stored;
 use crate::review::{Operation, Request};
-use crate::stored::Stored;
 use ichor_core::git::tools::{KUSTOMIZE_CONTROLLER, Tool, is_ichor};
 use ichor_core::git::{edit, fields};
 use serde_json::Value;

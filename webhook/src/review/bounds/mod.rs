@@ -13,7 +13,7 @@ mod walk;
 
 pub(crate) use schema::prepare;
 
-use crate::field::FieldError;
+use crate::review::field::FieldError;
 use walk::Walk;
 
 /// Maximum number of values (strings, numbers, lists and maps) in an object, including its managed fields. etcd stores

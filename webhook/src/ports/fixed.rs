@@ -1,6 +1,6 @@
 //! Caches and lists of objects that never change.
 
-use crate::cache::{Cache, Caches};
+use crate::ports::cache::{Cache, Caches};
 use crate::ports::{LookupError, Page, Selector};
 use ichor_core::{InPart, Parsed};
 use ichor_crds::{

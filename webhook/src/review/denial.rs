@@ -1,8 +1,8 @@
 //! Reasons to deny a request, and their Status.
 
-use crate::answer;
-use crate::field::FieldError;
 use crate::ports::LookupError;
+use crate::review::answer;
+use crate::review::field::FieldError;
 use ichor_crds::GROUP;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Status, StatusDetails};
 

@@ -2,7 +2,7 @@
 
 pub(crate) use ichor_core::common::version::{Minor, NEWEST_CONTRACT, OLDEST_TALOS};
 
-use crate::machine_state::{is_in_maintenance, runs_configuration};
+use crate::rules::machine_state::{is_in_maintenance, runs_configuration};
 use ichor_core::Parsed;
 use ichor_core::cluster::skew::{Product, Running};
 use ichor_crds::{TalosClusterSpec, TalosMachine};

@@ -2,7 +2,13 @@
 //! decoded still gets an answer with its UID (kube#1905) [bounded-reviews], and unused parts (managed fields, the
 //! status of the other object) never use memory. Size limits are checked before anything is decoded.
 
-use crate::bounds;
+pub(crate) mod answer;
+pub(crate) mod bounds;
+pub(crate) mod denial;
+pub(crate) mod field;
+pub(crate) mod object_names;
+
+use crate::review::bounds;
 use ichor_crds::text::bounded;
 use k8s_openapi::api::authentication::v1::UserInfo;
 use serde::Deserialize;

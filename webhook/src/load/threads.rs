@@ -5,7 +5,7 @@
 //! Only a few run at once, because each uses memory and a core. Waiting reviews use only the memory of their body. Slow
 //! kinds have their own limit.
 
-use crate::body::LARGE;
+use crate::load::body::LARGE;
 use std::panic::resume_unwind;
 use std::sync::Arc;
 use tokio::sync::Semaphore;

@@ -1,6 +1,6 @@
 //! Warns about installer images that are no longer published.
 
-use crate::versions::Minor;
+use crate::rules::versions::Minor;
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_core::config::image::Upgrade;
 use ichor_core::operations::preflight::overlay_change;

@@ -6,7 +6,7 @@ use crate::ports::{
     Access, AccessQuestion, AccessReviewer, BundleLookup, LookupError, Page, References, Selector,
 };
 use crate::review::{API_VERSION, KIND};
-use crate::{Metrics, Settings, WebhookState, fixed};
+use crate::{Metrics, Settings, WebhookState, ports::fixed};
 use async_trait::async_trait;
 use axum::Router;
 use axum::body::{Body, to_bytes};

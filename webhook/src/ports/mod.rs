@@ -1,6 +1,11 @@
 //! Ports to the API server. Tests implement them with tables, and the controller with [`crate::LiveCluster`].
 
-use crate::recent::{ANY, Field};
+pub(crate) mod cache;
+pub(crate) mod fixed;
+pub(crate) mod live;
+pub(crate) mod recent;
+
+use crate::ports::recent::{ANY, Field};
 use async_trait::async_trait;
 use ichor_certs::BundleError;
 use ichor_certs::bundle::ValueError;

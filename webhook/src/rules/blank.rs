@@ -2,8 +2,8 @@
 //!
 //! The API server removes a null before admission, so CEL cannot see it. The annotation of `kubectl apply` still has it.
 
-use crate::field::FieldError;
 use crate::request::{AdmissionKind, Facts, Snapshot};
+use crate::review::field::FieldError;
 use ichor_core::config::target::blank::{WIDENS_TARGET, widens_target};
 use ichor_crds::MachineTarget;
 use ichor_crds::text::bounded_bytes;
