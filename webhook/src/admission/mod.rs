@@ -7,8 +7,6 @@ pub(crate) mod mutate;
 pub(crate) mod stored;
 
 use crate::admission::evaluate::{Verdict, evaluate, gather};
-use crate::admission::git;
-use crate::admission::mutate;
 use crate::admission::stored::Stored;
 use crate::load::threads::run_blocking;
 use crate::lookups::Lookups;

@@ -8,7 +8,6 @@ pub(crate) mod denial;
 pub(crate) mod field;
 pub(crate) mod object_names;
 
-use crate::review::bounds;
 use ichor_crds::text::bounded;
 use k8s_openapi::api::authentication::v1::UserInfo;
 use serde::Deserialize;

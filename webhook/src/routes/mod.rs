@@ -162,9 +162,9 @@ async fn evaluate_body<K: AdmissionKind, const MUTATES: bool>(
     // The boxes keep the future of the handler small, which axum and the timeouts copy several times.
     let outcome = async {
         if MUTATES {
-            Box::pin(admit::mutate_request::<K>(state, webhook, request)).await
+            Box::pin(admission::mutate_request::<K>(state, webhook, request)).await
         } else {
-            Box::pin(admit::validate_request::<K>(state, webhook, request)).await
+            Box::pin(admission::validate_request::<K>(state, webhook, request)).await
         }
     };
     let outcome = timeout_at(until, outcome)
