@@ -1,5 +1,8 @@
-//! The decisions of Ichor as pure functions: they take what was observed, and return what to do. Nothing here can use the network or read a
-//! clock.
+//! The decisions of Ichor. They are pure functions, which take what was observed and return what to
+//! do. Nothing here can use the network or read a clock.
+//!
+//! Only `machine_reconciler` is not pure: it orders the reads and the calls for one machine,
+//! through traits that the controller and the simulation implement.
 //!
 //! Each module is one subject. .github/CONTRIBUTING.md has the map.
 
@@ -21,6 +24,7 @@ pub mod reclaim;
 pub mod setup;
 pub mod talos;
 
+pub use common::accessors::{HasConditions, MachineExt, OperationExt};
 pub use common::next::Next;
 pub use common::notice::Notice;
 pub use common::parsed::{InPart, Parsed};

@@ -1,5 +1,6 @@
 //! What all decisions share: texts, times, versions, statuses, and objects that can be read only in part.
 
+pub(crate) mod accessors;
 pub mod applied;
 pub(crate) mod automatic;
 pub mod digest;

@@ -52,6 +52,11 @@ impl<K> From<K> for Parsed<K> {
 }
 
 impl<K> Parsed<K> {
+    /// Returns the object, also through the `Arc` in which a store keeps it.
+    pub fn object(&self) -> &K {
+        &self.object
+    }
+
     /// Whether every field could be read.
     pub fn is_complete(&self) -> bool {
         self.complete

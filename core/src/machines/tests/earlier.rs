@@ -69,7 +69,7 @@ fn each_old_form_keeps_its_decision() {
     );
     // The form; what the machine runs, and what its objects have; then its state, its plan, its
     // reason, and whether another machine waits before it gets SYSCTL.
-    let cases = [
+    let cases = vec![
         (
             with_reboot(true, true),
             "",
@@ -131,12 +131,12 @@ fn each_old_form_keeps_its_decision() {
             "Failed(Unhealthy) report ChangeUndone true",
         ),
     ];
-    let want = Vec::from_iter(cases.iter().map(|case| case.3));
-    let got = cases.map(|(machine, runs, wanted, _)| {
+    let want: Vec<_> = cases.iter().map(|case| case.3).collect();
+    let got = cases.into_iter().map(|(machine, runs, wanted, _)| {
         let state = ChangeState::of(&machine);
         let holds = is_held(&machine, "", SYSCTL);
         let (plan, reason) = outcome(&member(machine, runs, wanted));
         format!("{state:?} {plan} {reason} {holds}")
     });
-    assert_eq!(got.as_slice(), want);
+    assert_eq!(got.collect::<Vec<_>>(), want);
 }

@@ -84,7 +84,7 @@ fn with_failed_staged_change() -> Facts {
 fn each_transition_has_a_case() {
     let recovering = |wanted| watched(member(lost(SYSCTL), SYSCTL, wanted));
     let unhealthy = || judged(sick(changed(SYSCTL), SYSCTL, SYSCTL));
-    let cases = [
+    let cases = vec![
         ("Unchanged", member(joined("worker"), "", "")),
         ("Proven", member(changed(SYSCTL), SYSCTL, SYSCTL)),
         ("Wiped", facts(changed(SYSCTL), in_maintenance(1))),
@@ -109,7 +109,10 @@ fn each_transition_has_a_case() {
         ("RevertOfFailure", sick(unhealthy(), SYSCTL, "")),
         ("Discard", with_failed_staged_change()),
     ];
-    assert_eq!(Vec::from_iter(cases.iter().map(|case| case.0)), in_code());
+    assert_eq!(
+        cases.iter().map(|case| case.0).collect::<Vec<_>>(),
+        in_code()
+    );
     let mut wrong = Vec::new();
     for (transition, facts) in cases {
         take();
