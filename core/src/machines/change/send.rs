@@ -46,8 +46,6 @@ pub(crate) enum SendTransition {
     /// The machine works again after a failure, but has yet to stay healthy. The update may break
     /// it anew, so the update joins the record, and the verdict stays.
     InRecovery,
-    /// The update reverts all of the change from which the machine is recovering. The record ends.
-    RevertInRecovery,
     /// The machine is broken, and keeps a part of its change, so the verdict stays.
     BesideFailure,
     /// The machine is broken, and the update replaces its whole change. Only the update's parts in
@@ -122,11 +120,9 @@ impl SendTransition {
     pub(super) fn follows_failure(self) -> bool {
         match self {
             Self::New | Self::Revert | Self::Discard => false,
-            Self::InRecovery
-            | Self::RevertInRecovery
-            | Self::BesideFailure
-            | Self::Correction
-            | Self::RevertOfFailure => true,
+            Self::InRecovery | Self::BesideFailure | Self::Correction | Self::RevertOfFailure => {
+                true
+            }
         }
     }
 }
@@ -206,8 +202,9 @@ impl Sending<'_> {
 
     fn in_recovery(&self) -> Sent {
         let content = self.earlier.followed_by(self.update);
+        // `judge` normally releases a change whose parts are all reverted, so some part remains.
         if content.is_empty() {
-            return self.revert(SendTransition::RevertInRecovery, None);
+            return self.revert(SendTransition::Revert, None);
         }
         let change = self.unproven(content);
         Sent {

@@ -82,7 +82,6 @@ fn with_failed_staged_change() -> Facts {
 
 #[test]
 fn each_transition_has_a_case() {
-    let recovering = |wanted| watched(member(lost(SYSCTL), SYSCTL, wanted));
     let unhealthy = || judged(sick(changed(SYSCTL), SYSCTL, SYSCTL));
     let cases = vec![
         ("Unchanged", member(joined("worker"), "", "")),
@@ -98,11 +97,9 @@ fn each_transition_has_a_case() {
         ("Accepted", with_try_again()),
         ("New", member(joined("worker"), "", SYSCTL)),
         ("Revert", watched(member(changed(SYSCTL), SYSCTL, ""))),
-        ("InRecovery", recovering(WITH_LABEL)),
         (
-            "RevertInRecovery",
-            // The commit is whole, so the revert would release the change before it is sent.
-            recovering(""),
+            "InRecovery",
+            watched(member(lost(SYSCTL), SYSCTL, WITH_LABEL)),
         ),
         ("BesideFailure", sick(unhealthy(), SYSCTL, WITH_LABEL)),
         ("Correction", sick(unhealthy(), SYSCTL, OTHER_VALUE)),
