@@ -1,7 +1,10 @@
-//! Checks rendered configurations among the machines of a cluster, for admission, the command line and the controller [check-the-render].
+//! Checks the rendered configuration of a machine against the other machines of its cluster
+//! [check-the-render]. Admission, the command line and the controller all use these checks.
 //!
-//! A cluster may have 10,000 machines, so few of them are rendered: one for each set of patches that a change affects, and for an address
-//! only those whose patches contain it. Host names are compared in [`crate::machines::patches::hostnames`].
+//! A cluster may have 10,000 machines, so only a few are rendered. To judge a change, one machine
+//! is rendered for each set of patches that the change affects. To check an address, only machines
+//! whose patches contain the address are rendered. Host names are compared in
+//! [`crate::machines::patches::hostnames`].
 
 mod skew;
 #[cfg(test)]
@@ -11,6 +14,7 @@ mod verdict;
 pub use crate::config::claims::{Claim, Conflict, claims};
 pub use verdict::Verdict;
 
+use crate::MachineExt as _;
 use crate::config::claims::{Usage, is_declared, is_in_spec};
 use crate::config::configuration::{ConfigurationError, Update};
 use crate::config::patch_text::for_role;
@@ -27,30 +31,32 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-/// The work of a render without patches, in the unit of [`Fleet::limited`].
-const RENDER: usize = 8 << 10;
+/// The cost of a render without patches, in bytes of patch text (see [`Fleet::limited`]).
+const BASE_RENDER_COST: usize = 8 << 10;
 
-/// The objects of a cluster. Clones share the parsed patches and the limit of work.
+/// The machines, patches and storages of a cluster. Clones share the parsed patches and the work
+/// budget.
 #[derive(Clone)]
 pub struct Fleet<'a> {
     cluster: &'a TalosCluster,
     machines: Rc<[&'a TalosMachine]>,
-    patches: Vec<Rc<Entry<'a>>>,
+    patches: Vec<Rc<LazyPatch<'a>>>,
     storages: Vec<&'a TalosStorage>,
     /// Whether all patches and storages apply to every machine.
     ignores_targets: bool,
-    /// The work that may still be done; `None` after some was left out.
-    work: Rc<Cell<Option<usize>>>,
+    /// The remaining work budget; `None` once a check was skipped because the budget was too small.
+    budget: Rc<Cell<Option<usize>>>,
 }
 
-/// A patch, which is parsed when a render needs it.
-struct Entry<'a> {
+/// A TalosConfigPatch whose text is parsed only when a render needs it.
+struct LazyPatch<'a> {
     object: &'a TalosConfigPatch,
     parsed: OnceCell<Option<Patch>>,
 }
 
 impl<'a> Fleet<'a> {
-    /// Takes the objects of the cluster, and of its machines the approved ones.
+    /// Collects the patches, storages and approved machines that belong to `cluster`. Objects of
+    /// other clusters are ignored.
     pub fn new(
         cluster: &'a TalosCluster,
         machines: impl IntoIterator<Item = &'a TalosMachine>,
@@ -60,54 +66,59 @@ impl<'a> Fleet<'a> {
         let name = cluster.name_any();
         let machines = machines.into_iter().filter(|machine| {
             let reference = machine.spec.cluster_ref.as_ref();
-            machine.is_approved() && reference.is_some_and(|it| it.name == name)
+            machine.is_approved() && reference.is_some_and(|reference| reference.name == name)
         });
-        let (patches, storages) = (patches.into_iter(), storages.into_iter());
-        let patches = patches.filter(|it| it.spec.cluster_ref.name == name);
-        let storages = storages.filter(|it| it.spec.cluster_ref.name == name);
+        let patches = patches
+            .into_iter()
+            .filter(|patch| patch.spec.cluster_ref.name == name);
+        let storages = storages
+            .into_iter()
+            .filter(|storage| storage.spec.cluster_ref.name == name);
         Self {
             cluster,
             machines: machines.collect(),
-            patches: patches.map(Entry::new).collect(),
+            patches: patches.map(LazyPatch::new).collect(),
             storages: storages.collect(),
             ignores_targets: false,
-            work: Rc::new(Cell::new(Some(usize::MAX))),
+            budget: Rc::new(Cell::new(Some(usize::MAX))),
         }
     }
 
-    /// Limits the work to that of rendering so many bytes of patches. A [`Verdict`] says if this was not enough.
+    /// Sets the work budget to the cost of rendering `bytes` bytes of patches. Checks beyond the
+    /// budget are skipped, and [`Verdict::is_partial`] reports that.
     #[must_use]
     pub fn limited(self, bytes: usize) -> Self {
-        self.work.set(Some(bytes));
+        self.budget.set(Some(bytes));
         self
     }
 
-    /// Replaces or removes the patch with a name.
+    /// Replaces the patch called `name` with `patch`, or removes it if `patch` is `None`.
     #[must_use]
     pub fn with_patch(mut self, name: &str, patch: Option<&'a TalosConfigPatch>) -> Self {
-        self.patches.retain(|it| it.name() != name);
-        self.patches.extend(patch.map(Entry::new));
+        self.patches.retain(|patch| patch.name() != name);
+        self.patches.extend(patch.map(LazyPatch::new));
         self
     }
 
-    /// Replaces or removes the storage with a name.
+    /// Replaces the storage called `name` with `storage`, or removes it if `storage` is `None`.
     #[must_use]
     pub fn with_storage(mut self, name: &str, storage: Option<&'a TalosStorage>) -> Self {
-        self.storages.retain(|it| it.name_any() != name);
+        self.storages.retain(|storage| storage.name_any() != name);
         self.storages.extend(storage);
         self
     }
 
-    /// Returns the objects for a machine that does not exist yet: those whose targets are assumed to include it.
+    /// Returns a fleet for checking a machine that does not exist yet. The new fleet has no
+    /// machines, and only the patches and storages whose target `includes` accepts.
     #[must_use]
     pub fn assuming(&self, includes: impl Fn(Option<&MachineTarget>) -> bool) -> Self {
         let mut fleet = self.clone();
         fleet
             .patches
-            .retain(|it| includes(it.object.spec.target.as_ref()));
+            .retain(|patch| includes(patch.object.spec.target.as_ref()));
         fleet
             .storages
-            .retain(|it| includes(it.spec.target.as_ref()));
+            .retain(|storage| includes(storage.spec.target.as_ref()));
         fleet.machines = Rc::new([]);
         fleet.ignores_targets = true;
         fleet
@@ -118,24 +129,30 @@ impl<'a> Fleet<'a> {
         &self.machines
     }
 
-    /// Checks the addresses that an update adds to a machine. Returns those that it shares with others on links that may be isolated.
+    /// Checks the addresses that an update adds to a machine. Returns the addresses that another
+    /// machine also has, on links that may be isolated from each other. Any other conflict is an
+    /// error.
     pub fn shared(
         &self,
         machine: &TalosMachine,
         added: &[Claim],
     ) -> Result<Vec<IpAddr>, ConfigurationError> {
-        let conflicts = added.iter().filter_map(|it| self.conflict(machine, *it));
-        let shared = conflicts.map(|conflict| {
-            if conflict.is_acceptable() {
-                Ok(conflict.address)
-            } else {
-                Err(ConfigurationError::Conflict(conflict))
-            }
-        });
-        shared.collect()
+        added
+            .iter()
+            .filter_map(|claim| self.conflict(machine, *claim))
+            .map(|conflict| {
+                if conflict.is_acceptable() {
+                    Ok(conflict.address)
+                } else {
+                    Err(ConfigurationError::Conflict(conflict))
+                }
+            })
+            .collect()
     }
 
-    /// Like [`Self::shared`], but refuses an address from a Secret, which a status cannot offer for acceptance.
+    /// Like [`Self::shared`], but stricter if a shared address comes from a Secret. The machine's
+    /// status must not show such an address, so it cannot ask for an acceptance. Every shared
+    /// address must then be in `spec.accept` already.
     pub fn check_update(
         &self,
         machine: &TalosMachine,
@@ -152,55 +169,78 @@ impl<'a> Fleet<'a> {
         Ok(shared)
     }
 
-    /// Checks the addresses of the first configuration of a machine. It may share only those that the cluster accepts.
+    /// Checks the addresses in the first configuration of a machine. An address may be shared with
+    /// another machine only if the cluster's `spec.accept` allows it.
     pub fn check_first(
         &self,
         machine: &TalosMachine,
         added: &[Claim],
     ) -> Result<(), ConfigurationError> {
-        let mut conflicts = added.iter().filter_map(|it| self.conflict(machine, *it));
-        let refused = conflicts.find(|it| !it.is_accepted(self.cluster));
-        refused.map_or(Ok(()), |it| Err(ConfigurationError::Conflict(it)))
+        let refused = added
+            .iter()
+            .filter_map(|claim| self.conflict(machine, *claim))
+            .find(|conflict| !conflict.is_accepted(self.cluster));
+        match refused {
+            Some(conflict) => Err(ConfigurationError::Conflict(conflict)),
+            None => Ok(()),
+        }
     }
 
-    /// Finds another machine with the address. A conflict that nobody can accept takes precedence.
+    /// Finds another machine that has the claimed address. If there are several, a conflict that
+    /// `spec.accept` cannot allow is returned first. Also returns `None` if the work budget is used
+    /// up.
     fn conflict(&self, machine: &TalosMachine, claim: Claim) -> Option<Conflict> {
-        let bytes: usize = self.patches.iter().map(|it| it.text().len()).sum();
+        let bytes: usize = self.patches.iter().map(|patch| patch.text().len()).sum();
         self.spend(self.machines.len() + bytes / 64)?;
-        let (address, written) = (claim.address, claim.address.to_string());
-        let patches = self.patches.iter().map(Rc::as_ref);
-        let setting: Vec<_> = patches
-            .filter(|it| mentions(it.text(), address, &written))
+        let address = claim.address;
+        let written = address.to_string();
+        let mentioning: Vec<_> = self
+            .patches
+            .iter()
+            .map(Rc::as_ref)
+            .filter(|patch| mentions(patch.text(), address, &written))
             .collect();
-        if setting.is_empty() && is_in_spec(machine, address) {
+        let is_from_spec = is_in_spec(machine, address);
+        // Admission already keeps the addresses in specs unique [unique-approved-machines].
+        if mentioning.is_empty() && is_from_spec {
             return None;
         }
-        let own = setting.iter().filter(|it| self.applies(it, machine));
-        let own = own.map(|it| it.name()).min();
-        let own = own.filter(|_| !is_in_spec(machine, address));
+        let source_patch = if is_from_spec {
+            None
+        } else {
+            mentioning
+                .iter()
+                .filter(|patch| self.applies(patch, machine))
+                .map(|patch| patch.name())
+                .min()
+        };
         let conflict = |other: &TalosMachine, usage| Conflict {
             address,
             machines: [(machine.label(), claim.usage), (other.label(), usage)],
-            patch: own.map(str::to_owned),
+            patch: source_patch.map(str::to_owned),
         };
-        let others = self.machines.iter().copied();
-        let others = others.filter(|it| it.metadata.name != machine.metadata.name);
-        // A message names the same machine each time [steady-state-writes-nothing].
-        let declared = others.clone().filter(|it| is_declared(it, claim));
-        if let Some(other) = declared.min_by_key(|it| &it.metadata.name) {
+        let others = self
+            .machines
+            .iter()
+            .copied()
+            .filter(|other| other.metadata.name != machine.metadata.name);
+        // Choose the machine by name. Otherwise the message could change between reconciles, and
+        // cause needless status writes [steady-state-writes-nothing].
+        let declared = others.clone().filter(|other| is_declared(other, claim));
+        if let Some(other) = declared.min_by_key(|other| &other.metadata.name) {
             return Some(conflict(other, Usage::Dialled));
         }
         let usages = self
-            .candidates(others, &setting)
+            .candidates(others, &mentioning)
             .into_iter()
             .flat_map(|other| {
-                let config = self.render(other).and_then(Result::ok);
-                let theirs = config.map(|(config, _)| claims(other, &config));
-                let same = theirs
+                self.render(other)
+                    .and_then(Result::ok)
+                    .map(|(config, _)| claims(other, &config))
                     .into_iter()
                     .flatten()
-                    .filter(move |it| it.address == address);
-                same.map(move |it| (other, it.usage))
+                    .filter(move |other_claim| other_claim.address == address)
+                    .map(move |other_claim| (other, other_claim.usage))
             });
         let mut acceptable = None;
         for (other, usage) in usages {
@@ -215,74 +255,90 @@ impl<'a> Fleet<'a> {
         acceptable
     }
 
-    /// Returns machines that may get an address from the patches in `setting`. Of those with the same role, and the same patches that may set or
-    /// delete it, one stands for all.
+    /// Returns the machines to render in the search for an address, sorted by name. `mentioning`
+    /// are the patches that contain the address.
+    ///
+    /// Machines are grouped by their role and by the patches that may set or delete the address.
+    /// Only the first machine of each group is returned.
     fn candidates<'m>(
         &self,
         machines: impl Iterator<Item = &'m TalosMachine>,
-        setting: &[&Entry<'_>],
+        mentioning: &[&LazyPatch<'_>],
     ) -> Vec<&'m TalosMachine> {
-        let patches = self.patches.iter().filter(|_| !setting.is_empty());
-        let deleting = patches.filter(|it| may_delete(it.text()));
-        let relevant: Vec<_> = setting
+        if mentioning.is_empty() {
+            return Vec::new();
+        }
+        let deleting = self.patches.iter().filter(|patch| may_delete(patch.text()));
+        let relevant: Vec<_> = mentioning
             .iter()
             .copied()
             .chain(deleting.map(Rc::as_ref))
             .collect();
+        let affected =
+            machines.filter(|machine| mentioning.iter().any(|patch| self.applies(patch, machine)));
         let mut groups = HashMap::new();
-        for machine in machines.filter(|machine| setting.iter().any(|it| self.applies(it, machine)))
-        {
-            let patches = relevant.iter().filter(|it| self.applies(it, machine));
-            let names: Vec<_> = patches.map(|it| it.name()).collect();
+        for machine in affected {
+            let names: Vec<_> = relevant
+                .iter()
+                .filter(|patch| self.applies(patch, machine))
+                .map(|patch| patch.name())
+                .collect();
             let first = groups
-                .entry((is_control_plane(machine), names))
+                .entry((machine.is_control_plane(), names))
                 .or_insert(machine);
             if machine.metadata.name < first.metadata.name {
                 *first = machine;
             }
         }
         let mut candidates: Vec<_> = groups.into_values().collect();
-        candidates.sort_unstable_by(|one, other| one.metadata.name.cmp(&other.metadata.name));
+        candidates.sort_unstable_by(|left, right| left.metadata.name.cmp(&right.metadata.name));
         candidates
     }
 
-    /// Renders a machine without its secrets, and without patches that cannot be parsed. `None` if the limit of work is reached.
+    /// Renders a machine with placeholders for its secrets, and skips patches that cannot be
+    /// parsed. Returns `None` if the work budget is used up.
     fn render(
         &self,
         machine: &TalosMachine,
     ) -> Option<Result<(Config, Vec<Skipped>), RenderError>> {
-        self.render_by(machine, |_| None)
+        self.render_converted(machine, |_| None)
     }
 
-    /// Does the same with each patch in the form that `convert` returns, if it has one.
-    fn render_by(
+    /// Like [`Self::render`], but passes each patch through `convert` first. A patch for which
+    /// `convert` returns `None` is used unchanged.
+    fn render_converted(
         &self,
         machine: &TalosMachine,
         convert: fn(&Patch) -> Option<Patch>,
     ) -> Option<Result<(Config, Vec<Skipped>), RenderError>> {
-        let patches: Vec<_> = self.patches_of(machine).collect();
-        self.spend(RENDER + patches.iter().map(|it| it.text().len()).sum::<usize>())?;
-        let patches = patches.into_iter().filter_map(|entry| {
-            let parsed = entry
-                .parsed
-                .get_or_init(|| Patch::parse_allowing(entry.text(), &Allowed::all()).ok());
-            let spec = &entry.object.spec;
-            let own = for_role(spec, parsed.as_ref()?, is_control_plane(machine));
-            Some((entry, convert(&own).map_or(own, Cow::Owned)))
-        });
-        let patches: Vec<_> = patches.collect();
-        let patches = patches.iter().map(|(entry, patch)| RankedPatch {
+        let entries: Vec<_> = self.patches_of(machine).collect();
+        let bytes: usize = entries.iter().map(|entry| entry.text().len()).sum();
+        self.spend(BASE_RENDER_COST + bytes)?;
+        let converted: Vec<_> = entries
+            .into_iter()
+            .filter_map(|entry| {
+                let parsed = entry
+                    .parsed
+                    .get_or_init(|| Patch::parse_allowing(entry.text(), &Allowed::all()).ok());
+                let spec = &entry.object.spec;
+                let patch = for_role(spec, parsed.as_ref()?, machine.is_control_plane());
+                Some((entry, convert(&patch).map_or(patch, Cow::Owned)))
+            })
+            .collect();
+        let patches = converted.iter().map(|(entry, patch)| RankedPatch {
             priority: entry.object.spec.priority,
             name: entry.name(),
             patch,
         });
-        let volumes = self.storages_of(machine).flat_map(|it| &it.spec.volumes);
+        let volumes = self
+            .storages_of(machine)
+            .flat_map(|storage| &storage.spec.volumes);
         Some(render_noting(&Input {
             cluster: self.cluster,
             machine: &machine.spec,
             secrets: &Secrets::placeholders("unknown"),
             running: Running {
-                kubernetes: kubernetes_version(machine),
+                kubernetes: machine.kubernetes_version(),
                 config: None,
             },
             volumes: &volumes.collect::<Vec<_>>(),
@@ -290,30 +346,37 @@ impl<'a> Fleet<'a> {
         }))
     }
 
-    fn patches_of(&self, machine: &TalosMachine) -> impl Iterator<Item = &Entry<'a>> {
-        let patches = self.patches.iter().map(Rc::as_ref);
-        patches.filter(move |it| self.applies(it, machine))
+    fn patches_of(&self, machine: &TalosMachine) -> impl Iterator<Item = &LazyPatch<'a>> {
+        self.patches
+            .iter()
+            .map(Rc::as_ref)
+            .filter(move |patch| self.applies(patch, machine))
     }
 
     fn storages_of(&self, machine: &TalosMachine) -> impl Iterator<Item = &'a TalosStorage> {
-        self.storages.iter().copied().filter(move |it| {
-            self.ignores_targets || applies(&it.spec.cluster_ref, it.spec.target.as_ref(), machine)
+        self.storages.iter().copied().filter(move |storage| {
+            self.ignores_targets
+                || applies(
+                    &storage.spec.cluster_ref,
+                    storage.spec.target.as_ref(),
+                    machine,
+                )
         })
     }
 
-    fn applies(&self, patch: &Entry<'_>, machine: &TalosMachine) -> bool {
+    fn applies(&self, patch: &LazyPatch<'_>, machine: &TalosMachine) -> bool {
         let spec = &patch.object.spec;
         self.ignores_targets || applies(&spec.cluster_ref, spec.target.as_ref(), machine)
     }
 
-    /// Counts work. `None` if it is beyond the limit.
+    /// Subtracts `work` from the budget and returns the rest; `None` if the budget is used up.
     fn spend(&self, work: usize) -> Option<usize> {
-        self.work.update(|left| left?.checked_sub(work));
-        self.work.get()
+        self.budget.update(|left| left?.checked_sub(work));
+        self.budget.get()
     }
 }
 
-impl<'a> Entry<'a> {
+impl<'a> LazyPatch<'a> {
     fn new(object: &'a TalosConfigPatch) -> Rc<Self> {
         let parsed = OnceCell::new();
         Rc::new(Self { object, parsed })
@@ -328,7 +391,9 @@ impl<'a> Entry<'a> {
     }
 }
 
-/// Whether another machine may have one of these addresses. That specs are unique is checked without a render [unique-approved-machines].
+/// Whether another machine may have one of the `added` addresses, so that a [`Fleet`] must check
+/// them. An address that is in the spec of the machine and in no patch needs no such check, because
+/// admission keeps the addresses in specs unique [unique-approved-machines].
 pub fn are_contested<'p>(
     machine: &TalosMachine,
     added: &[Claim],
@@ -339,26 +404,22 @@ pub fn are_contested<'p>(
         !is_in_spec(machine, *address)
             || patches
                 .clone()
-                .any(|it| mentions(&it.spec.patch, *address, &written))
+                .any(|patch| mentions(&patch.spec.patch, *address, &written))
     })
 }
 
-/// Whether the text of a patch may contain a deletion. This is much faster than parsing it.
+/// Whether the text of a patch may contain a deletion. Searching the text is much faster than
+/// parsing the patch.
 pub fn may_delete(patch: &str) -> bool {
     patch.contains("$patch") || patch.contains("remove")
 }
 
-/// Whether the text of a patch contains an address. Only IPv6 addresses have other spellings than `written`.
+/// Whether the text of a patch contains `address`, which `written` has as a string. An IPv4 address
+/// has only that spelling, so a substring search rules out most patches. An IPv6 address has
+/// several spellings, so the words of the patch are always parsed.
 fn mentions(patch: &str, address: IpAddr, written: &str) -> bool {
-    let is_part = |sign: char| sign.is_ascii_hexdigit() || sign == '.' || sign == ':';
-    let mut words = patch.split(|sign| !is_part(sign));
-    (address.is_ipv6() || patch.contains(written)) && words.any(|it| it.parse() == Ok(address))
-}
-
-fn kubernetes_version(machine: &TalosMachine) -> Option<&str> {
-    machine.status.as_ref()?.kubernetes_version.as_deref()
-}
-
-fn is_control_plane(machine: &TalosMachine) -> bool {
-    machine.spec.role == Some(ichor_crds::MachineRole::ControlPlane)
+    let is_part =
+        |character: char| character.is_ascii_hexdigit() || character == '.' || character == ':';
+    let mut words = patch.split(|character| !is_part(character));
+    (address.is_ipv6() || patch.contains(written)) && words.any(|word| word.parse() == Ok(address))
 }

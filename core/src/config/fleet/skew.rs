@@ -1,4 +1,6 @@
-//! Checks the images of Kubernetes that a patch sets. A patch changes them at once, without the order of an upgrade [no-skipped-minors].
+//! Checks the Kubernetes images that a patch sets against the version skew policy
+//! [no-skipped-minors]. A patch changes an image at once, without the order that an upgrade
+//! follows.
 
 use crate::common::version::Minor;
 use crate::config::image::Installer;
@@ -8,54 +10,75 @@ use ichor_machineconfig::{Component, Config, image_version};
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct Problem {
     pub text: String,
-    /// Whether it certainly breaks the version skew.
+    /// Whether the image certainly breaks the version skew policy. Otherwise this is a warning.
     pub is_refused: bool,
 }
 
-/// Judges the images whose minor release changes. `runs` is that of the oldest control plane.
+/// Checks each component whose image changes its minor release from `before` to `after`. `runs` is
+/// the Kubernetes release of the oldest control plane.
 pub(super) fn problems(before: &Config, after: &Config, runs: Minor) -> Vec<Problem> {
-    let own_api_server = Component::ApiServer.image(after).and_then(minor);
-    let judge = |component: Component| {
-        let (name, image) = (component.name(), component.image(after)?);
-        let old = component.image(before).and_then(minor);
-        let Some(new) = minor(image) else {
-            let text = format!(
-                "the image of {name} has no version in its tag, so Ichor can neither check nor upgrade it"
-            );
-            let is_refused = false;
-            return old.map(|_| Problem { text, is_refused });
-        };
-        let newest = match component {
-            Component::ApiServer => runs.next(),
-            Component::Kubelet => runs,
-            _ => own_api_server.unwrap_or(runs).max(runs),
-        };
-        // An older tag gets the version that runs, unless it has a digest or no `v`.
-        let is_pinned = image_version(image).is_none();
-        let from = old
-            .filter(|_| component == Component::Kubelet)
-            .unwrap_or(runs);
-        let why = if old == Some(new) {
-            return None;
-        } else if from.skips_minor(new) {
-            format!("would go from {from} to {new}, which skips a minor release")
-        } else if new > newest {
-            format!("would be at {new}, which is newer than the API server at {newest}")
-        } else if new < from && is_pinned {
-            format!("would go back from {from} to {new}")
-        } else {
-            return None;
-        };
-        let text = format!(
-            "the image of {name} {why}; give it the version that runs, and use ichor upgrade kubernetes"
-        );
-        let is_refused = true;
-        Some(Problem { text, is_refused })
-    };
-    Component::ALL.into_iter().filter_map(judge).collect()
+    Component::ALL
+        .into_iter()
+        .filter_map(|component| check_component(component, before, after, runs))
+        .collect()
 }
 
-/// Reads the release from a tag, with or without a digest after it or a `v` before it.
+fn check_component(
+    component: Component,
+    before: &Config,
+    after: &Config,
+    runs: Minor,
+) -> Option<Problem> {
+    let name = component.name();
+    let image = component.image(after)?;
+    let old = component.image(before).and_then(minor);
+    let Some(new) = minor(image) else {
+        // Warn only about the change that removes the version from the tag.
+        return old.is_some().then(|| Problem {
+            text: format!(
+                "the image of {name} has no version in its tag, so Ichor can neither check nor upgrade it"
+            ),
+            is_refused: false,
+        });
+    };
+    if old == Some(new) {
+        return None;
+    }
+    let newest = match component {
+        Component::ApiServer => runs.next(),
+        Component::Kubelet => runs,
+        _ => {
+            let own_api_server = Component::ApiServer.image(after).and_then(minor);
+            own_api_server.unwrap_or(runs).max(runs)
+        }
+    };
+    // The render raises an older tag to the running version, so an older tag is usually harmless.
+    // It cannot raise a tag that has a digest or lacks the `v`.
+    let is_pinned = image_version(image).is_none();
+    let from = if component == Component::Kubelet {
+        old.unwrap_or(runs)
+    } else {
+        runs
+    };
+    let why = if from.skips_minor(new) {
+        format!("would go from {from} to {new}, which skips a minor release")
+    } else if new > newest {
+        format!("would be at {new}, which is newer than the API server at {newest}")
+    } else if new < from && is_pinned {
+        format!("would go back from {from} to {new}")
+    } else {
+        return None;
+    };
+    Some(Problem {
+        text: format!(
+            "the image of {name} {why}; give it the version that runs, and use ichor upgrade kubernetes"
+        ),
+        is_refused: true,
+    })
+}
+
+/// Reads the minor release from the tag of an image. The tag may lack the `v`, and a digest may
+/// follow it.
 fn minor(image: &str) -> Option<Minor> {
     let tag = Installer::parse(image).tag?;
     Minor::of(&format!("v{}", tag.trim_start_matches('v')))
@@ -128,7 +151,8 @@ mod tests {
                 usize::from(!want.is_empty()),
                 "{after:?}: {found:?}"
             );
-            let is_right = |it: &Problem| it.text.contains(want) && it.is_refused == is_refused;
+            let is_right =
+                |problem: &Problem| problem.text.contains(want) && problem.is_refused == is_refused;
             assert!(found.iter().all(is_right), "{after:?}: {found:?}");
         }
     }

@@ -1,6 +1,8 @@
-//! What a person is told about a change before it is made. Only problems that it adds are refused [old-defects-may-stay].
+//! Judges a configuration change before it is made, and collects the refusals and warnings for the
+//! user. Only problems that the change adds are refused [old-defects-may-stay].
 
-use super::{Fleet, claims, is_control_plane, kubernetes_version, skew};
+use super::{Fleet, LazyPatch, claims, skew};
+use crate::MachineExt as _;
 use crate::common::version::Minor;
 use crate::common::warning::{Warning, WarningKind};
 use crate::config::lookup::find;
@@ -14,7 +16,7 @@ use ichor_machineconfig::{
 };
 use std::collections::HashSet;
 
-/// Maximum number of messages of each sort.
+/// Maximum number of messages in each list of a [`Verdict`].
 const MESSAGES_MAX: usize = 8;
 
 /// The problems of a change. The texts contain no secrets.
@@ -22,18 +24,22 @@ const MESSAGES_MAX: usize = 8;
 pub struct Verdict {
     /// Why the change is refused.
     pub refusals: Vec<String>,
-    /// Problems that it adds, but that another object or an acceptance may solve.
+    /// Problems that the change adds, but that another object or an entry in `spec.accept` may
+    /// solve.
     pub warnings: Vec<Warning>,
     /// Deletions in patches that have no effect on any machine.
     pub skipped: Vec<String>,
-    /// Problems that were there before.
+    /// Problems that existed before the change.
     pub known: Vec<String>,
-    /// Whether some machines were not checked, because they cannot be rendered or the limit of work was reached.
+    /// Whether some machines were not checked, because they cannot be rendered or the work budget
+    /// was used up.
     pub is_partial: bool,
 }
 
 impl Verdict {
-    /// Returns the warnings, followed by those that may last, and by the problems that were there before.
+    /// Returns everything that does not refuse the change. New problems come first, then warnings
+    /// that a healthy cluster may keep ([`WarningKind::Lasting`]), then the problems that existed
+    /// before.
     pub fn all_warnings(&self) -> Vec<Warning> {
         let mut all = self.warnings.clone();
         all.extend(self.skipped.iter().cloned().map(Warning::from));
@@ -46,20 +52,19 @@ impl Verdict {
         all
     }
 
-    /// Returns their texts.
+    /// Returns the texts of [`Self::all_warnings`].
     pub fn notes(&self) -> Vec<String> {
         self.all_warnings().iter().map(Warning::to_string).collect()
     }
 
-    /// Adds the problems of other machines, except their skipped deletions.
+    /// Adds the problems from the verdict about other machines. Skipped deletions are left out,
+    /// because a deletion that one machine skips may have an effect on another.
     pub fn merge(&mut self, other: Self) {
-        for (all, texts) in [
-            (&mut self.refusals, other.refusals),
-            (&mut self.known, other.known),
-        ] {
-            for text in texts {
-                add(all, text);
-            }
+        for text in other.refusals {
+            add(&mut self.refusals, text);
+        }
+        for text in other.known {
+            add(&mut self.known, text);
         }
         for warning in other.warnings {
             add(&mut self.warnings, warning);
@@ -67,26 +72,35 @@ impl Verdict {
         self.is_partial |= other.is_partial;
     }
 
+    /// Records a problem. A problem that existed before the change never refuses the change.
     fn note(&mut self, text: String, is_known: bool, is_refused: bool) {
-        match (is_known, is_refused) {
-            (true, _) => add(&mut self.known, text),
-            (false, true) => add(&mut self.refusals, text),
-            (false, false) => add(&mut self.warnings, text.into()),
+        if is_known {
+            add(&mut self.known, text);
+        } else if is_refused {
+            self.refuse(text);
+        } else {
+            self.warn(text);
         }
+    }
+
+    fn refuse(&mut self, text: String) {
+        add(&mut self.refusals, text);
+    }
+
+    fn warn(&mut self, text: String) {
+        add(&mut self.warnings, text.into());
     }
 }
 
+/// Appends a problem, unless the list is full or already has it.
 fn add<T: PartialEq>(all: &mut Vec<T>, problem: T) {
     if all.len() < MESSAGES_MAX && !all.contains(&problem) {
         all.push(problem);
     }
 }
 
-fn talos_version(machine: &TalosMachine) -> Option<&str> {
-    machine.status.as_ref()?.talos_version.as_deref()
-}
-
-/// Warns if a patch replaces the authentication, and leaves out the limits of anonymous requests.
+/// Returns a warning if a change drops `configuration.anonymous` from the API server's
+/// authentication configuration. That field limits the paths that anonymous requests may use.
 fn opens_anonymous(before: &Config, after: &Config) -> Option<String> {
     let has = |config, pointer| find(config, "KubeAuthenticationConfig", pointer).is_some();
     let is_lost = has(before, "/configuration/anonymous")
@@ -98,7 +112,8 @@ fn opens_anonymous(before: &Config, after: &Config) -> Option<String> {
 }
 
 impl Fleet<'_> {
-    /// Judges a change of the configuration of a machine. New findings are refused from the weight `refused` on.
+    /// Judges the change of one machine's configuration from `before` to `after`. A new finding
+    /// refuses the change if its weight is at least `refused`, and is a warning otherwise.
     pub fn judge(
         &self,
         machine: &TalosMachine,
@@ -106,13 +121,22 @@ impl Fleet<'_> {
         after: &Config,
         refused: Weight,
     ) -> Verdict {
-        let (mut verdict, concealed) = (Verdict::default(), self.concealed(machine));
-        // A patch whose Secret was not read may complete the configuration.
-        let is_partial = self
+        let mut verdict = Verdict::default();
+        let concealed = self.concealed(machine);
+        // If the Secret of a patch was not read, that patch may supply settings that seem to be
+        // missing. So refuse only invalid values in that case.
+        let has_unread_patch = self
             .patches_of(machine)
-            .any(|it| is_unread(&it.object.spec));
-        let refused = if is_partial { Weight::Invalid } else { refused };
-        let known: HashSet<_> = findings(before).into_iter().map(|it| it.text).collect();
+            .any(|patch| is_unread(&patch.object.spec));
+        let refused = if has_unread_patch {
+            Weight::Invalid
+        } else {
+            refused
+        };
+        let known: HashSet<_> = findings(before)
+            .into_iter()
+            .map(|finding| finding.text)
+            .collect();
         let allowed = allowed_by(self.patches_of(machine).map(|patch| patch.object));
         for finding in findings_allowing(after, &allowed) {
             let is_known = known.contains(&finding.text);
@@ -120,7 +144,7 @@ impl Fleet<'_> {
             let text = concealed.message(&with_file_sources(&finding, after, patches));
             verdict.note(text, is_known, finding.weight >= refused);
         }
-        let merged = self.merged_fields(machine, before, after).into_iter();
+        let merged = self.merge_warnings(machine, before, after).into_iter();
         for text in opens_anonymous(before, after).into_iter().chain(merged) {
             add(
                 &mut verdict.warnings,
@@ -134,31 +158,30 @@ impl Fleet<'_> {
             }
         }
         if let Some(text) = crate::config::etcd_quota::quota_below_size(machine, before, after) {
-            verdict.note(concealed.message(&text), false, true);
+            verdict.refuse(concealed.message(&text));
         }
-        if let Some(text) = self.early_trustd_check(before, after) {
-            verdict.note(text, false, true);
+        if let Some(text) = self.trustd_lockout(before, after) {
+            verdict.refuse(text);
         }
-        for text in self.too_new(machine, before, after) {
-            verdict.note(concealed.message(&text), false, false);
+        for text in self.too_new_settings(machine, before, after) {
+            verdict.warn(concealed.message(&text));
         }
-        let runs = self.kubernetes_release();
-        for problem in runs
-            .into_iter()
-            .flat_map(|it| skew::problems(before, after, it))
-        {
-            verdict.note(problem.text, false, problem.is_refused);
+        if let Some(runs) = self.kubernetes_release() {
+            for problem in skew::problems(before, after, runs) {
+                verdict.note(problem.text, false, problem.is_refused);
+            }
         }
-        let known = claims(machine, before);
-        let mut all: Vec<_> = claims(machine, after).into_iter().collect();
-        // The limit of work may end the search, so new addresses come first.
-        all.sort_by_key(|claim| known.contains(claim));
-        for claim in all {
-            let conflict = self.conflict(machine, claim);
-            if let Some(conflict) = conflict.filter(|it| !it.is_accepted(self.cluster)) {
+        let old_claims = claims(machine, before);
+        let mut new_claims: Vec<_> = claims(machine, after).into_iter().collect();
+        // The work budget may end the search early, so check the added addresses first.
+        new_claims.sort_by_key(|claim| old_claims.contains(claim));
+        for claim in new_claims {
+            if let Some(conflict) = self.conflict(machine, claim)
+                && !conflict.is_accepted(self.cluster)
+            {
                 verdict.note(
                     concealed.message(&conflict.to_string()),
-                    known.contains(&claim),
+                    old_claims.contains(&claim),
                     !conflict.is_acceptable(),
                 );
             }
@@ -166,8 +189,9 @@ impl Fleet<'_> {
         verdict
     }
 
-    /// Names the changed fields in which Talos's patcher would give another result [patch-like-talos].
-    fn merged_fields(
+    /// Returns a warning for each changed field that Ichor merges with its earlier value, where
+    /// Talos's own patcher would give another result [patch-like-talos].
+    fn merge_warnings(
         &self,
         machine: &TalosMachine,
         before: &Config,
@@ -179,10 +203,11 @@ impl Fleet<'_> {
         if changed.is_empty() {
             return Vec::new();
         }
-        let Some(Ok((of_talos, _))) = self.render_by(machine, Patch::replacing) else {
+        let Some(Ok((as_talos_patches, _))) = self.render_converted(machine, Patch::replacing)
+        else {
             return Vec::new();
         };
-        let replaced = of_talos.merged_fields();
+        let replaced = as_talos_patches.merged_fields();
         changed.retain(|field| !replaced.contains(field));
         let describe = |field: MergedField<'_>| {
             format!(
@@ -194,13 +219,20 @@ impl Fleet<'_> {
         changed.into_iter().map(describe).collect()
     }
 
-    /// Names the added settings that the machine's Talos does not know. It rejects the whole configuration because of them.
-    fn too_new(&self, machine: &TalosMachine, before: &Config, after: &Config) -> Vec<String> {
+    /// Returns a warning for each added setting that the machine's Talos version does not know. One
+    /// such setting makes Talos reject the whole configuration.
+    fn too_new_settings(
+        &self,
+        machine: &TalosMachine,
+        before: &Config,
+        after: &Config,
+    ) -> Vec<String> {
         let spec = &self.cluster.spec;
-        let Some(runs) = Minor::of(talos_version(machine).unwrap_or(&spec.talos_version)) else {
+        let Some(runs) = Minor::of(machine.talos_version().unwrap_or(&spec.talos_version)) else {
             return Vec::new();
         };
-        // Another rule reports a contract that is too new.
+        // Settings up to the version contract count as known, because another rule reports a
+        // contract that is too new for the machine.
         let known = Some(runs).max(Minor::of(&format!("{}.0", contract_of(spec))));
         let mut added = after.newer_settings();
         added.retain(|(since, _)| Minor::of(&format!("v1.{since}.0")) > known);
@@ -217,16 +249,19 @@ impl Fleet<'_> {
         added.into_iter().map(describe).collect()
     }
 
-    /// With this feature, a worker cannot renew the certificate of its Talos API from an older control plane.
-    fn early_trustd_check(&self, before: &Config, after: &Config) -> Option<String> {
+    /// Returns a refusal if the change enables `trustdCheckExtKeyUsage` while a control plane runs
+    /// Talos older than v1.15. With that feature, a worker cannot renew its Talos API certificate
+    /// from such a control plane.
+    fn trustd_lockout(&self, before: &Config, after: &Config) -> Option<String> {
         let is_on = |config: &Config| {
             let mut documents = config.documents().iter();
-            documents.any(|it| it.value()["machine"]["features"]["trustdCheckExtKeyUsage"] == true)
+            documents.any(|document| {
+                document.value()["machine"]["features"]["trustdCheckExtKeyUsage"] == true
+            })
         };
-        let control_planes = self.machines.iter().filter(|it| is_control_plane(it));
-        let running =
-            control_planes.filter_map(|it| Minor::of(it.status.as_ref()?.talos_version.as_ref()?));
-        let oldest = running
+        let oldest = self
+            .control_planes()
+            .filter_map(|machine| Minor::of(machine.talos_version()?))
             .min()
             .or(Minor::of(&self.cluster.spec.talos_version))?;
         (is_on(after) && !is_on(before) && oldest < Minor::new(1, 15)).then(|| {
@@ -236,21 +271,33 @@ impl Fleet<'_> {
         })
     }
 
-    /// Returns the release of Kubernetes on the oldest control plane, or else that of the spec.
+    /// Returns the oldest Kubernetes release among the control planes. If none reports a version,
+    /// returns the release in the cluster's spec.
     fn kubernetes_release(&self) -> Option<Minor> {
-        let control_planes = self.machines.iter().filter(|it| is_control_plane(it));
-        let running = control_planes.filter_map(|it| Minor::of(kubernetes_version(it)?));
-        running
+        self.control_planes()
+            .filter_map(|machine| Minor::of(machine.kubernetes_version()?))
             .min()
             .or(Minor::of(&self.cluster.spec.kubernetes_version))
     }
 
-    fn concealed(&self, machine: &TalosMachine) -> Concealed {
-        concealed(self.patches_of(machine).map(|it| &it.object.spec))
+    fn control_planes(&self) -> impl Iterator<Item = &TalosMachine> {
+        self.machines
+            .iter()
+            .copied()
+            .filter(|machine| machine.is_control_plane())
     }
 
-    /// Judges the change from the objects in `old` to these. `machines` has each affected machine before and after the change. Of those with
-    /// the same role, version, patches, storages and routes, one stands for all.
+    /// Returns the values in a machine's patches that messages must hide.
+    fn concealed(&self, machine: &TalosMachine) -> Concealed {
+        concealed(self.patches_of(machine).map(|patch| &patch.object.spec))
+    }
+
+    /// Judges the change from the fleet `old` to this fleet. `machines` has each affected machine
+    /// before and after the change. `refused` is passed to [`Self::judge`].
+    ///
+    /// Machines with the same role, versions, routes, patches and storages form a group, and only
+    /// the first machine of each group is rendered. The first machine with a refusal ends the
+    /// check.
     pub fn judge_change<'m>(
         &self,
         old: &Self,
@@ -258,39 +305,42 @@ impl Fleet<'_> {
         refused: Weight,
     ) -> Verdict {
         let mut verdict = Verdict::default();
-        let mut seen = Vec::new();
-        // A deletion is useful if it has an effect on any machine.
+        let mut judged_groups = Vec::new();
+        // The deletions that every machine so far has skipped. A deletion that has an effect on any
+        // machine is not reported.
         let mut useless: Option<Vec<Skipped>> = None;
-        for (was, machine) in machines {
-            let patches: Vec<_> = self.patches_of(machine).map(super::Entry::name).collect();
+        for (old_machine, machine) in machines {
+            let patches: Vec<_> = self.patches_of(machine).map(LazyPatch::name).collect();
             let storages: Vec<_> = self
                 .storages_of(machine)
-                .map(|it| &it.metadata.name)
+                .map(|storage| &storage.metadata.name)
                 .collect();
-            let routes = machine.spec.network.as_ref().map(|it| &it.routes);
-            let version = kubernetes_version(machine);
+            let routes = machine.spec.network.as_ref().map(|network| &network.routes);
             let group = (
-                is_control_plane(machine),
-                version,
-                talos_version(machine),
+                machine.is_control_plane(),
+                machine.kubernetes_version(),
+                machine.talos_version(),
                 routes,
                 patches,
                 storages,
             );
-            if seen.contains(&group) {
+            if judged_groups.contains(&group) {
                 continue;
             }
-            seen.push(group);
-            match old.render(was).zip(self.render(machine)) {
+            judged_groups.push(group);
+            match old.render(old_machine).zip(self.render(machine)) {
+                // The work budget is used up.
                 None => break,
-                Some((Ok((before, known)), Ok((after, mut skipped)))) => {
+                Some((Ok((before, skipped_before)), Ok((after, mut skipped)))) => {
                     verdict.merge(self.judge(machine, &before, &after, refused));
-                    skipped.retain(|it| {
-                        !known.contains(it) && useless.as_ref().is_none_or(|all| all.contains(it))
+                    skipped.retain(|deletion| {
+                        !skipped_before.contains(deletion)
+                            && useless.as_ref().is_none_or(|all| all.contains(deletion))
                     });
                     useless = Some(skipped);
                 }
-                // The change repairs the render, so it is not known which problems it adds.
+                // The old objects could not be rendered, so there is nothing to compare with. Treat
+                // all problems as if they existed before.
                 Some((Err(_), Ok((after, _)))) => {
                     verdict.merge(self.judge(machine, &after, &after, refused));
                 }
@@ -318,10 +368,10 @@ impl Fleet<'_> {
             );
             add(&mut verdict.skipped, text);
         }
-        if self.work.get().is_none() {
+        if self.budget.get().is_none() {
             verdict.is_partial = true;
             let text = "the cluster is too large to check this for all machines now; the controller checks each one before it changes it";
-            add(&mut verdict.warnings, text.to_owned().into());
+            verdict.warn(text.to_owned());
         }
         verdict
     }
