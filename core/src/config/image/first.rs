@@ -1,5 +1,6 @@
-//! Chooses the installer in the first configuration of a machine [install-what-was-booted]. A configured machine keeps the one in its
-//! configuration [same-input-same-bytes].
+//! Chooses the installer image for the first configuration of a machine [install-what-was-booted].
+//! A machine that is already configured keeps the installer in its configuration
+//! [same-input-same-bytes].
 
 use super::installer::{
     Installer, Origin, check_signed, on_platform, other_platform, running_schematic, same_image,
@@ -10,12 +11,15 @@ use super::source::{Registration, Source};
 use crate::common::version::{Minor, is_older, too_old};
 use ichor_crds::{BootImage, Hardware, TalosClusterSpec};
 
-/// The first version that may install nothing without an installer image.
+/// From this release on, Talos may not install itself unless the configuration names an installer.
 const WITHOUT_DEFAULT: Minor = Minor::new(1, 14);
 
-/// Returns the installer for a machine in maintenance mode; `None` if it needs none. `booted` is its version of Talos, which v1.9 does not
-/// report. `runs` is the version of the control planes, because an edit of the TalosCluster upgrades nothing. The error says why there is no
-/// installer.
+/// Returns the installer for a machine in maintenance mode, or `None` if the machine needs none.
+/// The error says why no installer can be chosen.
+///
+/// `booted` is the Talos version that the machine has booted, which v1.9 does not report. `runs` is
+/// the version of the control planes. It takes precedence over `spec.talosVersion`, because editing
+/// the TalosCluster upgrades nothing.
 pub fn first_installer(
     source: Option<&Source>,
     hardware: &Hardware,
@@ -23,24 +27,31 @@ pub fn first_installer(
     cluster: &TalosClusterSpec,
     runs: Option<&str>,
 ) -> Result<Option<String>, String> {
-    let image = to_install(hardware);
-    let supported = runs.filter(|it| too_old(it, cluster).is_none());
+    let image = image_to_install(hardware);
+    let supported = runs.filter(|version| too_old(version, cluster).is_none());
     let version = supported.unwrap_or(&cluster.talos_version);
     match (source, image) {
         (Some(Source::Image(named)), _) => named_image(named, image, supported, version).map(Some),
-        (Some(Source::Schematic(it)), Some(image)) => {
-            check_overlay(&it.schematic, image)?;
-            with_schematic(image, it.registry(), &it.schematic.id(), version).map(Some)
+        (Some(Source::Schematic(registration)), Some(image)) => {
+            check_overlay(&registration.schematic, image)?;
+            with_schematic(
+                image,
+                registration.registry(),
+                &registration.schematic.id(),
+                version,
+            )
+            .map(Some)
         }
         (None, Some(image)) => as_booted(image, booted, cluster, runs),
         (_, None) => Ok(None),
     }
 }
 
-/// Refuses the installer in a first configuration, which a patch may have set, if the machine would not start, would get an unknown version, or
-/// would lose what it has booted.
+/// Checks the installer in a first configuration, which a patch may have set. Fails if the machine
+/// would not boot, would get an unknown Talos version, or would lose the platform or the extensions
+/// that it has booted with.
 pub fn check_first(image: &str, hardware: &Hardware) -> Result<(), String> {
-    let Some(booted) = to_install(hardware) else {
+    let Some(booted) = image_to_install(hardware) else {
         return Ok(());
     };
     let installer = Installer::parse(image);
@@ -64,13 +75,14 @@ pub fn check_first(image: &str, hardware: &Hardware) -> Result<(), String> {
     ))
 }
 
-/// Refuses a schematic without the overlay of a board, which would not boot from its disk.
+/// Refuses a schematic without an overlay for a board that has booted with an overlay. The board
+/// would not boot from its disk.
 fn check_overlay(schematic: &Schematic, booted: &BootImage) -> Result<(), String> {
-    let booted = booted
+    let booted_schematic = booted
         .definition
         .as_deref()
-        .and_then(|it| Schematic::parse(it).ok());
-    match booted.as_ref().and_then(Schematic::overlay) {
+        .and_then(|definition| Schematic::parse(definition).ok());
+    match booted_schematic.as_ref().and_then(Schematic::overlay) {
         Some(overlay) if schematic.overlay().is_none() => Err(format!(
             "it has booted with the overlay {overlay}, which the schematic in the specs lacks"
         )),
@@ -78,22 +90,32 @@ fn check_overlay(schematic: &Schematic, booted: &BootImage) -> Result<(), String
     }
 }
 
-/// Returns the schematic that the factory must learn before a machine gets its first configuration.
+/// Returns the schematic to register with the Image Factory before a machine gets its first
+/// configuration. Returns `None` if the factory has built the booted image from that schematic.
 pub fn schematic_to_register(source: Source, hardware: &Hardware) -> Option<Registration> {
-    let (Source::Schematic(registration), Some(booted)) = (source, to_install(hardware)) else {
+    let (Source::Schematic(registration), Some(booted)) = (source, image_to_install(hardware))
+    else {
         return None;
     };
     (!registration.has_built(booted)).then_some(*registration)
 }
 
-/// Returns the image that a machine has booted, unless it runs no installer: Talos is on its disk already, or it is a container.
-fn to_install(hardware: &Hardware) -> Option<&BootImage> {
+/// Returns the image that a machine has booted, if the machine will run an installer. No installer
+/// runs if Talos is already on a disk, or if the machine is a container.
+fn image_to_install(hardware: &Hardware) -> Option<&BootImage> {
     let is_installed = hardware.disks.iter().any(|disk| disk.system == Some(true));
-    let image = hardware.boot_image.as_ref().filter(|_| !is_installed);
-    image.filter(|it| it.platform.as_deref() != Some("container"))
+    if is_installed {
+        return None;
+    }
+    hardware
+        .boot_image
+        .as_ref()
+        .filter(|image| image.platform.as_deref() != Some("container"))
 }
 
-/// Returns the image of a spec with the version of the control planes and the platform of the machine.
+/// Adapts the installer that a spec names to the version of the control planes and the platform of
+/// the machine. If the version of the control planes (`runs`) is unknown, an installer with a tag
+/// keeps that tag.
 fn named_image(
     named: &str,
     booted: Option<&BootImage>,
@@ -102,8 +124,9 @@ fn named_image(
 ) -> Result<String, String> {
     let installer = Installer::parse(named);
     let image = if installer.is_untagged() || runs.is_some() {
-        let image = installer.at_version(version);
-        image.unwrap_or_else(|_| named.to_owned())
+        installer
+            .at_version(version)
+            .unwrap_or_else(|_| named.to_owned())
     } else {
         named.to_owned()
     };
@@ -112,10 +135,13 @@ fn named_image(
     };
     check_signed(&image, booted)?;
     let tag = Installer::parse(&image).tag;
-    let version = tag.filter(|it| Minor::of(it).is_some()).unwrap_or(version);
+    let version = tag
+        .filter(|tag| Minor::of(tag).is_some())
+        .unwrap_or(version);
     let changes_platform = other_platform(&image, booted, version).is_some();
     match installer.origin() {
-        // It is the default of talosctl, so nobody has chosen it over the image that they have built.
+        // The stock installer is the default of talosctl, so it is probably not a deliberate
+        // choice. Prefer the image that the user has built and booted.
         Origin::Stock if changes_platform || running_schematic(booted) != Some(EMPTY_SCHEMATIC) => {
             same_image(booted, None, version)
         }
@@ -125,7 +151,9 @@ fn named_image(
     }
 }
 
-/// Returns the installer of the image that a machine has booted. If its cluster `runs` a newer version, the installer has that one.
+/// Returns the installer for the image that a machine has booted, or `None` if the default
+/// installer of Talos is enough. If the control planes run a newer version (`runs`), the installer
+/// has that version.
 fn as_booted(
     image: &BootImage,
     booted: &str,
@@ -135,8 +163,12 @@ fn as_booted(
     if let Some(newer) = runs.filter(|runs| is_older(booted, runs)) {
         return same_image(image, None, newer).map(Some);
     }
-    let version = Minor::of(booted).map_or(cluster.talos_version.as_str(), |_| booted);
-    let has_default = Minor::of(version).is_some_and(|it| it < WITHOUT_DEFAULT);
+    let version = if Minor::of(booted).is_some() {
+        booted
+    } else {
+        cluster.talos_version.as_str()
+    };
+    let has_default = Minor::of(version).is_some_and(|release| release < WITHOUT_DEFAULT);
     let is_stock =
         image.schematic.is_none() && image.secure_boot != Some(true) && image.extensions.is_empty();
     if has_default && is_stock {

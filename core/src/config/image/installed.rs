@@ -1,11 +1,14 @@
-//! Finds the installer from which Ichor has installed what a machine runs. Talos reports neither its name nor its registry.
+//! Finds the installer from which Ichor installed the Talos that a machine runs. Talos reports
+//! neither the name nor the registry of its installer, so this relies on the machine's status.
 
 use super::installer::Installer;
 use super::source::Source;
 use crate::common::version::Minor;
 use ichor_crds::{TalosClusterSpec, TalosMachine, TalosMachineStatus};
 
-/// Returns that installer. Another version or schematic than after the installation shows that somebody else has upgraded the machine since.
+/// Returns the installer from which Ichor installed the running Talos. Returns `None` if the
+/// version or the schematic has changed since then, because the machine was then upgraded outside
+/// of Ichor.
 pub(super) fn installed_from<'a>(
     machine: &'a TalosMachine,
     cluster: &TalosClusterSpec,
@@ -16,11 +19,15 @@ pub(super) fn installed_from<'a>(
     let status = machine.status.as_ref()?;
     let record = status.image_record.as_ref()?;
     let has_same_schematic = status.running_image.as_ref()?.schematic == record.installed_schematic;
-    let image = record.installed.as_deref();
-    image.filter(|it| has_same_schematic && has_running_version(it, status))
+    record
+        .installed
+        .as_deref()
+        .filter(|image| has_same_schematic && has_running_version(image, status))
 }
 
-/// Returns the installer of the last upgrade, or else that of the first configuration, if the machine has booted it and its record lacks it.
+/// Returns an installer that the machine has booted, but that `status.imageRecord` does not have
+/// yet. That is the installer of the last upgrade or, if there was no upgrade, of the first
+/// configuration.
 pub(super) fn new_installation<'a>(
     machine: &'a TalosMachine,
     cluster: &TalosClusterSpec,
@@ -28,21 +35,27 @@ pub(super) fn new_installation<'a>(
     let status = machine.status.as_ref()?;
     let record = status.image_record.as_deref();
     let image = match status.installation.as_deref() {
-        Some(it) if it.failed.is_some() || it.boot_id == status.boot_id => return None,
-        Some(it) => it.image.as_str(),
+        Some(installation)
+            if installation.failed.is_some() || installation.boot_id == status.boot_id =>
+        {
+            return None;
+        }
+        Some(installation) => installation.image.as_str(),
         None if machine.spec.adopted || record?.installed.is_some() => return None,
         None => {
-            // A patch can change the configuration later, so it counts only if the specs agree.
+            // A patch may have changed the installer in the configuration after the installation.
+            // So trust that installer only if the specs name the same repository.
             let configured = record?.configured.as_deref()?;
             let named = Source::of(&machine.spec, cluster).ok()??.identity();
             (Installer::parse(configured).repository == named).then_some(configured)?
         }
     };
-    let is_known = record.is_some_and(|it| it.installed.as_deref() == Some(image));
+    let is_known = record.is_some_and(|record| record.installed.as_deref() == Some(image));
     (!is_known && has_running_version(image, status)).then_some(image)
 }
 
-/// Whether the tag of an image does not contradict the version that a machine runs, as it does after a fallback.
+/// Whether the tag of an image is the version that the machine runs, or is no version at all. The
+/// versions differ after Talos has fallen back to its previous installation.
 fn has_running_version(image: &str, status: &TalosMachineStatus) -> bool {
     let installer = Installer::parse(image);
     let runs = status.talos_version.as_deref().unwrap_or_default();

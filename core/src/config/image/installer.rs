@@ -1,4 +1,5 @@
-//! The names of installer images, and what they say about their content.
+//! Parses and builds the names of installer images. A name shows who built the image, and often its
+//! schematic, platform and Secure Boot variant.
 
 use super::schematic::EMPTY_SCHEMATIC;
 use crate::common::text::listed;
@@ -7,9 +8,10 @@ use ichor_crds::BootImage;
 
 /// Host of the Image Factory of Sidero Labs.
 pub const PUBLIC_FACTORY: &str = "factory.talos.dev";
-/// The platform of an installer whose name has none.
+/// The platform of an installer whose name has no platform.
 pub(super) const METAL: &str = "metal";
-/// The first version whose installers are built for one platform. Earlier ones keep the platform of the machine.
+/// The first release whose installers are built for one platform. Earlier installers keep the
+/// platform of the machine.
 const BY_PLATFORM: Minor = Minor::new(1, 10);
 
 /// The name of an installer image, in its parts.
@@ -34,17 +36,18 @@ pub enum Origin<'a> {
         registry: &'a str,
         /// The platform; `None` for the older name `installer`.
         platform: Option<&'a str>,
-        /// Whether it is the variant for Secure Boot.
+        /// Whether the installer is the variant for Secure Boot.
         is_signed: bool,
         /// ID of the schematic.
         schematic: &'a str,
     },
-    /// Somebody else. Its content is unknown.
+    /// Any other builder. The content of the image is unknown.
     Private,
 }
 
 impl<'a> Installer<'a> {
-    /// Splits a name. A colon before the last slash belongs to a port.
+    /// Splits the name of an image. A colon before the last slash belongs to the port of the
+    /// registry.
     pub fn parse(name: &'a str) -> Self {
         let tagged = name.split('@').next().unwrap_or(name);
         let (repository, tag) = match tagged.rsplit_once(':') {
@@ -63,15 +66,16 @@ impl<'a> Installer<'a> {
         if self.repository.ends_with("siderolabs/installer") {
             return Origin::Stock;
         }
-        self.of_factory().unwrap_or(Origin::Private)
+        self.factory_origin().unwrap_or(Origin::Private)
     }
 
-    fn of_factory(&self) -> Option<Origin<'a>> {
+    /// Parses a repository of the form `REGISTRY/[PLATFORM-]installer[-secureboot]/SCHEMATIC_ID`.
+    fn factory_origin(&self) -> Option<Origin<'a>> {
         let (rest, schematic) = self.repository.rsplit_once('/')?;
         let (registry, kind) = rest.rsplit_once('/')?;
         let unsigned = kind.strip_suffix("-secureboot");
         let is_id = schematic.len() == EMPTY_SCHEMATIC.len()
-            && schematic.bytes().all(|it| it.is_ascii_hexdigit());
+            && schematic.bytes().all(|byte| byte.is_ascii_hexdigit());
         is_id.then(|| Origin::Factory {
             registry,
             platform: unsigned.unwrap_or(kind).strip_suffix("-installer"),
@@ -80,7 +84,8 @@ impl<'a> Installer<'a> {
         })
     }
 
-    /// Returns the ID of its schematic. The stock installer counts as the empty one.
+    /// Returns the ID of the installer's schematic, or `None` for a private image. The stock
+    /// installer counts as having the empty schematic.
     pub fn schematic(&self) -> Option<&'a str> {
         match self.origin() {
             Origin::Stock => Some(EMPTY_SCHEMATIC),
@@ -89,7 +94,8 @@ impl<'a> Installer<'a> {
         }
     }
 
-    /// Returns the registry of an image from an Image Factory, unless that is the public one.
+    /// Returns the registry of an image from a self-hosted Image Factory or a mirror. Returns
+    /// `None` for the public factory and for all other images.
     pub(crate) fn own_registry(&self) -> Option<&'a str> {
         match self.origin() {
             Origin::Factory { registry, .. } if registry != PUBLIC_FACTORY => Some(registry),
@@ -97,17 +103,18 @@ impl<'a> Installer<'a> {
         }
     }
 
-    /// Returns the platform that it installs at this version, if that is known and may differ from the machine's.
+    /// Returns the platform that the installer gives a machine at `version`. Returns `None` for a
+    /// private image, and for versions whose installers keep the platform of the machine.
     pub(super) fn platform(&self, version: &str) -> Option<&'a str> {
         match self.origin() {
-            _ if is_generic(version) => None,
+            _ if fits_any_platform(version) => None,
             Origin::Stock => Some(METAL),
             Origin::Factory { platform, .. } => Some(platform.unwrap_or(METAL)),
             Origin::Private => None,
         }
     }
 
-    /// Whether it is known to replace the boot loader with one that Secure Boot rejects.
+    /// Whether the installer is known to write an unsigned boot loader, which Secure Boot rejects.
     pub(super) fn is_unsigned(&self) -> bool {
         match self.origin() {
             Origin::Stock => true,
@@ -116,23 +123,24 @@ impl<'a> Installer<'a> {
         }
     }
 
-    /// Whether a digest determines its content.
+    /// Whether the name is pinned by a digest.
     pub(crate) fn has_digest(&self) -> bool {
         self.name.contains('@')
     }
 
-    /// Whether a registry would return `latest` for it.
+    /// Whether the name has neither a tag nor a digest, so that a pull would get `latest`.
     pub(super) fn is_untagged(&self) -> bool {
         self.tag.is_none() && !self.has_digest()
     }
 
-    /// Whether its tag is this version, or a variant of it such as `v1.14.3-nvidia`.
+    /// Whether the tag is `version`, or a variant of that version such as `v1.14.3-nvidia`.
     pub(super) fn has_version(&self, version: &str) -> bool {
         let rest = self.tag.and_then(|tag| tag.strip_prefix(version));
-        rest.is_some_and(|rest| rest.is_empty() || (rest.starts_with('-') && !is_preview(rest)))
+        rest.is_some_and(|rest| rest.is_empty() || (rest.starts_with('-') && !is_prerelease(rest)))
     }
 
-    /// Returns the same image for a version. The error says why its name cannot be derived.
+    /// Returns the name of this installer with the tag changed to `version`. Fails if the name has
+    /// another version and is pinned by a digest or a custom tag.
     pub(crate) fn at_version(&self, version: &str) -> Result<String, String> {
         if self.has_version(version) {
             Ok(self.name.to_owned())
@@ -146,7 +154,8 @@ impl<'a> Installer<'a> {
         }
     }
 
-    /// Returns the image that a person has named for a version. The error says that its tag is another version.
+    /// Returns the installer that the user has named for an upgrade to `version`, and adds the tag
+    /// if it is missing. Unlike [`Self::at_version`], this fails if the tag is another version.
     pub(super) fn for_version(&self, version: &str) -> Result<String, String> {
         match self.tag {
             _ if self.is_untagged() => Ok(format!("{}:{version}", self.name)),
@@ -158,29 +167,32 @@ impl<'a> Installer<'a> {
     }
 }
 
-/// Whether a tag is only a version. Another suffix, as in `v1.13.9-nvidia`, names a variant.
+/// Whether a tag is a plain version or a pre-release. Any other suffix, as in `v1.13.9-nvidia`,
+/// names a variant of the image.
 fn is_release(tag: &str) -> bool {
-    Minor::of(tag).is_some() && tag.find('-').is_none_or(|at| is_preview(&tag[at..]))
+    Minor::of(tag).is_some() && tag.find('-').is_none_or(|at| is_prerelease(&tag[at..]))
 }
 
-fn is_preview(suffix: &str) -> bool {
+fn is_prerelease(suffix: &str) -> bool {
     ["-alpha.", "-beta.", "-rc."]
         .iter()
-        .any(|it| suffix.starts_with(it))
+        .any(|prefix| suffix.starts_with(prefix))
 }
 
-fn is_generic(version: &str) -> bool {
-    Minor::of(version).is_some_and(|it| it < BY_PLATFORM)
+fn fits_any_platform(version: &str) -> bool {
+    Minor::of(version).is_some_and(|release| release < BY_PLATFORM)
 }
 
-/// Returns the schematic that a machine runs. An image of Talos itself counts as the empty one.
+/// Returns the ID of the schematic that a machine runs. An image without a schematic and without
+/// extensions counts as having the empty schematic.
 pub fn running_schematic(image: &BootImage) -> Option<&str> {
     let stock = image.extensions.is_empty().then_some(EMPTY_SCHEMATIC);
     image.schematic.as_deref().or(stock)
 }
 
-/// Returns the installer of this version with the schematic, the platform and the Secure Boot variant that a machine runs. Without a
-/// `registry`, it comes from the factory that has built the running image.
+/// Returns the installer for `version` with the schematic, the platform and the Secure Boot variant
+/// that a machine runs. Without a `registry`, the installer comes from the factory that built the
+/// running image.
 pub fn same_image(
     runs: &BootImage,
     registry: Option<&str>,
@@ -201,7 +213,7 @@ pub fn same_image(
     };
     let factory = runs.factory.as_deref().unwrap_or(PUBLIC_FACTORY);
     if ![factory, schematic].into_iter().all(is_part_of_name) {
-        return Err(INVALID.to_owned());
+        return Err(INVALID_NAME.to_owned());
     }
     with_schematic(runs, registry.unwrap_or(factory), schematic, version)
 }
@@ -219,26 +231,29 @@ pub(super) fn with_schematic(
         None => return Err("it does not report whether it uses Secure Boot".to_owned()),
     };
     let platform = match &runs.platform {
-        _ if is_generic(version) => String::new(),
+        _ if fits_any_platform(version) => String::new(),
         Some(platform) => format!("{}-", platform.to_lowercase()),
         None => return Err("it does not report its platform".to_owned()),
     };
     if ![&platform, version].into_iter().all(is_part_of_name) {
-        return Err(INVALID.to_owned());
+        return Err(INVALID_NAME.to_owned());
     }
     Ok(format!(
         "{registry}/{platform}installer{variant}/{schematic}:{version}"
     ))
 }
 
-const INVALID: &str = "what it reports about its image is not a valid name";
+const INVALID_NAME: &str = "what it reports about its image is not a valid name";
 
+/// Whether a text that a machine has reported may be used as one segment of an image name.
 fn is_part_of_name(text: &str) -> bool {
-    let is_valid = |it: char| it.is_ascii_alphanumeric() || ".-_:[]".contains(it);
+    let is_valid =
+        |character: char| character.is_ascii_alphanumeric() || ".-_:[]".contains(character);
     text.chars().all(is_valid)
 }
 
-/// Returns the name of a factory's installer with the platform of a machine instead of its own. Other installers have only one platform.
+/// Returns the same Image Factory installer for the platform of the machine. Returns `None` if the
+/// image is not from a factory, is pinned by a digest, or the name cannot be built.
 pub(super) fn on_platform(image: &str, runs: &BootImage, version: &str) -> Option<String> {
     let installer = Installer::parse(image);
     let Origin::Factory {
@@ -250,27 +265,35 @@ pub(super) fn on_platform(image: &str, runs: &BootImage, version: &str) -> Optio
     else {
         return None;
     };
+    if installer.has_digest() {
+        return None;
+    }
     let variant = BootImage {
         platform: runs.platform.clone(),
         secure_boot: Some(is_signed),
         ..BootImage::default()
     };
-    let image = with_schematic(&variant, registry, schematic, version).ok();
-    image.filter(|_| !installer.has_digest())
+    with_schematic(&variant, registry, schematic, version).ok()
 }
 
-/// Returns the platform that an installer would give a machine instead of its own.
+/// Returns the platform that an installer would give a machine, if it differs from the machine's
+/// current platform.
 pub(super) fn other_platform<'a>(
     image: &'a str,
     runs: &BootImage,
     version: &str,
 ) -> Option<&'a str> {
-    let own = runs.platform.as_deref().filter(|it| *it != "container")?;
-    let platform = Installer::parse(image).platform(version);
-    platform.filter(|it| !it.eq_ignore_ascii_case(own))
+    let own = runs
+        .platform
+        .as_deref()
+        .filter(|platform| *platform != "container")?;
+    Installer::parse(image)
+        .platform(version)
+        .filter(|platform| !platform.eq_ignore_ascii_case(own))
 }
 
-/// Refuses an installer after which a machine with Secure Boot would not start. It replaces the boot loader, so Talos could not fall back.
+/// Refuses an unsigned installer for a machine with Secure Boot. The machine would not boot, and
+/// Talos could not fall back either, because the installer replaces the boot loader.
 pub(super) fn check_signed(image: &str, runs: &BootImage) -> Result<(), String> {
     if runs.secure_boot == Some(true) && Installer::parse(image).is_unsigned() {
         return Err(format!(

@@ -1,7 +1,9 @@
-//! The image of a machine: a version of Talos with a schematic, a platform and a Secure Boot variant.
+//! Decides which Talos image a machine installs. An image is a version of Talos with a schematic, a
+//! platform and a Secure Boot variant.
 //!
-//! A machine reports what it runs. The specs name what it should get ([`Source`]). [`Upgrade`] compares both for an upgrade
-//! [keep-what-runs], and [`first_installer`] for a first installation [install-what-was-booted].
+//! A machine reports the image that it runs, and the specs name the image that it should get
+//! ([`Source`]). [`Upgrade`] compares the two for an upgrade [keep-what-runs], and
+//! [`first_installer`] for a first installation [install-what-was-booted].
 
 mod first;
 mod installed;

@@ -1,11 +1,14 @@
-//! Compares the installer in a patch with what upgrades install. They never take its schematic [keep-what-runs].
+//! Compares the installer image in a patch with the image that upgrades install. An upgrade never
+//! takes its schematic from a patch [keep-what-runs].
 
 use super::installer::{Installer, running_schematic};
 use super::source::Source;
+use crate::MachineExt as _;
 use ichor_crds::{TalosClusterSpec, TalosMachine};
 
-/// Whether an installer is known to have another schematic than an upgrade gives to one of these
-/// machines. Without machines, the spec of the cluster decides.
+/// Whether the schematic of `image` is known to differ from the schematic that an upgrade would
+/// install on any of the `machines`. If there are no machines, `image` is compared with the spec of
+/// the cluster.
 pub fn has_other_schematic(
     image: &str,
     cluster: &TalosClusterSpec,
@@ -31,12 +34,13 @@ pub fn has_other_schematic(
             let own = Source::of(&machine.spec, cluster).ok().flatten();
             return own.is_some_and(differs);
         }
-        cluster_differs.unwrap_or_else(|| runs(machine).is_some_and(|runs| runs != patched))
+        cluster_differs.unwrap_or_else(|| {
+            machine
+                .running_image()
+                .and_then(running_schematic)
+                .is_some_and(|running| running != patched)
+        })
     })
-}
-
-fn runs(machine: &TalosMachine) -> Option<&str> {
-    running_schematic(machine.status.as_ref()?.running_image.as_deref()?)
 }
 
 #[cfg(test)]

@@ -1,73 +1,85 @@
-//! Remembers in the status of a machine which image of the specs is no request [keep-what-runs].
+//! Maintains `status.imageRecord` of a machine. The record lets an upgrade tell whether the image
+//! in the specs was edited, and so is a request [keep-what-runs].
 
 use super::installed::new_installation;
 use super::source::Source;
 use super::upgrade::{Upgrade, running_arguments};
+use crate::MachineExt as _;
 use crate::common::text::field;
 use crate::config::install_settings::InstallSettings;
-use ichor_crds::BootImage;
-use ichor_crds::{ImageRecord, TalosClusterSpec, TalosMachine};
+use ichor_crds::{BootImage, ImageRecord, TalosClusterSpec, TalosMachine};
 
-/// Updates the record in the status of a machine after a new reading. `install` is from the configuration that it runs.
+/// Updates `status.imageRecord` after the machine was read. `install` comes from the configuration
+/// that the machine runs.
 ///
-/// The first record takes the specs as they are, because nobody knows whether a person wrote them for this machine. From then on, other specs are
-/// a request until the machine runs their image.
+/// A new record counts the image in the specs as settled, because Ichor cannot know whether the
+/// specs were written for this machine. If the specs name another image later, that is a request
+/// until the machine runs the new image.
 pub fn update_record(
     machine: &mut TalosMachine,
     cluster: &TalosClusterSpec,
     install: &InstallSettings,
 ) {
     let source = Source::of(&machine.spec, cluster).ok().flatten();
-    let named = source.map(|it| it.identity()).unwrap_or_default();
+    let source_identity = source.map(|source| source.identity()).unwrap_or_default();
     let ignores_arguments = machine.status.as_ref().and_then(|status| {
         let version = status.talos_version.as_deref()?;
         let ignores = install.ignores_image_args(version, status.running_image.as_deref()?);
         ignores.then_some(true)
     });
-    let image = machine
-        .status
-        .iter()
-        .flat_map(|status| &status.running_image);
-    let arguments = image.flat_map(|image| running_arguments(image));
-    let repeated = arguments.filter(|argument| install.adds(argument));
-    let repeated = repeated
+    // The kernel arguments of the running schematic that `machine.install.extraKernelArgs` repeats.
+    let repeated = machine
+        .running_image()
+        .map(running_arguments)
+        .unwrap_or_default()
+        .into_iter()
+        .filter(|argument| install.adds(argument))
         .filter_map(|argument| field(&argument, 256))
         .take(64)
         .collect();
-    let record = record_of(machine, &named);
+    let record = record_or_insert(machine, &source_identity);
     record.extra_kernel_arguments = install.has_kernel_args.then_some(repeated);
-    record.configured = install.image.as_deref().and_then(|it| field(it, 512));
+    record.configured = install.image.as_deref().and_then(|image| field(image, 512));
     record.ignores_kernel_arguments = ignores_arguments;
     if let Some(image) = new_installation(machine, cluster).map(str::to_owned) {
-        let status = machine.status.as_ref();
-        let schematic = status.and_then(|it| it.running_image.as_ref()?.schematic.clone());
-        let record = record_of(machine, &named);
-        (record.installed, record.installed_schematic) = (Some(image), schematic);
+        let schematic = machine
+            .running_image()
+            .and_then(|running| running.schematic.clone());
+        let record = record_or_insert(machine, &source_identity);
+        record.installed = Some(image);
+        record.installed_schematic = schematic;
     }
     if runs_source(machine, cluster) {
-        record_of(machine, &named).settled.clone_from(&named);
+        record_or_insert(machine, &source_identity)
+            .settled
+            .clone_from(&source_identity);
     }
 }
 
-/// Whether an image that was read at this stage can be trusted. A machine that boots may list only some of its extensions, but a schematic
-/// describes them all.
+/// Whether the image that a machine reported at `stage` is complete. A booting machine may list
+/// only some of its extensions, so its report counts only if it has a schematic, which covers them
+/// all.
 pub fn is_complete(image: &BootImage, stage: Option<&str>) -> bool {
     stage == Some("running") || (stage == Some("booting") && image.schematic.is_some())
 }
 
-fn record_of<'a>(machine: &'a mut TalosMachine, named: &str) -> &'a mut ImageRecord {
+/// Returns the record of a machine. A missing record is created with `source_identity` as settled.
+fn record_or_insert<'a>(
+    machine: &'a mut TalosMachine,
+    source_identity: &str,
+) -> &'a mut ImageRecord {
     let first = || ImageRecord {
-        settled: named.to_owned(),
+        settled: source_identity.to_owned(),
         ..ImageRecord::default()
     };
     let status = machine.status.get_or_insert_default();
     status.image_record.get_or_insert_with(|| Box::new(first()))
 }
 
+/// Whether a machine runs the image that the specs name, apart from the version.
 fn runs_source(machine: &TalosMachine, cluster: &TalosClusterSpec) -> bool {
-    let status = machine.status.as_ref();
-    let runs = status.and_then(|it| it.talos_version.as_ref().zip(it.running_image.as_ref()));
-    runs.is_some_and(|(version, image)| {
-        Upgrade::new(version, None, machine, cluster).is_ok_and(|it| it.runs_source(image))
-    })
+    let (Some(version), Some(image)) = (machine.talos_version(), machine.running_image()) else {
+        return false;
+    };
+    Upgrade::new(version, None, machine, cluster).is_ok_and(|upgrade| upgrade.runs_source(image))
 }

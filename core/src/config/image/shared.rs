@@ -1,9 +1,13 @@
-//! Finds the schematic from which an edit of a cluster's extensions starts, so that machines lose nothing that they run [keep-what-runs].
+//! Finds the schematic to start from when a user edits the extensions of a cluster. Starting from
+//! what the machines run means that the edit removes nothing by accident [keep-what-runs].
 
 use super::{EMPTY_SCHEMATIC, Schematic, running_schematic};
+use crate::MachineExt as _;
 use ichor_crds::{TalosClusterSpec, TalosMachine};
 
-/// Returns the schematic in the spec, or else the one that all approved `machines` without an image of their own run.
+/// Returns the schematic in the cluster's spec, or else the schematic that all the approved
+/// `machines` run. Machines whose spec has its own image or schematic are ignored. Fails if the
+/// other machines differ, or if the schematic of one is unknown.
 pub fn shared_schematic(
     cluster: &TalosClusterSpec,
     machines: &[&TalosMachine],
@@ -14,14 +18,14 @@ pub fn shared_schematic(
     if cluster.install_image.is_some() {
         return Err("the cluster names its installer in spec.installImage. To choose extensions here, replace that with spec.schematic".to_owned());
     }
-    let has_own = |machine: &TalosMachine| {
+    let has_own_image = |machine: &TalosMachine| {
         let mut install = machine.spec.install.iter();
         install.any(|install| install.image.is_some() || install.schematic.is_some())
     };
     let mut first: Option<(String, Schematic)> = None;
-    for machine in machines.iter().filter(|machine| !has_own(machine)) {
+    for machine in machines.iter().filter(|machine| !has_own_image(machine)) {
         let name = machine.label();
-        let Some(runs) = running(machine) else {
+        let Some(runs) = running_content(machine) else {
             return Err(format!(
                 "Ichor does not know all that the image of {name} has. Write spec.schematic of the cluster yourself"
             ));
@@ -40,8 +44,9 @@ pub fn shared_schematic(
     Ok(first.map(|(_, shared)| shared).unwrap_or_default())
 }
 
-fn running(machine: &TalosMachine) -> Option<Schematic> {
-    let image = machine.status.as_ref()?.running_image.as_deref()?;
+/// Returns the schematic that a machine runs, if its content is known.
+fn running_content(machine: &TalosMachine) -> Option<Schematic> {
+    let image = machine.running_image()?;
     if running_schematic(image)? == EMPTY_SCHEMATIC {
         return Some(Schematic::default());
     }

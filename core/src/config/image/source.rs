@@ -1,4 +1,4 @@
-//! What the specs say about the image of a machine.
+//! Reads which installer image or schematic the specs of a machine and its cluster name.
 
 use super::installer::{Installer, PUBLIC_FACTORY};
 use super::schematic::Schematic;
@@ -13,17 +13,19 @@ pub enum Source {
     Schematic(Box<Registration>),
 }
 
-/// A schematic, and the Image Factory that must know it before a machine can pull its installer.
+/// A schematic and its Image Factory. The schematic must be registered with the factory before a
+/// machine can pull its installer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Registration {
-    /// URL of the factory, without a slash at its end.
+    /// URL of the factory, without a trailing slash.
     pub factory: String,
     /// The schematic.
     pub schematic: Schematic,
 }
 
 impl Source {
-    /// Returns that of a machine, or else that of its cluster. The error says why a schematic is invalid.
+    /// Returns the source in the machine's spec, or else the source in the cluster's spec. The
+    /// error says why a schematic is invalid.
     pub fn of(
         machine: &TalosMachineSpec,
         cluster: &TalosClusterSpec,
@@ -36,7 +38,7 @@ impl Source {
         }
     }
 
-    /// Returns that of a cluster.
+    /// Returns the source in the cluster's spec. The error says why its schematic is invalid.
     pub fn of_cluster(cluster: &TalosClusterSpec) -> Result<Option<Self>, String> {
         let image = cluster.install_image.as_deref();
         Self::parse(image, cluster.schematic.as_deref(), cluster)
@@ -48,7 +50,7 @@ impl Source {
         cluster: &TalosClusterSpec,
     ) -> Result<Option<Self>, String> {
         let Some(text) = schematic else {
-            return Ok(image.map(|it| Self::Image(it.to_owned())));
+            return Ok(image.map(|image| Self::Image(image.to_owned())));
         };
         let schematic =
             Schematic::parse(text).map_err(|why| format!("the schematic in the spec {why}"))?;
@@ -57,25 +59,32 @@ impl Source {
         Ok(Some(Self::Schematic(Box::new(registration))))
     }
 
-    /// Returns a text that changes with the image, but not with its tag or its digest.
+    /// Returns a text that identifies the source regardless of tag and digest: the repository of an
+    /// image, or the registry and the ID of a schematic.
     pub(crate) fn identity(&self) -> String {
         match self {
             Self::Image(image) => Installer::parse(image).repository.to_owned(),
-            Self::Schematic(it) => format!("{}/{}", it.registry(), it.schematic.id()),
+            Self::Schematic(registration) => format!(
+                "{}/{}",
+                registration.registry(),
+                registration.schematic.id()
+            ),
         }
     }
 
-    /// Whether it asks for another image than an earlier identity. The same schematic in another factory does not.
+    /// Whether this source names another image than an earlier [`Self::identity`]. The same
+    /// schematic in another factory counts as the same image.
     pub(super) fn differs_from(&self, identity: &str) -> bool {
         match self {
             Self::Image(_) => self.identity() != identity,
-            Self::Schematic(it) => !identity.ends_with(&it.schematic.id()),
+            Self::Schematic(registration) => !identity.ends_with(&registration.schematic.id()),
         }
     }
 }
 
 impl Registration {
-    /// Whether an image shows that the factory knows the schematic.
+    /// Whether this factory built `image` from this schematic. If so, the schematic is already
+    /// registered.
     pub(crate) fn has_built(&self, image: &BootImage) -> bool {
         image.schematic == Some(self.schematic.id())
             && image.factory.as_deref().unwrap_or(PUBLIC_FACTORY) == self.registry()
@@ -83,12 +92,13 @@ impl Registration {
 
     /// Returns the host from which machines pull the installer.
     pub fn registry(&self) -> &str {
-        let host = self.factory.split_once("://");
-        host.map_or(&self.factory, |(_, host)| host)
+        self.factory
+            .split_once("://")
+            .map_or(&self.factory, |(_, host)| host)
     }
 }
 
-/// Returns the URL of the Image Factory of a cluster, without a slash at its end.
+/// Returns the URL of a cluster's Image Factory, without a trailing slash.
 pub fn factory_url(cluster: &TalosClusterSpec) -> String {
     match &cluster.image_factory {
         Some(url) => url.trim_end_matches('/').to_owned(),

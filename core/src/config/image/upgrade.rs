@@ -1,4 +1,5 @@
-//! Chooses the installer of an upgrade. A machine loses nothing unless a person has asked for that [keep-what-runs].
+//! Chooses the installer image for a Talos upgrade. A machine keeps its extensions, overlay, kernel
+//! arguments and platform, unless the user has requested another image [keep-what-runs].
 
 use super::installed::installed_from;
 use super::installer::{
@@ -11,28 +12,31 @@ use crate::common::text::listed;
 use crate::common::version::Minor;
 use ichor_crds::{BootImage, TalosClusterSpec, TalosMachine};
 
-/// The first version without a stock installer.
+/// The first Talos release for which no stock installer is published.
 const WITHOUT_STOCK: Minor = Minor::new(1, 14);
 
-/// What is asked of a machine in an upgrade of Talos.
+/// The Talos upgrade of one machine: the target version, and the inputs for choosing the installer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Upgrade {
-    /// The version of Talos.
+    /// The Talos version to upgrade to.
     pub version: String,
-    /// The installer in the machine's configuration, which a patch may have set. It is never a request.
+    /// The installer in the machine's configuration, which a patch may have set. This installer
+    /// never counts as a request.
     pub configured: Option<String>,
+    /// The image of the operation, or else the image or schematic in the specs.
     source: Option<Source>,
     request: Request,
     /// The installer from which Ichor has installed the version that the machine runs.
     installed: Option<String>,
 }
 
-/// Who has asked for the source of an upgrade.
+/// How the user has requested the image of an upgrade. Only a requested image may remove something
+/// that the machine runs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Request {
-    /// Nobody, as far as Ichor knows.
+    /// Ichor knows of no request.
     None,
-    /// A person has changed a spec, which had this image before.
+    /// The image in a spec was edited. The value is the [`Source::identity`] before the edit.
     Edit(String),
     /// The operation names the image.
     Operation,
@@ -41,27 +45,29 @@ enum Request {
 /// The installer of an upgrade.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Choice {
-    /// Its name.
+    /// The name of the installer image.
     pub image: String,
-    /// Why it is not the one that the specs name.
+    /// If the machine keeps its running image instead of getting the image in the specs, the
+    /// reason.
     pub kept: Option<String>,
 }
 
-/// The content of the image that a machine runs, and of another one that it gets. `None` if it is not known.
+/// The content of the image that a machine runs, and of the different image that it will get.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Exchange {
-    /// The image that it runs.
+    /// The content of the running image; `None` if unknown.
     pub old: Option<Schematic>,
-    /// The image that it gets.
+    /// The content of the new image; `None` if unknown.
     pub new: Option<Schematic>,
 }
 
 impl Upgrade {
-    /// How a machine with GRUB gets the kernel arguments of its image.
+    /// Advice for a machine that boots with GRUB and ignores the kernel arguments of its image.
     pub const FOR_GRUB: &str = "Repeat them in machine.install.extraKernelArgs with a patch. From Talos v1.12, you can instead remove that field, and \
                                 set machine.install.grubUseUKICmdline to true";
 
-    /// Describes the upgrade of a machine to a version. `image` is that of the operation. The error says why it is refused.
+    /// Describes the upgrade of a machine to `version`. `image` is the installer that the operation
+    /// names, if any. The error says why the upgrade is refused.
     pub fn new(
         version: &str,
         image: Option<&str>,
@@ -69,7 +75,7 @@ impl Upgrade {
         cluster: &TalosClusterSpec,
     ) -> Result<Self, String> {
         let status = machine.status.as_ref();
-        let record = status.and_then(|it| it.image_record.as_deref());
+        let record = status.and_then(|status| status.image_record.as_deref());
         let (source, request) = if let Some(image) = image {
             let image = Installer::parse(image).for_version(version)?;
             (Some(Source::Image(image)), Request::Operation)
@@ -85,29 +91,36 @@ impl Upgrade {
         };
         Ok(Self {
             version: version.to_owned(),
-            configured: record.and_then(|it| it.configured.clone()),
+            configured: record.and_then(|record| record.configured.clone()),
             source,
             request,
             installed: installed_from(machine, cluster).map(str::to_owned),
         })
     }
 
-    /// Whether a person has asked for the image.
+    /// Whether the user has requested the image, in the operation or by editing a spec.
     pub fn is_requested(&self) -> bool {
         self.request != Request::None
     }
 
-    /// Returns the installer for a machine that runs this image. The error says why there is none.
+    /// Chooses the installer for a machine that runs the image `runs`. The error says why no
+    /// installer can be chosen.
+    ///
+    /// Usually this is the installer that the operation or the specs name. The machine keeps what
+    /// it runs if they name none, or if the named installer would remove something and was not
+    /// requested.
     pub fn choose(&self, runs: &BootImage) -> Result<Choice, String> {
-        let Some(named) = self.named(runs)? else {
-            let image = self.keep(runs)?;
+        let Some(named) = self.source_installer(runs)? else {
+            let image = self.installer_for_running_image(runs)?;
             return Ok(Choice { image, kept: None });
         };
         if !self.is_requested()
             && let Some(loss) = self.loss(&named, runs)
         {
-            let (image, kept) = (self.keep(runs)?, Some(loss));
-            return Ok(Choice { image, kept });
+            return Ok(Choice {
+                image: self.installer_for_running_image(runs)?,
+                kept: Some(loss),
+            });
         }
         let image = match self.request {
             Request::Operation => named,
@@ -117,9 +130,11 @@ impl Upgrade {
         self.keep_platform(image, runs)
     }
 
-    /// Whether a machine runs the version, and the schematic and the platform that it would get.
+    /// Whether a machine needs no upgrade: it runs the target version, with the schematic and the
+    /// platform that the upgrade would install.
     pub fn is_reached(&self, version: &str, runs: &BootImage) -> bool {
-        // A refusal that concerns an image that nobody has asked for does not matter without an upgrade.
+        // If no installer can be chosen and no image was requested, only the version counts. A
+        // machine that has the version needs no installer.
         let has_image = match self.choose(runs) {
             Ok(choice) => self.is_installed(&choice.image, runs),
             Err(_) => !self.is_requested(),
@@ -127,22 +142,25 @@ impl Upgrade {
         version == self.version && has_image
     }
 
-    /// Whether a machine runs what an installer installs, apart from the version. Of a private image, nothing can be compared.
+    /// Whether a machine runs the schematic and the platform of the installer `image`. A private
+    /// image always counts as installed, because its content is unknown.
     fn is_installed(&self, image: &str, runs: &BootImage) -> bool {
         let schematic = Installer::parse(image).schematic();
-        // Only an installation from the image shows whether a machine takes its platform.
-        let is_source = self.installed.as_deref() == Some(image);
-        schematic.is_none_or(|it| Some(it) == running_schematic(runs))
-            && (is_source || other_platform(image, runs, &self.version).is_none())
+        // A machine that was installed from this very image has the platform that the image gives
+        // it, even if the name of the image suggests another platform.
+        let was_installed_from_image = self.installed.as_deref() == Some(image);
+        schematic.is_none_or(|schematic| Some(schematic) == running_schematic(runs))
+            && (was_installed_from_image || other_platform(image, runs, &self.version).is_none())
     }
 
-    /// Returns the schematic that the factory must learn before the machine pulls this image.
+    /// Returns the schematic to register with the Image Factory before the machine pulls `image`.
     pub fn registration(&self, image: &str, runs: &BootImage) -> Option<&Registration> {
         let registration = self.schematic_of(image)?;
         (!registration.has_built(runs)).then_some(registration)
     }
 
-    /// Returns the schematic of the specs, if a machine that runs this image gets it.
+    /// Returns the schematic in the specs, if the upgrade installs it on a machine that runs the
+    /// image `runs`.
     pub fn schematic_for(&self, runs: &BootImage) -> Option<&Registration> {
         self.schematic_of(&self.choose(runs).ok()?.image)
     }
@@ -154,7 +172,7 @@ impl Upgrade {
             None => self.is_same_private(image, runs),
         };
         (!is_same).then(|| Exchange {
-            old: content(runs),
+            old: running_content(runs),
             new: self.content_of(image),
         })
     }
@@ -162,31 +180,36 @@ impl Upgrade {
     /// Returns the kernel arguments that an installer adds, as far as they are known.
     pub fn kernel_arguments(&self, image: &str, runs: &BootImage) -> Vec<String> {
         let exchange = self.exchange(image, runs);
-        let content = exchange.map_or_else(|| content(runs), |exchange| exchange.new);
+        let content = exchange.map_or_else(|| running_content(runs), |exchange| exchange.new);
         content
             .iter()
             .flat_map(Schematic::added_arguments)
             .collect()
     }
 
-    /// Returns the extensions and other parts that a machine gains with an installer; `None` if they are not known.
+    /// Returns the extensions and other parts that a machine gains with an installer. Returns
+    /// `None` if only the version changes, or if the content of either image is unknown.
     pub fn gains(&self, image: &str, runs: &BootImage) -> Option<Vec<String>> {
         let exchange = self.exchange(image, runs)?;
         Some(exchange.new?.beyond(&exchange.old?))
     }
 
-    /// Describes what a machine gains (`+`) and loses (`-`) with an installer, as far as that is known.
+    /// Describes what a machine gains (`+`) and loses (`-`) with an installer, as far as that is
+    /// known.
     pub fn changes(&self, image: &str, runs: &BootImage) -> Vec<String> {
-        let exchange = self.exchange(image, runs);
-        let mut changes = match exchange.map(|exchange| (exchange.old, exchange.new)) {
+        let mut changes = match self.exchange(image, runs) {
             None => Vec::new(),
-            Some((Some(old), Some(new))) => {
-                let added = new.beyond(&old).into_iter().map(|it| format!("+{it}"));
-                let lost = old.beyond(&new).into_iter().map(|it| format!("-{it}"));
+            Some(Exchange {
+                old: Some(old),
+                new: Some(new),
+            }) => {
+                let added = new.beyond(&old).into_iter().map(|part| format!("+{part}"));
+                let lost = old.beyond(&new).into_iter().map(|part| format!("-{part}"));
                 added.chain(lost).collect()
             }
-            Some((old, _)) => {
-                let parts = old.map_or_else(|| runs.extensions.clone(), |it| it.parts());
+            Some(Exchange { old, .. }) => {
+                let parts =
+                    old.map_or_else(|| runs.extensions.clone(), |schematic| schematic.parts());
                 vec![match parts.as_slice() {
                     [] => "another image".to_owned(),
                     parts => format!("another image, which may lack {}", listed(parts)),
@@ -194,11 +217,13 @@ impl Upgrade {
             }
         };
         let platform = other_platform(image, runs, &self.version);
-        changes.extend(platform.map(|it| format!("platform {it}")));
+        changes.extend(platform.map(|platform| format!("platform {platform}")));
         changes
     }
 
-    /// Describes how the image of a machine differs from the specs, or from a patch, and what installs that.
+    /// Describes how the running image differs from the image in the specs, and how to install the
+    /// latter. If the specs name no image, compares with the installer in the configuration.
+    /// Returns `None` if there is no difference.
     pub fn difference(&self, runs: &BootImage) -> Option<String> {
         let Some(source) = &self.source else {
             return self.difference_from_patch(runs);
@@ -236,10 +261,14 @@ impl Upgrade {
 
     fn difference_from_patch(&self, runs: &BootImage) -> Option<String> {
         let configured = Installer::parse(self.configured.as_deref()?);
-        let schematic = configured.schematic().filter(|it| *it != EMPTY_SCHEMATIC)?;
-        // After an upgrade with --image, the configuration still names the first installer.
+        let schematic = configured
+            .schematic()
+            .filter(|schematic| *schematic != EMPTY_SCHEMATIC)?;
+        // After an upgrade with `--image`, the configuration still names the first installer. That
+        // difference is expected, so it is not reported.
         let installed = self.installed.as_deref().map(Installer::parse);
-        let is_explained = installed.is_some_and(|it| it.schematic() == running_schematic(runs))
+        let is_explained = installed
+            .is_some_and(|installer| installer.schematic() == running_schematic(runs))
             && configured.own_registry().is_none();
         (Some(schematic) != running_schematic(runs) && !is_explained).then(|| {
             format!(
@@ -251,34 +280,40 @@ impl Upgrade {
 
     /// Whether a machine runs the image of the specs, apart from the version.
     pub(super) fn runs_source(&self, runs: &BootImage) -> bool {
-        match self.named(runs) {
+        match self.source_installer(runs) {
             Ok(None) => true,
             Ok(Some(named)) if Installer::parse(&named).origin() == Origin::Private => {
                 self.is_same_private(&named, runs)
             }
             Ok(Some(named)) if check_signed(&named, runs).is_err() => false,
             Ok(Some(named)) => {
-                let image = self.keep_platform(named, runs);
-                image.is_ok_and(|it| self.is_installed(&it.image, runs))
+                self.keep_platform(named, runs)
+                    .is_ok_and(|choice| self.is_installed(&choice.image, runs))
                     && self.private_image(runs).is_none()
             }
             Err(_) => false,
         }
     }
 
-    /// Returns the installer of the source. Its tag may still be that of an earlier version.
-    fn named(&self, runs: &BootImage) -> Result<Option<String>, String> {
+    /// Returns the installer that the operation or the specs name. Its tag may still be an earlier
+    /// version.
+    fn source_installer(&self, runs: &BootImage) -> Result<Option<String>, String> {
         match &self.source {
             None => Ok(None),
             Some(Source::Image(image)) => Ok(Some(image.clone())),
-            Some(Source::Schematic(it)) => {
-                let image = with_schematic(runs, it.registry(), &it.schematic.id(), &self.version);
+            Some(Source::Schematic(registration)) => {
+                let image = with_schematic(
+                    runs,
+                    registration.registry(),
+                    &registration.schematic.id(),
+                    &self.version,
+                );
                 image.map(Some).map_err(|why| cannot_choose(&why))
             }
         }
     }
 
-    /// Says what a machine may lose with an installer.
+    /// Describes what a machine may lose with an installer; `None` if it loses nothing.
     fn loss(&self, image: &str, runs: &BootImage) -> Option<String> {
         let installer = Installer::parse(image);
         let name = installer.repository;
@@ -300,7 +335,7 @@ impl Upgrade {
         if installer.schematic().is_some() && installer.schematic() == running_schematic(runs) {
             return None;
         }
-        match (content(runs), self.content_of(image)) {
+        match (running_content(runs), self.content_of(image)) {
             (Some(old), Some(new)) => {
                 let lost = old.beyond(&new);
                 (!lost.is_empty()).then(|| format!("{name} lacks {}", listed(&lost)))
@@ -310,11 +345,14 @@ impl Upgrade {
         }
     }
 
-    /// Each factory signs with its own key. Nobody knows the key of a private image, unless the machine runs it.
+    /// Whether `image` may be signed with another Secure Boot key than the running image. Each
+    /// factory signs with its own key. The key of a private image is unknown, so such an image is
+    /// safe only if the machine already runs it.
     fn may_change_keys(&self, image: &str, runs: &BootImage) -> bool {
         match Installer::parse(image).origin() {
             Origin::Factory { registry, .. } => {
-                // Any other registry may be a mirror.
+                // Only the public factory and the factory in the specs are known to be factories.
+                // Any other registry may be a mirror of the factory that built the running image.
                 let is_factory = registry == PUBLIC_FACTORY || self.schematic_of(image).is_some();
                 is_factory && registry != runs.factory.as_deref().unwrap_or(PUBLIC_FACTORY)
             }
@@ -322,7 +360,9 @@ impl Upgrade {
         }
     }
 
-    /// Whether a machine runs this private image. Its configuration counts only if its image is from no factory.
+    /// Whether a machine runs the private image `image`, in any version. Without a record of its
+    /// installation, the installer in its configuration decides, but only if the running image is
+    /// not from a factory.
     fn is_same_private(&self, image: &str, runs: &BootImage) -> bool {
         let repository = Installer::parse(image).repository;
         let is_same = |other: &String| Installer::parse(other).repository == repository;
@@ -334,16 +374,22 @@ impl Upgrade {
 
     /// Returns the private image that a machine runs, if its name is known.
     fn private_image(&self, runs: &BootImage) -> Option<&str> {
-        let configured = self.configured.as_deref();
-        let configured = configured.filter(|_| runs.schematic.is_none());
-        let image = self.installed.as_deref().or(configured);
-        image.filter(|it| Installer::parse(it).origin() == Origin::Private)
+        let configured = if runs.schematic.is_none() {
+            self.configured.as_deref()
+        } else {
+            None
+        };
+        self.installed
+            .as_deref()
+            .or(configured)
+            .filter(|image| Installer::parse(image).origin() == Origin::Private)
     }
 
-    /// Returns the installer with everything that a machine runs.
-    fn keep(&self, runs: &BootImage) -> Result<String, String> {
+    /// Returns an installer for the target version that has everything that the machine runs now.
+    fn installer_for_running_image(&self, runs: &BootImage) -> Result<String, String> {
         if let Some(private) = self.private_image(runs) {
-            // An image in a patch is no request.
+            // Only the configuration names this image. A patch may have put it there, and an image
+            // in a patch is not a request, so the user must name the image in the spec.
             if self.installed.is_none() {
                 return Err(format!(
                     "the machine was installed from {private}, which an image of the Image Factory would replace. Set spec.install.image of the TalosMachine"
@@ -357,35 +403,44 @@ impl Upgrade {
         same_image(runs, self.registry(runs), &self.version).map_err(|why| cannot_choose(&why))
     }
 
-    /// Returns the stock installer in the registry that the configuration names, if the machine loses nothing with it.
+    /// Returns the stock installer from the mirror that the configuration names, if the target
+    /// version has a stock installer and the machine loses nothing with it.
     fn stock_mirror(&self, runs: &BootImage) -> Option<String> {
         let configured = Installer::parse(self.configured.as_deref()?);
         let is_mirror =
             configured.origin() == Origin::Stock && !configured.name.starts_with("ghcr.io/");
-        let exists = Minor::of(&self.version).is_some_and(|it| it < WITHOUT_STOCK);
+        let exists = Minor::of(&self.version).is_some_and(|release| release < WITHOUT_STOCK);
         let image = configured.at_version(&self.version).ok()?;
         (is_mirror && exists && self.loss(&image, runs).is_none()).then_some(image)
     }
 
-    /// Returns the registry from which a machine gets its own schematic, if that is not the factory that has built it.
+    /// Returns the mirror or self-hosted factory from which to pull the schematic that a machine
+    /// runs. The last installation takes precedence, then the source, then the configuration.
     fn registry(&self, runs: &BootImage) -> Option<&str> {
-        let installed = self.installed.as_deref().map(Installer::parse);
-        let installed = installed.filter(|it| it.schematic() == running_schematic(runs));
+        let installed = self
+            .installed
+            .as_deref()
+            .map(Installer::parse)
+            .filter(|installer| installer.schematic() == running_schematic(runs));
         let named = match &self.source {
             Some(Source::Image(image)) => Some(Installer::parse(image)),
             _ => None,
         };
         let configured = self.configured.as_deref().map(Installer::parse);
-        let mut all = [installed, named, configured].into_iter().flatten();
-        all.find_map(|it| it.own_registry())
+        [installed, named, configured]
+            .into_iter()
+            .flatten()
+            .find_map(|installer| installer.own_registry())
     }
 
-    /// Gives an installer the platform of the machine, unless a person has asked for another one.
+    /// Changes an installer to the platform of the machine, unless the user has requested another
+    /// platform.
     fn keep_platform(&self, image: String, runs: &BootImage) -> Result<Choice, String> {
         let Some(platform) = other_platform(&image, runs, &self.version) else {
             return Ok(Choice { image, kept: None });
         };
-        // The older name `installer` does not say that it is for metal.
+        // The older name `installer` means metal without saying so. Naming such an image is
+        // therefore not a request to change the platform.
         let is_implied = matches!(
             Installer::parse(&image).origin(),
             Origin::Factory { platform: None, .. }
@@ -409,7 +464,7 @@ impl Upgrade {
         }
     }
 
-    /// Returns the schematic of the specs, if this is its installer.
+    /// Returns the schematic in the specs, if `image` is an installer for that schematic.
     fn schematic_of(&self, image: &str) -> Option<&Registration> {
         let Some(Source::Schematic(registration)) = &self.source else {
             return None;
@@ -423,21 +478,21 @@ impl Upgrade {
         if Installer::parse(image).schematic() == Some(EMPTY_SCHEMATIC) {
             return Some(Schematic::default());
         }
-        self.schematic_of(image).map(|it| it.schematic.clone())
+        self.schematic_of(image)
+            .map(|registration| registration.schematic.clone())
     }
 }
 
 /// Returns the kernel arguments in the schematic that a machine runs, as far as that is known.
 pub fn running_arguments(runs: &BootImage) -> Vec<String> {
-    let content = content(runs);
-    content
+    running_content(runs)
         .iter()
         .flat_map(Schematic::added_arguments)
         .collect()
 }
 
 /// Returns the content of the image that a machine runs, if that is known.
-fn content(runs: &BootImage) -> Option<Schematic> {
+fn running_content(runs: &BootImage) -> Option<Schematic> {
     if running_schematic(runs) == Some(EMPTY_SCHEMATIC) {
         return Some(Schematic::default());
     }

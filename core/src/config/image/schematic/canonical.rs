@@ -1,5 +1,7 @@
-//! Writes a schematic byte for byte as the Image Factory does, because its ID is the hash of that text: fields in a fixed order, four spaces of
-//! indentation, no empty fields, and the quotes of Go's YAML library. Ichor compares the ID with the factory's answer before it uses it.
+//! Writes a schematic byte for byte as the Image Factory does, because its ID is the hash of that
+//! text. The text has its fields in a fixed order, four spaces of indentation, no empty fields, and
+//! the quoting of Go's YAML library. Ichor compares its own ID with the factory's response before
+//! it uses the ID.
 
 use super::Schematic;
 use regex::Regex;
@@ -20,42 +22,44 @@ static OTHER_TYPE: LazyLock<Option<Regex>> = LazyLock::new(|| {
     .ok()
 });
 
+/// A YAML value whose maps keep the order of their fields.
 enum Node {
     Value(Value),
     Map(Vec<(String, Node)>),
 }
 
+/// Returns the canonical text of a schematic.
 pub(super) fn text(schematic: &Schematic) -> String {
     let overlay = schematic.overlay.clone().unwrap_or_default();
-    let own = schematic.customization.clone().unwrap_or_default();
-    let secure_boot = own.secureboot.unwrap_or_default();
-    let mut root = without_empty([("owner", value(schematic.owner.clone()))]);
+    let custom = schematic.customization.clone().unwrap_or_default();
+    let secure_boot = custom.secureboot.unwrap_or_default();
+    let mut root = without_empty([("owner", to_node(schematic.owner.clone()))]);
     let options = Value::from_iter(overlay.options.unwrap_or_default());
-    let options = without_empty([("options", value(options))]);
+    let options = without_empty([("options", to_node(options))]);
     if !(overlay.image.is_empty() && overlay.name.is_empty() && options.is_empty()) {
         let mut fields = vec![
-            ("image".to_owned(), value(overlay.image)),
-            ("name".to_owned(), value(overlay.name)),
+            ("image".to_owned(), to_node(overlay.image)),
+            ("name".to_owned(), to_node(overlay.name)),
         ];
         fields.extend(options);
         root.push(("overlay".to_owned(), Node::Map(fields)));
     }
-    let extensions = without_empty([("officialExtensions", value(schematic.extensions()))]);
+    let extensions = without_empty([("officialExtensions", to_node(schematic.extensions()))]);
     let secure_boot = without_empty([
-        ("enrollKeys", value(secure_boot.enroll_keys)),
+        ("enrollKeys", to_node(secure_boot.enroll_keys)),
         (
             "includeWellKnownCertificates",
-            value(secure_boot.include_well_known_certificates),
+            to_node(secure_boot.include_well_known_certificates),
         ),
     ]);
-    let sector_size = own.disk_image.unwrap_or_default().sector_size;
-    let disk_image = without_empty([("sectorSize", value(sector_size))]);
+    let sector_size = custom.disk_image.unwrap_or_default().sector_size;
+    let disk_image = without_empty([("sectorSize", to_node(sector_size))]);
     let customization = without_empty([
-        ("extraKernelArgs", value(schematic.kernel_arguments())),
+        ("extraKernelArgs", to_node(schematic.kernel_arguments())),
         ("systemExtensions", Node::Map(extensions)),
         (
             "bootloader",
-            value(own.bootloader.filter(|it| it != "none")),
+            to_node(custom.bootloader.filter(|bootloader| bootloader != "none")),
         ),
         ("secureboot", Node::Map(secure_boot)),
         ("diskImage", Node::Map(disk_image)),
@@ -66,30 +70,40 @@ pub(super) fn text(schematic: &Schematic) -> String {
     text
 }
 
-fn value(value: impl Into<Value>) -> Node {
+/// Converts a JSON value, and sorts the keys of its maps.
+fn to_node(value: impl Into<Value>) -> Node {
     match value.into() {
         Value::Object(fields) => {
             let mut fields: Vec<_> = fields.into_iter().collect();
-            fields.sort_by(|one, other| one.0.cmp(&other.0));
-            let fields = fields.into_iter().map(|(key, it)| (key, self::value(it)));
-            Node::Map(fields.collect())
+            fields.sort_by(|(left, _), (right, _)| left.cmp(right));
+            Node::Map(
+                fields
+                    .into_iter()
+                    .map(|(key, field)| (key, to_node(field)))
+                    .collect(),
+            )
         }
         other => Node::Value(other),
     }
 }
 
+/// Drops the fields that have a zero value, like `omitempty` in Go.
 fn without_empty<const N: usize>(fields: [(&str, Node); N]) -> Vec<(String, Node)> {
     let is_empty = |node: &Node| match node {
         Node::Map(fields) => fields.is_empty(),
         Node::Value(Value::Array(items)) => items.is_empty(),
-        Node::Value(it) => it.is_null() || *it == false || *it == 0 || *it == "",
+        Node::Value(value) => value.is_null() || *value == false || *value == 0 || *value == "",
     };
-    let fields = fields.into_iter().filter(|(_, node)| !is_empty(node));
-    fields.map(|(key, node)| (key.to_owned(), node)).collect()
+    fields
+        .into_iter()
+        .filter(|(_, node)| !is_empty(node))
+        .map(|(key, node)| (key.to_owned(), node))
+        .collect()
 }
 
 fn write_map(out: &mut String, fields: &[(String, Node)], indent: usize) {
-    let (margin, inner) = (" ".repeat(indent), indent + INDENT);
+    let margin = " ".repeat(indent);
+    let inner = indent + INDENT;
     for (key, node) in fields {
         let _ = write!(out, "{margin}{}:", string(key, inner));
         match node {
@@ -104,8 +118,8 @@ fn write_map(out: &mut String, fields: &[(String, Node)], indent: usize) {
                     let _ = writeln!(out, "{:inner$}- {}", "", scalar(item, inner + 2));
                 }
             }
-            Node::Value(it) => {
-                let _ = writeln!(out, " {}", scalar(it, inner));
+            Node::Value(value) => {
+                let _ = writeln!(out, " {}", scalar(value, inner));
             }
         }
     }
@@ -118,11 +132,16 @@ fn scalar(value: &Value, indent: usize) -> String {
     }
 }
 
+/// Formats a string as a YAML scalar: double-quoted, as a literal block, single-quoted or plain.
 fn string(text: &str, indent: usize) -> String {
-    let has_control = text.chars().any(|it| it.is_control() && it != '\n');
+    let has_control = text
+        .chars()
+        .any(|character| character.is_control() && character != '\n');
     let has_space_at_line_end =
         text.contains('\n') && (text.contains(" \n") || text.ends_with(' '));
-    let is_other_type = OTHER_TYPE.as_ref().is_some_and(|it| it.is_match(text));
+    let is_other_type = OTHER_TYPE
+        .as_ref()
+        .is_some_and(|pattern| pattern.is_match(text));
     if has_control || has_space_at_line_end || is_other_type {
         Value::from(text).to_string()
     } else if text.contains('\n') {
@@ -134,6 +153,7 @@ fn string(text: &str, indent: usize) -> String {
     }
 }
 
+/// Formats a text of several lines as a literal block (`|`).
 fn literal(text: &str, indent: usize) -> String {
     let (chomping, body) = match text.strip_suffix('\n') {
         None => ("-", text),
@@ -154,11 +174,12 @@ fn literal(text: &str, indent: usize) -> String {
 
 /// Whether YAML would read a part of the text as its own syntax.
 fn needs_quotes(text: &str) -> bool {
-    let starts_with_indicator = text.starts_with(|it| " #,[]{}&*!|>'\"%@`".contains(it))
+    let starts_with_indicator = text
+        .starts_with(|character| " #,[]{}&*!|>'\"%@`".contains(character))
         || ["-", "?"].contains(&text)
         || ["- ", "? ", "---", "..."]
             .iter()
-            .any(|it| text.starts_with(it));
+            .any(|prefix| text.starts_with(prefix));
     starts_with_indicator
         || text.ends_with([' ', ':'])
         || text.contains(": ")

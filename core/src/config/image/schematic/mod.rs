@@ -1,4 +1,5 @@
-//! A schematic in the format of the Image Factory: the extensions, kernel arguments and overlay of an image.
+//! Parses and compares Image Factory schematics. A schematic lists the extensions, kernel arguments
+//! and overlay of an image.
 
 mod canonical;
 
@@ -14,10 +15,12 @@ pub const EMPTY_SCHEMATIC: &str =
 
 /// Words in the name of a kernel argument whose value may be secret.
 const SECRET_WORDS: [&str; 6] = ["token", "secret", "passw", "key=", "credential", "auth="];
-/// Kernel arguments that carry a configuration or META values, or lead to one.
+/// Kernel arguments that contain a machine configuration or META values, or that say where to fetch
+/// a configuration.
 const SECRET_ARGUMENTS: [&str; 3] = ["talos.config", "talos.environment", "siderolink.api"];
 
-/// Earlier names of extensions in `siderolabs/`, with the names under which an Image Factory also looks for them.
+/// Extensions in `siderolabs/` that were renamed, as pairs of old and new name. An Image Factory
+/// also looks for an old name under the new name.
 const RENAMED: [(&str, &str); 11] = [
     ("amdgpu-firmware", "amdgpu"),
     ("gasket", "gasket-driver"),
@@ -84,7 +87,8 @@ struct DiskImage {
 }
 
 impl Schematic {
-    /// Reads YAML or JSON. The error completes "the schematic …", and repeats no value of the text [never-show-secrets].
+    /// Parses a schematic from YAML or JSON. The error is worded to follow "the schematic", and
+    /// never quotes a value from the text [never-show-secrets].
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = text.trim_start_matches('\u{feff}');
         let options = serde_saphyr::options! { strict_booleans: true };
@@ -93,7 +97,7 @@ impl Schematic {
                 Some(at) => format!("is not valid YAML at line {}", at.line()),
                 None => "is not valid YAML".to_owned(),
             })?;
-        let mut documents = documents.into_iter().filter(|it| !it.is_null());
+        let mut documents = documents.into_iter().filter(|document| !document.is_null());
         let (Some(document), None) = (documents.next(), documents.next()) else {
             return Err("must be one document of YAML, such as \"customization: {}\"".to_owned());
         };
@@ -103,7 +107,8 @@ impl Schematic {
             ));
         }
         let schematic = Self::deserialize(document).map_err(|error| match error.to_string() {
-            // After a typo, the name of an unknown field may be a part of a value.
+            // Report a typo first. A typo can turn part of a value into the name of an unknown
+            // field, and the error must not quote a value.
             _ if let Some(typo) = Typos::of(text).first() => format!("has a typo: {typo}"),
             text if text.starts_with("unknown field") => {
                 format!("has an {}", crate::common::text::shorten(&text, 256))
@@ -112,9 +117,13 @@ impl Schematic {
         })?;
         let is_name = |name: &String| {
             name.chars()
-                .all(|it| it.is_ascii_alphanumeric() || "/._-".contains(it))
+                .all(|character| character.is_ascii_alphanumeric() || "/._-".contains(character))
         };
-        if let Some(index) = schematic.extensions().iter().position(|it| !is_name(it)) {
+        if let Some(index) = schematic
+            .extensions()
+            .iter()
+            .position(|name| !is_name(name))
+        {
             return Err(format!(
                 "has no plain name such as siderolabs/iscsi-tools in item {} of officialExtensions; check its indentation, and remove commas, spaces and versions",
                 index + 1
@@ -128,7 +137,7 @@ impl Schematic {
         }
     }
 
-    /// Returns the ID that an Image Factory gives it: the SHA-256 of its canonical text.
+    /// Returns the ID that an Image Factory gives the schematic: the SHA-256 of [`Self::text`].
     pub fn id(&self) -> String {
         format!("{:x}", Sha256::digest(self.text()))
     }
@@ -138,19 +147,17 @@ impl Schematic {
         canonical::text(self)
     }
 
-    /// Returns the names of its extensions, such as `siderolabs/iscsi-tools`.
+    /// Returns the names of the extensions, such as `siderolabs/iscsi-tools`.
     pub fn extensions(&self) -> &[String] {
-        let all = self.customization.as_ref();
-        let all = all.and_then(|it| {
-            it.system_extensions
-                .as_ref()?
-                .official_extensions
-                .as_deref()
-        });
-        all.unwrap_or_default()
+        self.customization
+            .as_ref()
+            .and_then(|customization| customization.system_extensions.as_ref())
+            .and_then(|extensions| extensions.official_extensions.as_deref())
+            .unwrap_or_default()
     }
 
-    /// Replaces its extensions. Their order is a part of the ID, so those that it has keep their places.
+    /// Replaces the extensions with `names`. Their order affects the ID, so extensions that stay
+    /// keep their order, and new ones are appended.
     #[must_use]
     pub fn with_extensions(mut self, names: &[String]) -> Self {
         let mut all = self.extensions().to_vec();
@@ -166,30 +173,36 @@ impl Schematic {
         self
     }
 
-    /// Returns the name of its overlay, such as `rpi_generic`.
+    /// Returns the name of the overlay, such as `rpi_generic`.
     pub fn overlay(&self) -> Option<&str> {
-        let name = self.overlay.as_ref().map(|it| it.name.as_str());
-        name.filter(|it| !it.is_empty())
+        self.overlay
+            .as_ref()
+            .map(|overlay| overlay.name.as_str())
+            .filter(|name| !name.is_empty())
     }
 
-    /// Returns its kernel arguments.
+    /// Returns `customization.extraKernelArgs`.
     pub fn kernel_arguments(&self) -> &[String] {
-        let all = self.customization.as_ref();
-        let all = all.and_then(|it| it.extra_kernel_args.as_deref());
-        all.unwrap_or_default()
+        self.customization
+            .as_ref()
+            .and_then(|customization| customization.extra_kernel_args.as_deref())
+            .unwrap_or_default()
     }
 
-    /// Returns the words that it adds to the command line. An argument that begins with `-` removes another one.
+    /// Returns the arguments that the schematic adds to the kernel command line. An argument that
+    /// begins with `-` removes an argument, so it is left out.
     pub fn added_arguments(&self) -> Vec<String> {
-        let added = self.kernel_arguments().iter();
-        let words = added.flat_map(|argument| argument.split_whitespace());
-        words
+        self.kernel_arguments()
+            .iter()
+            .flat_map(|argument| argument.split_whitespace())
             .filter(|word| !word.starts_with('-'))
             .map(str::to_owned)
             .collect()
     }
 
-    /// Returns its extensions, kernel arguments and options that `new` lacks. Another value is no loss.
+    /// Returns the extensions, kernel arguments and overlay options of this schematic that `new`
+    /// lacks. An argument or option that only gets another value is not dropped. The overlay itself
+    /// is never listed.
     pub fn dropped_by(&self, new: &Self) -> Vec<String> {
         let name = |part: &str| part.split('=').next().unwrap_or(part).to_owned();
         let mut kept: Vec<_> = new.parts().iter().map(|part| name(part)).collect();
@@ -199,24 +212,26 @@ impl Schematic {
         own
     }
 
-    /// Names everything that a machine gets from it.
+    /// Describes each extension, overlay, overlay option and kernel argument of the schematic.
     pub fn parts(&self) -> Vec<String> {
-        let extensions = self.extensions().iter();
-        let mut parts: Vec<String> = extensions
-            .map(|it| it.trim_start_matches("siderolabs/").to_owned())
+        let mut parts: Vec<String> = self
+            .extensions()
+            .iter()
+            .map(|extension| extension.trim_start_matches("siderolabs/").to_owned())
             .collect();
-        parts.extend(self.overlay().map(|it| format!("overlay {it}")));
+        parts.extend(self.overlay().map(|overlay| format!("overlay {overlay}")));
         let options = self
             .overlay
             .iter()
-            .flat_map(|it| it.options.iter().flatten());
+            .flat_map(|overlay| overlay.options.iter().flatten());
         parts.extend(options.map(|(name, value)| format!("overlay option {name}={value}")));
         let arguments = self.kernel_arguments().iter();
-        parts.extend(arguments.map(|it| format!("kernel argument {it}")));
+        parts.extend(arguments.map(|argument| format!("kernel argument {argument}")));
         parts
     }
 
-    /// Names its extensions and its overlay that are not among those of a factory.
+    /// Returns the extensions and the overlay of this schematic that a factory does not offer.
+    /// `extensions` and `overlays` are the names that the factory offers.
     pub fn missing(&self, extensions: &[String], overlays: &[String]) -> Vec<String> {
         let is_renamed = |name: &String| {
             RENAMED.iter().any(|(old, new)| {
@@ -225,39 +240,46 @@ impl Schematic {
             })
         };
         let mut missing = self.extensions().to_vec();
-        missing.retain(|it| !extensions.contains(it) && !is_renamed(it));
+        missing.retain(|name| !extensions.contains(name) && !is_renamed(name));
         let overlay = self
             .overlay()
-            .filter(|own| overlays.iter().all(|it| it != own));
-        missing.extend(overlay.map(|it| format!("overlay {it}")));
+            .filter(|own| overlays.iter().all(|offered| offered != own));
+        missing.extend(overlay.map(|name| format!("overlay {name}")));
         missing
     }
 
-    /// Returns the parts that `other` lacks.
+    /// Returns the [`Self::parts`] of this schematic that `other` lacks.
     pub(super) fn beyond(&self, other: &Self) -> Vec<String> {
-        let (mut own, others) = (self.parts(), other.parts());
-        own.retain(|it| !others.contains(it));
+        let mut own = self.parts();
+        let others = other.parts();
+        own.retain(|part| !others.contains(part));
         own
     }
 
+    /// Describes the first part of the schematic that may contain a secret.
     fn secret_part(&self) -> Option<&'static str> {
         let customization = self.customization.as_ref()?;
         let embedded = customization.embedded_machine_configuration.as_ref();
-        if embedded.is_some_and(|it| !it.is_empty()) {
+        if embedded.is_some_and(|config| !config.is_empty()) {
             return Some("an embedded configuration");
         }
-        if customization.meta.as_ref().is_some_and(|it| !it.is_empty()) {
+        if customization
+            .meta
+            .as_ref()
+            .is_some_and(|meta| !meta.is_empty())
+        {
             return Some("META values");
         }
-        let mut arguments = self.kernel_arguments().iter();
-        arguments
-            .any(|it| may_be_secret(it))
+        self.kernel_arguments()
+            .iter()
+            .any(|argument| may_be_secret(argument))
             .then_some("a kernel argument with credentials or a configuration")
     }
 }
 
-/// Returns a field whose content is missing, as YAML has it if the items are commented out [refuse-likely-typos]. `customization:` alone is
-/// how the Image Factory documents the empty schematic.
+/// Returns a field that is present but null, which happens when all its items are commented out
+/// [refuse-likely-typos]. A null `customization:` is allowed, because the Image Factory documents
+/// the empty schematic in that form.
 fn blank_field(document: &Value) -> Option<&'static str> {
     let paths = [
         "/overlay",
@@ -278,6 +300,8 @@ fn may_be_secret(argument: &str) -> bool {
     };
     let has_user = value.contains("://") && value.contains('@');
     has_user
-        || SECRET_ARGUMENTS.iter().any(|it| name.starts_with(it))
-        || SECRET_WORDS.iter().any(|it| argument.contains(it))
+        || SECRET_ARGUMENTS
+            .iter()
+            .any(|prefix| name.starts_with(prefix))
+        || SECRET_WORDS.iter().any(|word| argument.contains(word))
 }
