@@ -1,4 +1,5 @@
-//! Why a machine is not adopted. The texts contain paths, but no values [never-show-secrets].
+//! Explains why a machine is not adopted, and what the user can do about it. The messages contain
+//! the paths of settings, but never their values [never-show-secrets].
 
 use super::{Derived, Member};
 use crate::common::text::namespace_flag;
@@ -14,9 +15,9 @@ const PATHS_MAX: usize = 40;
 /// A machine that is not adopted.
 #[derive(Clone, Debug)]
 pub struct Blocked {
-    /// Its host name, or else its address.
+    /// The host name of the machine, or else its address.
     pub name: String,
-    /// Its address.
+    /// The address of the machine.
     pub address: IpAddr,
     /// The reason.
     pub cause: Cause,
@@ -25,20 +26,21 @@ pub struct Blocked {
 /// Why a machine is not adopted.
 #[derive(Clone, Debug)]
 pub enum Cause {
-    /// No objects give its configuration.
+    /// No specs and patches can reproduce the machine's configuration.
     Differs {
         /// The settings that differ.
         paths: Vec<String>,
-        /// The remedies.
+        /// What the user can do about the difference.
         why: String,
     },
-    /// The stored objects do not give its configuration, but they would with more patches.
+    /// The stored objects do not reproduce the machine's configuration, but would with more
+    /// patches.
     Undescribed {
         /// The settings that differ.
         paths: Vec<String>,
-        /// The patch with those that are not secret.
+        /// The patch with the settings that are not secret.
         patch: Option<Box<TalosConfigPatch>>,
-        /// Those that may be secret.
+        /// The paths of the settings that may be secret.
         secret: Vec<String>,
     },
     /// Any other reason, with its remedy.
@@ -46,13 +48,14 @@ pub enum Cause {
 }
 
 impl Cause {
+    /// Returns the cause for a machine that would need these additional patches.
     pub(super) fn undescribed(patches: &[&Derived]) -> Self {
-        let paths = |it: &&Derived| it.paths.clone();
-        let secret = patches.iter().filter(|it| it.secret.is_some());
-        let patch = patches.iter().find(|it| it.secret.is_none());
+        let paths = |patch: &&Derived| patch.paths.clone();
+        let secret = patches.iter().filter(|patch| patch.secret.is_some());
+        let plain = patches.iter().find(|patch| patch.secret.is_none());
         Self::Undescribed {
             paths: patches.iter().flat_map(paths).collect(),
-            patch: patch.map(|it| Box::new(it.object.clone())),
+            patch: plain.map(|patch| Box::new(patch.object.clone())),
             secret: secret.flat_map(paths).collect(),
         }
     }
@@ -67,8 +70,8 @@ impl Blocked {
         }
     }
 
-    /// Returns what a person can do about a machine that `--add-machine` has blocked. Reclaim is named only as the wipe (record 0136, "No
-    /// loop").
+    /// Returns what the user can do about a machine that `--add-machine` has blocked. A reclaim is
+    /// offered only as the way to wipe the machine and start over (record 0136, "No loop").
     pub fn remedies(&self, cluster: &str, namespace: &str) -> Vec<String> {
         let flag = namespace_flag(Some(namespace));
         let mut lines = Vec::new();
@@ -76,7 +79,8 @@ impl Blocked {
             Cause::Other(_) => return lines,
             Cause::Differs { .. } => {}
             Cause::Undescribed { paths, secret, .. } => {
-                let is_from_spec = |path: &String| FROM_SPEC.iter().any(|it| path.starts_with(it));
+                let is_from_spec =
+                    |path: &String| FROM_SPEC.iter().any(|kind| path.starts_with(kind));
                 if paths.iter().all(is_from_spec) {
                     lines.push("the HostnameConfig, LinkAliasConfig and DHCPv4Config documents are what Ichor rendered from the deleted TalosMachine".to_owned());
                 }
@@ -84,7 +88,7 @@ impl Blocked {
                 if !secret.is_empty() {
                     lines.push(format!(
                         "these may be secret, so they need a patch from a Secret, which ichor adopt --cluster {cluster}{flag} creates: {}",
-                        all(secret)
+                        join_paths(secret)
                     ));
                 }
             }
@@ -99,7 +103,8 @@ impl Blocked {
 
 impl fmt::Display for Blocked {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (name, address) = (&self.name, self.address.to_string());
+        let name = &self.name;
+        let address = self.address.to_string();
         if *name == address {
             write!(f, "{name}: ")?;
         } else {
@@ -107,14 +112,15 @@ impl fmt::Display for Blocked {
         }
         let differs = "its configuration differs from the rendered one in";
         match &self.cause {
-            Cause::Differs { paths, why } => write!(f, "{differs} {}. {why}", all(paths)),
-            Cause::Undescribed { paths, .. } => write!(f, "{differs} {}", all(paths)),
+            Cause::Differs { paths, why } => write!(f, "{differs} {}. {why}", join_paths(paths)),
+            Cause::Undescribed { paths, .. } => write!(f, "{differs} {}", join_paths(paths)),
             Cause::Other(why) => f.write_str(why),
         }
     }
 }
 
-fn all(paths: &[String]) -> String {
+/// Joins at most [`PATHS_MAX`] paths, and says how many more there are.
+fn join_paths(paths: &[String]) -> String {
     match paths.split_at_checked(PATHS_MAX) {
         Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
         _ => paths.join(", "),

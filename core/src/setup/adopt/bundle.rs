@@ -1,5 +1,6 @@
-//! Takes the secrets bundle from the control planes, and says what to do if their encryption does not fit it. Ichor never makes a new bundle for a
-//! running cluster.
+//! Extracts the secrets bundle from the configurations of the control planes, and says what to do
+//! if their encryption does not match the bundle. Ichor never generates a new bundle for a running
+//! cluster.
 
 use super::{Input, Member};
 use crate::common::text::listed;
@@ -9,12 +10,14 @@ use ichor_crds::text::bounded;
 use ichor_machineconfig::{Config, Encryption, Issuers, Keys};
 use std::cmp::Reverse;
 
-/// With the old field, Talos still reads the unencrypted Secrets (`k8stemplates/apiserver.go`).
+/// The remedy for a cluster that does not encrypt its Secrets. It recommends the older field
+/// `cluster.secretboxEncryptionSecret`, because with that field the API server can still read the
+/// unencrypted Secrets (see `k8stemplates/apiserver.go` in Talos).
 const UNENCRYPTED: &str = "No control plane encrypts its Secrets, and Ichor requires a key. Give all control planes the same \
     cluster.secretboxEncryptionSecret in one talosctl patch machineconfig, which also deletes any KubeEtcdEncryptionConfig. Use the key of your \
     secrets bundle, or if you have none, the output of: head -c 32 /dev/urandom | base64. Existing Secrets stay readable";
 
-/// Why the control planes give no bundle.
+/// Why no bundle can be extracted from the control planes.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoBundle {
     /// There is no control plane.
@@ -25,38 +28,41 @@ pub enum NoBundle {
     /// No control plane has an encryption key.
     #[error("{UNENCRYPTED}")]
     Unencrypted,
-    /// A control plane lacks another secret.
+    /// A control plane lacks a secret other than the encryption key.
     #[error(
         "the configuration of {member} has no {field}. Name another control plane with --nodes, or give the file of talosctl gen secrets with --bundle"
     )]
     Incomplete {
-        /// Its name.
+        /// The name of the control plane.
         member: String,
-        /// The field of the bundle.
+        /// The field of the bundle that is missing.
         field: &'static str,
     },
 }
 
-/// Returns the bundle with the most encryption keys, and of those, the one that most control planes have.
+/// Returns the bundle of the control plane with the most encryption keys. On a tie, the keys that
+/// most control planes share win. If that control plane lacks a secret, the next complete bundle is
+/// returned.
 pub fn bundle_of<'a>(members: impl IntoIterator<Item = &'a Member>) -> Result<String, NoBundle> {
     let mut control_planes = control_planes(members);
-    let all: Vec<_> = control_planes
+    let all_keys: Vec<_> = control_planes
         .iter()
         .map(|member| Keys::of_config(&member.config))
         .collect();
     control_planes.sort_by_cached_key(|member| {
         let own = Keys::of_config(&member.config);
-        let equals = all.iter().filter(|keys| **keys == own).count();
-        Reverse((Encryption::of(&member.config).key_names().len(), equals))
+        let shared_by = all_keys.iter().filter(|keys| **keys == own).count();
+        Reverse((Encryption::of(&member.config).key_names().len(), shared_by))
     });
     let first = control_planes.first().ok_or(NoBundle::NoControlPlane)?;
     if !has_key(&first.config) {
         return Err(NoBundle::Unencrypted);
     }
     let bundle = Keys::bundle_in(&first.config).or_else(|field| {
-        let mut others = control_planes.iter();
-        let other = others.find_map(|member| Keys::bundle_in(&member.config).ok());
-        other.ok_or(field)
+        control_planes
+            .iter()
+            .find_map(|member| Keys::bundle_in(&member.config).ok())
+            .ok_or(field)
     });
     bundle.map_err(|field| NoBundle::Incomplete {
         member: first.name.clone(),
@@ -71,10 +77,11 @@ pub(super) fn remedy(input: &Input<'_>) -> String {
     if !is_stored && !control_planes.iter().any(|member| has_key(&member.config)) {
         return UNENCRYPTED.to_owned();
     }
-    let groups = by_keys(&control_planes);
+    let groups = describe_key_groups(&control_planes);
     let choice = match (is_stored, groups.len()) {
         (true, _) => format!("Replace the stored bundle: {COMPLETE_BUNDLE}"),
-        // A bundle that was taken from equal control planes would fit.
+        // All control planes agree, so a bundle extracted from them would match. The wrong bundle
+        // must therefore come from `--bundle`.
         (false, 1) => format!("Leave out --bundle, or give a complete bundle: {COMPLETE_BUNDLE}"),
         (false, _) => {
             format!("To choose a control plane, give its bundle with --bundle: {COMPLETE_BUNDLE}")
@@ -89,8 +96,8 @@ pub(super) fn remedy(input: &Input<'_>) -> String {
 }
 
 fn control_planes<'a>(members: impl IntoIterator<Item = &'a Member>) -> Vec<&'a Member> {
-    let members = members.into_iter();
     members
+        .into_iter()
         .filter(|member| member.role() == MachineRole::ControlPlane)
         .collect()
 }
@@ -100,7 +107,7 @@ fn has_key(config: &Config) -> bool {
 }
 
 /// Describes each group of control planes with the same keys and issuers.
-fn by_keys(control_planes: &[&Member]) -> Vec<String> {
+fn describe_key_groups(control_planes: &[&Member]) -> Vec<String> {
     let mut groups: Vec<(&Config, Vec<String>)> = Vec::new();
     for Member { name, config, .. } in control_planes {
         let same = groups.iter_mut().find(|(other, _)| {
@@ -123,13 +130,13 @@ fn by_keys(control_planes: &[&Member]) -> Vec<String> {
     groups.into_iter().map(describe).collect()
 }
 
-/// A digest tells keys with the same name apart.
+/// Lists the encryption keys for a message. Each name has a short digest, which distinguishes keys
+/// with the same name.
 fn key_names(encryption: &Encryption) -> String {
-    let keys = encryption
+    let names: Vec<_> = encryption
         .key_names()
         .into_iter()
-        .zip(encryption.key_digests());
-    let names: Vec<_> = keys
+        .zip(encryption.key_digests())
         .map(|(name, digest)| format!("{} (digest {digest:.6})", bounded(&name, 64)))
         .collect();
     if names.is_empty() {

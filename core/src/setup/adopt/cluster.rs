@@ -1,57 +1,75 @@
-//! Chooses the spec of a cluster by rendering its members with each candidate.
+//! Chooses the spec of an adopted cluster by rendering its members with each candidate spec.
 
 use super::render::Renderer;
-use super::specs::{OF_CLUSTER, networks, plain};
+use super::specs::{CLUSTER_PROPOSALS, minimal_cluster, networks};
 use super::{Input, Member};
 use crate::common::version::Minor;
 use ichor_crds::{MachineRole, TalosCluster};
 use ichor_machineconfig::CONTRACTS;
 use std::cmp::Reverse;
 
-/// Number of members, control planes first, by which the spec of a cluster is chosen.
+/// Maximum number of members that are rendered with each candidate. Control planes come first.
 const SAMPLE: usize = 24;
 
-/// Returns the cluster that describes the members best. Talos does not record the contract of a configuration, and upgrades do not change
-/// it. So of those that describe a control plane, it is the one with the fewest blocked machines, then the one with the fewest settings in
-/// patches, and then the newest. `None` without a control plane.
+/// Returns the TalosCluster that describes the members best, or `None` without a control plane.
+///
+/// Talos does not record the version contract that a configuration was generated for, and upgrades
+/// do not change the contract. So every contract up to the oldest running release is tried. Among
+/// the candidates that describe a control plane, the best blocks the fewest machines. On a tie, the
+/// candidate with the fewest settings in patches wins, and then the newest contract.
 pub(super) fn choose(
     input: &Input<'_>,
     renderer: &Renderer<'_>,
     members: &[&Member],
 ) -> Option<TalosCluster> {
-    let control_planes = members.iter().copied();
-    let control_planes = control_planes.filter(|it| it.role() == MachineRole::ControlPlane);
-    let control_planes: Vec<_> = control_planes.collect();
-    let oldest = members.iter().filter_map(|it| Minor::of(&it.talos_version));
-    let oldest = oldest.min();
+    let control_planes: Vec<_> = members
+        .iter()
+        .copied()
+        .filter(|member| member.role() == MachineRole::ControlPlane)
+        .collect();
+    let oldest = members
+        .iter()
+        .filter_map(|member| Minor::of(&member.talos_version))
+        .min();
     let sample = members.get(..SAMPLE).unwrap_or(members);
-    let settings = |cluster: &TalosCluster| -> usize {
-        let drafts = sample.iter().flat_map(|it| renderer.draft(cluster, it));
-        drafts.map(|it| it.settings.len()).sum()
+    let count_settings = |cluster: &TalosCluster| -> usize {
+        sample
+            .iter()
+            .flat_map(|member| renderer.draft(cluster, member))
+            .map(|draft| draft.settings.len())
+            .sum()
     };
-    // One control plane may differ from the others in what no patch can change.
+    // No patch can change the networks of a cluster, and one control plane may have other networks
+    // than the rest. So try the networks of each control plane.
     let mut models = control_planes.clone();
-    models.dedup_by_key(|it| networks(&it.config));
-    let contracts = CONTRACTS.iter().rev();
-    let contracts = contracts.filter(|it| Minor::of(&format!("{it}.0")) <= oldest);
+    models.dedup_by_key(|model| networks(&model.config));
+    let contracts = CONTRACTS
+        .iter()
+        .rev()
+        .filter(|contract| Minor::of(&format!("{contract}.0")) <= oldest);
     let pairs = contracts.flat_map(|contract| models.iter().map(move |model| (contract, model)));
     let candidates = pairs.filter_map(|(contract, model)| {
-        let mut cluster = plain(input, contract, model, &control_planes)?;
-        for propose in OF_CLUSTER {
+        let mut cluster = minimal_cluster(input, contract, model, &control_planes)?;
+        for propose in CLUSTER_PROPOSALS {
             let mut other = cluster.clone();
             propose(&mut other.spec, &model.config);
-            if settings(&other) < settings(&cluster) {
+            if count_settings(&other) < count_settings(&cluster) {
                 cluster = other;
             }
         }
         Some(cluster)
     });
     candidates.min_by_key(|cluster| {
-        let described = sample
+        let roles: Vec<_> = sample
             .iter()
-            .filter(|it| renderer.describe(cluster, it).is_ok());
-        let roles: Vec<_> = described.map(|it| it.role()).collect();
+            .filter(|member| renderer.describe(cluster, member).is_ok())
+            .map(|member| member.role())
+            .collect();
         let lacks_control_plane = !roles.contains(&MachineRole::ControlPlane);
-        (lacks_control_plane, Reverse(roles.len()), settings(cluster))
+        (
+            lacks_control_plane,
+            Reverse(roles.len()),
+            count_settings(cluster),
+        )
     })
 }

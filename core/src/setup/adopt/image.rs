@@ -1,5 +1,6 @@
-//! Describes in the specs the images that machines run. The installer in a configuration is no evidence, because Talos reads it only for the
-//! first installation [keep-what-runs].
+//! Writes the images that adopted machines run into the specs. The installer in a configuration
+//! does not show what a machine runs, because Talos reads it only for the first installation
+//! [keep-what-runs].
 
 use super::Member;
 use super::topics::has_own_arguments;
@@ -10,38 +11,47 @@ use crate::config::image::{
 };
 use ichor_crds::{Install, TalosClusterSpec};
 
-/// Gives a cluster the image of the control plane `model`.
+/// Writes the Image Factory and the image of the control plane `model` into the cluster's spec. The
+/// image is left out if it is the default, or if other machines must not inherit it.
 pub(super) fn describe_cluster(spec: &mut TalosClusterSpec, model: &Member, members: &[Member]) {
-    let factory = model.factory.as_deref().map(|it| it.trim_end_matches('/'));
+    let factory = model
+        .factory
+        .as_deref()
+        .map(|url| url.trim_end_matches('/'));
     let host = model.image.factory.as_deref().unwrap_or(PUBLIC_FACTORY);
-    let is_plain = |url: &&str| {
+    let has_only_host = |url: &&str| {
         ["https://", "http://"]
             .iter()
-            .any(|it| *url == format!("{it}{host}"))
+            .any(|scheme| *url == format!("{scheme}{host}"))
     };
-    spec.image_factory = factory
-        .filter(|_| host != PUBLIC_FACTORY)
-        .filter(is_plain)
-        .map(str::to_owned)
-        .or(spec.image_factory.take());
-    // A machine whose image cannot be named would inherit that of the cluster.
-    let all_have_names = members.iter().all(|it| name(it, spec).is_some());
+    if host != PUBLIC_FACTORY
+        && let Some(url) = factory.filter(has_only_host)
+    {
+        spec.image_factory = Some(url.to_owned());
+    }
+    // A machine whose image cannot be named in its own spec would wrongly inherit the cluster's
+    // image.
+    let all_have_names = members
+        .iter()
+        .all(|member| image_name(member, spec).is_some());
     let definition = &model.image.definition;
-    let equals = members
+    let with_same_schematic = members
         .iter()
         .filter(|member| member.image.definition == *definition);
-    let is_own = definition.as_deref().is_some_and(has_own_arguments) && equals.count() == 1;
-    if is_default(model) || !all_have_names || is_own {
+    let is_machine_specific =
+        definition.as_deref().is_some_and(has_own_arguments) && with_same_schematic.count() == 1;
+    if is_default(model) || !all_have_names || is_machine_specific {
         return;
     }
-    match name(model, spec) {
-        Some(Name::Schematic(text)) => spec.schematic = Some(text),
-        Some(Name::Image(image)) => spec.install_image = Some(image),
+    match image_name(model, spec) {
+        Some(ImageName::Schematic(text)) => spec.schematic = Some(text),
+        Some(ImageName::Image(image)) => spec.install_image = Some(image),
         None => {}
     }
 }
 
-/// Gives a machine its own image, unless the cluster describes it.
+/// Writes the image that a member runs into its `spec.install`, unless the cluster's spec already
+/// describes that image.
 pub(super) fn describe_machine(install: &mut Install, member: &Member, cluster: &TalosClusterSpec) {
     let is_described = match (
         Source::of_cluster(cluster).ok().flatten(),
@@ -56,58 +66,70 @@ pub(super) fn describe_machine(install: &mut Install, member: &Member, cluster: 
             own.is_none() && mirror(member).is_none() && shared.has_built(&member.image)
         }
     };
-    match name(member, cluster).filter(|_| !is_described) {
-        Some(Name::Schematic(text)) => install.schematic = Some(text),
-        Some(Name::Image(image)) => install.image = Some(image),
+    if is_described {
+        return;
+    }
+    match image_name(member, cluster) {
+        Some(ImageName::Schematic(text)) => install.schematic = Some(text),
+        Some(ImageName::Image(image)) => install.image = Some(image),
         None => {}
     }
 }
 
 /// Whether an installer has the schematic, the platform and the Secure Boot variant of a machine.
 fn is_installer_of(image: &str, member: &Member) -> bool {
-    let (installer, runs) = (Installer::parse(image), &member.image);
+    let installer = Installer::parse(image);
+    let runs = &member.image;
     if installer.origin() == Origin::Stock {
         let is_plain = runs.platform.as_deref() == Some("metal") && runs.secure_boot != Some(true);
         return is_plain && is_default(member);
     }
     let own = same_image(runs, installer.own_registry(), &member.talos_version);
-    own.is_ok_and(|it| Installer::parse(&it).repository == installer.repository)
+    own.is_ok_and(|name| Installer::parse(&name).repository == installer.repository)
 }
 
 /// How a spec names an image.
-enum Name {
+enum ImageName {
     Schematic(String),
     Image(String),
 }
 
-/// Whether a machine runs Talos without additions, from the usual registries. New machines then install what they have booted.
+/// Whether a machine runs plain Talos from the default registries. The specs then need no image,
+/// and new machines install the image that they have booted.
 fn is_default(member: &Member) -> bool {
     running_schematic(&member.image) == Some(EMPTY_SCHEMATIC)
         && configured_image(member).is_none()
         && mirror(member).is_none()
 }
 
-/// Names the image of a machine. A schematic that may contain secrets has no text. Its ID stays out of the specs too, because the factory gives the
-/// text to anyone who has the ID.
-fn name(member: &Member, cluster: &TalosClusterSpec) -> Option<Name> {
+/// Returns how a spec can name the image that a machine runs, or `None` if it cannot. A schematic
+/// that may contain secrets has no `definition`. The ID of such a schematic must stay out of the
+/// specs too, because the factory returns the schematic to anyone who has the ID.
+fn image_name(member: &Member, cluster: &TalosClusterSpec) -> Option<ImageName> {
     if let Some(configured) = configured_image(member) {
-        let image = configured.at_version(&member.talos_version);
-        let image = image.unwrap_or_else(|_| configured.name.to_owned());
-        return Some(Name::Image(image));
+        let image = configured
+            .at_version(&member.talos_version)
+            .unwrap_or_else(|_| configured.name.to_owned());
+        return Some(ImageName::Image(image));
     }
-    let (runs, mirror) = (&member.image, mirror(member));
+    let runs = &member.image;
+    let mirror = mirror(member);
     let host = runs.factory.as_deref().unwrap_or(PUBLIC_FACTORY);
     let has_same_factory = factory_url(cluster).ends_with(&format!("//{host}"));
     match &runs.definition {
-        Some(text) if has_same_factory && mirror.is_none() => Some(Name::Schematic(text.clone())),
+        Some(text) if has_same_factory && mirror.is_none() => {
+            Some(ImageName::Schematic(text.clone()))
+        }
         None if running_schematic(runs) != Some(EMPTY_SCHEMATIC) => None,
         _ => same_image(runs, mirror, &member.talos_version)
             .ok()
-            .map(Name::Image),
+            .map(ImageName::Image),
     }
 }
 
-/// Returns the installer in the configuration of a machine whose image is from no factory, if it is private, or the stock one in a mirror.
+/// Returns the installer in a machine's configuration, if the running image may have come from it.
+/// That requires a running image that is not from a factory, and an installer that is either
+/// private or a mirror of the stock installer.
 fn configured_image(member: &Member) -> Option<Installer<'_>> {
     let runs = &member.image;
     let installer = Installer::parse(install_image(&member.config)?);
@@ -122,8 +144,10 @@ fn configured_image(member: &Member) -> Option<Installer<'_>> {
     (runs.schematic.is_none() && may_be_source).then_some(installer)
 }
 
-/// Returns the registry in the configuration of a machine, if that is not the factory of its image.
+/// Returns the registry of the installer in a machine's configuration, if that registry is neither
+/// the public factory nor the factory that built the running image.
 fn mirror(member: &Member) -> Option<&str> {
-    let registry = Installer::parse(install_image(&member.config)?).own_registry();
-    registry.filter(|it| member.image.factory.as_deref() != Some(it))
+    Installer::parse(install_image(&member.config)?)
+        .own_registry()
+        .filter(|registry| member.image.factory.as_deref() != Some(registry))
 }

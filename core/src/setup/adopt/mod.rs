@@ -1,7 +1,9 @@
-//! Plans the adoption of running machines: finds the objects whose render equals what each machine runs [adopt-what-runs].
+//! Plans the adoption of running machines, by finding the objects whose render equals the
+//! configuration that each machine runs [adopt-what-runs].
 //!
-//! The specs say what they can. The rest becomes patches, which machines share where their settings are equal. Each machine is then rendered
-//! from these objects as the controller does it, and is blocked if anything differs.
+//! Settings go into the specs where a field exists for them. The other settings become patches,
+//! which machines with equal settings share. Each machine is then rendered from these objects in
+//! the same way as in the controller, and is blocked if anything differs.
 
 mod blocked;
 mod bundle;
@@ -42,30 +44,31 @@ use std::net::IpAddr;
 /// A running machine, as it was read.
 #[derive(Clone, Debug)]
 pub struct Member {
-    /// Its host name, or else its address.
+    /// The host name of the machine, or else its address.
     pub name: String,
-    /// The address at which it answered.
+    /// The address at which the machine responded.
     pub address: IpAddr,
-    /// Its addresses, without those that Pods have added.
+    /// The addresses of the machine, without those that Pods have added.
     pub addresses: Vec<IpAddr>,
-    /// Its identity.
+    /// The UUID, serial number and MAC addresses of the machine.
     pub identity: MachineIdentity,
     /// Version of Talos.
     pub talos_version: String,
-    /// The image that it runs.
+    /// The image that the machine runs.
     pub image: BootImage,
-    /// URL of the Image Factory that has built that image, if it names one.
+    /// URL of the Image Factory that built the running image, if the machine reports a factory.
     pub factory: Option<String>,
-    /// The disk with Talos.
+    /// The disk on which Talos is installed.
     pub system_disk: Option<String>,
-    /// The configuration that it runs.
+    /// The configuration that the machine runs.
     pub config: Config,
 }
 
-/// The objects in the namespace. Patches from Secrets contain their text.
+/// The objects that already exist in the namespace. Patches that refer to a Secret have their text
+/// filled in.
 #[derive(Default)]
 pub struct Stored {
-    /// The TalosCluster with the name of the adopted one.
+    /// The TalosCluster that is being adopted, if it exists already.
     pub cluster: Option<TalosCluster>,
     /// All machines.
     pub machines: Vec<TalosMachine>,
@@ -79,39 +82,52 @@ pub struct Stored {
 pub struct Input<'a> {
     /// Name of the TalosCluster.
     pub cluster: &'a str,
-    /// Its namespace.
+    /// Namespace of the TalosCluster.
     pub namespace: &'a str,
-    /// Name of the Secret with its bundle.
+    /// Name of the Secret that holds the secrets bundle.
     pub bundle: &'a str,
     /// The content of the bundle.
     pub secrets: &'a Secrets,
-    /// Its `kubernetesAccess`.
+    /// The value for the cluster's `spec.kubernetesAccess`.
     pub access: AccessMode,
     /// The machines to adopt.
     pub members: &'a [Member],
     /// The objects that exist.
     pub stored: &'a Stored,
-    /// The patch files of a person, in the order in which they were applied.
+    /// The user's own patch files, in the order in which they were applied to the machines.
     pub files: &'a [OwnFile],
-    /// Whether the stored objects must already describe the members, as for `--add-machine` (record 0136).
+    /// Whether the stored objects must already describe the members, as for `--add-machine`
+    /// (record 0136).
     pub only_adds: bool,
-    /// The entry of `spec.accept` with which a person allows a Talos that Ichor does not know.
+    /// The entry for `spec.accept` with which the user allows an untested Talos release.
     pub untested_talos: Option<&'a Acceptance>,
 }
 
 impl Input<'_> {
-    /// Returns the stored cluster if the plan does not write it.
-    fn fixed(&self) -> Option<&TalosCluster> {
-        let stored = self.stored.cluster.as_ref();
-        stored.filter(|it| self.only_adds || it.is_managed())
+    /// Returns the stored cluster if the adoption must leave it unchanged, because Ichor already
+    /// manages it or the adoption only adds machines.
+    fn fixed_cluster(&self) -> Option<&TalosCluster> {
+        self.stored
+            .cluster
+            .as_ref()
+            .filter(|cluster| self.only_adds || cluster.is_managed())
     }
 
-    /// Returns `spec.accept` after the adoption. A consent to one change was given for other objects.
+    /// Returns `spec.accept` after the adoption. Entries that allow a single change are dropped,
+    /// because they were given for the objects that existed before.
     fn accepted(&self) -> Vec<Acceptance> {
-        let stored = self.stored.cluster.iter().flat_map(|it| &it.spec.accept);
-        let stored = stored.filter(|entry| Lifetime::of(entry) == Lifetime::Standing);
-        let given = self.untested_talos.filter(|_| self.fixed().is_none());
-        let all: BTreeSet<&Acceptance> = stored.chain(given).collect();
+        let standing = self
+            .stored
+            .cluster
+            .iter()
+            .flat_map(|cluster| &cluster.spec.accept)
+            .filter(|entry| Lifetime::of(entry) == Lifetime::Standing);
+        let given = if self.fixed_cluster().is_none() {
+            self.untested_talos
+        } else {
+            None
+        };
+        let all: BTreeSet<&Acceptance> = standing.chain(given).collect();
         all.into_iter().cloned().collect()
     }
 }
@@ -135,46 +151,49 @@ pub struct Plan {
     pub blocked: Vec<Blocked>,
     /// The object names of the cluster's approved machines before the adoption.
     approved: Vec<String>,
-    /// What a person should know.
+    /// Warnings for the user.
     pub notes: Vec<String>,
 }
 
 /// A machine that is taken over.
 #[derive(Clone, Debug)]
 pub struct Adopted {
-    /// Its name for people.
+    /// The name of the machine in messages.
     pub name: String,
-    /// Its address.
+    /// The address of the machine.
     pub address: IpAddr,
     /// Version of Talos.
     pub talos_version: String,
-    /// Its approved object.
+    /// The approved TalosMachine to store.
     pub object: TalosMachine,
 }
 
-/// A member with its object, and the settings that the stored objects do not give it.
+/// A member with its planned TalosMachine, and the settings that still need new patches.
 struct Described<'a> {
     member: &'a Member,
     machine: TalosMachine,
     settings: Vec<Setting>,
 }
 
-/// Plans an adoption. A cluster is taken over only with one of its control planes, because new ones would lack their settings. Without one,
-/// the blocked members are returned.
+/// Plans an adoption. Taking over a cluster requires at least one of its control planes, because
+/// new control planes would otherwise lack the settings of that role. If no control plane can be
+/// adopted, the error has the blocked members.
 pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
-    let fixed = input.fixed();
-    let patches = input.stored.patches.iter();
-    let (earlier, kept): (Vec<_>, Vec<_>) = patches.partition(|it| {
-        let is_own = it
+    let fixed = input.fixed_cluster();
+    // An unfinished earlier adoption may have left patches behind. Those are derived again.
+    let (earlier, kept): (Vec<_>, Vec<_>) = input.stored.patches.iter().partition(|patch| {
+        let is_from_adoption = patch
             .labels()
             .get(ADOPTED)
-            .is_some_and(|it| it == input.cluster);
-        fixed.is_none() && is_own
+            .is_some_and(|cluster| cluster == input.cluster);
+        fixed.is_none() && is_from_adoption
     });
     let renderer = Renderer::new(input, &kept);
     let (members, mut blocked) = eligible(input, &renderer);
-    let cluster = fixed.cloned();
-    let Some(cluster) = cluster.or_else(|| cluster::choose(input, &renderer, &members)) else {
+    let Some(cluster) = fixed
+        .cloned()
+        .or_else(|| cluster::choose(input, &renderer, &members))
+    else {
         return Err(blocked);
     };
     let Kept {
@@ -182,66 +201,61 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
         mut patches,
         mut notes,
     } = own::keep(input, &renderer, cluster, &members);
-    // The settings that are derived are those that the files leave over.
+    // Render with the user's files from here on, so that only the remaining settings are derived.
     let files: Vec<_> = patches.iter().map(Derived::with_text).collect();
     let kept: Vec<_> = kept.iter().copied().chain(&files).collect();
     let renderer = Renderer::new(input, &kept);
-    let (mut described, mut known) = (Vec::new(), Vec::new());
+    let mut described = Vec::new();
+    let mut known = Vec::new();
     for member in members {
         if fixed.is_some() && renderer.is_known(&cluster, member) {
             known.push(member.name.clone());
             continue;
         }
         match renderer.describe(&cluster, member) {
-            Ok(one) => described.push(one),
+            Ok(description) => described.push(description),
             Err(cause) => blocked.push(Blocked::of(member, cause)),
         }
     }
-    let describable: Vec<&Member> = described.iter().map(|one| one.member).collect();
+    let describable: Vec<&Member> = described
+        .iter()
+        .map(|description| description.member)
+        .collect();
     notes.extend(notes::about(input, &describable));
     notes.extend(
         described
             .iter_mut()
-            .filter_map(|one| specs::hold_if_outdated(&cluster, one)),
+            .filter_map(|description| specs::hold_if_outdated(&cluster, description)),
     );
-    notes.extend(
-        described
-            .iter()
-            .filter_map(|one| notes::dropped_taints(one, renderer.stored(one.member)?)),
-    );
+    notes.extend(described.iter().filter_map(|description| {
+        notes::dropped_taints(description, renderer.stored(description.member)?)
+    }));
     let derived = patches::share(input, &kept, &mut described, fixed.is_none());
-    let own = patches::by_machine(&derived);
-    let mut machines = Vec::new();
-    for Described {
-        member, machine, ..
-    } in described
-    {
-        let own = own.get(&machine.name_any()).map_or(&[][..], Vec::as_slice);
-        let verified = sizes::check(member, own)
-            .and_then(|()| renderer.verify(&cluster, member, &machine, own));
-        let cause = match verified {
-            Ok(()) if input.only_adds && !own.is_empty() => Some(Cause::undescribed(own)),
-            other => other.err(),
-        };
-        match cause {
-            Some(cause) => blocked.push(Blocked::of(member, cause)),
-            None => machines.push(Adopted {
-                name: member.name.clone(),
-                address: member.address,
-                talos_version: member.talos_version.clone(),
-                object: machine,
-            }),
-        }
-    }
+    let machines = verify_all(
+        input,
+        &renderer,
+        &cluster,
+        described,
+        &derived,
+        &mut blocked,
+    );
     patches.extend(derived);
-    let taken: HashSet<_> = machines.iter().map(|it| it.object.name_any()).collect();
-    patches.retain(|patch| patch.machines.iter().any(|it| taken.contains(it)));
-    let names: HashSet<_> = patches.iter().map(|it| it.object.name_any()).collect();
-    let stale = earlier.into_iter();
-    let stale = stale.filter(|it| !names.contains(&it.name_any()));
-    let approved = input.stored.machines.iter().filter(|it| {
-        let cluster = it.spec.cluster_ref.as_ref();
-        it.is_approved() && cluster.is_some_and(|it| it.name == input.cluster)
+    // Drop the patches that only blocked machines would get.
+    let adopted: HashSet<_> = machines
+        .iter()
+        .map(|machine| machine.object.name_any())
+        .collect();
+    patches.retain(|patch| patch.machines.iter().any(|name| adopted.contains(name)));
+    let patch_names: HashSet<_> = patches
+        .iter()
+        .map(|patch| patch.object.name_any())
+        .collect();
+    let stale = earlier
+        .into_iter()
+        .filter(|patch| !patch_names.contains(&patch.name_any()));
+    let approved = input.stored.machines.iter().filter(|machine| {
+        let reference = machine.spec.cluster_ref.as_ref();
+        machine.is_approved() && reference.is_some_and(|reference| reference.name == input.cluster)
     });
     let plan = Plan {
         approved: approved.map(ResourceExt::name_any).collect(),
@@ -260,23 +274,67 @@ pub fn plan(input: &Input<'_>) -> Result<Plan, Vec<Blocked>> {
     Ok(plan)
 }
 
+/// Renders each described machine with its share of the `derived` patches. Returns the machines
+/// that can be adopted, and adds the others to `blocked`.
+fn verify_all(
+    input: &Input<'_>,
+    renderer: &Renderer<'_>,
+    cluster: &TalosCluster,
+    described: Vec<Described<'_>>,
+    derived: &[Derived],
+    blocked: &mut Vec<Blocked>,
+) -> Vec<Adopted> {
+    let by_machine = patches::by_machine(derived);
+    let mut machines = Vec::new();
+    for Described {
+        member, machine, ..
+    } in described
+    {
+        let own = by_machine
+            .get(&machine.name_any())
+            .map_or(&[][..], Vec::as_slice);
+        let verified = sizes::check(member, own)
+            .and_then(|()| renderer.verify(cluster, member, &machine, own));
+        match verified {
+            Err(cause) => blocked.push(Blocked::of(member, cause)),
+            Ok(()) if input.only_adds && !own.is_empty() => {
+                blocked.push(Blocked::of(member, Cause::undescribed(own)));
+            }
+            Ok(()) => machines.push(Adopted {
+                name: member.name.clone(),
+                address: member.address,
+                talos_version: member.talos_version.clone(),
+                object: machine,
+            }),
+        }
+    }
+    machines
+}
+
 impl Plan {
     /// Whether the cluster would be taken over without a control plane.
     pub fn lacks_control_plane(&self) -> bool {
-        let mut roles = self.machines.iter().map(|it| it.object.spec.role);
-        self.takes_over && !roles.any(|it| it == Some(MachineRole::ControlPlane))
+        self.takes_over
+            && !self
+                .machines
+                .iter()
+                .any(|machine| machine.object.spec.role == Some(MachineRole::ControlPlane))
     }
 
-    /// Returns the approved machines that Ichor would manage although they are not adopted. It could install or change them.
+    /// Returns the names of the approved TalosMachines that are not adopted. Once Ichor takes over
+    /// the cluster, it would manage these machines too, and could install or change them.
     pub fn left_out(&self) -> Vec<String> {
+        if !self.takes_over {
+            return Vec::new();
+        }
         let adopted: HashSet<_> = self
             .machines
             .iter()
-            .map(|it| it.object.name_any())
+            .map(|machine| machine.object.name_any())
             .collect();
-        let approved = self.approved.iter().filter(|_| self.takes_over);
-        approved
-            .filter(|it| !adopted.contains(*it))
+        self.approved
+            .iter()
+            .filter(|name| !adopted.contains(*name))
             .cloned()
             .collect()
     }
@@ -284,67 +342,82 @@ impl Plan {
     /// Blocks the machines with these object names.
     pub fn block(&mut self, names: &[String], why: &str) {
         let machines = &mut self.machines;
-        let refused = machines.extract_if(.., |it| names.contains(&it.object.name_any()));
-        self.blocked.extend(refused.map(|it| Blocked {
-            name: it.name,
-            address: it.address,
+        let refused = machines.extract_if(.., |machine| names.contains(&machine.object.name_any()));
+        self.blocked.extend(refused.map(|machine| Blocked {
+            name: machine.name,
+            address: machine.address,
             cause: Cause::Other(why.to_owned()),
         }));
     }
 }
 
 impl Member {
-    /// Returns the addresses that no other machine can take over. Only these may become `spec.endpoint`.
+    /// Returns the addresses of the machine that are neither virtual IPs nor link-local. Only such
+    /// an address may become `spec.endpoint`, because no other machine can take it over.
     pub fn own_addresses(&self) -> Vec<IpAddr> {
-        let moving = network::virtual_addresses(&self.config);
-        let all = self.addresses.iter().copied();
-        all.filter(|it| !moving.contains(it) && !network::is_link_local(*it))
+        let virtual_ips = network::virtual_addresses(&self.config);
+        self.addresses
+            .iter()
+            .copied()
+            .filter(|address| !virtual_ips.contains(address) && !network::is_link_local(*address))
             .collect()
     }
 
-    /// Whether it has answered at one of them, and not through a load balancer or a virtual address.
+    /// Whether the machine responded at one of its [`Self::own_addresses`], and not through a load
+    /// balancer or a virtual IP.
     pub fn is_at_own_address(&self) -> bool {
         self.own_addresses().contains(&self.address)
     }
 
-    /// Returns the role in its configuration.
+    /// Returns the role in the machine's configuration.
     pub fn role(&self) -> MachineRole {
         let main = self.config.documents().first();
-        match main.and_then(|it| it.value()["machine"]["type"].as_str()) {
+        match main.and_then(|document| document.value()["machine"]["type"].as_str()) {
             Some("controlplane" | "init") => MachineRole::ControlPlane,
             _ => MachineRole::Worker,
         }
     }
 }
 
-/// Sorts out the members that no object can describe. The others are in the order of their roles and names.
+/// Splits the members into those that may be adopted and those with an [`obstacle`]. The former are
+/// sorted with the control planes first, and then by name.
 fn eligible<'a>(input: &Input<'a>, renderer: &Renderer<'_>) -> (Vec<&'a Member>, Vec<Blocked>) {
-    let mut boards: HashMap<&str, usize> = HashMap::new();
+    let mut uuid_counts: HashMap<&str, usize> = HashMap::new();
     for member in input.members {
-        *boards.entry(&member.identity.uuid).or_default() += 1;
+        *uuid_counts.entry(&member.identity.uuid).or_default() += 1;
     }
-    let (mut members, mut blocked) = (Vec::new(), Vec::new());
+    let mut members = Vec::new();
+    let mut blocked = Vec::new();
     for member in input.members {
-        let is_unique = boards.get(member.identity.uuid.as_str()) == Some(&1);
+        let is_unique = uuid_counts.get(member.identity.uuid.as_str()) == Some(&1);
         match obstacle(input, member, renderer.stored(member), is_unique) {
             Some(why) => blocked.push(Blocked::of(member, Cause::Other(why))),
             None => members.push(member),
         }
     }
-    members.sort_by_key(|it| (it.role() == MachineRole::Worker, &it.name, it.address));
+    members.sort_by_key(|member| {
+        (
+            member.role() == MachineRole::Worker,
+            &member.name,
+            member.address,
+        )
+    });
     (members, blocked)
 }
 
 /// The hint for people who try Ichor with `talosctl cluster create docker`.
 const NOT_IN_DOCKER: &str = "Talos in Docker has no UUID, physical link or disk; to try Ichor, use QEMU (docs/guides/try-with-qemu.md)";
 
+/// Returns why a member cannot be adopted, whatever its settings are. `is_unique` says whether no
+/// other member has the same UUID.
 fn obstacle(
     input: &Input<'_>,
     member: &Member,
     stored: Option<&TalosMachine>,
     is_unique: bool,
 ) -> Option<String> {
-    let (identity, version) = (&member.identity, &member.talos_version);
+    let identity = &member.identity;
+    let version = &member.talos_version;
     let uuid = &identity.uuid;
     let unsupported = match Minor::of(version) {
         Some(release) => release.unsupported(&input.accepted()),
@@ -364,7 +437,8 @@ fn obstacle(
         ));
     }
     if !is_unique || identity.compare(identity) != IdentityMatch::Same {
-        // An approved machine with a new UUID would no longer match its TalosMachine.
+        // If this machine is already approved, advise a new UUID for the other board. With a new
+        // UUID, this machine would no longer match its TalosMachine.
         let is_approved = stored.is_some_and(|known| {
             known.is_approved() && known.spec.identity.compare(identity) == IdentityMatch::Same
         });
@@ -387,7 +461,7 @@ fn obstacle(
     let replaced = Keys::of_config(&member.config).replaced_in(&Keys::of_bundle(input.secrets));
     if ["certs.os.crt", "certs.k8s.crt"]
         .iter()
-        .all(|it| replaced.contains(it))
+        .all(|field| replaced.contains(field))
     {
         return Some(format!(
             "it belongs to another cluster: machine.ca and the Kubernetes CA differ from the secrets bundle of cluster {}. Check --cluster, \
@@ -396,8 +470,10 @@ fn obstacle(
         ));
     }
     let stored = stored?;
-    let cluster = stored.spec.cluster_ref.as_ref();
-    if let Some(other) = cluster.filter(|it| stored.is_approved() && it.name != input.cluster) {
+    if let Some(other) = &stored.spec.cluster_ref
+        && stored.is_approved()
+        && other.name != input.cluster
+    {
         return Some(format!(
             "it is the approved machine {uuid} of cluster {}",
             other.name

@@ -1,6 +1,7 @@
-//! Keeps a person's own patch files, with their names and texts, for the machines whose configurations they explain [adopt-what-runs].
+//! Turns the user's own patch files into TalosConfigPatches [adopt-what-runs]. Each file keeps its
+//! name and its text, and targets the machines that already run what it sets.
 
-use super::patches::{self, Derived};
+use super::patches::{self, Derived, Roles};
 use super::render::Renderer;
 use super::secrecy::{self, SecretText};
 use super::topics::{self, Reach};
@@ -12,35 +13,40 @@ use ichor_machineconfig::{Config, Difference, Patch, Setting, derive, diff};
 use kube::ResourceExt;
 use std::collections::{BTreeSet, HashSet};
 
-/// The priority of the first file. Derived patches follow the files, and a patch that a person adds later overrides both.
+/// The priority of the first file. Derived patches are applied after the files, and a patch that
+/// the user adds later overrides both.
 const FIRST_PRIORITY: i32 = -900;
 
 /// A file with a plain Talos patch.
 #[derive(Clone)]
 pub struct OwnFile {
-    /// Its path below the folder.
+    /// The path of the file, relative to the folder of patches.
     pub path: String,
-    /// Its text, which may contain secrets.
+    /// The text of the file, which may contain secrets.
     pub text: String,
 }
 
-/// A member with the files that it has got so far.
+/// A member with its objects and its render, including the files that have matched it so far.
 struct Candidate<'a> {
     member: &'a Member,
     objects: Objects,
     rendered: Config,
 }
 
-/// What becomes of the files.
+/// The patches made from the files.
 pub(super) struct Kept {
-    /// The cluster with which the patches apply.
+    /// The cluster for which the patches were checked. It may have lost `spec.certSANs`.
     pub cluster: TalosCluster,
     pub patches: Vec<Derived>,
     /// A note for each file that is left out.
     pub notes: Vec<String>,
 }
 
-/// Keeps as many files as possible. A patch appends to a list, so the spec of a new cluster gives up the names that a file has.
+/// Turns as many files as possible into patches.
+///
+/// A patch appends to a list. A file that sets `certSANs` would therefore repeat the names in the
+/// spec of the cluster, and match no machine. So if a file is left out and the adoption writes the
+/// cluster, the files are tried again without those names in the spec.
 pub(super) fn keep(
     input: &Input<'_>,
     renderer: &Renderer<'_>,
@@ -48,12 +54,15 @@ pub(super) fn keep(
     members: &[&Member],
 ) -> Kept {
     let kept = keep_for(input, renderer, cluster, members);
-    if kept.notes.is_empty() || kept.cluster.spec.cert_sans.is_empty() || input.fixed().is_some() {
+    if kept.notes.is_empty()
+        || kept.cluster.spec.cert_sans.is_empty()
+        || input.fixed_cluster().is_some()
+    {
         return kept;
     }
-    let mut without_names = kept.cluster.clone();
-    without_names.spec.cert_sans.clear();
-    let other = keep_for(input, renderer, without_names, members);
+    let mut without_sans = kept.cluster.clone();
+    without_sans.spec.cert_sans.clear();
+    let other = keep_for(input, renderer, without_sans, members);
     if other.notes.len() < kept.notes.len() {
         other
     } else {
@@ -61,33 +70,45 @@ pub(super) fn keep(
     }
 }
 
+/// Tries the files in order with one spec of the cluster.
 fn keep_for(
     input: &Input<'_>,
     renderer: &Renderer<'_>,
     cluster: TalosCluster,
     members: &[&Member],
 ) -> Kept {
-    let is_whole = input.fixed().is_none();
-    let candidates = members.iter().filter(|_| !input.files.is_empty());
-    let candidates = candidates.filter(|it| is_whole || !renderer.is_known(&cluster, it));
-    let candidates = candidates.filter_map(|&member| {
-        let objects = renderer.plain_objects(&cluster, member)?;
-        let config = objects.render(Some(&member.config), input.secrets).ok()?;
-        Some(Candidate {
-            member,
-            objects,
-            rendered: config,
-        })
-    });
+    let is_whole = input.fixed_cluster().is_none();
+    let candidates: Vec<_> = if input.files.is_empty() {
+        Vec::new()
+    } else {
+        members
+            .iter()
+            .filter(|member| is_whole || !renderer.is_known(&cluster, member))
+            .filter_map(|&member| {
+                let objects = renderer.plain_objects(&cluster, member)?;
+                let config = objects.render(Some(&member.config), input.secrets).ok()?;
+                Some(Candidate {
+                    member,
+                    objects,
+                    rendered: config,
+                })
+            })
+            .collect()
+    };
     let mut keeper = Keeper {
         input,
         cluster: &cluster,
         is_whole,
-        candidates: candidates.collect(),
-        names: renderer.kept().iter().map(|it| it.name_any()).collect(),
+        candidates,
+        names: renderer
+            .kept()
+            .iter()
+            .map(|patch| patch.name_any())
+            .collect(),
     };
     let first = patches::next_priority(input, renderer.kept()).unwrap_or(FIRST_PRIORITY);
-    let (mut kept, mut notes) = (Vec::new(), Vec::new());
+    let mut kept = Vec::new();
+    let mut notes = Vec::new();
     for (priority, file) in (first..).zip(input.files) {
         match keeper.keep(file, priority.min(patches::PRIORITY_MAX)) {
             Ok(patches) => kept.extend(patches),
@@ -101,18 +122,20 @@ fn keep_for(
     }
 }
 
+/// Applies the files to the candidates, one file after another.
 struct Keeper<'a> {
     input: &'a Input<'a>,
     cluster: &'a TalosCluster,
     /// Whether the candidates are all machines of the cluster.
     is_whole: bool,
     candidates: Vec<Candidate<'a>>,
-    /// The names that are taken.
+    /// The patch names that are taken.
     names: HashSet<String>,
 }
 
 impl Keeper<'_> {
-    /// Returns the patches for a file: usually one, and more if its machines are no single target.
+    /// Returns the patches for a file, or the reason why the file is not kept. There is usually one
+    /// patch, and more if no single target covers the matching machines.
     fn keep(&mut self, file: &OwnFile, priority: i32) -> Result<Vec<Derived>, String> {
         if file.text.len() > patches::TEXT_MAX {
             return Err(format!(
@@ -120,15 +143,16 @@ impl Keeper<'_> {
                 patches::TEXT_MAX >> 10
             ));
         }
-        // talhelper substitutes variables, so its users double the dollar sign.
+        // talhelper substitutes variables in patches, so its users write `$patch` as `$$patch`.
         let file = &OwnFile {
             text: file.text.replace("$$patch", "$patch"),
             path: file.path.clone(),
         };
-        let patch = Patch::parse(&file.text).map_err(|it| it.without_names())?;
+        let patch = Patch::parse(&file.text).map_err(|error| error.without_names())?;
         let reason = secrecy::of_file(&file.text, &patch, contract_of(&self.cluster.spec));
         let is_secret = reason.is_some();
-        let (mut matched, mut settings) = (Vec::new(), HashSet::<Setting>::new());
+        let mut matched = Vec::new();
+        let mut settings = HashSet::<Setting>::new();
         let mut why = "it matches no machine".to_owned();
         for (index, candidate) in self.candidates.iter_mut().enumerate() {
             let mut objects = candidate.objects.clone();
@@ -139,12 +163,13 @@ impl Keeper<'_> {
             objects.patches.push(trial);
             let running = &candidate.member.config;
             match objects.render_complete(Some(running), self.input.secrets) {
-                Ok(same) if same.same_meaning(&candidate.rendered) => {
+                Ok(rendered) if rendered.same_meaning(&candidate.rendered) => {
                     "the specs or earlier files already say all that it sets".clone_into(&mut why);
                 }
                 Ok(rendered) if agrees(&candidate.rendered, &rendered, running) => {
                     settings.extend(derive(&candidate.rendered, &rendered));
-                    (candidate.objects, candidate.rendered) = (objects, rendered);
+                    candidate.objects = objects;
+                    candidate.rendered = rendered;
                     matched.push(index);
                 }
                 Err(error) if index == 0 => {
@@ -160,19 +185,27 @@ impl Keeper<'_> {
             return Err(why);
         }
         let paths: BTreeSet<_> = settings.iter().map(ToString::to_string).collect();
-        let reach = settings.iter().map(|it| topics::of(it).1).min();
-        let roles = [MachineRole::ControlPlane, MachineRole::Worker].map(|role| {
-            let indices = 0..self.candidates.len();
-            let has_role = |index: &usize| self.candidates[*index].member.role() == role;
-            indices.filter(|it| self.is_whole && has_role(it)).collect()
-        });
+        let reach = settings
+            .iter()
+            .map(|setting| topics::of(setting).reach)
+            .min();
+        let roles = if self.is_whole {
+            Roles::of(
+                self.candidates
+                    .iter()
+                    .map(|candidate| candidate.member.role()),
+            )
+        } else {
+            Roles::default()
+        };
         let scopes = patches::scopes(&matched, reach.unwrap_or(Reach::Own), &roles);
         let kept = scopes.into_iter().map(|(scope, indices)| {
-            let machines = indices
+            let machines: Vec<_> = indices
                 .iter()
-                .map(|it| &self.candidates[*it].objects.machine);
-            let machines: Vec<_> = machines.map(ResourceExt::name_any).collect();
-            let name = patches::free_name(&mut self.names, &name(self.input.cluster, &file.path));
+                .map(|index| self.candidates[*index].objects.machine.name_any())
+                .collect();
+            let name =
+                patches::free_name(&mut self.names, &patch_name(self.input.cluster, &file.path));
             let text = file.text.clone();
             let target = scope.target(&machines);
             let object = patches::object(
@@ -196,27 +229,34 @@ impl Keeper<'_> {
     }
 }
 
-/// Whether a machine runs all that a file has changed between `before` and `after`. Later files may add more.
+/// Whether the `running` configuration has every change that a file makes from `before` to `after`.
+/// It may have additional settings, because later files can add those.
 fn agrees(before: &Config, after: &Config, running: &Config) -> bool {
     let remaining = diff(after, running);
     diff(before, after).iter().all(|change| {
         let document = change.path.strip_prefix("document ");
-        let is_inside = |it: &Difference| {
-            let own = it.path.split_once(": ").map(|it| it.0);
-            it.path == change.path || (document.is_some() && own == document)
+        let is_inside = |difference: &Difference| {
+            let own_document = difference.path.split_once(": ").map(|(name, _)| name);
+            difference.path == change.path || (document.is_some() && own_document == document)
         };
-        let mut wrong = remaining.iter().filter(|it| is_inside(it));
-        !wrong.any(|it| it.current.is_some() || change.rendered.is_none())
+        !remaining
+            .iter()
+            .filter(|difference| is_inside(difference))
+            .any(|difference| difference.current.is_some() || change.rendered.is_none())
     })
 }
 
-/// Turns `nodes/Big_Disks.yaml` into `prod-nodes-big-disks`.
-fn name(cluster: &str, path: &str) -> String {
-    let stem = path.rsplit_once('.').map_or(path, |it| it.0);
-    let stem: String = stem.to_lowercase().chars().take(120).collect();
-    let words = stem.split(|it: char| !it.is_ascii_alphanumeric());
-    let words = [cluster]
+/// Returns the name of the patch for a file. In cluster `prod`, `nodes/Big_Disks.yaml` becomes
+/// `prod-nodes-big-disks`.
+fn patch_name(cluster: &str, path: &str) -> String {
+    let stem = path.rsplit_once('.').map_or(path, |(stem, _)| stem);
+    let shortened: String = stem.to_lowercase().chars().take(120).collect();
+    let words = shortened
+        .split(|character: char| !character.is_ascii_alphanumeric())
+        .filter(|word| !word.is_empty());
+    [cluster]
         .into_iter()
-        .chain(words.filter(|it| !it.is_empty()));
-    words.collect::<Vec<_>>().join("-")
+        .chain(words)
+        .collect::<Vec<_>>()
+        .join("-")
 }

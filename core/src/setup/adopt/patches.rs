@@ -1,8 +1,8 @@
-//! Distributes the settings of machines over patches. A setting is written once: for the cluster, for a role, for a list of machines, or in
-//! the patch of one machine.
+//! Groups the settings of adopted machines into patches. Each setting is written once: for the
+//! cluster, for a role, for a list of machines, or in the patch of one machine.
 
 use super::secrecy::{Reason, SecretText};
-use super::topics::{self, ABSENT, LINKS, Reach};
+use super::topics::{self, ABSENT, LINKS, Reach, Topic};
 use super::{Described, Input};
 use ichor_crds::{
     ADOPTED, LocalReference, MachineRole, MachineTarget, PatchSecretRef, TalosCluster,
@@ -13,30 +13,32 @@ use kube::ResourceExt;
 use std::collections::{BTreeMap, HashMap, HashSet};
 use std::fmt;
 
-/// The priority of the first patches. Those that a person adds later have 0 by default, and override them.
+/// The lowest priority of derived patches. A patch that the user adds later has priority 0 by
+/// default, and so overrides them.
 const FIRST_PRIORITY: i32 = -100;
-/// The highest priority in the CRD.
+/// The highest priority that the CRD allows.
 pub(super) const PRIORITY_MAX: i32 = 1000;
-/// Maximum size of a patch in bytes, also in a Secret.
+/// Maximum size of a patch in bytes, whether its text is inline or in a Secret.
 pub(super) const TEXT_MAX: usize = 512 << 10;
 /// Maximum number of machines in a target.
 const TARGET_MAX: usize = 256;
 
-/// A patch of a plan. `Debug` shows only its name.
+/// A patch that the adoption creates. `Debug` shows only its name, because its text may be secret.
 #[derive(Clone)]
 pub struct Derived {
     /// The object to store.
     pub object: TalosConfigPatch,
     /// The text for the Secret that the object names.
     pub secret: Option<SecretText>,
-    /// Its settings, without their values.
+    /// The paths of the patch's settings.
     pub paths: Vec<String>,
-    /// The object names of the planned machines that get it.
+    /// The names of the planned TalosMachines that get the patch.
     pub machines: Vec<String>,
 }
 
 impl Derived {
-    /// Returns the object as a render needs it.
+    /// Returns the object with its text inline, even if the text belongs in a Secret. A render
+    /// needs this form.
     pub(super) fn with_text(&self) -> TalosConfigPatch {
         let mut object = self.object.clone();
         if let Some(secret) = &self.secret {
@@ -52,17 +54,19 @@ impl fmt::Debug for Derived {
     }
 }
 
-/// The machines that a patch is for, as indexes of the described ones.
+/// The machines that a patch applies to.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Scope {
     Cluster,
     ControlPlanes,
     Workers,
+    /// A list of machines, as indexes into the machines that are being adopted.
     Machines(Vec<usize>),
 }
 
 impl Scope {
-    /// Returns the target for the scope, whose machines have these object names.
+    /// Returns `spec.target` for a patch with this scope. `machines` are the names of the
+    /// TalosMachines in the scope.
     pub(super) fn target(&self, machines: &[String]) -> Option<MachineTarget> {
         let (role, machines) = match self {
             Self::Cluster => return None,
@@ -78,39 +82,72 @@ impl Scope {
     }
 }
 
-/// What distinguishes patches, in the order in which they are applied. Deletions come first, because Talos rejects some settings while a
-/// default document exists.
+/// The indexes of the machines of each role, in ascending order. With the empty default, no patch
+/// targets a role or the whole cluster.
+#[derive(Default)]
+pub(super) struct Roles {
+    control_planes: Vec<usize>,
+    workers: Vec<usize>,
+}
+
+impl Roles {
+    /// Groups the machines of a cluster, given the role of each.
+    pub(super) fn of(roles: impl Iterator<Item = MachineRole>) -> Self {
+        let mut grouped = Self::default();
+        for (index, role) in roles.enumerate() {
+            match role {
+                MachineRole::ControlPlane => grouped.control_planes.push(index),
+                MachineRole::Worker => grouped.workers.push(index),
+            }
+        }
+        grouped
+    }
+}
+
+/// Identifies a patch: settings with the same key share a patch. Keys sort in the order in which
+/// their patches are applied.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 struct Key {
+    /// The offset of the priority. Shared deletions come first, because Talos rejects some settings
+    /// while a default document exists. Then follow the patches for the cluster, for a role, for a
+    /// list of machines, and for one machine.
     level: i32,
     scope: Scope,
-    /// Empty for the patch of one machine.
+    /// The name of the topic. It is empty for the patch of a single machine, which holds all
+    /// topics.
     topic: String,
     is_secret: bool,
 }
 
-/// Takes the settings out of `described`, and returns the patches that have them. Without `is_whole`, the cluster has other machines, which
-/// must not get them.
+/// Moves the settings out of `described` into patches, and returns the patches. `kept` are the
+/// patches that exist already. Unless `is_whole` is set, the cluster has other machines that must
+/// not get these settings, so every patch lists its machines by name.
 pub(super) fn share(
     input: &Input<'_>,
     kept: &[&TalosConfigPatch],
     described: &mut [Described<'_>],
     is_whole: bool,
 ) -> Vec<Derived> {
+    // Each unit of settings, with the indexes of the machines that have it. A unit is a single
+    // setting, or all link settings of a machine.
     let mut owners: HashMap<Vec<Setting>, Vec<usize>> = HashMap::new();
-    for (index, one) in described.iter_mut().enumerate() {
-        let settings = std::mem::take(&mut one.settings).into_iter();
-        let (links, others): (Vec<_>, Vec<_>) = settings.partition(|it| topics::of(it).0 == LINKS);
-        for unit in others.into_iter().map(|it| vec![it]).chain([links]) {
+    for (index, machine) in described.iter_mut().enumerate() {
+        let settings = std::mem::take(&mut machine.settings).into_iter();
+        let (links, others): (Vec<_>, Vec<_>) =
+            settings.partition(|setting| topics::of(setting).name == LINKS);
+        for unit in others
+            .into_iter()
+            .map(|setting| vec![setting])
+            .chain([links])
+        {
             owners.entry(unit).or_default().push(index);
         }
     }
-    let of_role = |role| -> Vec<usize> {
-        let all = described.iter().enumerate();
-        let all = all.filter(|(_, it)| is_whole && it.member.role() == role);
-        all.map(|(index, _)| index).collect()
+    let roles = if is_whole {
+        Roles::of(described.iter().map(|machine| machine.member.role()))
+    } else {
+        Roles::default()
     };
-    let roles = [MachineRole::ControlPlane, MachineRole::Worker].map(of_role);
     let mut groups: BTreeMap<Key, (Vec<usize>, Vec<Setting>)> = BTreeMap::new();
     let deletions: Vec<Setting> = owners
         .keys()
@@ -119,16 +156,21 @@ pub(super) fn share(
         .cloned()
         .collect();
     for (unit, machines) in owners {
-        let Some((topic, mut reach)) = unit.first().map(topics::of) else {
+        let Some(Topic {
+            name: topic,
+            mut reach,
+        }) = unit.first().map(topics::of)
+        else {
             continue;
         };
-        // A new machine that keeps a default must not get its other form.
+        // A setting may replace a deleted default in another form, and Talos rejects both forms
+        // together. So the setting must not reach a new machine that the deletion does not reach.
         for deletion in &deletions {
             if unit
                 .iter()
                 .any(|setting| !setting.is_deletion() && setting.is_other_form_of(deletion))
             {
-                reach = reach.min(topics::of(deletion).1);
+                reach = reach.min(topics::of(deletion).reach);
             }
         }
         let is_secret = unit.iter().any(Setting::may_be_secret);
@@ -146,36 +188,38 @@ pub(super) fn share(
                 topic,
                 is_secret,
             };
-            let group = groups.entry(key).or_insert((machines, Vec::new()));
-            group.1.extend_from_slice(&unit);
+            let (_, settings) = groups.entry(key).or_insert((machines, Vec::new()));
+            settings.extend_from_slice(&unit);
         }
     }
     let mut writer = Writer {
         input,
         described,
-        first: next_priority(input, kept).unwrap_or(FIRST_PRIORITY),
-        names: kept.iter().map(|it| it.name_any()).collect(),
+        first_priority: next_priority(input, kept).unwrap_or(FIRST_PRIORITY),
+        names: kept.iter().map(|patch| patch.name_any()).collect(),
     };
-    let groups = groups.into_iter();
     groups
+        .into_iter()
         .map(|(key, (machines, settings))| writer.patch(&key, &machines, settings))
         .collect()
 }
 
-/// Returns the priority after those of the cluster's patches that stay.
+/// Returns a priority above all of the cluster's `kept` patches, or `None` if there are none.
 pub(super) fn next_priority(input: &Input<'_>, kept: &[&TalosConfigPatch]) -> Option<i32> {
-    let own = kept.iter().map(|it| &it.spec);
-    let own = own.filter(|it| it.cluster_ref.name == input.cluster);
-    own.map(|it| it.priority + 1).max()
+    kept.iter()
+        .filter(|patch| patch.spec.cluster_ref.name == input.cluster)
+        .map(|patch| patch.spec.priority + 1)
+        .max()
 }
 
-/// Returns the scopes that cover exactly these machines, each with its machines.
-pub(super) fn scopes(
-    machines: &[usize],
-    reach: Reach,
-    [control_planes, workers]: &[Vec<usize>; 2],
-) -> Vec<(Scope, Vec<usize>)> {
-    let has = |index: &usize| machines.binary_search(index).is_ok();
+/// Returns the widest scopes that `reach` allows and that together cover exactly `machines`, each
+/// with its machines. `machines` must be sorted.
+pub(super) fn scopes(machines: &[usize], reach: Reach, roles: &Roles) -> Vec<(Scope, Vec<usize>)> {
+    let Roles {
+        control_planes,
+        workers,
+    } = roles;
+    let is_included = |index: &usize| machines.binary_search(index).is_ok();
     let covers = |role: &[usize]| {
         let needed = match reach {
             Reach::Own => usize::MAX,
@@ -185,75 +229,63 @@ pub(super) fn scopes(
         role.len().max(machines.len()) >= needed
             && !role.is_empty()
             && role.len() <= machines.len()
-            && role.iter().all(has)
+            && role.iter().all(is_included)
     };
     let is_general = workers.is_empty() && reach == Reach::Cluster;
     if covers(control_planes) && (covers(workers) || is_general) {
         return vec![(Scope::Cluster, machines.to_vec())];
     }
-    let (mut scopes, mut rest) = (Vec::new(), machines.to_vec());
+    let mut scopes = Vec::new();
+    let mut rest = machines.to_vec();
     for (scope, role) in [
         (Scope::ControlPlanes, control_planes),
         (Scope::Workers, workers),
     ] {
         if covers(role) {
-            rest.retain(|it| role.binary_search(it).is_err());
+            rest.retain(|index| role.binary_search(index).is_err());
             scopes.push((scope, role.clone()));
         }
     }
     let lists = rest.chunks(TARGET_MAX);
-    scopes.extend(lists.map(|it| (Scope::Machines(it.to_vec()), it.to_vec())));
+    scopes.extend(lists.map(|chunk| (Scope::Machines(chunk.to_vec()), chunk.to_vec())));
     scopes
 }
 
-/// Builds the objects.
+/// Builds the TalosConfigPatch objects, and gives each a unique name.
 struct Writer<'a> {
     input: &'a Input<'a>,
     described: &'a [Described<'a>],
-    /// The lowest priority. It is above those of the stored patches, because the settings were derived from their result.
-    first: i32,
-    /// The names that are taken.
+    /// The lowest priority of a new patch. It is above the priorities of the stored patches,
+    /// because the new settings were derived from the result of those patches.
+    first_priority: i32,
+    /// The patch names that are taken.
     names: HashSet<String>,
 }
 
 impl Writer<'_> {
     fn patch(&mut self, key: &Key, machines: &[usize], mut settings: Vec<Setting>) -> Derived {
         settings.sort_by_cached_key(ToString::to_string);
-        let (described, input) = (self.described, self.input);
-        let machines = machines.iter().filter_map(|it| described.get(*it));
-        let host = machines.clone().next().map(|it| &it.member.name);
-        let machines: Vec<_> = machines.map(|it| it.machine.name_any()).collect();
-        let (listed, word) = match key.scope {
-            Scope::Cluster => (false, None),
-            Scope::ControlPlanes => (false, Some("controlplane")),
-            Scope::Workers => (false, Some("worker")),
-            Scope::Machines(_) => (true, None),
-        };
-        let host = host.filter(|_| key.topic.is_empty()).map(|name| {
-            let is_address = name.parse::<std::net::IpAddr>().is_ok();
-            let dashed = is_address.then(|| name.replace(['.', ':'], "-"));
-            node_name(dashed.as_ref().unwrap_or(name)).unwrap_or_default()
-        });
-        let host = host.as_deref().map(|it| {
-            let rest = it.strip_prefix(input.cluster);
-            rest.and_then(|it| it.strip_prefix('-')).unwrap_or(it)
-        });
-        let is_group = listed && host.is_none();
-        let name = self.name(&[
-            Some(input.cluster),
-            word.or(host).or(is_group.then_some("some")),
-            Some(&key.topic),
-            key.is_secret.then_some("secret"),
-        ]);
+        let name = self.take_name(key, machines);
+        let machines: Vec<_> = machines
+            .iter()
+            .filter_map(|index| self.described.get(*index))
+            .map(|described| described.machine.name_any())
+            .collect();
         let text = patch_text(&settings);
         let secrecy = settings.iter().find_map(Setting::secrecy);
         let secret = secrecy.map(|secrecy| SecretText {
             text: text.clone(),
             reason: Reason::Setting(secrecy),
         });
-        let priority = (self.first + key.level).min(PRIORITY_MAX);
+        let priority = (self.first_priority + key.level).min(PRIORITY_MAX);
         let text = secret.is_none().then_some(text);
-        let object = object(input, &name, key.scope.target(&machines), priority, text);
+        let object = object(
+            self.input,
+            &name,
+            key.scope.target(&machines),
+            priority,
+            text,
+        );
         Derived {
             object,
             secret,
@@ -262,17 +294,57 @@ impl Writer<'_> {
         }
     }
 
-    /// Joins the words, and adds a number if the name is taken.
-    fn name(&mut self, words: &[Option<&str>]) -> String {
-        let words = words.iter().flatten().filter(|it| !it.is_empty());
-        let plain = words.copied().collect::<Vec<_>>().join("-");
-        free_name(&mut self.names, &plain)
+    /// Reserves the name for a patch, such as `prod-worker-kubelet` or `prod-node-1-secret`.
+    fn take_name(&mut self, key: &Key, machines: &[usize]) -> String {
+        let cluster = self.input.cluster;
+        let host = if key.topic.is_empty() {
+            machines
+                .iter()
+                .find_map(|index| self.described.get(*index))
+                .map(|described| host_word(&described.member.name, cluster))
+        } else {
+            None
+        };
+        let target = match key.scope {
+            Scope::Cluster => host.as_deref(),
+            Scope::ControlPlanes => Some("controlplane"),
+            Scope::Workers => Some("worker"),
+            Scope::Machines(_) => Some(host.as_deref().unwrap_or("some")),
+        };
+        let words = [
+            Some(cluster),
+            target,
+            Some(key.topic.as_str()),
+            key.is_secret.then_some("secret"),
+        ];
+        let words_present: Vec<_> = words
+            .into_iter()
+            .flatten()
+            .filter(|word| !word.is_empty())
+            .collect();
+        free_name(&mut self.names, &words_present.join("-"))
     }
 }
 
-/// Takes a name, with a number if it is taken.
+/// Turns the host name or address of a machine into a word for the name of its patch. A leading
+/// cluster name is removed, because the name of the patch already starts with it.
+fn host_word(name: &str, cluster: &str) -> String {
+    let dashed = if name.parse::<std::net::IpAddr>().is_ok() {
+        name.replace(['.', ':'], "-")
+    } else {
+        name.to_owned()
+    };
+    let host = node_name(&dashed).unwrap_or_default();
+    host.strip_prefix(cluster)
+        .and_then(|rest| rest.strip_prefix('-'))
+        .unwrap_or(&host)
+        .to_owned()
+}
+
+/// Reserves `plain` in `names` and returns it. If the name is taken, a number is appended.
 pub(super) fn free_name(names: &mut HashSet<String>, plain: &str) -> String {
-    let (mut name, mut number) = (plain.to_owned(), 1);
+    let mut name = plain.to_owned();
+    let mut number = 1;
     while !names.insert(name.clone()) {
         number += 1;
         name = format!("{plain}-{number}");
@@ -280,7 +352,8 @@ pub(super) fn free_name(names: &mut HashSet<String>, plain: &str) -> String {
     name
 }
 
-/// Makes an adopted patch. Without a text, it refers to the Secret with its name.
+/// Builds a TalosConfigPatch with the label of an adoption. Without a `text`, the patch refers to a
+/// Secret of the same name.
 pub(super) fn object(
     input: &Input<'_>,
     name: &str,
@@ -303,7 +376,7 @@ pub(super) fn object(
     object
 }
 
-/// Returns the patches of each machine, by the name of its object.
+/// Returns the patches of each machine, by the name of its TalosMachine.
 pub(super) fn by_machine(patches: &[Derived]) -> HashMap<String, Vec<&Derived>> {
     let mut all: HashMap<_, Vec<_>> = HashMap::new();
     for patch in patches {
@@ -314,7 +387,8 @@ pub(super) fn by_machine(patches: &[Derived]) -> HashMap<String, Vec<&Derived>> 
     all
 }
 
-/// Returns a patch for one machine that is applied after all others.
+/// Returns a patch for a trial render of one machine. It is applied after all other patches, and is
+/// never stored.
 pub(super) fn trial(
     cluster: &TalosCluster,
     machine: &TalosMachine,

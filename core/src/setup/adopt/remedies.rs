@@ -1,4 +1,5 @@
-//! Names the settings that block a machine, and the edit that mends each. No edit changes the name or the value of a key.
+//! Names the settings that block the adoption of a machine, and the edit that fixes each. No
+//! suggested edit changes the name or the value of a key.
 
 use super::{Cause, Input, bundle};
 use ichor_machineconfig::{Config, Keys, Protected};
@@ -6,7 +7,8 @@ use std::collections::HashSet;
 
 const EDIT: &str = "with talosctl edit machineconfig";
 
-/// Returns the cause for a machine that `runs` other values in these fields than the `rendered` ones.
+/// Returns the cause for a machine whose protected `fields` differ between the configuration that
+/// it `runs` and the `rendered` configuration.
 pub(super) fn of_protected(
     input: &Input<'_>,
     fields: &[&Protected],
@@ -27,10 +29,12 @@ pub(super) fn of_protected(
     }
 }
 
-/// Returns the cause for a machine with two entries for the same links. Talos keeps both, and Ichor's patches would merge them.
+/// Returns the cause for a machine that has two entries for the same link in
+/// `machine.network.interfaces`. Talos keeps both entries, but a patch would merge them.
 pub(super) fn of_repeated_interface(runs: &Config) -> Option<Cause> {
-    let mut documents = runs.documents().iter();
-    let entries = documents
+    let entries = runs
+        .documents()
+        .iter()
         .find_map(|document| document.value()["machine"]["network"]["interfaces"].as_array())?;
     let mut selectors = HashSet::new();
     let repeated = entries
@@ -44,22 +48,23 @@ pub(super) fn of_repeated_interface(runs: &Config) -> Option<Cause> {
     })
 }
 
-/// `replaced` are the fields of the bundle that have other values on the machine.
+/// Returns the remedy for one protected field. `replaced` are the fields of the secrets bundle that
+/// have other values on the machine.
 fn remedy(input: &Input<'_>, field: &Protected, runs: &Config, replaced: &[&str]) -> String {
     let path = field.to_string();
-    let has_same = |part: &str| !replaced.iter().any(|other| other.starts_with(part));
+    let matches_bundle = |part: &str| !replaced.iter().any(|other| other.starts_with(part));
     let is_encryption = path.contains("Encryption");
-    let is_accounts =
+    let is_service_account =
         ["cluster.serviceAccount", "KubeServiceAccountConfig"].contains(&path.as_str());
     let is_for_control_planes = is_encryption
-        || is_accounts
+        || is_service_account
         || ["cluster.aggregatorCA", "cluster.etcd.ca"].contains(&path.as_str());
     let accepts_other_ca = path.ends_with("acceptedCAs")
-        || (path == "KubeAPIServerCAConfig" && has_same("certs.k8s."))
-        || (path == "KubeAggregatorCAConfig" && has_same("certs.k8saggregator."));
+        || (path == "KubeAPIServerCAConfig" && matches_bundle("certs.k8s."))
+        || (path == "KubeAggregatorCAConfig" && matches_bundle("certs.k8saggregator."));
     if is_for_control_planes && runs.is_worker() {
         format!("A worker does not use {path}, so remove it from this machine {EDIT}")
-    } else if is_encryption || (is_accounts && has_same("certs.k8sserviceaccount.")) {
+    } else if is_encryption || (is_service_account && matches_bundle("certs.k8sserviceaccount.")) {
         bundle::remedy(input)
     } else if accepts_other_ca {
         format!(
@@ -68,14 +73,12 @@ fn remedy(input: &Input<'_>, field: &Protected, runs: &Config, replaced: &[&str]
     } else if field.is_from_bundle() {
         "It has other keys than the secrets bundle. If you gave --bundle, check that file. If only this machine differs, reset it and add it as a new one".to_owned()
     } else if path == "machine.type" {
-        format!(
-            "Set machine.type to {} {EDIT}",
-            if runs.is_worker() {
-                "worker"
-            } else {
-                "controlplane"
-            }
-        )
+        let role = if runs.is_worker() {
+            "worker"
+        } else {
+            "controlplane"
+        };
+        format!("Set machine.type to {role} {EDIT}")
     } else if path.starts_with("machine.features.") {
         format!("Set {path} to true {EDIT}")
     } else if path.ends_with("hostname-override") {

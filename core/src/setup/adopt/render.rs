@@ -1,4 +1,5 @@
-//! Renders a member from planned and stored objects, and compares the result with what it runs.
+//! Renders a member from the planned and stored objects, and compares the result with the
+//! configuration that the member runs.
 
 use super::{Cause, Derived, Described, Input, Member, patches, remedies, specs};
 use crate::config::configuration::Objects;
@@ -11,22 +12,27 @@ use ichor_machineconfig::{
 use kube::ResourceExt;
 use std::collections::HashMap;
 
+/// The remedy for differences that no patch can remove.
 const UNEXPRESSED: &str =
     "No patch gives these values. Change them with talosctl edit machineconfig";
 
-/// The stored objects that determine configurations.
+/// Renders members with the stored objects that remain after the adoption.
 pub(super) struct Renderer<'a> {
     input: &'a Input<'a>,
-    /// The patches that stay.
+    /// The existing patches that the adoption keeps.
     kept: &'a [&'a TalosConfigPatch],
+    /// The stored TalosMachines, by UUID.
     machines: HashMap<&'a str, &'a TalosMachine>,
     labels: specs::SharedLabels,
 }
 
 impl<'a> Renderer<'a> {
     pub(super) fn new(input: &'a Input<'a>, kept: &'a [&'a TalosConfigPatch]) -> Self {
-        let machines = input.stored.machines.iter();
-        let machines = machines.map(|it| (it.spec.identity.uuid.as_str(), it));
+        let machines = input
+            .stored
+            .machines
+            .iter()
+            .map(|machine| (machine.spec.identity.uuid.as_str(), machine));
         Self {
             input,
             kept,
@@ -40,23 +46,24 @@ impl<'a> Renderer<'a> {
         self.machines.get(member.identity.uuid.as_str()).copied()
     }
 
-    /// Returns the patches that stay.
+    /// Returns the existing patches that the adoption keeps.
     pub(super) fn kept(&self) -> &'a [&'a TalosConfigPatch] {
         self.kept
     }
 
-    /// Returns the objects of a member whose spec has only what it must have.
+    /// Returns the objects for rendering a member with a minimal machine spec.
     pub(super) fn plain_objects(&self, cluster: &TalosCluster, member: &Member) -> Option<Objects> {
-        let machine = specs::machine(self.input, cluster, member, self.stored(member));
+        let machine = specs::minimal_machine(self.input, cluster, member, self.stored(member));
         Some(self.objects(cluster, &machine.ok()?))
     }
 
-    /// Whether the member has an approved object that is known to describe it. Then any difference is a change that a person wants, or drift.
+    /// Whether Ichor already has an approved TalosMachine that describes the member. Such a member
+    /// is not adopted again, because any difference is a pending change or drift.
     pub(super) fn is_known(&self, cluster: &TalosCluster, member: &Member) -> bool {
         self.stored(member).is_some_and(|machine| {
             let status = machine.status.as_ref();
-            let has_record =
-                status.is_some_and(|it| it.applied_at.is_some() || it.matched_at.is_some());
+            let has_record = status
+                .is_some_and(|status| status.applied_at.is_some() || status.matched_at.is_some());
             machine.is_approved()
                 && (has_record
                     || self.input.only_adds
@@ -64,7 +71,8 @@ impl<'a> Renderer<'a> {
         })
     }
 
-    /// Finds the object of a member and its other settings, if patches can have them.
+    /// Derives the TalosMachine of a member, and the settings that need patches. Fails unless a
+    /// trial render with those settings equals the running configuration.
     pub(super) fn describe<'m>(
         &self,
         cluster: &TalosCluster,
@@ -83,13 +91,14 @@ impl<'a> Renderer<'a> {
         Ok(described)
     }
 
-    /// Like [`Self::describe`], without testing the settings. The spec gets every field that leaves fewer of them.
+    /// Like [`Self::describe`], but without the trial render. The machine's spec gets each optional
+    /// field that reduces the number of settings in patches.
     pub(super) fn draft<'m>(
         &self,
         cluster: &TalosCluster,
         member: &'m Member,
     ) -> Result<Described<'m>, Cause> {
-        let mut machine = specs::machine(self.input, cluster, member, self.stored(member))?;
+        let mut machine = specs::minimal_machine(self.input, cluster, member, self.stored(member))?;
         let mut settings = self.settings(cluster, member, &machine)?;
         if let Some(stored) = self
             .stored(member)
@@ -100,18 +109,20 @@ impl<'a> Renderer<'a> {
             if let Ok(fewer) = self.settings(cluster, member, &tainted)
                 && fewer.len() < settings.len()
             {
-                (machine, settings) = (tainted, fewer);
+                machine = tainted;
+                settings = fewer;
             }
         }
         if !self.input.only_adds {
-            for propose in specs::OF_MACHINE {
+            for propose in specs::MACHINE_PROPOSALS {
                 let mut other = machine.clone();
                 propose(&mut other.spec, member, &self.labels);
                 if other.spec != machine.spec
                     && let Ok(fewer) = self.settings(cluster, member, &other)
                     && fewer.len() < settings.len()
                 {
-                    (machine, settings) = (other, fewer);
+                    machine = other;
+                    settings = fewer;
                 }
             }
         }
@@ -122,7 +133,7 @@ impl<'a> Renderer<'a> {
         })
     }
 
-    /// Fails unless the member runs what its object and these patches give.
+    /// Fails unless the member runs exactly what `machine`, the kept patches and `patches` render.
     pub(super) fn verify(
         &self,
         cluster: &TalosCluster,
@@ -131,11 +142,13 @@ impl<'a> Renderer<'a> {
         patches: &[&Derived],
     ) -> Result<(), Cause> {
         let mut objects = self.objects(cluster, machine);
-        let patches = patches.iter().map(|it| it.with_text());
-        objects.patches.extend(patches);
+        objects
+            .patches
+            .extend(patches.iter().map(|patch| patch.with_text()));
         self.compare(&objects, member)
     }
 
+    /// Returns the settings that new patches must add to the render of `machine`.
     fn settings(
         &self,
         cluster: &TalosCluster,
@@ -146,8 +159,12 @@ impl<'a> Renderer<'a> {
         Ok(derive(&base, &target))
     }
 
-    /// Returns the render of a member without new patches, and what it runs. Both have the places of the contract, because patches apply
-    /// before the keys follow the machine [protect-values].
+    /// Returns the render of a member without new patches, and the configuration that the member
+    /// runs.
+    ///
+    /// Both have their keys, identity and networks in the places that the version contract uses. A
+    /// render applies the patches first, and only then moves those values to the places that the
+    /// machine uses, so patches must be derived in the layout of the contract [protect-values].
     fn base(
         &self,
         cluster: &TalosCluster,
@@ -160,17 +177,23 @@ impl<'a> Renderer<'a> {
         }
         let base = self
             .objects(cluster, machine)
-            .render(Some(&runs), self.input.secrets);
-        let base = base.map_err(|error| Cause::Other(error.to_string()))?;
+            .render(Some(&runs), self.input.secrets)
+            .map_err(|error| Cause::Other(error.to_string()))?;
         let runs = member.config.clone().placed_like(&base);
         Ok((base, runs))
     }
 
+    /// Fails unless the render of `objects` equals what the member runs. If protected fields
+    /// differ, the error names those fields, because they have more specific remedies.
     fn compare(&self, objects: &Objects, member: &Member) -> Result<(), Cause> {
         let other_cause = match objects.update(&member.config, self.input.secrets) {
             Ok(update) if update.differences.is_empty() => return Ok(()),
             Ok(update) => Cause::Differs {
-                paths: update.differences.into_iter().map(|it| it.path).collect(),
+                paths: update
+                    .differences
+                    .into_iter()
+                    .map(|difference| difference.path)
+                    .collect(),
                 why: UNEXPRESSED.to_owned(),
             },
             Err(error) => Cause::Other(error.to_string()),
@@ -179,12 +202,18 @@ impl<'a> Renderer<'a> {
         let blocking = forbidden_changes(objects, &base, &runs);
         let rendered = base.placed_like(&member.config);
         let mut fields = protected_changes(&rendered, &member.config);
-        // The message names the places that the machine has.
+        // `fields` uses the machine's own layout, so that the message names paths that the user can
+        // find. `blocking` uses the layout of the contract, so match them by name.
         fields.retain(|field| {
             field.is_from_bundle() || blocking.iter().any(|other| other.name() == field.name())
         });
         if fields.is_empty() {
-            let is_about_links = matches!(&other_cause, Cause::Differs { paths, .. } if paths.iter().any(|path| path.starts_with("machine.network.interfaces")));
+            let is_about_links = match &other_cause {
+                Cause::Differs { paths, .. } => paths
+                    .iter()
+                    .any(|path| path.starts_with("machine.network.interfaces")),
+                Cause::Undescribed { .. } | Cause::Other(_) => false,
+            };
             return Err(match remedies::of_repeated_interface(&member.config) {
                 Some(cause) if is_about_links => cause,
                 Some(_) | None => other_cause,
@@ -198,17 +227,24 @@ impl<'a> Renderer<'a> {
         ))
     }
 
+    /// Collects the kept patches and the storages that apply to `machine`.
     fn objects(&self, cluster: &TalosCluster, machine: &TalosMachine) -> Objects {
         let name = machine.name_any();
-        // There may be a patch for each of thousands of machines.
-        let patches = self.kept.iter().copied().filter(|it| {
-            let target = it.spec.target.as_ref();
-            target.is_none_or(|it| it.machines.is_empty() || it.machines.contains(&name))
-                && applies(&it.spec.cluster_ref, target, machine)
+        // There may be a patch for each of thousands of machines, so rule patches out by the name
+        // of the machine before the full check of their target.
+        let patches = self.kept.iter().copied().filter(|patch| {
+            let target = patch.spec.target.as_ref();
+            target
+                .is_none_or(|target| target.machines.is_empty() || target.machines.contains(&name))
+                && applies(&patch.spec.cluster_ref, target, machine)
         });
-        let storages = self.input.stored.storages.iter();
-        let storages =
-            storages.filter(|it| applies(&it.spec.cluster_ref, it.spec.target.as_ref(), machine));
+        let storages = self.input.stored.storages.iter().filter(|storage| {
+            applies(
+                &storage.spec.cluster_ref,
+                storage.spec.target.as_ref(),
+                machine,
+            )
+        });
         Objects {
             machine: machine.clone(),
             cluster: cluster.clone(),
@@ -218,7 +254,8 @@ impl<'a> Renderer<'a> {
     }
 }
 
-/// Returns the protected fields that differ, except those that a patch for this machine may set, such as its host name.
+/// Returns the protected fields that differ between `base` and `runs`. Fields that a patch for this
+/// one machine may set, such as its host name, are left out.
 fn forbidden_changes(objects: &Objects, base: &Config, runs: &Config) -> Vec<&'static Protected> {
     let stored = patches::trial(
         &objects.cluster,

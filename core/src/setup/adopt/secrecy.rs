@@ -1,4 +1,5 @@
-//! Decides why a patch goes into a Secret [never-show-secrets]. In doubt, it does.
+//! Decides whether the text of an adopted patch must be stored in a Secret, and why
+//! [never-show-secrets]. In case of doubt, the text goes into a Secret.
 
 use ichor_machineconfig::{Concealed, Patch, Secrecy, Setting, derive, sample};
 use std::fmt;
@@ -11,17 +12,19 @@ const HARMLESS: [&str; 5] = [
     "pass-through",
     "passthrough",
 ];
-/// Parts of what may be the name of a credential or of its user, if a value follows.
+/// Substrings that suggest a credential or a user name, if a separator follows later in the
+/// comment.
 const STEMS: [&str; 6] = ["@", "auth", "key", "pass", "secret", "token"];
-/// What stands between the name of a credential and its value.
+/// The separators between the name of a credential and its value.
 const SEPARATORS: [&str; 4] = [":", "=", " - ", " is "];
 
-/// The text of a patch in a Secret. There is no `Debug`.
+/// The text of a patch that is stored in a Secret. The type has no `Debug`, so that the text cannot
+/// end up in a log.
 #[derive(Clone)]
 pub struct SecretText {
-    /// The text.
+    /// The text of the patch.
     pub text: String,
-    /// Why it is not in the object.
+    /// Why the text is not inline in the TalosConfigPatch.
     pub reason: Reason,
 }
 
@@ -30,9 +33,9 @@ pub struct SecretText {
 pub enum Reason {
     /// A setting may be secret.
     Setting(Secrecy),
-    /// The comment in this line of a file looks like a credential.
+    /// A comment in the file looks like a credential. The value is its line number, starting at 1.
     Comment(usize),
-    /// A file applies only after other files, so its settings are not known.
+    /// The file applies only on top of other files, so its settings could not be checked.
     Unknown,
 }
 
@@ -48,7 +51,8 @@ impl fmt::Display for Reason {
     }
 }
 
-/// Returns the reason for a person's file, which is stored with its comments.
+/// Returns why one of the user's patch files must go into a Secret, or `None` if it may stay
+/// inline. The file is stored with its comments, so the comments are checked too.
 pub(super) fn of_file(text: &str, patch: &Patch, contract: &str) -> Option<Reason> {
     let settings = sample(contract, true).and_then(|base| {
         let patched = patch.apply_skipping(base.clone()).ok()?;
@@ -57,8 +61,9 @@ pub(super) fn of_file(text: &str, patch: &Patch, contract: &str) -> Option<Reaso
     let Some(settings) = settings else {
         return Some(Reason::Unknown);
     };
-    let of_setting = settings.iter().find_map(Setting::secrecy_in_file);
-    of_setting
+    settings
+        .iter()
+        .find_map(Setting::secrecy_in_file)
         .map(Reason::Setting)
         .or_else(|| of_comments(text))
 }
@@ -71,26 +76,28 @@ fn of_comments(text: &str) -> Option<Reason> {
     Some(Reason::Comment(index + 1))
 }
 
-/// Whether a comment has a key, a user with a password, or the name of a credential before a value.
+/// Whether a comment contains a PEM block, a user with a password, or the name of a credential
+/// followed by a value.
 fn looks_like_credential(comment: &str) -> bool {
     let mut comment = comment.to_lowercase();
     for word in HARMLESS {
         comment = comment.replace(word, "");
     }
     let has_name = |text: &str| {
-        let mut words = text.split(|sign: char| !sign.is_alphanumeric());
+        let mut words = text.split(|character: char| !character.is_alphanumeric());
         words.any(Concealed::names_credential)
     };
-    let mut beginnings = SEPARATORS
+    let mut before_separators = SEPARATORS
         .iter()
         .filter_map(|separator| Some(comment.rsplit_once(separator)?.0));
     let words: Vec<&str> = comment.split_whitespace().collect();
     let mut from_name = words.iter().skip_while(|word| !has_name(word));
-    // A name with a single word after it, such as "password tiger".
-    let is_before_last = from_name.clone().count() == 2;
+    // The name of a credential followed by exactly one word, such as "password tiger".
+    let has_single_value = from_name.clone().count() == 2;
     comment.contains("-----begin")
-        || is_before_last
-        || beginnings.any(|text| has_name(text) || STEMS.iter().any(|stem| text.contains(stem)))
+        || has_single_value
+        || before_separators
+            .any(|text| has_name(text) || STEMS.iter().any(|stem| text.contains(stem)))
         || words.iter().any(|word| has_user(word))
         || words
             .iter()
@@ -98,14 +105,15 @@ fn looks_like_credential(comment: &str) -> bool {
         || from_name.any(|word| may_be_random(word))
 }
 
-/// Such as `me:pw@example.com`, or a URL with a token as its user.
+/// Whether a word has credentials before an `@`, such as `me:pw@example.com` or a URL with a token
+/// as its user.
 fn has_user(word: &str) -> bool {
     word.split_once('@')
         .is_some_and(|(user, _)| user.contains(':'))
 }
 
 fn may_be_random(word: &str) -> bool {
-    word.len() >= 6 && word.contains(|sign: char| sign.is_ascii_digit())
+    word.len() >= 6 && word.contains(|character: char| character.is_ascii_digit())
 }
 
 #[cfg(test)]

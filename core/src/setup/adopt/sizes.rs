@@ -6,7 +6,7 @@ use crate::common::text::listed;
 use ichor_crds::text::quoted;
 use ichor_machineconfig::Config;
 
-/// Fails if a patch of the member is too large.
+/// Fails if one of the patches for the member is larger than [`TEXT_MAX`].
 pub(super) fn check(member: &Member, patches: &[&Derived]) -> Result<(), Cause> {
     let Some(patch) = patches.iter().find(|patch| size(patch) > TEXT_MAX) else {
         return Ok(());
@@ -46,11 +46,11 @@ fn size(patch: &Derived) -> usize {
 fn manifests(config: &Config) -> Vec<String> {
     let mut names = Vec::new();
     for document in config.documents() {
-        let old = document.value()["cluster"]["inlineManifests"]
+        let in_main_document = document.value()["cluster"]["inlineManifests"]
             .as_array()
             .into_iter()
             .flatten();
-        names.extend(old.filter_map(|manifest| manifest["name"].as_str()));
+        names.extend(in_main_document.filter_map(|manifest| manifest["name"].as_str()));
         if document.kind() == "KubeInlineManifestConfig" {
             names.extend(document.name());
         }

@@ -1,4 +1,5 @@
-//! Finds the specs of a cluster and of its machines in their configurations.
+//! Derives the specs of a TalosCluster and its TalosMachines from the configurations that the
+//! machines run.
 
 use super::{Cause, Described, Input, Member, image};
 use crate::common::version::{Minor, is_older};
@@ -14,15 +15,19 @@ use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+/// The kind of the main document of a configuration.
 const MAIN: &str = "v1alpha1";
-/// Maximum number of labels and of names in a spec.
+/// Maximum number of labels, and of certificate names, in a spec.
 const LIST_MAX: usize = 64;
-/// The default and the maximum of `spec.controlPlane.max`.
-const CONTROL_PLANES: (i32, i32) = (3, 9);
+/// The default of `spec.controlPlane.max`.
+const CONTROL_PLANES_DEFAULT: i32 = 3;
+/// The highest value that `spec.controlPlane.max` may have.
+const CONTROL_PLANES_MAX: i32 = 9;
 
-/// Sets a field of a cluster from a control plane. It is kept if the machines then need fewer settings in patches.
-pub(super) const OF_CLUSTER: [fn(&mut TalosClusterSpec, &Config); 3] = [
-    |spec, config| spec.cert_sans = names(config),
+/// Each function proposes an optional field of the cluster's spec, given the configuration of a
+/// control plane. A proposal is kept if the machines then need fewer settings in patches.
+pub(super) const CLUSTER_PROPOSALS: [fn(&mut TalosClusterSpec, &Config); 3] = [
+    |spec, config| spec.cert_sans = cert_sans(config),
     |spec, _| spec.allow_scheduling_on_control_planes = Some(true),
     |spec, _| {
         spec.cni = Some(CniSettings {
@@ -33,28 +38,36 @@ pub(super) const OF_CLUSTER: [fn(&mut TalosClusterSpec, &Config); 3] = [
     },
 ];
 
-/// The same for a machine.
-pub(super) const OF_MACHINE: [fn(&mut TalosMachineSpec, &Member, &SharedLabels); 3] = [
+/// Each function proposes an optional field of a machine's spec. A proposal is kept if the machine
+/// then needs fewer settings in patches.
+pub(super) const MACHINE_PROPOSALS: [fn(&mut TalosMachineSpec, &Member, &SharedLabels); 3] = [
     |spec, member, _| spec.hostname = hostname(&member.config),
-    |spec, member, _| spec.network = link(member),
-    |spec, member, shared| spec.labels.extend(shared.others(member)),
+    |spec, member, _| spec.network = spec_network(member),
+    |spec, member, shared| spec.labels.extend(shared.unshared(member)),
 ];
 
-/// Returns a cluster without optional settings. It keeps the policies of the stored one.
-pub(super) fn plain(
+/// Returns a TalosCluster without the fields in [`CLUSTER_PROPOSALS`]. Its endpoint, networks and
+/// image come from the control plane `model`. If the cluster is already stored, its policies are
+/// kept.
+pub(super) fn minimal_cluster(
     input: &Input<'_>,
     contract: &str,
     model: &Member,
     control_planes: &[&Member],
 ) -> Option<TalosCluster> {
-    let talos = lowest(control_planes.iter().map(|it| it.talos_version.as_str()))?;
-    let tags = control_planes.iter().map(|it| &it.config);
+    let talos = lowest_version(
+        control_planes
+            .iter()
+            .map(|member| member.talos_version.as_str()),
+    )?;
     // A tag may name a variant of the image, such as `v1.36.1-slim`.
-    let tags = tags.filter_map(|it| kubernetes_version(it)?.split('-').next());
+    let tags = control_planes
+        .iter()
+        .filter_map(|member| kubernetes_version(&member.config)?.split('-').next());
     let default = format!("{}.0", Minor::of(talos)?.kubernetes().1);
     let endpoint = network::endpoint(&model.config)?;
     let required = json!({
-        "endpoint": endpoint, "talosVersion": talos, "kubernetesVersion": lowest(tags).unwrap_or(&default),
+        "endpoint": endpoint, "talosVersion": talos, "kubernetesVersion": lowest_version(tags).unwrap_or(&default),
         "secretsBundleRef": {"name": input.bundle}, "kubernetesAccess": input.access,
     });
     let mut spec: TalosClusterSpec = serde_json::from_value(required).ok()?;
@@ -64,9 +77,12 @@ pub(super) fn plain(
         spec = with_stored(spec, stored.spec.clone());
     }
     let count = i32::try_from(control_planes.len()).ok()?;
-    let limit = spec.control_plane.as_ref().and_then(|it| it.max);
-    if count > limit.unwrap_or(CONTROL_PLANES.0) {
-        spec.control_plane.get_or_insert_default().max = Some(count.min(CONTROL_PLANES.1));
+    let limit = spec
+        .control_plane
+        .as_ref()
+        .and_then(|control_plane| control_plane.max);
+    if count > limit.unwrap_or(CONTROL_PLANES_DEFAULT) {
+        spec.control_plane.get_or_insert_default().max = Some(count.min(CONTROL_PLANES_MAX));
     }
     spec.version_contract = Some(contract.to_owned());
     spec.network = Some(networks(&model.config));
@@ -80,7 +96,9 @@ pub(super) fn plain(
     Some(cluster)
 }
 
-/// Keeps all of a stored spec that no machine can tell, so that a new field is kept, too.
+/// Combines the spec that was `found` on the machines with the `stored` spec. Only fields that the
+/// machines determine are replaced or reset. All other fields keep their stored values, including
+/// fields that are added to the CRD later.
 fn with_stored(found: TalosClusterSpec, stored: TalosClusterSpec) -> TalosClusterSpec {
     TalosClusterSpec {
         endpoint: found.endpoint,
@@ -100,7 +118,9 @@ fn with_stored(found: TalosClusterSpec, stored: TalosClusterSpec) -> TalosCluste
     }
 }
 
-/// Keeps the upgrade policy from starting for a machine that runs an older version than its cluster. Returns a note if it does.
+/// Sets `spec.upgradeHold` on a machine that runs an older version than its cluster, so that the
+/// automatic upgrade policy does not upgrade it right after the adoption. Returns a note for the
+/// user if the hold was set.
 pub(super) fn hold_if_outdated(
     cluster: &TalosCluster,
     described: &mut Described<'_>,
@@ -125,8 +145,9 @@ pub(super) fn hold_if_outdated(
     ))
 }
 
-/// Returns the approved object of a member, without optional settings. It keeps the labels and the policies of the stored one.
-pub(super) fn machine(
+/// Returns an approved TalosMachine for a member, without the fields in [`MACHINE_PROPOSALS`]. If
+/// the machine is already stored, its labels and policies are kept.
+pub(super) fn minimal_machine(
     input: &Input<'_>,
     cluster: &TalosCluster,
     member: &Member,
@@ -139,23 +160,24 @@ pub(super) fn machine(
         ))
     })?;
     image::describe_machine(&mut install, member, &cluster.spec);
-    let old = stored.map(|it| &it.spec);
-    // These labels are on the Node of a worker, and not in its configuration.
+    let old = stored.map(|machine| &machine.spec);
+    // Keep only the stored labels that a worker's kubelet may not set. Those are on the Node and
+    // not in the configuration, so they cannot be derived from it.
     let mut labels = old.map(|spec| spec.labels.clone()).unwrap_or_default();
     labels.retain(|key, _| member.role() == MachineRole::Worker && !kubelet_may_set(key));
     let spec = TalosMachineSpec {
         cluster_ref: Some(LocalReference::new(input.cluster)),
         approval: Approval::Approved,
         role: Some(member.role()),
-        identity: old.map_or(&member.identity, |it| &it.identity).clone(),
+        identity: old.map_or(&member.identity, |spec| &spec.identity).clone(),
         endpoint: Some(member.address.to_string()),
         hostname: None,
         network: None,
         install: Some(install),
-        drift_policy: old.and_then(|it| it.drift_policy),
-        paused: old.and_then(|it| it.paused),
-        upgrade_hold: old.and_then(|it| it.upgrade_hold.clone()),
-        power_cycle: old.and_then(|it| it.power_cycle),
+        drift_policy: old.and_then(|spec| spec.drift_policy),
+        paused: old.and_then(|spec| spec.paused),
+        upgrade_hold: old.and_then(|spec| spec.upgrade_hold.clone()),
+        power_cycle: old.and_then(|spec| spec.power_cycle),
         labels,
         taints: Vec::new(),
         maintenance_fingerprint: None,
@@ -163,55 +185,72 @@ pub(super) fn machine(
     };
     let mut machine = TalosMachine::new(&member.identity.uuid, spec);
     machine.metadata.namespace = Some(input.namespace.to_owned());
-    machine.metadata.labels = stored.and_then(|it| it.metadata.labels.clone());
+    machine.metadata.labels = stored.and_then(|machine| machine.metadata.labels.clone());
     Ok(machine)
 }
 
-/// The labels that several machines of a role have, and no machine of the role lacks. They belong in a patch, which new machines get too.
-pub(super) struct SharedLabels([BTreeSet<(String, String)>; 2]);
+/// The node labels that all machines of a role have, if the role has several machines. These labels
+/// belong in a patch instead of the specs, so that new machines get them too.
+pub(super) struct SharedLabels {
+    workers: BTreeSet<(String, String)>,
+    control_planes: BTreeSet<(String, String)>,
+}
 
 impl SharedLabels {
     pub(super) fn of(members: &[Member]) -> Self {
-        Self(
-            [MachineRole::Worker, MachineRole::ControlPlane].map(|role| {
-                let of_role = || members.iter().filter(|it| it.role() == role);
-                let sets = of_role().map(|it| labels(&it.config));
-                let shared = sets.reduce(|all, other| &all & &other);
-                shared.filter(|_| of_role().count() > 1).unwrap_or_default()
-            }),
-        )
+        Self {
+            workers: labels_of_role(members, MachineRole::Worker),
+            control_planes: labels_of_role(members, MachineRole::ControlPlane),
+        }
     }
 
-    /// Returns the other labels of a member, as far as a spec may have them.
-    fn others(&self, member: &Member) -> BTreeMap<String, String> {
-        let [workers, control_planes] = &self.0;
+    /// Returns the labels of a member that its role does not share, and that a spec may have.
+    fn unshared(&self, member: &Member) -> BTreeMap<String, String> {
         let shared = match member.role() {
-            MachineRole::Worker => workers,
-            MachineRole::ControlPlane => control_planes,
+            MachineRole::Worker => &self.workers,
+            MachineRole::ControlPlane => &self.control_planes,
         };
-        let own = (&labels(&member.config) - shared).into_iter();
-        let own = own.filter(|(key, value)| {
-            let is_reserved = ["kubernetes.io/", "node.kubernetes.io/"];
-            let is_reserved = is_reserved.iter().any(|it| key.starts_with(it));
-            !is_reserved && kubelet_may_set(key) && is_label_key(key) && is_label_value(value)
-        });
-        own.take(LIST_MAX).collect()
+        let own = &labels(&member.config) - shared;
+        own.into_iter()
+            .filter(|(key, value)| {
+                let reserved = ["kubernetes.io/", "node.kubernetes.io/"];
+                let is_reserved = reserved.iter().any(|prefix| key.starts_with(prefix));
+                !is_reserved && kubelet_may_set(key) && is_label_key(key) && is_label_value(value)
+            })
+            .take(LIST_MAX)
+            .collect()
     }
+}
+
+/// Returns the labels that all members with `role` have; none if there are fewer than two.
+fn labels_of_role(members: &[Member], role: MachineRole) -> BTreeSet<(String, String)> {
+    let of_role = members.iter().filter(|member| member.role() == role);
+    if of_role.clone().count() < 2 {
+        return BTreeSet::new();
+    }
+    of_role
+        .map(|member| labels(&member.config))
+        .reduce(|shared, other| &shared & &other)
+        .unwrap_or_default()
 }
 
 fn labels(config: &Config) -> BTreeSet<(String, String)> {
     let places = [(MAIN, "/machine/nodeLabels"), ("KubeNodeConfig", "/labels")];
-    let labels = find(config, &places).and_then(Value::as_object);
-    let labels = labels.into_iter().flatten();
-    labels
+    find(config, &places)
+        .and_then(Value::as_object)
+        .into_iter()
+        .flatten()
         .filter_map(|(key, value)| Some((key.clone(), value.as_str()?.to_owned())))
         .collect()
 }
 
+/// Returns the Pod networks, the Service networks and the DNS domain in a configuration.
 pub(super) fn networks(config: &Config) -> Network {
     let places = [("KubeNetworkConfig", ""), (MAIN, "/cluster/network")];
     let network = find(config, &places).unwrap_or(&Value::Null);
-    let domain = network["dnsDomain"].as_str().filter(|it| !it.is_empty());
+    let domain = network["dnsDomain"]
+        .as_str()
+        .filter(|domain| !domain.is_empty());
     Network {
         pod_cidrs: texts(&network["podSubnets"]),
         service_cidrs: texts(&network["serviceSubnets"]),
@@ -219,11 +258,12 @@ pub(super) fn networks(config: &Config) -> Network {
     }
 }
 
-/// Returns the names in the certificate of the Talos API, if a spec may have them.
-fn names(config: &Config) -> Vec<String> {
+/// Returns `machine.certSANs`, the names in the certificate of the Talos API. Returns no names if a
+/// spec cannot have the whole list.
+fn cert_sans(config: &Config) -> Vec<String> {
     let names = find(config, &[(MAIN, "/machine/certSANs")]).map(texts);
     let fits = |names: &Vec<String>| {
-        let is_valid = |it: &&String| it.parse::<IpAddr>().is_ok() || is_object_name(it);
+        let is_valid = |name: &&String| name.parse::<IpAddr>().is_ok() || is_object_name(name);
         let valid: BTreeSet<_> = names.iter().filter(is_valid).collect();
         valid.len() == names.len() && names.len() <= LIST_MAX
     };
@@ -231,19 +271,27 @@ fn names(config: &Config) -> Vec<String> {
 }
 
 fn hostname(config: &Config) -> Option<String> {
-    let name = network::hostname(config).filter(|it| is_object_name(it));
-    name.map(str::to_owned)
+    network::hostname(config)
+        .filter(|name| is_object_name(name))
+        .map(str::to_owned)
 }
 
-/// Returns the link that Ichor's own render has given the member.
-fn link(member: &Member) -> Option<MachineNetwork> {
+/// Recovers `spec.network` for a member whose link was rendered by Ichor from an earlier spec.
+fn spec_network(member: &Member) -> Option<MachineNetwork> {
     let mut links = network::links(&member.config).into_iter();
     let link = links.find(network::Link::is_from_spec)?;
     let text = member.config.to_yaml();
-    let mac = member.identity.macs.iter().find(|it| text.contains(*it))?;
+    let mac = member
+        .identity
+        .macs
+        .iter()
+        .find(|mac| text.contains(*mac))?;
     let routes = link.routes.iter().map(|route| Route {
-        network: route.destination.map(|it| it.to_string()),
-        gateway: route.gateway.map(|it| it.to_string()).unwrap_or_default(),
+        network: route.destination.map(|destination| destination.to_string()),
+        gateway: route
+            .gateway
+            .map(|gateway| gateway.to_string())
+            .unwrap_or_default(),
     });
     Some(MachineNetwork {
         interface: Some(mac.clone()),
@@ -251,27 +299,35 @@ fn link(member: &Member) -> Option<MachineNetwork> {
         addressing: (!link.addresses.is_empty()).then_some(MachineAddressing::Static),
         addresses: link.addresses.iter().map(ToString::to_string).collect(),
         routes: routes.collect(),
-        // They go into a patch.
+        // The name servers go into a patch instead.
         nameservers: Vec::new(),
     })
 }
 
-/// Returns the disk in the configuration, if a spec can name it, or else the one with Talos.
+/// Returns the install disk or disk selector in the configuration, if a spec can express it.
+/// Otherwise returns the disk on which Talos is installed.
 fn disk(member: &Member) -> Option<Install> {
     let value = |kind, pointer| find(&member.config, &[(kind, pointer)]);
-    let selector = value(MAIN, "/machine/install/diskSelector").cloned();
-    let selector: Option<BTreeMap<String, String>> =
-        selector.and_then(|it| serde_json::from_value(it).ok());
-    let selector = selector.filter(|it| !it.is_empty() && !it.contains_key("name"));
+    let selector = value(MAIN, "/machine/install/diskSelector")
+        .and_then(|selector| {
+            serde_json::from_value::<BTreeMap<String, String>>(selector.clone()).ok()
+        })
+        .filter(|selector| !selector.is_empty() && !selector.contains_key("name"));
     let expression = value(
         "UnattendedInstallConfig",
         "/provisioning/diskSelector/match",
     );
-    let quoted = expression.and_then(|it| it.as_str()?.split('"').nth(1));
-    let path = value(MAIN, "/machine/install/disk").and_then(Value::as_str);
-    let mut paths = [path, quoted, member.system_disk.as_deref()].into_iter();
-    let path = paths.find_map(|it| it.filter(|it| it.starts_with("/dev/")));
-    let disk = path.filter(|_| selector.is_none()).map(str::to_owned);
+    let quoted = expression.and_then(|expression| expression.as_str()?.split('"').nth(1));
+    let configured = value(MAIN, "/machine/install/disk").and_then(Value::as_str);
+    let disk = if selector.is_some() {
+        None
+    } else {
+        [configured, quoted, member.system_disk.as_deref()]
+            .into_iter()
+            .flatten()
+            .find(|path| path.starts_with("/dev/"))
+            .map(str::to_owned)
+    };
     (disk.is_some() || selector.is_some()).then_some(Install {
         disk,
         disk_selector: selector,
@@ -281,25 +337,32 @@ fn disk(member: &Member) -> Option<Install> {
 }
 
 fn lowest<'a>(versions: impl Iterator<Item = &'a str>) -> Option<&'a str> {
-    let valid = versions.filter(|it| Minor::of(it).is_some());
+    let valid = versions.filter(|version| Minor::of(version).is_some());
     valid.min_by_key(|version| {
-        let patch = version.split(['.', '-']).nth(2);
-        let patch = patch.and_then(|it| it.parse::<u32>().ok());
+        let patch = version
+            .split(['.', '-'])
+            .nth(2)
+            .and_then(|number| number.parse::<u32>().ok());
         (Minor::of(version), patch)
     })
 }
 
-/// Returns the value in the first of these places that the configuration has.
+/// Returns the value at the first of the `places` that the configuration has. A place is the kind
+/// of a document and a JSON pointer into that document.
 fn find<'a>(config: &'a Config, places: &[(&str, &str)]) -> Option<&'a Value> {
     places.iter().find_map(|(kind, pointer)| {
-        let document = config.documents().iter().find(|it| it.kind() == *kind)?;
+        let document = config
+            .documents()
+            .iter()
+            .find(|document| document.kind() == *kind)?;
         document.value().pointer(pointer)
     })
 }
 
 fn texts(list: &Value) -> Vec<String> {
-    let items = list.as_array().into_iter().flatten();
-    items
-        .filter_map(|it| it.as_str().map(str::to_owned))
+    list.as_array()
+        .into_iter()
+        .flatten()
+        .filter_map(|value| value.as_str().map(str::to_owned))
         .collect()
 }

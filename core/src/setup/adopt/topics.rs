@@ -1,26 +1,32 @@
-//! Says what a setting is about. Its topic names its patch, and decides whether machines that join later get it too.
+//! Sorts the settings of adopted machines into topics. The topic of a setting names its patch, and
+//! decides whether machines that join later get the setting too.
 
 use ichor_machineconfig::Setting;
 
-/// The topic of defaults that machines do not have.
+/// The topic of deletions, which remove default settings that the machines do not have.
 pub(super) const ABSENT: &str = "without-defaults";
-/// The topic of links, addresses and routes. They refer to each other, so they stay together.
+/// The topic of links, addresses and routes. These settings refer to each other, so they stay in
+/// one patch.
 pub(super) const LINKS: &str = "links";
 
-/// The machines for which a setting is meant, if all known ones have it. The narrowest comes first.
+/// How widely a patch may apply a setting that all adopted machines, or all machines of a role,
+/// have. The variants are ordered from the narrowest to the widest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Reach {
-    /// Only those that have it. It would override the spec of another machine.
+    /// Only the machines that have the setting. On another machine, it would override the spec.
     Own,
-    /// It may describe one machine, so a role gets it only if several machines have it.
+    /// A whole role only if several machines have the setting, because it may describe the hardware
+    /// of one machine.
     Hardware,
-    /// It may be meant only for control planes.
+    /// The roles that have the setting. If no worker is adopted, later workers do not get the
+    /// setting, because it may be meant only for control planes.
     Role,
-    /// Every machine.
+    /// Every machine, including the later workers of a cluster that has none yet.
     Cluster,
 }
 
-/// Topics with their fields of the main document and their kinds of documents. The first match applies.
+/// Each topic with its reach and its places. A place is a field of the main document, or a kind of
+/// document with an optional field. The first matching topic applies.
 #[rustfmt::skip]
 const TOPICS: [(&str, Reach, &[&str]); 22] = [
     ("hostname", Reach::Own, &["machine.network.hostname", "machine.kubelet.extraArgs.hostname-override", "HostnameConfig"]),
@@ -61,12 +67,22 @@ const TOPICS: [(&str, Reach, &[&str]); 22] = [
     ("cluster", Reach::Cluster, &["cluster.clusterName", "cluster.controlPlane", "cluster.discovery", "KubeClusterConfig", "KubePrismConfig"]),
 ];
 
-/// Returns the topic of a setting and its reach.
-pub(super) fn of(setting: &Setting) -> (String, Reach) {
-    let mut topics = TOPICS.iter();
-    let listed = topics.find(|(_, _, places)| places.iter().any(|it| touches(setting, it)));
+/// What a setting is about.
+pub(super) struct Topic {
+    /// The word for the topic in the name of a patch.
+    pub name: String,
+    pub reach: Reach,
+}
+
+/// Returns the topic of a setting. A setting that [`TOPICS`] does not list gets a topic that is
+/// named after its field or its kind of document.
+pub(super) fn of(setting: &Setting) -> Topic {
+    let listed = TOPICS
+        .iter()
+        .find(|(_, _, places)| places.iter().any(|place| touches(setting, place)));
     let mut parts = parts(setting);
-    let (first, second) = (parts.next().unwrap_or_default(), parts.next());
+    let first = parts.next().unwrap_or_default();
+    let second = parts.next();
     let (topic, reach) = match (listed, first, second) {
         (Some((topic, reach, _)), ..) => ((*topic).to_owned(), *reach),
         (_, "cluster", Some(name)) | (_, "machine", Some(name @ "controlPlane")) => {
@@ -84,32 +100,41 @@ pub(super) fn of(setting: &Setting) -> (String, Reach) {
     let is_command_line = touches(setting, "machine.install.extraKernelArgs");
     let value = setting.value();
     if is_command_line && value.is_some_and(|value| has_own_arguments(&value.to_string())) {
-        return (topic, Reach::Hardware);
+        return Topic {
+            name: topic,
+            reach: Reach::Hardware,
+        };
     }
     if setting.is_deletion() && topic != LINKS {
-        return (ABSENT.to_owned(), reach);
+        return Topic {
+            name: ABSENT.to_owned(),
+            reach,
+        };
     }
-    (topic, reach)
+    Topic { name: topic, reach }
 }
 
-/// Whether a text in YAML or JSON has kernel arguments that may give a machine its address or its name.
+/// Whether a YAML or JSON text has kernel arguments that may set the address or the host name of a
+/// machine.
 pub(super) fn has_own_arguments(text: &str) -> bool {
-    let is_separator = |sign: char| sign.is_whitespace() || "\"'[],".contains(sign);
+    let is_separator = |character: char| character.is_whitespace() || "\"'[],".contains(character);
     text.split(is_separator).any(|argument| {
         argument.starts_with("talos.hostname=")
             || (argument.starts_with("ip=") && argument != "ip=dhcp")
     })
 }
 
-/// Whether the setting is at a place, below it or above it.
+/// Whether the path of the setting equals the dotted path `place`, lies below it, or lies above it.
 fn touches(setting: &Setting, place: &str) -> bool {
-    let mut pairs = parts(setting).zip(place.split('.'));
-    pairs.all(|(one, other)| one == other)
+    parts(setting)
+        .zip(place.split('.'))
+        .all(|(part, expected)| part == expected)
 }
 
-/// The kind of its document, unless it is the main one, and its path.
+/// Returns the segments of the path of a setting. Outside the main document, the kind of the
+/// document comes first.
 fn parts(setting: &Setting) -> impl Iterator<Item = &str> {
-    let kind = Some(setting.kind()).filter(|it| *it != "v1alpha1");
+    let kind = Some(setting.kind()).filter(|kind| *kind != "v1alpha1");
     kind.into_iter()
         .chain(setting.path().iter().map(String::as_str))
 }
