@@ -1,5 +1,6 @@
-//! Decides the next steps of `ichor init`: control planes get their configuration one at a time, the first one bootstraps etcd, and then the
-//! workers follow. Calls are recorded in a file instead of a status [at-most-once].
+//! Decides the next steps of `ichor init`. The control planes get their configuration one at a
+//! time, the first of them bootstraps etcd, and then the workers follow. There is no Kubernetes API
+//! yet, so each call is recorded in a file instead of a status [at-most-once].
 
 #[cfg(test)]
 mod tests;
@@ -17,17 +18,18 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-/// Time in which a machine leaves maintenance mode after its configuration.
-const OBSERVE: SignedDuration = SignedDuration::from_mins(2);
-/// Time in which etcd starts after a Bootstrap.
-const BOOTSTRAP: SignedDuration = SignedDuration::from_mins(10);
+/// How long a machine may take to leave maintenance mode after its configuration was sent.
+const LEAVE_MAINTENANCE_TIMEOUT: SignedDuration = SignedDuration::from_mins(2);
+/// How long etcd may take to start after the Bootstrap call.
+const BOOTSTRAP_TIMEOUT: SignedDuration = SignedDuration::from_mins(10);
 
-/// Everything that a later run needs besides the secrets bundle. It contains no secrets.
+/// The state that a later run of `ichor init` needs, besides the secrets bundle. It contains no
+/// secrets.
 #[derive(Clone, Debug, Default, PartialEq, Serialize, Deserialize)]
 pub struct State {
     /// The machines that a person has confirmed, by UUID.
     pub machines: BTreeMap<String, Member>,
-    /// The record of the Bootstrap.
+    /// The record of the Bootstrap call, if one was sent.
     pub bootstrap: Option<Sent>,
     /// Whether Ichor manages the cluster.
     pub finished: bool,
@@ -38,29 +40,31 @@ pub struct State {
 pub struct Member {
     /// The approved machine.
     pub machine: TalosMachine,
-    /// The record of its configuration.
+    /// The record of the call that sent its configuration, if there was such a call.
     pub configuration: Option<Sent>,
 }
 
-/// The record of a call. It is stored before the call is sent.
+/// The record of a call to a machine. It is stored before the call is sent, so that a later run
+/// does not repeat the call by accident.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 pub struct Sent {
     /// UUID of the machine.
     pub machine: String,
-    /// Its boot ID, if it reports one.
+    /// The boot ID of the machine, if it reports one.
     pub boot: Option<String>,
-    /// Hash of its configuration.
+    /// Hash of the machine's configuration.
     pub hash: String,
-    /// Time of the record.
+    /// When the call was recorded.
     pub at: Time,
 }
 
 impl State {
     /// Returns the records of all calls.
     pub fn records(&self) -> impl Iterator<Item = &Sent> {
-        let members = self.machines.values();
-        let configurations = members.filter_map(|member| member.configuration.as_ref());
-        configurations.chain(&self.bootstrap)
+        self.machines
+            .values()
+            .filter_map(|member| member.configuration.as_ref())
+            .chain(&self.bootstrap)
     }
 }
 
@@ -76,21 +80,21 @@ impl Member {
     }
 }
 
-/// What answers at the address of a machine.
+/// What responds at the address of a machine.
 #[derive(Clone, Debug)]
 pub enum Seen {
     /// A machine in maintenance mode with the confirmed certificate.
     Maintenance {
         /// UUID, serial number and MAC addresses.
         identity: MachineIdentity,
-        /// Its disks.
+        /// The disks of the machine.
         disks: Vec<Disk>,
     },
     /// A machine in maintenance mode with another certificate.
     OtherCertificate,
     /// A machine with a certificate of the cluster.
     Configured(Configured),
-    /// Nothing that can be read, for this reason.
+    /// The machine could not be read. The value is the reason.
     Silent(String),
 }
 
@@ -99,51 +103,55 @@ pub enum Seen {
 pub struct Configured {
     /// UUID, serial number and MAC addresses.
     pub identity: MachineIdentity,
-    /// Its boot ID.
+    /// The boot ID of the machine.
     pub boot: Option<String>,
-    /// Whether it is at stage `running`.
+    /// Whether the machine is at stage `running`.
     pub is_running: bool,
-    /// Its member of etcd.
+    /// The state of the machine's etcd member.
     pub etcd: Etcd,
     /// Whether the data directory of etcd was read and is empty.
     pub is_etcd_empty: bool,
-    /// Why its first installation does not end, or has failed.
+    /// Why the machine's first installation is stuck or has failed.
     pub installation_error: Option<String>,
 }
 
-/// Everything that the decision needs.
+/// The input of [`decide`].
 #[derive(Debug)]
 pub struct Facts<'a> {
     /// The machines that the user has listed.
     pub machines: Vec<(&'a Member, Seen)>,
-    /// The record of the Bootstrap.
+    /// The record of the Bootstrap call, if one was sent.
     pub bootstrap: Option<&'a Sent>,
-    /// The calls that a person has asked to repeat if they had no effect.
+    /// The calls that the user allows to be repeated with `--retry`, if they had no effect.
     pub retry: &'a [Sent],
-    /// The time.
+    /// The current time.
     pub now: Timestamp,
 }
 
-/// A step. Numbers are positions in [`Facts::machines`].
+/// What `ichor init` does next. A number is an index into [`Facts::machines`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Record the configuration of the machine, and send it.
     Configure(usize),
     /// Record the Bootstrap, and send it to the machine.
     Bootstrap(usize),
-    /// Time can fix this.
+    /// Wait and read the machines again. The value says what is pending.
     Wait(String),
-    /// A person has to act.
+    /// The user has to act. The value says how.
     Ask(String),
 }
 
-/// Returns the next steps; none if all machines run. etcd accepts one new member at a time, and workers need a control plane that signs their
-/// certificates.
+/// Returns the next steps, or no steps if all machines are running. Control planes proceed one at a
+/// time, because etcd accepts only one new member at a time. Workers proceed together afterwards,
+/// because they need a control plane to sign their certificates.
 pub fn decide(facts: &Facts<'_>) -> Vec<Step> {
     let steps = |control_plane: bool| {
-        let all = facts.machines.iter().enumerate();
-        all.filter(move |(_, (member, _))| member.is_control_plane() == control_plane)
-            .filter_map(|(index, (member, seen))| step(facts, index, member, seen))
+        facts
+            .machines
+            .iter()
+            .enumerate()
+            .filter(move |(_, (member, _))| member.is_control_plane() == control_plane)
+            .filter_map(|(index, (member, seen))| next_step(facts, index, member, seen))
     };
     match steps(true).next() {
         Some(step) => vec![step],
@@ -151,31 +159,43 @@ pub fn decide(facts: &Facts<'_>) -> Vec<Step> {
     }
 }
 
-/// Returns the installer for the spec of a machine, if the cluster does not name that one [install-what-was-booted].
+/// Returns the installer to write into the spec of a machine [install-what-was-booted]. Returns
+/// `None` if the machine needs no installer, or if the cluster's spec already names the same
+/// installer.
 pub fn install_image(
     hardware: &Hardware,
     booted: &str,
     cluster: &TalosClusterSpec,
 ) -> Result<Option<String>, String> {
     let source = Source::of_cluster(cluster)?;
-    let image = first_installer(source.as_ref(), hardware, booted, cluster, None);
-    let remedy = source.map_or("; add --install-image", |_| "");
-    let image = image.map_err(|why| format!("{why}{remedy}"))?;
-    Ok(image.filter(|it| cluster.install_image.as_ref() != Some(it)))
+    let remedy = if source.is_some() {
+        ""
+    } else {
+        "; add --install-image"
+    };
+    let image = first_installer(source.as_ref(), hardware, booted, cluster, None)
+        .map_err(|why| format!("{why}{remedy}"))?;
+    Ok(image.filter(|image| cluster.install_image.as_ref() != Some(image)))
 }
 
-/// Returns a static address that would replace the one at which a machine is dialled.
+/// Returns the static address that a machine moves to, if its configuration replaces `address`, at
+/// which the machine is dialled now.
 pub fn moves_to(address: IpAddr, claims: &[Claim]) -> Option<IpAddr> {
-    let dialled = claims.iter().filter(|claim| claim.usage == Usage::Dialled);
-    let mut dialled = dialled.map(|claim| claim.address);
-    let stays = dialled.clone().any(|other| other == address);
-    dialled.find(|other| !stays && other.is_ipv4() == address.is_ipv4())
+    let mut dialled = claims
+        .iter()
+        .filter(|claim| claim.usage == Usage::Dialled)
+        .map(|claim| claim.address);
+    if dialled.clone().any(|other| other == address) {
+        return None;
+    }
+    dialled.find(|other| other.is_ipv4() == address.is_ipv4())
 }
 
-fn step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> Option<Step> {
+/// Returns the next step for one machine, or `None` if the machine is running.
+fn next_step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> Option<Step> {
     let name = member.address();
     let sent = member.configuration.as_ref();
-    let is_recent = sent.is_some_and(|sent| !is_late(sent, OBSERVE, facts.now));
+    let is_recent = sent.is_some_and(|sent| !is_late(sent, LEAVE_MAINTENANCE_TIMEOUT, facts.now));
     match seen {
         Seen::Silent(why) => Some(Step::Wait(format!("{name} does not respond yet: {why}"))),
         Seen::Maintenance { identity, .. } | Seen::Configured(Configured { identity, .. })
@@ -215,11 +235,16 @@ fn step(facts: &Facts<'_>, index: usize, member: &Member, seen: &Seen) -> Option
     }
 }
 
-/// The disks may have changed since the confirmation [one-certain-disk].
-fn configure(index: usize, member: &Member, all: &[Disk]) -> Step {
-    let install = member.machine.spec.install.as_ref();
-    let install = install.ok_or_else(|| "none was confirmed".to_owned());
-    match install.and_then(|install| disks::select(install, all)) {
+/// Returns the step that configures a machine, if its confirmed install disk can still be selected.
+/// The disks may have changed since the user confirmed the machine [one-certain-disk].
+fn configure(index: usize, member: &Member, current_disks: &[Disk]) -> Step {
+    let install = member
+        .machine
+        .spec
+        .install
+        .as_ref()
+        .ok_or_else(|| "none was confirmed".to_owned());
+    match install.and_then(|install| disks::select(install, current_disks)) {
         Ok(_) => Step::Configure(index),
         Err(why) => Step::Ask(format!(
             "the disk of {} cannot be used any more: {why}",
@@ -228,18 +253,22 @@ fn configure(index: usize, member: &Member, all: &[Disk]) -> Step {
     }
 }
 
-/// Decides for a control plane without etcd. A second etcd could destroy the data of the first, so no control plane may have any.
+/// Returns the step for a control plane that does not run etcd. If another control plane runs etcd,
+/// this machine waits to join. A Bootstrap is sent only if no control plane can have etcd data,
+/// because a second etcd cluster could destroy the data of the first.
 fn bootstrap(facts: &Facts<'_>, index: usize, name: &str) -> Step {
-    let all = facts.machines.iter();
-    let mut control_planes = all.filter(|(member, _)| member.is_control_plane());
+    let mut control_planes = facts
+        .machines
+        .iter()
+        .filter(|(member, _)| member.is_control_plane());
     if control_planes.clone().any(|(_, seen)| runs_etcd(seen)) {
         return joining(name);
     }
     let target = facts
         .bootstrap
-        .map_or(Ok(index), |sent| repeat(facts, sent, index));
-    let unsure = control_planes.find(|(member, seen)| !has_no_etcd(member, seen));
-    match (target, unsure) {
+        .map_or(Ok(index), |sent| retry_target(facts, sent, index));
+    let may_have_data = control_planes.find(|(member, seen)| !has_no_etcd(member, seen));
+    match (target, may_have_data) {
         (Ok(_), Some((member, _))) => Step::Wait(format!(
             "{} may have etcd data, so etcd is not bootstrapped",
             member.address()
@@ -249,11 +278,16 @@ fn bootstrap(facts: &Facts<'_>, index: usize, name: &str) -> Step {
     }
 }
 
-/// Returns the machine that may get another Bootstrap. It is the one that got the first, unless it was wiped.
-fn repeat(facts: &Facts<'_>, sent: &Sent, index: usize) -> Result<usize, Step> {
-    let mut all = facts.machines.iter().enumerate();
-    let found = all.find(|(_, (member, _))| member.machine.name_any() == sent.machine);
-    let Some((own, (member, seen))) = found else {
+/// Returns the index of the machine that may get another Bootstrap, or else the step to take
+/// instead. The Bootstrap is repeated on the machine that got the first call. If that machine was
+/// wiped, the machine at `index` gets the call.
+fn retry_target(facts: &Facts<'_>, sent: &Sent, index: usize) -> Result<usize, Step> {
+    let found = facts
+        .machines
+        .iter()
+        .enumerate()
+        .find(|(_, (member, _))| member.machine.name_any() == sent.machine);
+    let Some((bootstrapped, (member, seen))) = found else {
         return Err(Step::Ask(format!(
             "etcd was bootstrapped on machine {}. Add its address to --control-planes",
             sent.machine
@@ -262,9 +296,10 @@ fn repeat(facts: &Facts<'_>, sent: &Sent, index: usize) -> Result<usize, Step> {
     let is_wiped = member.configuration.is_none() || !member.is_control_plane();
     let has_rebooted = is_wiped || matches!(seen, Seen::Configured(seen) if seen.boot != sent.boot);
     let name = member.address();
-    // With data, the Bootstrap has worked, and etcd only needs some seconds after a boot.
+    // If the data directory is not empty, the Bootstrap has worked. etcd is then only absent
+    // because it needs some seconds to start after a boot.
     let has_data = !is_wiped && matches!(seen, Seen::Configured(seen) if !seen.is_etcd_empty);
-    if has_data || (!has_rebooted && !is_late(sent, BOOTSTRAP, facts.now)) {
+    if has_data || (!has_rebooted && !is_late(sent, BOOTSTRAP_TIMEOUT, facts.now)) {
         return Err(Step::Wait(format!("etcd is starting on {name}")));
     }
     if !facts.retry.contains(sent) {
@@ -272,7 +307,7 @@ fn repeat(facts: &Facts<'_>, sent: &Sent, index: usize) -> Result<usize, Step> {
             "etcd did not start after its bootstrap on {name}. To request it again, add --retry"
         )));
     }
-    Ok(if is_wiped { index } else { own })
+    Ok(if is_wiped { index } else { bootstrapped })
 }
 
 fn runs_etcd(seen: &Seen) -> bool {
@@ -280,6 +315,8 @@ fn runs_etcd(seen: &Seen) -> bool {
     matches!(seen, Seen::Configured(seen) if running.contains(&seen.etcd))
 }
 
+/// Whether a control plane certainly has no etcd data: its data directory was read and is empty, or
+/// no configuration was ever sent to it.
 fn has_no_etcd(member: &Member, seen: &Seen) -> bool {
     match seen {
         Seen::Configured(seen) => {
