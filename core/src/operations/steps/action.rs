@@ -1,4 +1,7 @@
-//! What a step asks its runner to carry out. All of it may be repeated. A call that is sent at most once is a part of a [`Progress`] instead.
+//! The actions that a step asks its runner to carry out.
+//!
+//! Every action is safe to repeat. A Talos call that may be sent at most once is not an action. A
+//! step requests such a call through its [`Progress`], so that the call is recorded first.
 
 use super::error::StepError;
 use super::reader::Workload;
@@ -14,60 +17,69 @@ use ichor_machineconfig::Component;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
-/// What a step has decided.
+/// The action that a step has chosen, or the reason why the step cannot continue.
 pub(super) type Decision<F> = Result<Action<F>, StepError>;
 
-/// The function of a step that turns the result of its action into progress.
+/// A step's callback, which turns the result of its action into the progress to store.
 pub type Then<T, F> = Box<dyn FnOnce(&Task, T) -> Progress<F> + Send>;
 
-/// What to carry out. A `progress` is stored if the action succeeds. There is no `Debug`, because manifests and Helm's values may have secrets.
+/// The work that the runner does for a step. If a variant has a `progress`, the runner stores that
+/// progress after the work has succeeded.
+///
+/// The type has no `Debug`, because manifests and Helm values may contain secrets.
 #[allow(missing_docs, reason = "each variant describes its fields")]
 pub enum Action<F> {
-    /// Nothing. The facts have decided the progress.
+    /// Do no work, and only store the progress.
     None(Box<Progress<F>>),
     /// Ask Longhorn to move the replicas of a node.
     MoveReplicas {
         node: Box<LonghornNode>,
         progress: Box<Progress<F>>,
     },
-    /// Cordon the Node with this name, and evict the Pods that may be evicted now. The error says why Kubernetes is unavailable.
+    /// Cordon the named Node, and evict the Pods that may be evicted now. If Kubernetes is
+    /// unavailable, `then` receives the reason as an error.
     Drain {
         node: String,
         boot_id: Option<String>,
         then: Then<Result<Drained, String>, F>,
     },
-    /// Take back the cordon of the machine's Node.
+    /// Uncordon the machine's Node.
     Uncordon(Then<Change, F>),
-    /// Do the same if no other Node can run Pods. DNS, Flux and Argo CD must run to bring the revert for a boot that is not healthy.
+    /// Uncordon the Node of a machine that has booted but is not healthy yet, if no other Node can
+    /// run Pods. Otherwise DNS, Flux and Argo CD could not run, and so could not deliver the revert
+    /// that repairs the machine.
     UncordonLast(Box<Progress<F>>),
-    /// Delete the machine's Node, and then its node in Longhorn if that was evacuated.
+    /// Delete the machine's Node. If the machine's Longhorn node was evacuated, delete the Longhorn
+    /// node afterwards.
     DeleteNode(Then<NodeDeletion, F>),
     /// Delete the TalosMachine.
     DeleteMachine(Then<Change, F>),
     /// Pull an installer image.
     PullInstaller(Box<Pull<F>>, Then<Result<(), Halt>, F>),
-    /// Pull images of Kubernetes.
+    /// Pull the images of Kubernetes components.
     PullComponents {
         fresh: F,
         images: Vec<(Component, String)>,
         then: Then<Result<(), Halt>, F>,
     },
-    /// Apply bootstrap manifests, and delete the obsolete objects in `prune`. Without `prune`, only update objects that exist. The text says
-    /// what has changed.
+    /// Apply bootstrap manifests, and delete the obsolete objects in `prune`. If `prune` is `None`,
+    /// only update objects that already exist. `then` receives a summary of the changes.
     ApplyManifests {
         manifests: Vec<Value>,
         prune: Option<Vec<String>>,
         then: Then<Result<Option<String>, Halt>, F>,
     },
-    /// Change the Jobs that run Helm.
+    /// Create or delete the Jobs that run Helm.
     Helm(HelmAction, Then<Outcome, F>),
-    /// Write rotated CAs into the status of a cluster, unless that has changed since it was read.
+    /// Write rotated CAs into the status of a cluster, unless the cluster has changed since it was
+    /// read.
     RecordCas {
         cluster: Box<TalosCluster>,
         rotated: Box<RotatedCas>,
         progress: Box<Progress<F>>,
     },
-    /// Restart the Pods of workloads, and mark them with this time. The error says why Kubernetes is unavailable.
+    /// Restart the Pods of workloads, and annotate them with `restarted_at`. If Kubernetes is
+    /// unavailable, `then` receives the reason as an error.
     RestartWorkloads {
         workloads: Vec<Workload>,
         restarted_at: Timestamp,
@@ -78,16 +90,17 @@ pub enum Action<F> {
         backups: Vec<TalosEtcdBackup>,
         progress: Box<Progress<F>>,
     },
-    /// Do work for a restore. The error says why it has failed.
+    /// Carry out one part of an etcd restore. If the work fails, the callback receives the reason.
     Restore(RestoreAction<F>, Then<Result<(), String>, F>),
 }
 
-/// Work for a restore. It needs no API server of Ichor, so the command line can do it, too.
+/// One part of an etcd restore. None of these actions needs the API server that stores Ichor's
+/// objects, so the command line can carry them out, too.
 #[derive(Debug)]
 pub enum RestoreAction<F> {
     /// Upload the verified copy of this snapshot.
     Upload(F, Box<EtcdRestore>),
-    /// Tell an Ichor that runs in the restored cluster about the restore.
+    /// Create the Lease that notifies an Ichor in the restored cluster of the restore.
     Mark,
     /// Restart the kubelet.
     RestartKubelet(F),
@@ -98,21 +111,21 @@ pub enum RestoreAction<F> {
 /// The pull of an installer image.
 #[derive(Debug)]
 pub struct Pull<F> {
-    /// The proof, which holds the connection.
+    /// The proof that the machine was just read. It holds the connection for the pull.
     pub fresh: F,
-    /// The image.
+    /// The reference of the installer image.
     pub image: String,
-    /// Its version of Talos.
+    /// The Talos version that the image installs.
     pub version: String,
-    /// Whether the machine has the calls of v1.13.
+    /// Whether the pull uses the lifecycle API, which Talos has since v1.13.
     pub has_lifecycle: bool,
-    /// The schematics whose extensions must exist for the version.
+    /// The schematics to check before the pull: their extensions must exist for `version`.
     pub checked: Vec<Registration>,
-    /// The schematic that its Image Factory must learn first.
+    /// The schematic to register with its Image Factory before the pull, if any.
     pub registration: Option<Registration>,
 }
 
-/// The result of one look at the Pods of a Node.
+/// The result of one attempt to drain a Node.
 #[derive(Debug)]
 pub struct Drained {
     /// Whether Ichor must uncordon the Node later; `None` if the machine has no Node of its own.
@@ -121,25 +134,25 @@ pub struct Drained {
     pub drain: Drain,
 }
 
-/// The result of a change of a Kubernetes object.
+/// The result of changing or deleting a Kubernetes object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Change {
     /// The object is changed or gone.
     Done,
-    /// It is being deleted, and waits for this.
+    /// The object is being deleted. The text says what delays the deletion.
     Pending(String),
-    /// It is left to the person, for this reason.
+    /// Ichor leaves the object to the user. The text says why.
     Left(String),
-    /// It could not be changed now, for this reason.
+    /// The object cannot be changed at the moment. The text says why.
     Unavailable(String),
 }
 
 /// The result of the deletion of a Node.
 #[derive(Debug)]
 pub struct NodeDeletion {
-    /// What has become of the Node.
+    /// Whether the Node was deleted.
     pub change: Change,
-    /// What a person must still delete in Longhorn.
+    /// A message that tells the user what to delete in Longhorn manually, if anything.
     pub left_in_longhorn: Option<String>,
 }
 
@@ -150,7 +163,7 @@ impl<F> From<Progress<F>> for Action<F> {
 }
 
 impl<F> Action<F> {
-    /// Whether the step cannot be made.
+    /// Whether the action only reports that the step has to wait or has failed.
     pub(super) fn is_halt(&self) -> bool {
         matches!(self, Self::None(progress) if matches!(progress.state, State::Halted(_)))
     }

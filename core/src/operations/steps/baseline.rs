@@ -1,21 +1,24 @@
-//! Finds out whether a machine was healthy before its task disrupts it. Only then must it be healthy afterwards [one-health-check].
+//! Finds out whether a machine is healthy before its task disrupts it.
 //!
-//! The services of a busy machine fail their checks for some seconds. So a failed check is repeated, and one that has passed is never taken back.
+//! A machine must be healthy afterwards only if it was healthy before [one-health-check]. The
+//! services of a busy machine can fail their checks for a few seconds. So a failed check is
+//! repeated, and once a check has passed, no later failure changes the result.
 
 use super::error::StepError;
 use super::reader::Connection;
 use super::task::{Progress, State, Task};
 use std::time::Duration;
 
-/// Time for which a failed check is repeated.
+/// How long a failed check is repeated before the step continues anyway.
 const REPEATED_FOR: Duration = Duration::from_secs(15);
 
-/// The health check of a machine that is not disrupted yet.
+/// The result of the health check before the machine is disrupted.
 pub(super) enum Baseline {
-    /// It is not read, because the machine has passed it before, or does not have to return.
+    /// The check was skipped, because the machine has already passed it, or is not expected to
+    /// return.
     Unneeded,
     Passed,
-    /// It has failed, for this reason.
+    /// The check has failed. The text says why.
     Failed(String),
 }
 
@@ -31,12 +34,13 @@ impl Baseline {
         Ok(Self::of(connection.problem().await?.as_deref()))
     }
 
-    /// Takes the result of a check that the step has run anyway.
+    /// Converts the result of a health check that the step has already run.
     pub(super) fn of(problem: Option<&str>) -> Self {
         problem.map_or(Self::Passed, |why| Self::Failed(why.to_owned()))
     }
 
-    /// Returns what comes before the work of the step: the record that the machine is healthy, or the wait for another check.
+    /// Returns the progress to store before the step does its own work: either the note that the
+    /// machine is healthy, or a wait for the next check. `None` means that the step can continue.
     pub(super) fn progress<F>(&self, task: &Task) -> Option<Progress<F>> {
         match self {
             Self::Passed if task.entry.was_healthy != Some(true) => {

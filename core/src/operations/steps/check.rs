@@ -1,5 +1,7 @@
-//! The health checks of a cluster: CEL expressions about its objects. Their results never show a value of an object, because whoever reads
-//! the status may have no rights in that cluster.
+//! Compiles and evaluates a cluster's health checks, which are CEL expressions about its objects.
+//!
+//! A result names the object, but never shows the values of its fields. A user who can read the
+//! status may have no permission to read the object in the checked cluster.
 
 use crate::common::expression::{converted, with_stack};
 use crate::common::text::{LINE_MAX, shorten};
@@ -11,7 +13,7 @@ use ichor_crds::text::bounded;
 use ichor_crds::{HealthCheck, is_object_name};
 use serde_json::Value;
 
-/// Maximum length of an expression.
+/// Maximum length of an expression, in bytes.
 const LENGTH_MAX: usize = 512;
 /// Maximum nesting of an expression.
 const DEPTH_MAX: u16 = 32;
@@ -20,7 +22,7 @@ const LOOPS_MAX: usize = 2;
 /// The macros that loop.
 const LOOPS: [&str; 5] = ["all", "exists", "exists_one", "existsOne", "filter"];
 
-/// The functions that an expression may call. The interpreter is built without those for times.
+/// The functions that an expression may call. The interpreter is built without its time functions.
 const FUNCTIONS: [&str; 9] = [
     "size",
     "contains",
@@ -36,13 +38,14 @@ const FUNCTIONS: [&str; 9] = [
 /// A health check whose fields are valid.
 #[derive(Debug)]
 pub struct Check<'a> {
-    /// Its fields. They are safe in the path of a request.
+    /// The validated spec. Its fields are safe to use in the path of an API request.
     pub spec: &'a HealthCheck,
     expression: IdedExpr,
 }
 
 impl<'a> Check<'a> {
-    /// Compiles a check. The error has the field that is not valid, and why.
+    /// Validates and compiles a check. The error contains the name of the invalid field and the
+    /// problem.
     pub fn new(spec: &'a HealthCheck) -> Result<Self, (&'static str, String)> {
         let invalid = |field, why: &str| Err((field, why.to_owned()));
         let parts: Vec<&str> = spec.api_version.split('/').collect();
@@ -61,14 +64,14 @@ impl<'a> Check<'a> {
         if spec
             .namespace
             .as_deref()
-            .is_some_and(|it| !is_object_name(it))
+            .is_some_and(|namespace| !is_object_name(namespace))
         {
             return invalid("namespace", "must be the name of a namespace");
         }
         if spec
             .name
             .as_deref()
-            .is_some_and(|it| it.contains([',', '=', '\\', '/']))
+            .is_some_and(|name| name.contains([',', '=', '\\', '/']))
         {
             return invalid("name", "must be the name of an object");
         }
@@ -76,7 +79,7 @@ impl<'a> Check<'a> {
         Ok(Self { spec, expression })
     }
 
-    /// Returns why an object does not pass the check.
+    /// Returns why an object does not pass the check, or `None` if it passes.
     pub fn problem(&self, object: &Value) -> Option<String> {
         let result = with_stack(|| {
             let mut context = Context::default();
@@ -94,13 +97,13 @@ impl<'a> Check<'a> {
             }
             _ => "cannot be evaluated with the types of its fields".to_owned(),
         };
-        let text = |field: &str| {
-            object["metadata"][field]
-                .as_str()
-                .map(|it| bounded(it, 253))
-        };
-        let names: Vec<String> = ["namespace", "name"].into_iter().filter_map(text).collect();
-        let (kind, expression) = (&self.spec.kind, &self.spec.expression);
+        let names: Vec<String> = ["namespace", "name"]
+            .into_iter()
+            .filter_map(|field| object["metadata"][field].as_str())
+            .map(|name| bounded(name, 253))
+            .collect();
+        let kind = &self.spec.kind;
+        let expression = &self.spec.expression;
         Some(format!(
             "for {kind} {}, {expression} {why}",
             names.join("/")
@@ -108,17 +111,20 @@ impl<'a> Check<'a> {
     }
 }
 
-/// Returns what a rollout waits for if the check at this index does not pass.
+/// Returns the wait that a rollout reports while `spec.healthChecks[index]` does not pass.
 pub fn failed(index: usize, why: &str) -> Wait {
     let message = format!("spec.healthChecks[{index}] of the TalosCluster does not pass: {why}");
     Wait::new(HEALTH_CHECK_FAILED, shorten(&message, LINE_MAX))
 }
 
+/// Parses an expression, and rejects it if it could be too costly, calls an unknown function, or
+/// ignores the object.
 fn compile(source: &str) -> Result<IdedExpr, String> {
     if source.len() > LENGTH_MAX {
         return Err(format!("may have at most {LENGTH_MAX} bytes"));
     }
-    // A comment could hide a loop from the count below.
+    // Loops are counted below by the name before each `(`. A comment between the name and its
+    // parenthesis would hide a loop from that count.
     if source
         .trim_end()
         .split_once("//")
@@ -128,19 +134,14 @@ fn compile(source: &str) -> Result<IdedExpr, String> {
     }
     let parse = || {
         let parsed = Parser::new().max_recursion_depth(DEPTH_MAX).parse(source);
-        parsed.map_err(|failure| failure.errors.first().map(|it| bounded(&it.msg, 200)))
+        parsed.map_err(|failure| failure.errors.first().map(|error| bounded(&error.msg, 200)))
     };
     let parsed = with_stack(parse).unwrap_or(Err(None));
     let expression =
         parsed.map_err(|why| format!("is not a CEL expression: {}", why.unwrap_or_default()))?;
-    let is_name = |it: char| it.is_ascii_alphanumeric() || it == '_';
-    let calls = source
-        .match_indices('(')
-        .map(|(at, _)| source[..at].trim_end());
-    let calls: Vec<&str> = calls
-        .filter_map(|it| it.rsplit(|it| !is_name(it)).next())
-        .collect();
-    if calls.contains(&"map") || calls.iter().filter(|it| LOOPS.contains(it)).count() > LOOPS_MAX {
+    let calls = called_names(source);
+    let loop_count = calls.iter().filter(|name| LOOPS.contains(name)).count();
+    if calls.contains(&"map") || loop_count > LOOPS_MAX {
         return Err(format!(
             "may use all, exists, exists_one and filter {LOOPS_MAX} times in total, and may not use map; split it into several checks"
         ));
@@ -160,6 +161,15 @@ fn compile(source: &str) -> Result<IdedExpr, String> {
         );
     }
     Ok(expression)
+}
+
+/// Returns the name before each opening parenthesis in the source of an expression.
+fn called_names(source: &str) -> Vec<&str> {
+    let is_separator = |character: char| !character.is_ascii_alphanumeric() && character != '_';
+    source
+        .match_indices('(')
+        .filter_map(|(index, _)| source[..index].trim_end().rsplit(is_separator).next())
+        .collect()
 }
 
 #[cfg(test)]
@@ -233,50 +243,50 @@ mod tests {
     fn a_mistake_in_a_check_names_its_field() {
         type Change = fn(&mut HealthCheck);
         let rows: [(&str, Change); 14] = [
-            ("expression", |it| {
-                it.expression = "object.a.exist(c, c)".to_owned();
+            ("expression", |spec| {
+                spec.expression = "object.a.exist(c, c)".to_owned();
             }),
-            ("expression", |it| {
-                it.expression = "object.a.all(c, c.startswith('a'))".to_owned();
+            ("expression", |spec| {
+                spec.expression = "object.a.all(c, c.startswith('a'))".to_owned();
             }),
-            ("expression", |it| {
-                it.expression = "object.a.map // c\n(x, x) == []".to_owned();
+            ("expression", |spec| {
+                spec.expression = "object.a.map // c\n(x, x) == []".to_owned();
             }),
-            ("apiVersion", |it| {
-                it.api_version = "v1/secrets/..".to_owned();
+            ("apiVersion", |spec| {
+                spec.api_version = "v1/secrets/..".to_owned();
             }),
-            ("apiVersion", |it| it.api_version = "../api".to_owned()),
-            ("kind", |it| {
-                (it.api_version, it.kind) = ("v1".to_owned(), "Secret".to_owned());
+            ("apiVersion", |spec| spec.api_version = "../api".to_owned()),
+            ("kind", |spec| {
+                (spec.api_version, spec.kind) = ("v1".to_owned(), "Secret".to_owned());
             }),
-            ("namespace", |it| {
-                it.namespace = Some("default/secrets?".to_owned());
+            ("namespace", |spec| {
+                spec.namespace = Some("default/secrets?".to_owned());
             }),
-            ("name", |it| it.name = Some("a,type=b".to_owned())),
-            ("expression", |it| {
-                it.expression = "object.status.health = 'HEALTH_OK'".to_owned();
+            ("name", |spec| spec.name = Some("a,type=b".to_owned())),
+            ("expression", |spec| {
+                spec.expression = "object.status.health = 'HEALTH_OK'".to_owned();
             }),
-            ("expression", |it| {
-                it.expression = "status.health == 'HEALTH_OK'".to_owned();
+            ("expression", |spec| {
+                spec.expression = "status.health == 'HEALTH_OK'".to_owned();
             }),
-            ("expression", |it| {
-                it.expression = "object.a.map (x, x + x) == []".to_owned();
+            ("expression", |spec| {
+                spec.expression = "object.a.map (x, x + x) == []".to_owned();
             }),
-            ("expression", |it| {
-                it.expression = "object.a.all(x, x.all(y, y.all(z, z)))".to_owned();
+            ("expression", |spec| {
+                spec.expression = "object.a.all(x, x.all(y, y.all(z, z)))".to_owned();
             }),
-            ("expression", |it| {
-                it.expression = format!("{}object{}", "(".repeat(250), ")".repeat(250));
+            ("expression", |spec| {
+                spec.expression = format!("{}object{}", "(".repeat(250), ")".repeat(250));
             }),
-            ("expression", |it| {
-                it.expression = format!("object{}", "+1".repeat(250));
+            ("expression", |spec| {
+                spec.expression = format!("object{}", "+1".repeat(250));
             }),
         ];
         for (want, change) in rows {
             let mut spec = ceph("object.status.ready");
             change(&mut spec);
             assert_eq!(
-                Check::new(&spec).err().map(|it| it.0),
+                Check::new(&spec).err().map(|(field, _)| field),
                 Some(want),
                 "{spec:?}"
             );

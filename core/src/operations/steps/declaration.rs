@@ -1,52 +1,59 @@
-//! What a step declares about itself. Other code asks this instead of listing steps.
+//! The properties that each step declares about itself.
+//!
+//! Other code reads these properties instead of keeping its own lists of steps.
 
 /// The properties of a step.
 #[derive(Clone, Copy, Debug)]
 pub struct Declaration {
-    /// The text in `status.machines[].step`. An operation continues there after an upgrade of Ichor, so it can never change.
+    /// The value of `status.machines[].step`. It must never change, because a running operation
+    /// finds its step by this value after an upgrade of Ichor.
     pub id: &'static str,
-    /// Says what the step does, for people.
+    /// A description of the step for users.
     pub label: &'static str,
-    /// The reason in the conditions while the step is in progress.
+    /// The reason that the operation's conditions show while the step is in progress.
     pub reason: &'static str,
-    /// What the step means for its machine.
+    /// The effect that the step has on its machine.
     pub purpose: Purpose,
-    /// Whether a worker makes the step, too.
+    /// Whether the step also applies to workers. Every step applies to control planes.
     pub is_for_workers: bool,
 }
 
-/// What a step means for its machine.
+/// The effect that a step has on its machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// It only checks or pulls images, so an upgrade that is no longer wanted may end here.
+    /// The step only runs checks or pulls images. An upgrade that is no longer wanted may still end
+    /// at this step.
     Prepare,
-    /// It evicts Pods or replaces a part of Kubernetes, so its task waits for the API servers [ask-the-api-server].
+    /// The step evicts Pods or replaces a Kubernetes component, so its task waits until the API
+    /// servers work [ask-the-api-server].
     Disrupt,
-    /// It reboots the machine, which returns with its data. etcd must keep its quorum meanwhile.
+    /// The step reboots the machine, which keeps its data. etcd must keep its quorum meanwhile.
     Reboot,
-    /// It switches the machine off.
+    /// The step powers the machine off.
     PowerOff,
-    /// It wipes the machine, which leaves etcd.
+    /// The step wipes the machine. A control plane also loses its etcd membership.
     Wipe,
-    /// It changes something else, or waits for a change.
+    /// The step makes any other change, or waits for a change to take effect.
     Change,
-    /// It follows the work on the machine, so its wait needs no new consent [consent-expires].
+    /// The step cleans up after the work on the machine. The user's consent does not expire while
+    /// such a step waits [consent-expires].
     CleanUp,
 }
 
-/// What a step needs of the disruption lock.
+/// Whether a step needs the disruption lock.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lock {
-    /// It runs only under the lock.
+    /// The step runs only while its operation holds the lock.
     Required,
-    /// It watches a machine, and keeps the lock if it can. A shutdown that waits for the machine must not stop it.
+    /// The step only watches a machine. It keeps the lock if possible, but also runs without the
+    /// lock, so that a shutdown that waits for this machine cannot block the step.
     Kept,
-    /// It neither reads nor changes the machine.
+    /// The step runs without the lock, because it does not disrupt the machine.
     Unneeded,
 }
 
 impl Declaration {
-    /// Declares a step for all machines, whose label is its identifier.
+    /// Declares a step that applies to all machines and uses its identifier as its label.
     pub(super) const fn new(id: &'static str, reason: &'static str, purpose: Purpose) -> Self {
         Self {
             id,

@@ -1,4 +1,5 @@
-//! What all steps share that wait for a machine to stop or to reboot after their call [verify-the-effect].
+//! Shared logic of the steps that wait for a machine to stop or reboot after their call
+//! [verify-the-effect].
 
 use super::error::StepError;
 use super::task::{Progress, Task};
@@ -9,25 +10,27 @@ use crate::talos::presence::Presence;
 use ichor_crds::MachineOperationStatus;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-/// A recorded call that has not yet had the effect that its step needs.
+/// The state of a machine whose recorded call has not had the expected effect yet.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Pending {
     /// The machine shows no sign of the call.
     NotBegun,
-    /// It is stopping.
+    /// The machine is stopping.
     Stopping,
-    /// It does not answer, or does not show what it is.
+    /// The machine does not respond, or the response does not identify the machine.
     Away,
-    /// It runs on a new boot, and is not ready yet.
+    /// The machine runs on a new boot, and is not ready yet.
     Starting,
 }
 
-/// The failure of a call that should have kept the configuration.
+/// The failure message for a machine that has lost its configuration although the call should have
+/// kept it.
 pub(super) const LOST_CONFIGURATION: &str = "the machine came back without its configuration";
 
 impl Pending {
-    /// Returns what the step waits for, or fails if that has taken too long [every-wait-ends]. `remedy` follows the text for a machine that has
-    /// not come back.
+    /// Describes what the step waits for, or returns a failure message if the wait has taken too
+    /// long [every-wait-ends]. `remedy` is appended to the message that the machine did not come
+    /// back.
     pub(super) fn text(self, task: &Task, remedy: &str) -> Result<&'static str, String> {
         let text = match self {
             Self::NotBegun if task.waited >= task.limits.observe => {
@@ -48,7 +51,8 @@ impl Pending {
         Ok(text)
     }
 
-    /// Does the same, and notes when the machine was first silent.
+    /// Returns the progress that reports the wait, or fails as [`Self::text`] does. Sets
+    /// `stopped_at` the first time that the machine does not respond.
     pub(super) fn progress<F>(
         self,
         task: &Task,
@@ -63,19 +67,22 @@ impl Pending {
     }
 }
 
-/// Whether the machine answers on another boot than that of the record. Without a recorded boot, every boot would be a new one.
+/// Whether the machine responds with a boot ID other than the recorded one. If no boot ID was
+/// recorded, the result is false, because every boot would look new.
 pub(super) fn has_booted(entry: &MachineOperationStatus, presence: &Presence) -> bool {
     entry.boot_id.is_some() && Call::from(entry).judge(presence).is_new_boot()
 }
 
-/// Whether it has also finished its start.
+/// Whether the machine is on a new boot and has finished starting.
 pub(in crate::operations) fn is_back(entry: &MachineOperationStatus, presence: &Presence) -> bool {
     let effect = Call::from(entry).judge(presence);
     let is_starting = matches!(effect, Effect::Rebooted { stage, .. } if stage != Stage::Running);
     has_booted(entry, presence) && !is_starting
 }
 
-/// Either the controller was killed before it sent the request [at-most-once], or the request was accepted but had no effect.
+/// Returns the failure message for a call that had no effect. Either the controller was killed
+/// between recording and sending the request [at-most-once], or Talos accepted the request and did
+/// not carry it out.
 fn not_carried_out(entry: &MachineOperationStatus) -> String {
     let boot = entry.boot_id.as_deref().unwrap_or("unknown");
     let what = if entry.accepted_at.is_some() {

@@ -1,29 +1,30 @@
-//! Why a step cannot go on.
+//! The error type of steps, which says whether an operation waits, fails or retries.
 
 use crate::talos::calls::ReadFailure;
 use crate::talos::halt::{Halt, Wait};
 
-/// What was read, or why it could not be read.
+/// The result of a read whose failure the step handles itself.
 pub(super) type Read<T> = Result<T, Halt>;
 
-/// Why a step cannot go on.
+/// The reason why a step cannot continue.
 #[derive(Debug)]
 pub enum StepError {
-    /// Time can fix it. The operation pauses, and goes on by itself.
+    /// The problem may resolve itself. The operation waits, and continues automatically.
     Wait(Wait),
-    /// A person must fix it, for this reason.
+    /// The user must fix the problem that the text describes.
     Fail(String),
-    /// Ichor's own API server has failed, or this process is no longer the leader. No status is written, and the reconcile is repeated.
+    /// A request to the API server that stores Ichor's objects has failed, or this process is no
+    /// longer the leader. No status is written, and the reconcile is repeated.
     Retry(anyhow::Error),
 }
 
 impl StepError {
-    /// Creates an error that time can fix.
+    /// Creates an error that makes the operation wait.
     pub fn wait(reason: &'static str, message: impl Into<String>) -> Self {
         Self::Wait(Wait::new(reason, message))
     }
 
-    /// Creates an error that needs a person.
+    /// Creates an error that the user must fix.
     pub fn fail(why: impl Into<String>) -> Self {
         Self::Fail(why.into())
     }
@@ -33,7 +34,8 @@ impl StepError {
         Self::Retry(error.into())
     }
 
-    /// Keeps the result of a read as a fact, for a step that decides about its failure itself. Only a retry ends the step.
+    /// Moves a failed read into the inner result, so that the step can decide what the failure
+    /// means. Only [`Self::Retry`] stays an outer error and ends the step.
     pub(super) fn as_fact<T>(read: Result<T, Self>) -> Result<Read<T>, Self> {
         match read {
             Ok(value) => Ok(Ok(value)),
@@ -41,7 +43,8 @@ impl StepError {
         }
     }
 
-    /// Returns what the status reports. A retry stays an error.
+    /// Converts the error into the wait or failure that the status reports. [`Self::Retry`] stays
+    /// an error, because it writes no status.
     pub fn into_halt(self) -> anyhow::Result<Halt> {
         match self {
             Self::Wait(wait) => Ok(Halt::Wait(wait)),

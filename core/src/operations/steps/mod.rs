@@ -1,8 +1,14 @@
-//! The steps of operations. Each has one file with its data, its declaration, what it reads, its decision, and for a call what shows its effect.
+//! The steps that operations are made of.
 //!
-//! A [`Task`] is a machine with its steps and its progress. [`decide`] reads for the current step through a [`Reader`], and returns an
-//! [`Action`]. Each action ends in a [`Progress`], which the owner of the task stores. A rollout starts its next tasks only inside a maintenance
-//! window ([`window`]), and while the health checks of its cluster pass ([`check`]).
+//! Each step has one file with its data, its declaration, its reads and its decision. If the step
+//! sends a call, the file also says how to recognise that the call has worked.
+//!
+//! A [`Task`] is a machine with its steps and its progress. [`decide`] reads the facts for the
+//! current step through a [`Reader`], and returns an [`Action`]. Each action ends in a
+//! [`Progress`], which the owner of the task stores.
+//!
+//! A rollout starts its next tasks only inside a maintenance window ([`window`]), and only while
+//! the health checks of its cluster pass ([`check`]).
 
 mod action;
 mod baseline;
@@ -48,12 +54,13 @@ pub use rotation::{CheckCas, FinishRotation, Pass, RestartPods};
 pub(crate) use task::record;
 pub use task::{Progress, Record, StagedConfiguration, State, Task, Terms, UpgradeGoal};
 
+use crate::MachineExt as _;
 use crate::cluster::etcd::Etcd;
 use crate::talos::calls::Method;
-use ichor_crds::{MachineOperationStatus, MachineRole, TalosMachine};
+use ichor_crds::{MachineOperationStatus, TalosMachine};
 use rules::{Rules, calling, plain};
 
-/// A step for one machine. A step for the whole cluster is made through one control plane.
+/// A step for one machine. A step that affects the whole cluster runs on one control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(missing_docs, reason = "the file of each step describes it")]
 pub enum Step {
@@ -99,7 +106,8 @@ pub enum Step {
     FinishRotation(FinishRotation),
 }
 
-/// Reads what the current step of a task needs, and decides about it. The caller acquires the disruption lock first if [`Task::lock`] says so.
+/// Reads the facts for the current step of a task, and returns the step's action. The caller must
+/// first acquire the disruption lock if [`Task::lock`] requires it.
 pub async fn decide<F: Proof>(
     task: &mut Task,
     reader: &dyn Reader<F>,
@@ -108,7 +116,9 @@ pub async fn decide<F: Proof>(
         return Err(StepError::fail("the operation has no such step"));
     };
     let action = step.rules().decide(task, reader).await?;
-    // A refusal, such as for the quorum, says more than the API server of a dead machine.
+    // Check the API servers only if the step itself would continue. The step's own refusal, such as
+    // a missing etcd quorum, is more useful than a report that the API server of a dead machine
+    // does not respond.
     if task.begins_alone() && !action.is_halt() {
         reader.cluster()?.require_api_servers(task).await?;
     }
@@ -166,27 +176,27 @@ impl Step {
         self.declaration().id
     }
 
-    /// Says what the step does, for people.
+    /// Returns the description of the step for users.
     pub fn label(&self) -> &'static str {
         self.declaration().label
     }
 
-    /// Returns what the step means for its machine.
+    /// Returns the effect that the step has on its machine.
     pub fn purpose(&self) -> Purpose {
         self.declaration().purpose
     }
 
     /// Whether the step applies to the machine.
     pub fn applies(&self, machine: &TalosMachine) -> bool {
-        self.declaration().is_for_workers || machine.spec.role == Some(MachineRole::ControlPlane)
+        self.declaration().is_for_workers || machine.is_control_plane()
     }
 
-    /// Whether the step sends a call that is recorded first.
+    /// Whether the step sends a call that must be recorded first [at-most-once].
     pub(crate) fn has_call(&self) -> bool {
         !self.methods().is_empty()
     }
 
-    /// Returns the methods that it may call in this way.
+    /// Returns the Talos methods that the step may record and call.
     pub(crate) fn methods(&self) -> &'static [Method] {
         self.rules::<()>().methods()
     }
@@ -196,7 +206,8 @@ impl Step {
         rules::was_requested(self.methods(), entry)
     }
 
-    /// Whether the recorded call of a deleted operation has had its effect. `etcd` is what the other control planes list.
+    /// Whether the step's recorded call has had its effect, so that a deleted operation can release
+    /// its lock. `etcd` has the members as the other control planes list them.
     pub(crate) fn has_had_effect(
         &self,
         entry: &MachineOperationStatus,
@@ -208,7 +219,7 @@ impl Step {
 }
 
 impl Task {
-    /// Returns what the current step needs of the disruption lock.
+    /// Returns whether the current step needs the disruption lock.
     pub fn lock(&self) -> Lock {
         self.step()
             .map_or(Lock::Unneeded, |step| step.rules::<()>().lock(self))

@@ -1,12 +1,15 @@
-//! Repeats a pull that has failed before the cordon [a-failed-pull-waits].
+//! Repeats an image pull that has failed before the Node was cordoned [a-failed-pull-waits].
 //!
-//! The machine goes back to `Pending`, and keeps the name of its step. So it is free for patches and repairs, and each attempt waits for a
-//! maintenance window like a new batch. An attempt needs no lock, because it changes nothing.
+//! The machine goes back to the phase `Pending`, but its entry keeps the name of the step. While
+//! the machine is pending, patches and repairs can reach it, and each new attempt waits for a
+//! maintenance window like a new batch. A repeated attempt needs no disruption lock, because a pull
+//! does not disrupt the machine.
 
 use super::declaration::Lock;
 use super::task::{Progress, State, Task};
 use crate::common::time::elapsed;
 use crate::talos::halt::Halt;
+use crate::{HasConditions as _, OperationExt as _};
 use ichor_crds::conditions::{PULL_KEEPS_FAILING, operation::PULL_FAILED, reclaim::NOT_READY};
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosOperation, TalosOperationStatus,
@@ -14,53 +17,72 @@ use ichor_crds::{
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
-/// Time after which the operation of a person starts no attempt [consent-expires]. That of a policy goes on, and asks for a person.
+/// How long a pull may keep failing. After this time, an operation that a user created fails
+/// [consent-expires]. An operation that a policy created keeps trying, and its status asks for
+/// attention.
 const PATIENCE: Duration = Duration::from_mins(5);
 
-/// Whether a machine waits for another attempt.
+/// Whether a machine waits for another attempt of a failed pull.
 pub fn is_repeated(entry: &MachineOperationStatus) -> bool {
     entry.phase == MachineOperationPhase::Pending && entry.step.is_some()
 }
 
-/// Whether a machine of the operation waits for another attempt, and none is in progress.
+/// Whether the operation only waits to repeat a pull: one of its machines waits for another
+/// attempt, and no machine is in progress.
 pub fn is_awaited(operation: &TalosOperation) -> bool {
-    let entries = || operation.status.iter().flat_map(|status| &status.machines);
-    entries().any(is_repeated)
-        && entries().all(|entry| entry.phase != MachineOperationPhase::InProgress)
+    let entries = operation.entries();
+    entries.iter().any(is_repeated)
+        && entries
+            .iter()
+            .all(|entry| entry.phase != MachineOperationPhase::InProgress)
 }
 
-/// Returns the error of a pull that has failed for so long that a person must look, also while its next attempt waits for a window.
+/// Returns the error of a pull that has failed for so long that it needs the user's attention. The
+/// error stays available while the next attempt waits for a maintenance window.
 pub fn lasting_failure(operation: &TalosOperation) -> Option<&str> {
-    let mut conditions = operation.status.as_ref()?.conditions.iter();
-    let failure = conditions.find(|condition| condition.type_ == PULL_KEEPS_FAILING)?;
+    let failure = operation.condition(PULL_KEEPS_FAILING)?;
     Some(&failure.message)
 }
 
-/// Whether the attempts of a machine have failed for that long.
+/// Whether the pull of a machine has been failing for at least `PATIENCE`.
 pub(in crate::operations) fn has_lasted(entry: &MachineOperationStatus, now: Timestamp) -> bool {
     is_repeated(entry)
         && entry
             .started_at
             .as_ref()
-            .is_some_and(|first| elapsed(first.0, now) >= PATIENCE)
+            .is_some_and(|started_at| elapsed(started_at.0, now) >= PATIENCE)
 }
 
-/// Returns the time limit of an attempt that holds the lock, and what follows it. Up to v1.13, Talos itself repeats a failed pull for 20 minutes
-/// before it answers. The next attempt holds nothing, so it may take that long.
+/// Returns the time limit of a first attempt, and the wait to report if the limit is exceeded.
+///
+/// Up to v1.13, Talos itself retries a failed pull for 20 minutes before it responds. The first
+/// attempt holds the disruption lock, so it is cut short. A repeated attempt holds no lock and has
+/// no such limit. Neither has a pull on a machine that is already cordoned or has a recorded call.
 pub fn limit(task: &Task) -> Option<(Duration, Halt)> {
+    if !is_untouched(&task.entry) || is_repeated(&task.entry) {
+        return None;
+    }
     let text = "the pull has not ended within two minutes. The registry may be slow or down";
-    (is_untouched(&task.entry) && !is_repeated(&task.entry))
-        .then(|| (Duration::from_mins(2), Halt::wait(NOT_READY, text)))
+    Some((Duration::from_mins(2), Halt::wait(NOT_READY, text)))
 }
 
+/// Whether the operation has neither cordoned the machine nor recorded a call to it.
 fn is_untouched(entry: &MachineOperationStatus) -> bool {
     entry.cordoned.is_none() && entry.recorded_request.is_none()
 }
 
-/// Updates the status of an operation that waits for this reason.
+/// Updates the status of an operation that waits for `reason`, so that no state of a failed pull
+/// becomes stale.
 pub(in crate::operations) fn note_wait(status: &mut TalosOperationStatus, reason: &str) {
+    let is_idle = |entry: &MachineOperationStatus| {
+        matches!(
+            entry.phase,
+            MachineOperationPhase::Pending | MachineOperationPhase::Held
+        )
+    };
     if reason != PULL_FAILED {
-        // A pause or a closed window is no time in which Ichor has tried.
+        // Ichor makes no attempts while the operation is paused or the window is closed. Restart
+        // the clock, so that this time does not count as time in which the pull has failed.
         for entry in status
             .machines
             .iter_mut()
@@ -68,17 +90,14 @@ pub(in crate::operations) fn note_wait(status: &mut TalosOperationStatus, reason
         {
             entry.started_at = None;
         }
-    } else if status.machines.iter().all(|entry| {
-        matches!(
-            entry.phase,
-            MachineOperationPhase::Pending | MachineOperationPhase::Held
-        )
-    }) {
-        // The pull may work only next week, and the upgrade then needs a new snapshot.
+    } else if status.machines.iter().all(is_idle) {
+        // The pull may succeed only days later. Forget the etcd snapshot, so that the upgrade takes
+        // a new one then.
         status.snapshot = None;
     }
 }
 
+/// Returns whether a step that pulls images needs the disruption lock.
 pub(super) fn lock(task: &Task) -> Lock {
     if is_repeated(&task.entry) {
         Lock::Unneeded
@@ -87,7 +106,8 @@ pub(super) fn lock(task: &Task) -> Lock {
     }
 }
 
-/// Returns the failure that takes the place of the next attempt.
+/// Returns a failure if a user's operation has retried the pull for too long. `None` means that the
+/// next attempt may start.
 pub(in crate::operations) fn given_up<F>(task: &Task) -> Option<Progress<F>> {
     if task.terms.is_unasked || !has_lasted(&task.entry, task.now) {
         return None;
@@ -97,7 +117,8 @@ pub(in crate::operations) fn given_up<F>(task: &Task) -> Option<Progress<F>> {
     Some(task.in_progress(State::Halted(halt)))
 }
 
-/// Decides what follows a failed attempt.
+/// Returns the progress after a failed attempt. After a temporary error, a machine that is still
+/// untouched goes back to `Pending`.
 pub(in crate::operations) fn failed<F>(task: &Task, halt: Halt) -> Progress<F> {
     match halt {
         Halt::Fail(_) => task.in_progress(State::Halted(halt)),
@@ -108,12 +129,14 @@ pub(in crate::operations) fn failed<F>(task: &Task, halt: Halt) -> Progress<F> {
             progress.entry.was_healthy = None;
             progress
         }
-        // A drained Node must not wait without a limit.
+        // The Node may already be drained, and must not stay so forever. A wait for `NOT_READY` has
+        // a time limit, unlike a wait for `PULL_FAILED`.
         Halt::Wait(wait) => task.halted(Halt::wait(NOT_READY, wait.message)),
     }
 }
 
-/// Lets a machine begin anew, with all checks, which may be days old.
+/// Resets the entry of a machine that waits for another attempt. The machine then starts its steps
+/// from the beginning and repeats all checks, whose results may be days old.
 pub(in crate::operations) fn forget(entry: &mut MachineOperationStatus) {
     if is_repeated(entry) {
         entry.step = None;

@@ -1,77 +1,91 @@
-//! Finds what a cluster uses, and the next release of Kubernetes no longer has.
+//! Finds the settings and APIs that a cluster uses and that the next Kubernetes release removes.
 
 use crate::common::text::remote;
 use crate::common::version::Minor;
 use ichor_machineconfig::{Component, Config};
 use serde_json::Value;
 
-/// The metric in which an API server lists the deprecated APIs that were requested since its start.
+/// The start of the metric lines in which an API server lists the deprecated APIs that were
+/// requested since it started.
 pub const METRIC: &str = "apiserver_requested_deprecated_apis{";
 
+/// What each Kubernetes release removes. The header of the file describes its format.
 const TABLE: &str = include_str!("removed.txt");
 
-/// Returns the names that this release removes.
+/// Returns the names that `release` removes. `what` is the second column of the table: `plugin`,
+/// `api`, or the name of a component for its flags.
 fn names(release: Minor, what: &str) -> impl Iterator<Item = &'static str> {
-    let start = format!("{release} {what} ");
-    let lines = TABLE.lines();
-    lines
-        .filter_map(move |line| line.strip_prefix(&start))
+    let prefix = format!("{release} {what} ");
+    TABLE
+        .lines()
+        .filter_map(move |line| line.strip_prefix(&prefix))
         .flat_map(str::split_whitespace)
 }
 
-/// Returns the feature gates that this release or an earlier one removes. The table has no gate that returns later.
+/// Returns the feature gates that `release` or an earlier release removes. No gate in the table
+/// comes back in a later release.
 fn gates_removed_by(release: Minor) -> impl Iterator<Item = &'static str> {
-    let lines = TABLE.lines().filter_map(|line| line.split_once(" gate "));
-    lines
+    TABLE
+        .lines()
+        .filter_map(|line| line.split_once(" gate "))
         .filter(move |(version, _)| {
             Minor::of_release(version).is_some_and(|minor| minor <= release)
         })
         .flat_map(|(_, gates)| gates.split_whitespace())
 }
 
-/// Returns the flags, feature gates and admission plugins of a component that this release no longer has. With one of them, it does not start.
+/// Describes the flags, feature gates and admission plugins that `config` sets for a component and
+/// that `release` no longer has. Any of them would keep the component from starting.
 pub fn settings(component: Component, config: &Config, release: Minor) -> Vec<String> {
     let mut found = Vec::new();
     for settings in component.settings(config) {
         let flags = &settings["extraArgs"];
-        let gates = ["extraConfig", "config"].map(|it| &settings[it]["featureGates"]);
+        let gate_maps = ["extraConfig", "config"].map(|field| &settings[field]["featureGates"]);
         let has_gate = |name: &&str| {
-            lists(&flags["feature-gates"], name) || gates.iter().any(|it| !it[name].is_null())
+            flag_contains(&flags["feature-gates"], name)
+                || gate_maps.iter().any(|gates| !gates[name].is_null())
         };
-        let old = names(release, component.name()).filter(|it| !flags[it].is_null());
-        found.extend(old.map(|it| format!("the flag --{it}")));
+        found.extend(
+            names(release, component.name())
+                .filter(|flag| !flags[flag].is_null())
+                .map(|flag| format!("the flag --{flag}")),
+        );
         found.extend(
             gates_removed_by(release)
                 .filter(has_gate)
-                .map(|it| format!("the feature gate {it}")),
+                .map(|gate| format!("the feature gate {gate}")),
         );
-        let old =
-            names(release, "plugin").filter(|it| lists(&flags["enable-admission-plugins"], it));
-        found.extend(old.map(|it| format!("the admission plugin {it}")));
+        found.extend(
+            names(release, "plugin")
+                .filter(|plugin| flag_contains(&flags["enable-admission-plugins"], plugin))
+                .map(|plugin| format!("the admission plugin {plugin}")),
+        );
     }
     found
 }
 
-/// Whether the value of a flag, such as `A=true,B=false`, has a name. A flag may have several values.
-fn lists(flag: &Value, name: &str) -> bool {
+/// Whether the value of a flag, such as `A=true,B=false`, contains `name`. The value may also be a
+/// list of such strings.
+fn flag_contains(flag: &Value, name: &str) -> bool {
     match flag {
-        Value::String(text) => text.split([',', '=']).any(|it| it.trim() == name),
-        Value::Array(all) => all.iter().any(|it| lists(it, name)),
+        Value::String(text) => text.split([',', '=']).any(|part| part.trim() == name),
+        Value::Array(values) => values.iter().any(|value| flag_contains(value, name)),
         _ => false,
     }
 }
 
-/// Returns the paths of the APIs whose objects cannot be read in this release.
+/// Returns the paths of the alpha APIs that `release` removes. Their stored objects cannot be read
+/// after the upgrade.
 pub fn stored_apis(release: Minor) -> impl Iterator<Item = &'static str> {
     names(release, "api")
 }
 
-/// Returns the API in a line of [`METRIC`] if this release removes it.
+/// Parses a line of [`METRIC`], and returns its API as `group/version/resource` if `release`
+/// removes that API.
 pub fn requested_api(line: &str, release: Minor) -> Option<String> {
     let label = |name: &str| {
-        let mut labels = line.strip_prefix(METRIC)?.split(',');
-        labels.find_map(|it| {
-            it.strip_prefix(name)?
+        line.strip_prefix(METRIC)?.split(',').find_map(|pair| {
+            pair.strip_prefix(name)?
                 .strip_prefix("=\"")?
                 .split('"')
                 .next()

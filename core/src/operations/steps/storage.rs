@@ -1,5 +1,7 @@
-//! `spec.waitForStorage`: health checks for Longhorn and Rook. Unlike those of a user, they accept the problems that were there before a rollout,
-//! because some warnings of Ceph never end [storage-no-worse].
+//! The built-in health checks for Longhorn and Rook, which `spec.waitForStorage` enables.
+//!
+//! Unlike a user's health checks, these checks tolerate problems that existed before the rollout,
+//! because some Ceph warnings never clear [storage-no-worse].
 
 use super::check::Check;
 use crate::common::text::{LINE_MAX, listed, shorten};
@@ -15,7 +17,8 @@ use std::collections::BTreeSet;
 /// Maximum number of problems that are kept.
 pub const PROBLEMS_MAX: usize = 1024;
 
-/// Warnings that stay for a day or longer after their cause, which may be the last reboot.
+/// Ceph warnings that never delay a rollout. They remain for a day or longer after their cause,
+/// which may be the rollout's own last reboot.
 const ABOUT_THE_PAST: [&str; 6] = [
     "BLUESTORE_SLOW_OP_ALERT",
     "BLOCK_DEVICE_STALLED_READ_ALERT",
@@ -28,16 +31,18 @@ const ABOUT_THE_PAST: [&str; 6] = [
 const LONGHORN: (&str, &str) = ("longhorn.io/v1beta2", "Volume");
 const CEPH: (&str, &str) = ("ceph.rook.io/v1", "CephCluster");
 
-/// A health check, with words for its failure.
+/// A built-in health check, with the text that describes its failure.
 #[derive(Debug)]
 pub struct Preset {
-    /// The API version and the kind of its objects.
+    /// The API version and the kind of the objects to check.
     pub objects: (&'static str, &'static str),
+    /// The CEL expression, which is true for a healthy object.
     expression: &'static str,
+    /// The text that follows the object's name if the expression is not true.
     problem: &'static str,
-    /// A map in the object, each of whose keys is a problem of its own.
+    /// JSON pointer to a map in the object. Each key of the map is reported as a separate problem.
     causes: Option<&'static str>,
-    /// The time at which the status was last updated.
+    /// JSON pointer to the time at which the object's status was last updated.
     checked_at: Option<&'static str>,
 }
 
@@ -55,7 +60,7 @@ const fn preset(
     }
 }
 
-/// The checks.
+/// All built-in storage checks.
 pub const PRESETS: [Preset; 5] = [
     // A detached volume has the robustness "unknown".
     preset(
@@ -82,7 +87,8 @@ pub const PRESETS: [Preset; 5] = [
         r#"object.status.ceph.health != "HEALTH_ERR""#,
         "has an error, or no status",
     ),
-    // Rook has these budgets until all placement groups are clean, which no warning shows.
+    // Rook keeps these PodDisruptionBudgets until all placement groups are clean. No Ceph warning
+    // shows that state.
     preset(
         ("policy/v1", "PodDisruptionBudget"),
         r#"!object.metadata.name.startsWith("rook-ceph-osd-")"#,
@@ -91,7 +97,7 @@ pub const PRESETS: [Preset; 5] = [
 ];
 
 impl Preset {
-    /// Returns it as a health check.
+    /// Converts the preset into the spec of a health check.
     pub fn check(&self) -> HealthCheck {
         HealthCheck {
             api_version: self.objects.0.to_owned(),
@@ -102,7 +108,10 @@ impl Preset {
         }
     }
 
-    /// Returns the problems of an object. `check` is this preset, compiled. A status from before `returned_at` says nothing about that machine.
+    /// Returns the problems of an object. `check` is the compiled form of this preset.
+    ///
+    /// `returned_at` is the time at which the last machine returned. An older status cannot show
+    /// what that machine's absence has done to the storage, so it counts as a problem, too.
     pub fn problems(
         &self,
         check: &Check<'_>,
@@ -110,57 +119,60 @@ impl Preset {
         returned_at: Option<Timestamp>,
     ) -> Vec<String> {
         let text = |pointer: &str| object.pointer(pointer).and_then(Value::as_str);
-        let name = ["/metadata/namespace", "/metadata/name"].map(|it| text(it).unwrap_or_default());
-        let named = |problem: &str| {
-            bounded(
-                &format!("{} {} {problem}", self.objects.1, name.join("/")),
-                512,
-            )
-        };
+        let (_, kind) = self.objects;
+        let name = ["/metadata/namespace", "/metadata/name"]
+            .map(|pointer| text(pointer).unwrap_or_default())
+            .join("/");
+        let describe = |problem: &str| bounded(&format!("{kind} {name} {problem}"), 512);
         let checked_at = self
             .checked_at
             .and_then(text)
-            .and_then(|it| it.parse::<Timestamp>().ok());
+            .and_then(|time| time.parse::<Timestamp>().ok());
         if checked_at
             .zip(returned_at)
             .is_some_and(|(checked, returned)| checked <= returned)
         {
-            return vec![named("was not checked since the last machine returned")];
+            return vec![describe("was not checked since the last machine returned")];
         }
         if check.problem(object).is_none() {
             return Vec::new();
         }
-        let causes = self.causes.and_then(|it| object.pointer(it)?.as_object());
-        // Only names such as OSD_DOWN are shown, and no other value.
-        let is_code = |name: &str| {
-            name.bytes()
-                .all(|it| it.is_ascii_uppercase() || it.is_ascii_digit() || it == b'_')
-        };
-        let causes = causes
+        let causes = self
+            .causes
+            .and_then(|pointer| object.pointer(pointer)?.as_object());
+        // The result must not reveal values of the object, so only health codes such as `OSD_DOWN`
+        // and their counts are shown.
+        let problems: Vec<_> = causes
             .into_iter()
             .flatten()
-            .filter(|(name, _)| is_code(name));
-        let problems: Vec<_> = causes
-            .map(|(name, details)| match count(details) {
-                Some(count) => named(&format!("reports {name} ({count})")),
-                None => named(&format!("reports {name}")),
+            .filter(|(name, _)| is_health_code(name))
+            .map(|(name, details)| match leading_count(details) {
+                Some(count) => describe(&format!("reports {name} ({count})")),
+                None => describe(&format!("reports {name}")),
             })
             .collect();
         if problems.is_empty() {
-            return vec![named(self.problem)];
+            return vec![describe(self.problem)];
         }
         problems
     }
 }
 
-/// Returns the number with which a message of Ceph begins, such as `4 osds down`.
-fn count(details: &Value) -> Option<u64> {
+/// Whether a name has the form of a Ceph health code, such as `OSD_DOWN`.
+fn is_health_code(name: &str) -> bool {
+    name.bytes()
+        .all(|byte| byte.is_ascii_uppercase() || byte.is_ascii_digit() || byte == b'_')
+}
+
+/// Returns the number at the start of a Ceph message, such as the 4 in `4 osds down`.
+fn leading_count(details: &Value) -> Option<u64> {
     let mut parts = details["message"].as_str()?.split([' ', '/']);
     parts.next()?.parse().ok()
 }
 
-/// Splits a problem into its name and its count.
-fn counted(problem: &str) -> (&str, Option<u64>) {
+/// Splits a problem such as `… reports OSD_DOWN (4)` into its name and its count, if it has a
+/// count.
+fn split_count(problem: &str) -> (&str, Option<u64>) {
     let split = || {
         let (name, count) = problem.strip_suffix(')')?.rsplit_once(" (")?;
         Some((name, Some(count.parse().ok()?)))
@@ -168,57 +180,64 @@ fn counted(problem: &str) -> (&str, Option<u64>) {
     split().unwrap_or((problem, None))
 }
 
-/// Whether a problem was there before, and has not grown. Earlier releases have stored no count.
+/// Whether a problem existed before the rollout, and its count has not grown. Earlier releases of
+/// Ichor stored no count, and such a baseline entry matches any count.
 fn is_known(baseline: &[String], problem: &str) -> bool {
-    let (name, count) = counted(problem);
-    let mut earlier = baseline.iter().map(|known| counted(known));
-    earlier.any(|(known, limit)| {
-        known == name && limit.is_none_or(|limit| count.is_some_and(|count| count <= limit))
-    })
+    let (name, count) = split_count(problem);
+    baseline
+        .iter()
+        .map(|known| split_count(known))
+        .any(|(known, limit)| {
+            known == name && limit.is_none_or(|limit| count.is_some_and(|count| count <= limit))
+        })
 }
 
-/// Returns when the last machine of a rollout was uncordoned.
+/// Returns the time at which the most recent machine of a rollout completed its steps, and so was
+/// uncordoned.
 pub fn returned_at(status: &TalosOperationStatus) -> Option<Timestamp> {
-    let done = status
+    status
         .machines
         .iter()
-        .filter(|it| it.phase == MachineOperationPhase::Completed);
-    done.filter_map(|it| Some(it.completed_at.as_ref()?.0))
+        .filter(|entry| entry.phase == MachineOperationPhase::Completed)
+        .filter_map(|entry| Some(entry.completed_at.as_ref()?.0))
         .max()
 }
 
-/// Returns what a rollout waits for. `found` has the problems now, or why they are not known.
+/// Returns the wait of a rollout whose storage has problems that are not in `baseline`. Ceph
+/// warnings in `accepted` are ignored.
+///
+/// `found` has the current problems, or the reason why they could not be read. The rollout also
+/// waits in that second case.
 pub fn worse(
     baseline: &[String],
     found: Result<Vec<String>, String>,
     accepted: &BTreeSet<&Acceptance>,
 ) -> Option<Wait> {
-    let entry = |code: &str| Acceptance::new(Acceptance::CEPH_WARNING, code);
-    let is_excused = |code: &str| ABOUT_THE_PAST.contains(&code) || accepted.contains(&entry(code));
+    let acceptance = |code: &str| Acceptance::new(Acceptance::CEPH_WARNING, code);
+    let is_excused =
+        |code: &str| ABOUT_THE_PAST.contains(&code) || accepted.contains(&acceptance(code));
     let cause = match found {
         Ok(_) => HEALTH_CHECK_FAILED,
         Err(_) => KUBERNETES_UNAVAILABLE,
     };
-    let (why, first) = match found {
+    let (why, suggestion) = match found {
         Ok(mut problems) => {
             problems.retain(|problem| {
-                !is_known(baseline, problem) && !code(problem).is_some_and(is_excused)
+                !is_known(baseline, problem) && !health_code(problem).is_some_and(is_excused)
             });
-            let first = code(problems.first()?).map(entry);
-            (
-                format!(
-                    "storage is worse than before the rollout: {}",
-                    listed(&problems)
-                ),
-                first,
-            )
+            let first_problem = problems.first()?;
+            let why = format!(
+                "storage is worse than before the rollout: {}",
+                listed(&problems)
+            );
+            (why, health_code(first_problem).map(acceptance))
         }
         Err(why) => (
             format!("the state of the storage is not known: {why}"),
             None,
         ),
     };
-    let remedy = match first {
+    let remedy = match suggestion {
         Some(entry) => format!("add {entry} to spec.accept of this operation"),
         None => "set spec.waitForStorage of the TalosCluster to false".to_owned(),
     };
@@ -229,9 +248,11 @@ pub fn worse(
     Some(Wait::new(HEALTH_CHECK_FAILED, shorten(&text, LINE_MAX)).because(cause))
 }
 
-/// Returns the health code of Ceph in a problem.
-fn code(problem: &str) -> Option<&str> {
-    Some(counted(problem).0.rsplit_once(" reports ")?.1)
+/// Returns the Ceph health code that a problem names, such as `OSD_DOWN`.
+fn health_code(problem: &str) -> Option<&str> {
+    let (name, _) = split_count(problem);
+    let (_, code) = name.rsplit_once(" reports ")?;
+    Some(code)
 }
 
 #[cfg(test)]
@@ -241,11 +262,11 @@ mod tests {
 
     fn problems(kind: &str, status: &Value, returned_at: Option<&str>) -> Vec<String> {
         let object = json!({"metadata": {"namespace": "ns", "name": "x"}, "status": status});
-        let returned_at = returned_at.map(|it| it.parse().expect("a time"));
-        let own = PRESETS.iter().filter(|it| it.objects.1 == kind);
-        own.flat_map(|it| {
-            it.problems(
-                &Check::new(&it.check()).expect("a valid check"),
+        let returned_at = returned_at.map(|time| time.parse().expect("a time"));
+        let own = PRESETS.iter().filter(|preset| preset.objects.1 == kind);
+        own.flat_map(|preset| {
+            preset.problems(
+                &Check::new(&preset.check()).expect("a valid check"),
                 &object,
                 returned_at,
             )

@@ -1,4 +1,4 @@
-//! One machine on its way through its steps.
+//! A task: one machine of an operation, with its steps and its progress through them.
 
 use super::Step;
 use super::declaration::Purpose;
@@ -17,55 +17,60 @@ use std::time::Duration;
 /// A machine with its steps and its progress.
 #[derive(Clone, Debug)]
 pub struct Task {
-    /// The machine.
+    /// The machine that the steps act on.
     pub machine: TalosMachine,
-    /// Its steps, in order.
+    /// The steps, in order.
     pub steps: Vec<Step>,
-    /// Its progress, as it is stored.
+    /// The machine's entry in `status.machines` of the operation, which stores the progress.
     pub entry: MachineOperationStatus,
     /// What the request allows.
     pub terms: Terms,
     /// The time limits.
     pub limits: Limits,
-    /// The time.
+    /// The current time.
     pub now: Timestamp,
-    /// Time since its last record or, without one, since the start of its attempt.
+    /// The time since the last call was recorded. If no call is recorded, the time since the start
+    /// of the attempt.
     pub waited: Duration,
 }
 
-/// What a request allows, and what it says about its machine to all steps.
+/// The options of a request that apply to all steps of one machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Terms {
     /// The machine leaves etcd even if that costs the quorum.
     pub force: bool,
-    /// A person says that the machine is gone.
+    /// The user has declared that the machine is permanently gone.
     pub is_gone: bool,
-    /// Another control plane takes its place, so it may be one of two members of etcd.
+    /// Another control plane replaces the machine, so the machine may leave an etcd that has only
+    /// two members.
     pub is_replaced: bool,
-    /// No person has asked for this, so it may neither interrupt etcd nor downgrade anything.
+    /// A policy started the operation, not a user. So the operation may neither interrupt etcd nor
+    /// downgrade anything.
     pub is_unasked: bool,
     /// The machine may go back one minor release of Talos.
     pub may_go_back: bool,
-    /// Other machines follow this one, or stop at the same time.
+    /// The operation is a rollout: other machines follow this machine, or stop at the same time.
     pub is_rollout: bool,
-    /// The machine must stay healthy for the settle time after its reboot, as each one of the reboot policy must.
+    /// The machine must stay healthy for the settle time after its reboot, because it is the first
+    /// worker to boot a staged change.
     pub must_settle: bool,
-    /// Another machine goes first if this one cannot be drained.
+    /// If this machine cannot be drained, another machine takes its turn first.
     pub can_give_way: bool,
     /// The machine reboots through its firmware.
     pub cycles_power: bool,
-    /// The cluster has switched off the drains that are no part of a wipe.
+    /// The cluster's spec disables drains. A drain before a wipe still takes place.
     pub skips_drain: bool,
-    /// The claims that may lose their last copy.
+    /// The PVCs whose loss the user has confirmed in `spec.confirmDataLoss`.
     pub confirmed_losses: Vec<String>,
-    /// The cluster is new, and has never had a Kubernetes API to wait for.
+    /// The cluster is not bootstrapped yet, so it has no Kubernetes API to wait for.
     pub awaits_bootstrap: bool,
-    /// Distinguishes this attempt from all others, also from those of other operations (record 0095).
+    /// An ID that distinguishes this attempt from all others, including the attempts of other
+    /// operations (record 0095).
     pub attempt_id: String,
-    /// The machine reboots into another image.
+    /// The goal of the upgrade, if the machine reboots into another image.
     pub upgrade: Option<Box<UpgradeGoal>>,
-    /// The machine reboots into another configuration.
+    /// The staged configuration, if the reboot policy reboots the machine to activate it.
     pub staged: Option<StagedConfiguration>,
 }
 
@@ -81,44 +86,46 @@ impl Terms {
 pub struct UpgradeGoal {
     /// What the machine must run afterwards.
     pub upgrade: Upgrade,
-    /// The schematics of all machines of the upgrade, while none is done. Their extensions are checked before the first drain.
+    /// The schematics of all machines of the upgrade, so that their extensions can be checked
+    /// before the first drain. Empty once a machine is past its pull.
     pub schematics: Vec<Registration>,
 }
 
-/// A configuration for the next boot, into which the reboot policy reboots a machine.
+/// A configuration that is staged for the next boot, and that the reboot policy activates.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StagedConfiguration {
-    /// The boot on which the machine got it.
+    /// The ID of the boot during which the configuration was staged.
     pub boot_id: Option<String>,
 }
 
-/// The result of one look at a machine.
+/// The result of running the current step of a task once.
 #[derive(Debug)]
 pub struct Progress<F> {
-    /// The progress to store.
+    /// The machine's new entry in the status of the operation.
     pub entry: MachineOperationStatus,
-    /// What follows.
+    /// What the owner of the task does next.
     pub state: State<F>,
 }
 
-/// What follows a look at a machine.
+/// What the owner of a task does after a step has run.
 #[derive(Debug)]
 pub enum State<F> {
-    /// The next look may follow at once.
+    /// The task has made progress, and can run again at once.
     Advanced,
-    /// The step needs time.
+    /// The step waits for something, and must run again later.
     Watching,
-    /// The entry has the record of this order, which may be sent when the record is stored.
+    /// The entry records this order. The order may be sent only after the entry is stored.
     Requests(Order<F>, Record),
-    /// The machine is in maintenance mode at this other address.
+    /// The machine was found in maintenance mode at this new address.
     Moved(NodeAddress),
-    /// The step cannot be made.
+    /// The step cannot continue: it has to wait, or it has failed.
     Halted(Halt),
     /// All steps are done.
     Done,
 }
 
-/// Proof that an entry has the record of its order. No step can make it by itself.
+/// Proof that an entry records its order. The private field keeps a step from creating this proof
+/// without the record.
 #[derive(Debug)]
 pub struct Record(());
 
@@ -127,66 +134,77 @@ impl Task {
     pub fn step(&self) -> Option<&Step> {
         let mut steps = self.steps.iter();
         match self.entry.step.as_deref() {
-            // A machine that was approved as a worker may report that it is a control plane, and then leaves etcd, too.
+            // Do not check `applies` for a stored step. A machine that was approved as a worker may
+            // turn out to be a control plane, and must then leave etcd, too.
             Some(id) => steps.find(|step| step.id() == id),
             None => steps.find(|step| step.applies(&self.machine)),
         }
     }
 
-    /// Whether the machine is wiped.
+    /// Whether the task wipes the machine.
     pub fn wipes(&self) -> bool {
-        self.has(Purpose::Wipe)
+        self.has_purpose(Purpose::Wipe)
     }
 
     /// Whether the machine reboots, and must be healthy again afterwards.
     pub fn reboots(&self) -> bool {
-        self.has(Purpose::Reboot)
+        self.has_purpose(Purpose::Reboot)
     }
 
-    /// Whether a blocked drain pauses the operation. Nobody has asked for a reboot of the policy, so nobody would resume that.
+    /// Whether a blocked drain fails the step, which pauses the operation until a user resumes it.
+    ///
+    /// The step waits instead if the reboot policy started the operation, because nobody is
+    /// watching to resume it. It also waits if another machine can take its turn first.
     pub fn fails_if_blocked(&self) -> bool {
         self.terms.staged.is_none() && !self.terms.can_give_way
     }
 
-    /// Whether the task waits while the endpoint or another API server is down [ask-the-api-server]. A machine that does not run may need the
-    /// task as its repair, and a person who skips the drain does not rely on Kubernetes.
+    /// Whether the task waits while the endpoint or another API server is down
+    /// [ask-the-api-server].
+    ///
+    /// Only a task that disrupts a running machine waits. A machine that is not running may need
+    /// the task as its repair, and a user who skips the drain does not rely on Kubernetes.
     pub fn needs_kubernetes(&self) -> bool {
-        self.has(Purpose::Disrupt) && is_running(&self.machine)
+        self.has_purpose(Purpose::Disrupt) && is_running(&self.machine)
     }
 
-    /// Whether it is about to disrupt a machine outside a rollout, and must wait for the API servers like one [ask-the-api-server].
+    /// Whether the task is about to begin disrupting a machine outside a rollout. Such a task waits
+    /// for the API servers as a rollout does, unless it is forced [ask-the-api-server].
     pub(super) fn begins_alone(&self) -> bool {
         !self.has_begun() && !self.terms.is_rollout && !self.terms.force && self.needs_kubernetes()
     }
 
-    /// Whether its start is stored. From then on, no other configuration is sent to the machine [one-actor-per-machine].
+    /// Whether the start of the task is stored. From then on, no other configuration is sent to the
+    /// machine [one-actor-per-machine].
     pub(super) fn has_begun(&self) -> bool {
         self.entry.phase != MachineOperationPhase::Pending
     }
 
-    /// Returns the progress to store after a step. Only a retry stays an error.
+    /// Converts the result of a step into the progress to store. Only `StepError::Retry` stays an
+    /// error.
     pub fn settle<F>(&self, result: Result<Progress<F>, StepError>) -> anyhow::Result<Progress<F>> {
         result.or_else(|error| Ok(self.halted(error.into_halt()?)))
     }
 
-    /// Reports why the step cannot be made, and leaves the entry as it is.
+    /// Returns the progress that reports a wait or a failure, with the entry unchanged.
     pub fn halted<F>(&self, halt: Halt) -> Progress<F> {
         self.unchanged(State::Halted(halt))
     }
 
-    /// Leaves the entry as it is.
+    /// Returns a progress with `state` and the unchanged entry.
     pub(super) fn unchanged<F>(&self, state: State<F>) -> Progress<F> {
         let entry = self.entry.clone();
         Progress { entry, state }
     }
 
-    /// Stores that the current step is in progress.
+    /// Returns a progress with `state` whose entry marks the current step as in progress.
     pub(super) fn in_progress<F>(&self, state: State<F>) -> Progress<F> {
         let entry = self.entry_at(self.current_id(), None);
         Progress { entry, state }
     }
 
-    /// Goes to the step with this identifier, with the record of an order. Steps use `CallingStep::record`, which first checks that they may.
+    /// Returns the progress that moves to the step `id` and records `order`. Steps call
+    /// `CallingStep::record` instead, which first checks that the order is allowed.
     pub(super) fn with_record<F>(&self, id: &str, order: Order<F>) -> Progress<F> {
         let mut entry = self.entry_at(id, None);
         record(&mut entry, order.method().name(), Time(self.now));
@@ -194,12 +212,12 @@ impl Task {
         Progress { entry, state }
     }
 
-    /// Reports what the current step waits for.
+    /// Returns the progress that reports what the current step waits for.
     pub(super) fn watching<F>(&self, text: &str) -> Progress<F> {
         self.watching_at(self.current_id(), text)
     }
 
-    /// Goes to the step with this identifier, and reports what that waits for.
+    /// Returns the progress that moves to the step `id` and reports what that step waits for.
     pub(super) fn watching_at<F>(&self, id: &str, text: &str) -> Progress<F> {
         Progress {
             entry: self.entry_at(id, Some(text)),
@@ -207,16 +225,18 @@ impl Task {
         }
     }
 
-    /// Ends the current step. `note` says what it has done, or has left to a person.
+    /// Returns the progress that ends the current step. `note` says what the step has done, or what
+    /// it has left to the user.
     pub(super) fn finished<F>(&self, note: Option<&str>) -> Progress<F> {
         self.after(self.current_id(), note)
     }
 
-    /// Continues after the step with this identifier.
+    /// Returns the progress that moves to the first applicable step after the step `id`. If there
+    /// is no such step, the task is done.
     pub(super) fn after<F>(&self, id: &str, note: Option<&str>) -> Progress<F> {
         let mut entry = self.entry_at(id, note);
-        let mut later = self.steps.iter().skip_while(|step| step.id() != id).skip(1);
-        let Some(next) = later.find(|step| step.applies(&self.machine)) else {
+        let mut later_steps = self.steps.iter().skip_while(|step| step.id() != id).skip(1);
+        let Some(next) = later_steps.find(|step| step.applies(&self.machine)) else {
             entry.phase = self.last_phase();
             entry.step = None;
             entry.completed_at = Some(Time(self.now));
@@ -225,7 +245,8 @@ impl Task {
         };
         entry.step = Some(next.id().to_owned());
         if next.has_call() {
-            // The last record says nothing about the next request, which a pause or the deletion of the operation still prevents.
+            // Clear the record of the previous call. Otherwise, the next step's call would look as
+            // if it had been sent, although pausing or deleting the operation can still prevent it.
             entry.recorded_at = None;
             entry.accepted_at = None;
             entry.refusals = None;
@@ -234,7 +255,7 @@ impl Task {
         Progress { entry, state }
     }
 
-    /// Returns the entry with this step in progress, and with this message.
+    /// Returns a copy of the entry in which the step `id` is in progress with `message`.
     pub(super) fn entry_at(&self, id: &str, message: Option<&str>) -> MachineOperationStatus {
         let mut entry = self.entry.clone();
         let hostname = self.machine.hostname().map(str::to_owned);
@@ -248,17 +269,19 @@ impl Task {
         entry
     }
 
-    fn has(&self, purpose: Purpose) -> bool {
+    fn has_purpose(&self, purpose: Purpose) -> bool {
         self.steps.iter().any(|step| step.purpose() == purpose)
     }
 
-    /// Only the rules of the current step call this, so there is one.
+    /// Returns the identifier of the current step. Only the code of the current step calls this, so
+    /// the empty fallback is never used.
     fn current_id(&self) -> &'static str {
         self.step().map_or("", Step::id)
     }
 
+    /// Returns the phase of the machine after its last step.
     fn last_phase(&self) -> MachineOperationPhase {
-        if self.has(Purpose::PowerOff) {
+        if self.has_purpose(Purpose::PowerOff) {
             MachineOperationPhase::Stopped
         } else if self.steps == [Step::Uncordon] {
             MachineOperationPhase::Held

@@ -1,4 +1,5 @@
-//! Keeps a wipe from destroying data that nobody has confirmed [name-lost-claims].
+//! Keeps a wipe from destroying the data of a PVC until the user confirms the loss
+//! [name-lost-claims].
 
 use super::task::{Progress, State, Task};
 use crate::cluster::volumes::{Impact, UNKNOWN, by_certainty, unconfirmed};
@@ -7,10 +8,13 @@ use crate::talos::halt::Halt;
 use ichor_crds::conditions::operation::DATA_LOSS_UNCONFIRMED;
 use ichor_crds::{MachineOperationStatus, VolumeCheck};
 
-/// Returns the task with the impact in its entry. Without an `impact`, Kubernetes has not answered, and a dead cluster must stay repairable.
+/// Returns a copy of the task whose entry records the impact of the wipe.
+///
+/// `impact` is `None` if Kubernetes did not respond. That alone requires no confirmation, because a
+/// dead cluster must stay repairable.
 pub(super) fn noted(task: &Task, impact: Option<&Impact>) -> Task {
     let mut task = task.clone();
-    let is_first = task.entry.volumes.is_none();
+    let is_first_check = task.entry.volumes.is_none();
     let check = task.entry.volumes.get_or_insert_default();
     match impact {
         Some(impact) => {
@@ -19,14 +23,15 @@ pub(super) fn noted(task: &Task, impact: Option<&Impact>) -> Task {
             check.unknown = None;
             check.has_last_replica = (!impact.last_replicas.is_empty()).then_some(true);
         }
-        None if is_first => check.unknown = Some(true),
-        // What was found before still needs its confirmation.
+        None if is_first_check => check.unknown = Some(true),
+        // Keep the result of the earlier check. The losses that it found still need confirmation.
         None => {}
     }
     task
 }
 
-/// Returns the task with a first check that could not list the claims. A person must confirm that.
+/// Returns a copy of the task for a check that could not list the PVCs. Unless an earlier check has
+/// listed them, the user must confirm that the losses are unknown.
 pub(super) fn unlisted(task: &Task) -> Task {
     let mut task = noted(task, None);
     let check = task.entry.volumes.get_or_insert_default();
@@ -36,19 +41,21 @@ pub(super) fn unlisted(task: &Task) -> Task {
     task
 }
 
-/// Returns the wait of a task whose entry names lost claims that nobody has confirmed.
+/// Returns a wait if the task's entry names lost PVCs that the user has not confirmed.
 pub(super) fn awaited_confirmation<F>(task: &Task) -> Option<Progress<F>> {
     let check = task.entry.volumes.as_ref()?;
-    let open = unconfirmed(&check.lost, &task.terms.confirmed_losses);
-    if open == [UNKNOWN] {
+    let unconfirmed_claims = unconfirmed(&check.lost, &task.terms.confirmed_losses);
+    if unconfirmed_claims == [UNKNOWN] {
         let text = format!(
             "the volumes of the cluster cannot be listed, so it is not known which PVCs the wipe destroys. The controller's log says why. \
              To go on anyway, add {UNKNOWN} to spec.confirmDataLoss"
         );
         return Some(task.in_progress(State::Halted(Halt::wait(DATA_LOSS_UNCONFIRMED, text))));
     }
-    let losses = match by_certainty(&open, &check.uncertain) {
-        _ if open.is_empty() => return None,
+    if unconfirmed_claims.is_empty() {
+        return None;
+    }
+    let losses = match by_certainty(&unconfirmed_claims, &check.uncertain) {
         (lost, uncertain) if uncertain.is_empty() => {
             format!("would destroy the last copy of {}", listed(&lost))
         }
@@ -68,15 +75,16 @@ pub(super) fn awaited_confirmation<F>(task: &Task) -> Option<Progress<F>> {
     Some(task.in_progress(State::Halted(halt)))
 }
 
-/// Returns the record of an entry whose replicas Longhorn was asked to move.
+/// Returns the volume check of an entry if Longhorn was asked to move the machine's replicas.
 pub fn evacuation(entry: &MachineOperationStatus) -> Option<&VolumeCheck> {
     entry
         .volumes
         .as_ref()
-        .filter(|it| it.evacuates == Some(true))
+        .filter(|check| check.evacuates == Some(true))
 }
 
-/// Says what a wipe has done to the volumes, for the result.
+/// Describes what a wipe has done to the volumes. The text starts with a full stop, so that it can
+/// be appended to the result message of the operation.
 pub(in crate::operations) fn result(entry: &MachineOperationStatus) -> Option<String> {
     let check = entry.volumes.as_ref()?;
     if check.unknown == Some(true) {
@@ -92,8 +100,9 @@ pub(in crate::operations) fn result(entry: &MachineOperationStatus) -> Option<St
             "Check these PVCs before you delete them; they may have lost their data",
         ),
     ];
-    let sentences = sentences.iter().filter(|(claims, _)| !claims.is_empty());
     let text: Vec<_> = sentences
+        .iter()
+        .filter(|(claims, _)| !claims.is_empty())
         .map(|(claims, text)| format!(". {text}: {}", listed(claims)))
         .collect();
     (!text.is_empty()).then(|| text.concat())

@@ -1,4 +1,4 @@
-//! Decides whether a rollout may take its next machines down at this time.
+//! Evaluates maintenance windows, which decide when a rollout may disrupt its next machines.
 
 use crate::common::time::cron::Schedule;
 use crate::common::time::parse_duration;
@@ -9,7 +9,8 @@ use ichor_crds::{MaintenanceWindow, TalosCluster, TalosOperationSpec};
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 
-/// Returns the maintenance windows that a rollout must keep: those of its cluster, unless a person has let it run now.
+/// Returns the maintenance windows that apply to a rollout: the windows of its cluster, or none if
+/// the operation sets `spec.ignoreMaintenanceWindows`.
 pub fn binding<'a>(
     cluster: &'a TalosCluster,
     spec: &TalosOperationSpec,
@@ -20,10 +21,13 @@ pub fn binding<'a>(
     }
 }
 
-/// Returns what a rollout waits for if the cluster has maintenance windows and none is open. A window that is not valid never opens.
+/// Returns the wait of a rollout if the cluster has maintenance windows and none is open. An
+/// invalid window never opens.
 pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
+    if windows.is_empty() {
+        return None;
+    }
     match next_start(windows, now) {
-        _ if windows.is_empty() => None,
         Some(start) if start.timestamp() <= now => None,
         Some(start) => {
             let text = format!("the next maintenance window opens on {}", in_words(&start));
@@ -36,35 +40,34 @@ pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
     }
 }
 
-/// `Sat 2026-12-26 22:00 CET`
+/// Formats the start of a window, such as `Sat 2026-12-26 22:00 CET`.
 pub fn in_words(start: &Zoned) -> String {
     start.strftime("%a %Y-%m-%d %H:%M %Z").to_string()
 }
 
-/// `Saturday 22:00 Europe/Berlin`. A window that is neither daily nor weekly keeps its schedule.
+/// Describes when a window recurs, such as `Saturday 22:00 Europe/Berlin`. A window that is neither
+/// daily nor weekly is shown with its cron schedule.
 pub fn recurrence(window: &MaintenanceWindow) -> String {
-    let is_single = |field: &str| field.parse::<u8>().is_ok();
-    let is_name = |day: &str| day.len() == 3 && day.chars().all(char::is_alphabetic);
+    let is_number = |field: &str| field.parse::<u8>().is_ok();
+    let is_day_name = |day: &str| day.len() == 3 && day.chars().all(char::is_alphabetic);
     let format = match window.schedule.split_whitespace().collect::<Vec<_>>()[..] {
-        [minute, hour, ..] if !(is_single(minute) && is_single(hour)) => None,
+        [minute, hour, ..] if !(is_number(minute) && is_number(hour)) => None,
         [_, _, "*", "*", "*"] => Some("daily %H:%M"),
-        [_, _, "*", "*", day] if is_single(day) || is_name(day) => Some("%A %H:%M"),
+        [_, _, "*", "*", day] if is_number(day) || is_day_name(day) => Some("%A %H:%M"),
         _ => None,
     };
     let words = format.and_then(|format| {
-        Some(
-            start(window, Timestamp::UNIX_EPOCH)?
-                .strftime(format)
-                .to_string(),
-        )
+        let first_start = start(window, Timestamp::UNIX_EPOCH)?;
+        Some(first_start.strftime(format).to_string())
     });
     let when = words.unwrap_or_else(|| format!("\"{}\"", window.schedule));
     format!("{when} {}", window.time_zone.as_deref().unwrap_or("UTC"))
 }
 
-/// Returns the start of the window that is open, or else of the next one.
+/// Returns the start of the window that is open now. If none is open, returns the start of the next
+/// window.
 pub fn next_start(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Zoned> {
-    windows.iter().filter_map(|it| start(it, now)).min()
+    windows.iter().filter_map(|window| start(window, now)).min()
 }
 
 /// Returns the start of the first occurrence of a window that ends after `now`.
@@ -72,8 +75,9 @@ fn start(window: &MaintenanceWindow, now: Timestamp) -> Option<Zoned> {
     let schedule = Schedule::parse(&window.schedule)?;
     let duration = parse_duration(&window.duration).ok()?;
     let zone = TimeZone::get(window.time_zone.as_deref().unwrap_or("UTC")).ok()?;
-    let whole = Timestamp::from_second(now.as_second()).ok()?;
-    let since = whole.checked_sub(duration).ok()?.to_zoned(zone);
+    let whole_second = Timestamp::from_second(now.as_second()).ok()?;
+    // An occurrence that started less than `duration` ago is still open.
+    let since = whole_second.checked_sub(duration).ok()?.to_zoned(zone);
     schedule.after(&since)
 }
 
@@ -127,7 +131,7 @@ mod tests {
             ),
             (&wrong, "2026-12-26T22:30:00Z", Some("of the TalosCluster")),
         ] {
-            let wait = closed(windows, now.parse().expect("a time")).map(|it| it.message);
+            let wait = closed(windows, now.parse().expect("a time")).map(|wait| wait.message);
             let ends = wait
                 .as_ref()
                 .zip(want)
