@@ -1,4 +1,5 @@
-//! What steps read through the controller: their machine, its cluster, and Ichor's own objects.
+//! The reads that only the controller offers to steps: a task's machine, its cluster, and Ichor's
+//! own objects.
 
 use super::machine::{Connection, Contact};
 use super::rotation::{Keychain, LastSnapshot, Pods};
@@ -19,47 +20,53 @@ use std::time::Duration;
 /// Reads the machine of a task, and its cluster.
 #[async_trait]
 pub trait ClusterReader<F>: Sync {
-    /// Dials the machine. A failure has the cause `Maintenance` only if this very machine is in maintenance mode [match-whole-identity].
+    /// Connects to the machine. A failure has the cause `Maintenance` only if the machine in
+    /// maintenance mode has the identity of the task's machine [match-whole-identity].
     async fn connect(&self, task: &Task)
     -> Result<Contact<Box<dyn Connection<F> + '_>>, StepError>;
 
-    /// Returns for how long a machine that was just found silent has not answered.
+    /// Returns how long the machine has not responded. Call this only after a connection attempt
+    /// has just found the machine unreachable.
     fn silent_for(&self, task: &Task) -> Duration;
 
-    /// Checks what answers at the address of the machine.
+    /// Checks what responds at the address of the machine.
     async fn sighting(&self, task: &Task) -> Result<Sighting, StepError>;
 
-    /// Returns another address in the spec of the machine at which it is in maintenance mode [follow-moved-machines].
+    /// Looks for the machine at the other addresses in its spec, and returns the address at which
+    /// it is in maintenance mode [follow-moved-machines].
     async fn moved(&self, task: &Task) -> Option<NodeAddress>;
 
-    /// Looks for signs of a machine that a person says is gone.
+    /// Checks whether a machine that the user has declared gone is still alive.
     async fn absence(&self, task: &Task) -> Result<Absence, StepError>;
 
-    /// Reads the members of etcd as the other control planes see them; none for a worker.
+    /// Reads the etcd members as the other control planes see them. The list is empty for a worker.
     async fn etcd_without(&self, task: &Task) -> Result<Etcd, StepError>;
 
     /// Whether another control plane shows that this member has left etcd.
     async fn is_member_known_gone(&self, task: &Task, member: &str) -> bool;
 
-    /// Waits unless the endpoint and the API servers of the other control planes work [ask-the-api-server].
+    /// Returns a wait as the error unless the endpoint and the API servers of the other control
+    /// planes work [ask-the-api-server].
     async fn require_api_servers(&self, task: &Task) -> Result<(), StepError>;
 
-    /// Whether the objects still ask for the configuration that is staged on the machine [read-live-before-acting].
+    /// Whether Ichor's current objects still result in the configuration that is staged on the
+    /// machine [read-live-before-acting].
     async fn is_staged_wanted(&self, task: &Task) -> Result<bool, StepError>;
 
-    /// Determines what a wipe does to the data of the cluster; `None` if Kubernetes does not say.
+    /// Determines which data of the cluster a wipe would destroy; `None` if Kubernetes does not
+    /// respond.
     async fn impact(&self, wipe: &Wipe) -> Option<Impact>;
 
-    /// Reads a node of Longhorn.
+    /// Reads the Longhorn node with this name.
     async fn longhorn_node(&self, name: &str) -> Result<Option<LonghornNode>, StepError>;
 
-    /// Lists the APIs that are in use, and that this release of Kubernetes removes.
+    /// Lists the APIs that the cluster uses and that the Kubernetes `release` removes.
     async fn removed_apis(&self, release: Minor) -> Result<Vec<String>, StepError>;
 
     /// Reads the workloads for which the operation with this ID waits, with their Pods.
     async fn rollouts(&self, operation: &str) -> Result<Vec<Rollout>, StepError>;
 
-    /// Reads what decides whether Helm may run.
+    /// Reads the facts that decide whether a new Helm Job may start.
     async fn before_helm(&self) -> Result<BeforeHelm, StepError>;
 
     /// Reads the Job with this name, which runs Helm.
@@ -68,32 +75,35 @@ pub trait ClusterReader<F>: Sync {
     /// Reads the DaemonSets of the pod network, and the Nodes.
     async fn pod_network(&self) -> Result<Found, StepError>;
 
-    /// Reads the cluster from the API server, with its CAs and the new ones of a rotation.
+    /// Reads the TalosCluster from the API server, with its current CAs and the new CAs of the
+    /// rotation.
     async fn keychain(&self, rotation: &CaRotation)
     -> Result<Box<dyn Keychain<F> + '_>, StepError>;
 
-    /// Reads which CA new Pods get, and the workloads of the network.
+    /// Reads whether new Pods get the CA `certificate`, and whether the network workloads were
+    /// restarted with the time `restarted_at`.
     async fn pods(&self, certificate: &str, restarted_at: Timestamp) -> Result<Pods, StepError>;
 
-    /// Looks for a snapshot of the cluster that was begun since this time.
+    /// Looks for an etcd snapshot of the cluster that was started at or after `since`.
     fn snapshot_since(&self, since: Timestamp) -> LastSnapshot;
 }
 
-/// What answers at the address of a machine.
+/// The result of probing the address of a machine.
 #[derive(Clone, Debug)]
 pub struct Sighting {
-    /// What answers.
+    /// What responds at the address.
     pub presence: Presence,
-    /// For how long the machine has not answered.
+    /// How long the machine has not responded.
     pub silent_for: Duration,
 }
 
-/// The signs of a machine that a person says is gone.
+/// The evidence on whether a machine that the user has declared gone is still alive.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Absence {
-    /// A known address at which the machine, or something that does not show what it is, answers.
+    /// A known address of the machine that still responds, either as this machine or without an
+    /// identity.
     pub answers_at: Option<String>,
-    /// The name of its Kubernetes Node, if that is ready.
+    /// The name of the machine's Node, if the Node is ready.
     pub ready_node: Option<String>,
     /// The members of etcd, as the other control planes see them; empty for a worker.
     pub etcd: Etcd,

@@ -1,4 +1,4 @@
-//! What steps read on a connection to their machine.
+//! The reads that steps make over a connection to their machine.
 
 use crate::cilium::ControlPlane;
 use crate::cluster::defragment::Members;
@@ -12,17 +12,18 @@ use ichor_crds::{BootImage, TalosCluster};
 use ichor_machineconfig::Component;
 use serde_json::Value;
 
-/// The result of dialling a machine. For some steps, a failure is a fact: the machine is off, or wiped.
+/// The result of connecting to a machine. Some steps expect a failure, because it shows that the
+/// machine is off or wiped.
 #[derive(Debug)]
 pub enum Contact<T> {
-    /// The right machine has answered, with its configuration.
+    /// The expected machine has responded, and has a configuration.
     Made(T),
-    /// It has not, for this reason.
+    /// The connection has failed for this reason.
     Failed(ReadFailure),
 }
 
 impl<T> Contact<T> {
-    /// Converts what was read.
+    /// Converts the value of a successful contact.
     pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> Contact<U> {
         match self {
             Self::Made(read) => Contact::Made(convert(read)),
@@ -30,7 +31,8 @@ impl<T> Contact<T> {
         }
     }
 
-    /// Returns what was read, for a step that cannot go on without it.
+    /// Returns the value of a successful contact, or the failure as an error. For steps that cannot
+    /// continue without the machine.
     pub fn required(self) -> Result<T, StepError> {
         match self {
             Self::Made(read) => Ok(read),
@@ -42,10 +44,10 @@ impl<T> Contact<T> {
 /// A connection to the machine of a task.
 #[async_trait]
 pub trait Connection<F>: Send + Sync {
-    /// Returns what the machine has reported when it was dialled.
+    /// Returns what the machine reported when the connection was opened.
     fn report(&self) -> &Report;
 
-    /// Returns the cluster with whose credentials it was dialled.
+    /// Returns the cluster whose credentials the connection uses.
     fn cluster(&self) -> &TalosCluster;
 
     /// Runs the health check, and returns why the machine does not pass it [one-health-check].
@@ -57,7 +59,8 @@ pub trait Connection<F>: Send + Sync {
     /// Reads the databases of all members of etcd.
     async fn etcd_databases(&self) -> Result<Members, StepError>;
 
-    /// Reads the labels of the partitions that a reset must wipe together with EPHEMERAL [name-what-is-wiped].
+    /// Reads the labels of the partitions that a reset must wipe together with EPHEMERAL
+    /// [name-what-is-wiped].
     async fn separate_partitions(&self) -> Result<Vec<String>, StepError>;
 
     /// Reads the names of the volumes in `/var/mnt` that a reset keeps.
@@ -66,16 +69,16 @@ pub trait Connection<F>: Send + Sync {
     /// Reads the image that the machine runs.
     async fn image(&self) -> Result<BootImage, StepError>;
 
-    /// Reads the command line of its kernel, which may contain secrets.
+    /// Reads the machine's kernel command line, which may contain secrets.
     async fn kernel_command_line(&self) -> Result<String, StepError>;
 
-    /// Reads what its configuration says about installations.
+    /// Reads the installation settings in the machine's configuration.
     async fn install_settings(&self) -> Result<InstallSettings, StepError>;
 
-    /// Reads which versions of Kubernetes it runs.
+    /// Reads the versions of the Kubernetes components that the machine runs.
     async fn components(&self) -> Result<Components, StepError>;
 
-    /// Reads its configuration; `None` if it has none.
+    /// Reads the machine's configuration; `None` if the machine has none.
     async fn configuration(&self) -> Result<Option<Rendered>, StepError>;
 
     /// Reads the bootstrap manifests of a control plane.
@@ -84,24 +87,26 @@ pub trait Connection<F>: Send + Sync {
     /// Reads what a control plane says about the network of its cluster.
     async fn control_plane(&self) -> Result<ControlPlane, StepError>;
 
-    /// Ends the reading. The proof is valid for a short time, so the reads on which a call depends come last.
+    /// Ends the reads, and returns the proof that the next call needs. The proof is valid only for
+    /// a short time, so a step must make the reads on which its call depends last.
     fn into_fresh(self: Box<Self>) -> F;
 }
 
-/// What every machine reports when it is dialled. `None` means that it does not report the value.
+/// What every machine reports when a connection is opened. A field is `None` if the machine does
+/// not report the value.
 #[derive(Clone, Debug)]
 pub struct Report {
-    /// Name with which its kubelet registers.
+    /// The Node name with which the machine's kubelet registers.
     pub node_name: Option<String>,
-    /// Its boot ID.
+    /// The ID of the current boot.
     pub boot_id: Option<String>,
-    /// The identity that Talos stores in STATE.
+    /// The node identity that Talos stores in the STATE partition.
     pub node_identity: Option<String>,
-    /// Its stage, as Talos names it.
+    /// The machine's stage as Talos names it, such as `running`.
     pub stage: Option<String>,
-    /// Its version of Talos.
+    /// The Talos version that the machine runs.
     pub version: String,
-    /// Whether it is a control plane.
+    /// Whether the machine is a control plane.
     pub is_control_plane: bool,
 }
 
@@ -117,19 +122,19 @@ impl Report {
 pub struct Components {
     /// The static Pods that are ready, with their versions.
     pub ready: Vec<(Component, String)>,
-    /// Whether it is a control plane for whose static Pods Talos has no status.
+    /// Whether the machine is a control plane, but Talos reports no status for its static Pods.
     pub lacks_statuses: bool,
-    /// What Kubernetes says about its kubelet.
+    /// What Kubernetes reports about the machine's kubelet.
     pub kubelet: Kubelet,
 }
 
-/// What Kubernetes says about a kubelet.
+/// What Kubernetes reports about a kubelet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kubelet {
-    /// Its Node reports this version.
+    /// The kubelet's Node reports this version.
     Reports(String),
-    /// It registers no Node, and so reports no version.
+    /// The kubelet registers no Node, and so reports no version.
     WithoutNode,
-    /// Kubernetes does not answer.
+    /// Kubernetes does not respond.
     Unknown,
 }

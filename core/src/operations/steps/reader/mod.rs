@@ -1,4 +1,7 @@
-//! What steps can read. The controller, the command line's restore and the tests serve these reads. No read changes anything.
+//! The traits through which steps read machines and clusters.
+//!
+//! The controller, the restore on the command line and the tests implement these traits. No read
+//! changes anything.
 
 mod cluster;
 mod machine;
@@ -15,19 +18,21 @@ pub use rotation::{
 use super::error::StepError;
 use k8s_openapi::jiff::Timestamp;
 
-/// The proof that a machine was just read. It holds the connection for the next call [same-connection].
+/// The proof that a machine was just read. It holds the connection for the next call
+/// [same-connection].
 pub trait Proof: Send + 'static {}
 
 impl<F: Send + 'static> Proof for F {}
 
 /// Serves the reads of one task.
 pub trait Reader<F>: Sync {
-    /// Returns the time.
+    /// Returns the current time.
     fn now(&self) -> Timestamp;
 
-    /// Returns the reads of a restore.
+    /// Returns the reader for the steps of an etcd restore.
     fn restore(&self) -> &dyn RestoreReader<F>;
 
-    /// Returns all other reads. This fails on the command line, which has no API server of Ichor.
+    /// Returns the reader for all other steps. This fails on the command line, whose restore runs
+    /// without the API server that stores Ichor's objects.
     fn cluster(&self) -> Result<&dyn ClusterReader<F>, StepError>;
 }

@@ -1,4 +1,7 @@
-//! What the steps of a restore read. They need only the machines, the secrets bundle and the snapshot.
+//! The reads of the steps that restore etcd.
+//!
+//! These reads need only the machines, the secrets bundle and the snapshot, so the command line can
+//! offer them, too.
 
 use super::machine::Contact;
 use crate::cluster::volumes::Impact;
@@ -9,7 +12,7 @@ use async_trait::async_trait;
 use ichor_crds::EtcdRestore;
 use k8s_openapi::jiff::Timestamp;
 
-/// Reads for a restore.
+/// Reads machines and their cluster for an etcd restore.
 #[async_trait]
 pub trait RestoreReader<F>: Sync {
     /// Whether this process runs in the cluster that is restored.
@@ -21,42 +24,43 @@ pub trait RestoreReader<F>: Sync {
     /// Fails unless this process has a verified copy of the snapshot [verify-before-wiping].
     async fn require_snapshot(&self, restore: &EtcdRestore) -> Result<(), StepError>;
 
-    /// Determines what the restore does to the data of the cluster.
+    /// Determines which data of the cluster the restore would destroy.
     async fn restore_impact(&self, restore: &EtcdRestore) -> RestoreImpact;
 
-    /// Says what is wrong with the API server of a control plane, if that is known to have answered before [ask-the-api-server].
+    /// Returns the problem with a control plane's API server, if any. An unreachable API server is
+    /// a problem only if it is known to have responded before [ask-the-api-server].
     async fn api_server_problem(&self, task: &Task) -> Result<Option<String>, StepError>;
 
     /// Lists the Nodes whose kubelets have sent no heartbeat since this time.
     async fn silent_nodes(&self, since: Timestamp) -> Result<Vec<String>, StepError>;
 }
 
-/// What a restore does to the data of its cluster.
+/// The data of a cluster that a restore would destroy.
 #[derive(Clone, Debug)]
 pub enum RestoreImpact {
-    /// The command line has shown it to a person before the start.
+    /// The command line has already shown the impact to the user, before the restore started.
     Confirmed,
-    /// Kubernetes says this.
+    /// The impact, according to the cluster's Kubernetes API.
     Known(Impact),
-    /// Kubernetes does not answer.
+    /// Kubernetes does not respond.
     Unknown {
-        /// What the backup has recorded.
+        /// The impact that the backup recorded with its snapshots, if any.
         recorded: Option<Impact>,
     },
 }
 
-/// A machine, as a restore sees it.
+/// The state of a machine that matters to a restore.
 #[derive(Clone, Debug)]
 pub struct EtcdHost {
-    /// Its boot ID, if it reports one.
+    /// The machine's boot ID, if it reports one.
     pub boot_id: Option<String>,
-    /// Its stage.
+    /// The machine's stage.
     pub stage: Stage,
-    /// Its etcd.
+    /// The state of etcd on the machine.
     pub etcd: EtcdData,
-    /// Whether the data folder of etcd is a partition [name-what-is-wiped].
+    /// Whether etcd's data directory is a separate partition [name-what-is-wiped].
     pub has_etcd_partition: bool,
-    /// Whether it has the type `init`, and so starts an empty etcd by itself.
+    /// Whether the machine has the type `init`, and so starts an empty etcd by itself.
     pub is_init: bool,
 }
 
@@ -65,13 +69,14 @@ pub struct EtcdHost {
 pub enum EtcdData {
     /// The machine is a worker.
     Worker,
-    /// The machine starts, and its data may not be mounted yet.
+    /// The machine is starting, and etcd's data may not be mounted yet.
     Starting,
-    /// etcd has no data, and waits for a Bootstrap or for members to join.
+    /// etcd has no data, and waits for a Bootstrap call or for a cluster to join.
     Blank,
-    /// etcd does not run, and its data folder cannot be listed. A wipe may repair that.
+    /// etcd is not running, and its data directory cannot be listed. A wipe may repair the
+    /// directory.
     Unlisted,
-    /// etcd has data, but is no healthy voting member.
+    /// etcd has data, but is not a healthy voting member.
     NotVoting,
     /// etcd is a healthy voting member.
     Voting,

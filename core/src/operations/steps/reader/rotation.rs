@@ -1,4 +1,4 @@
-//! What the steps of a rotation read.
+//! The reads of the steps that rotate a cluster's CAs.
 
 use super::machine::{Connection, Contact};
 use crate::operations::steps::error::StepError;
@@ -8,22 +8,25 @@ use ichor_crds::{ClusterCa, RotatedCas, TalosCluster, TalosEtcdBackup};
 use k8s_openapi::jiff::Timestamp;
 use zeroize::Zeroizing;
 
-/// The CAs of a cluster and of its rotation, with their keys.
+/// The current CAs of a cluster and the new CAs of its rotation, with their keys.
 #[async_trait]
 pub trait Keychain<F>: Send + Sync {
-    /// Returns the certificates of the rotation.
+    /// Returns the certificates of the new CAs.
     fn new_cas(&self) -> &NewCas;
 
-    /// Returns the key of the CA with this certificate; `None` if no Secret has it.
+    /// Returns the key of the CA with this certificate; `None` if no Secret contains the key.
     fn key(&self, ca: ClusterCa, certificate: &str) -> Option<Zeroizing<String>>;
 
-    /// Whether the CA with this certificate can sign a client certificate now: a Secret has its key, and it has not expired.
+    /// Whether the CA with this certificate can sign a client certificate now: a Secret has the
+    /// CA's key, and the CA has not expired.
     fn can_issue(&self, ca: ClusterCa, certificate: &str) -> bool;
 
-    /// Returns a new CA that another cluster has, with the name of that cluster.
+    /// Checks whether another cluster uses one of the new CAs. Returns that CA and the name of the
+    /// other cluster.
     async fn shared_ca(&self) -> Result<Option<(ClusterCa, String)>, StepError>;
 
-    /// Returns the credentials that the cluster would have with these records in its status.
+    /// Returns the credentials that the cluster would have if its status had the records in
+    /// `rotated`.
     async fn credentials(
         &self,
         rotated: RotatedCas,
@@ -33,21 +36,24 @@ pub trait Keychain<F>: Send + Sync {
 /// The credentials of a cluster in one pass of a rotation.
 #[async_trait]
 pub trait Credentials<F>: Send + Sync {
-    /// Dials the machine.
+    /// Connects to the machine with these credentials.
     async fn connect(&self, task: &Task)
     -> Result<Contact<Box<dyn Connection<F> + '_>>, StepError>;
 
-    /// Says why the API server of a control plane does not work with them, if it has ever answered.
+    /// Returns why a control plane's API server does not work with these credentials. An
+    /// unreachable API server is a problem only if it has responded before.
     async fn api_server_problem(&self, task: &Task) -> Result<Option<String>, StepError>;
 
-    /// Returns the last heartbeat of a kubelet, through the endpoint; `None` if it has never sent one.
+    /// Reads the time of a kubelet's last heartbeat through the cluster's endpoint; `None` if the
+    /// kubelet has never sent one.
     async fn heartbeat(&self, node: &str) -> Result<Option<Timestamp>, StepError>;
 }
 
-/// A cluster, and the CAs that an operation has for it.
+/// A cluster, and the new CAs that an operation rotates it to.
 #[derive(Clone, Debug)]
 pub struct NewCas {
-    /// The cluster. It comes from the API server, because its status decides about the credentials, and the last step may have changed it.
+    /// The cluster, read from the API server instead of the cache. Its status determines which
+    /// credentials to use, and the previous step may just have changed that status.
     pub cluster: TalosCluster,
     /// The name of the Secret with the new CAs.
     pub secret: String,
@@ -58,7 +64,7 @@ pub struct NewCas {
 /// The certificates of one CA to rotate.
 #[derive(Clone, Debug)]
 pub struct NewCa {
-    /// Which CA.
+    /// The CA that is rotated.
     pub ca: ClusterCa,
     /// The new certificate.
     pub certificate: String,
@@ -66,27 +72,27 @@ pub struct NewCa {
     pub in_bundle: String,
 }
 
-/// What decides about the restart of Pods after the API servers have got new certificates.
+/// The facts that decide which Pods to restart after the API servers have got new certificates.
 #[derive(Clone, Debug)]
 pub struct Pods {
     /// The namespaces in which `kube-root-ca.crt` lacks the new CA.
     pub outdated_namespaces: Vec<String>,
-    /// The workloads of the network. Each needs those before it.
+    /// The network workloads, in order: each workload depends on the workloads before it.
     pub workloads: Vec<Workload>,
 }
 
 /// A workload of kube-proxy, the pod network or the cluster's DNS.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Workload {
-    /// Its kind.
+    /// The kind of the workload.
     pub kind: WorkloadKind,
-    /// Its namespace.
+    /// The namespace of the workload.
     pub namespace: String,
-    /// Its name.
+    /// The name of the workload.
     pub name: String,
-    /// Whether it has the mark of this restart.
+    /// Whether the workload is annotated with the time of this restart.
     pub is_restarted: bool,
-    /// Whether all its Pods are new and available.
+    /// Whether all Pods of the workload are updated and available.
     pub is_rolled_out: bool,
 }
 
@@ -99,16 +105,16 @@ pub enum WorkloadKind {
     Deployment,
 }
 
-/// Whether a cluster has a snapshot with its new CAs.
+/// Whether a cluster has an etcd snapshot from after the change of its CAs.
 #[derive(Clone, Debug)]
 pub enum LastSnapshot {
-    /// It has no active backup.
+    /// The cluster has no active backup.
     WithoutBackup,
-    /// The snapshot with this name has them.
+    /// The snapshot with this name is recent enough.
     Taken(String),
-    /// There is none yet.
+    /// No snapshot is recent enough yet.
     Missing {
-        /// The backups that are not taking one.
+        /// The backups that are not taking a snapshot at the moment.
         idle: Vec<TalosEtcdBackup>,
         /// What the rotation waits for.
         why: String,
