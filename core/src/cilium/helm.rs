@@ -1,4 +1,6 @@
-//! Decides when the Job that runs Helm starts and ends. The steps of an operation and `ichor init` share this.
+//! Decides when the Job that runs Helm starts and ends.
+//!
+//! Both the steps of an operation and `ichor init` use these decisions.
 
 use super::Found;
 use super::job::{HelmJob, objects};
@@ -8,54 +10,59 @@ use crate::talos::outcome::Outcome;
 use serde_json::Value;
 use std::time::Duration;
 
-/// What decides whether Helm may run. There is no `Debug`, because it has secrets.
+/// The facts that decide whether a new Helm Job may start. The type has no `Debug`, because it
+/// contains secrets.
 #[derive(Clone)]
 pub struct BeforeHelm {
     /// The names of Ichor's Jobs that are not being deleted.
     pub jobs: Vec<String>,
-    /// Whether the Pod of such a Job may still run.
+    /// Whether a Pod of any of Ichor's Jobs may still be running.
     pub has_running_pod: bool,
-    /// What the cluster has. It was read after the Pods, so no Job has changed it since.
+    /// The state of Cilium in the cluster. It is read after the Pods. So if no Pod was running, no
+    /// Job can have changed this state since.
     pub found: Found,
-    /// The kubeconfig for a new Job, or why there is none.
+    /// The kubeconfig for a new Job, or the reason why it could not be created.
     pub kubeconfig: Result<String, String>,
 }
 
-/// What has become of the Job of an attempt.
+/// The current state of an attempt's Job.
 #[derive(Debug)]
 pub enum HelmRun {
-    /// It exists.
+    /// The Job exists.
     Job(HelmJob),
-    /// It is gone.
+    /// The Job no longer exists.
     Gone {
-        /// The Job that has made the deployed revision, if Ichor has made one.
+        /// The name of Ichor's Job in the labels of the deployed revision, if any.
         deployed_by: Option<String>,
     },
 }
 
-/// What to change in the cluster. Each may be repeated.
+/// A change to the Helm Jobs of a cluster. Every action is safe to repeat.
 pub enum HelmAction {
-    /// Nothing.
+    /// Change nothing, and report the outcome.
     None(Outcome),
-    /// Delete the Jobs with these names. The outcome follows.
+    /// Delete the Jobs with these names, and then report the outcome.
     DeleteJobs(Vec<String>, Outcome),
-    /// Create a Job. That is done unless the API server refuses it.
+    /// Create a Job. The outcome is `Done`, unless the API server rejects the Job.
     CreateJob(Box<NewJob>),
-    /// Delete the Job with this name, if there is one, and take the certificate out of its Secret. The outcome follows.
+    /// Delete the named Job, if any, and remove the kubeconfig from the Job's Secret. Then report
+    /// the outcome.
     End(Option<String>, Outcome),
 }
 
 /// The objects of one run of Helm.
 pub struct NewJob {
-    /// The namespace and the name of the Secret of a pending revision. A killed Job has left it, and it would block Helm.
+    /// The namespace and the name of a Secret to delete first. It holds the pending revision that a
+    /// killed Job has left behind, which would block Helm.
     pub abandoned: Option<(String, String)>,
     /// The Secret with the values and the kubeconfig.
     pub secret: Value,
-    /// The Job.
+    /// The manifest of the Job.
     pub job: Value,
 }
 
-/// Decides about the start of the Job with this name. All earlier ones end first.
+/// Returns the next action towards starting the Job `name`. The Job is created only after all
+/// earlier Jobs are deleted and their Pods have stopped.
 pub fn start_helm(name: &str, request: Request<'_>, before: &BeforeHelm) -> HelmAction {
     let stopping = || Outcome::Waiting("the Pod of an earlier Job is stopping".to_owned());
     if before.jobs.iter().any(|job| job == name) {
@@ -68,12 +75,12 @@ pub fn start_helm(name: &str, request: Request<'_>, before: &BeforeHelm) -> Helm
         return HelmAction::None(stopping());
     }
     let node = &request.control_plane.node;
-    if before
+    let is_registered = before
         .found
         .nodes
         .iter()
-        .all(|(registered, _)| registered != node)
-    {
+        .any(|(node_name, _)| node_name == node);
+    if !is_registered {
         return HelmAction::None(Outcome::Waiting(format!(
             "Node {node} is not registered yet"
         )));
@@ -84,13 +91,21 @@ pub fn start_helm(name: &str, request: Request<'_>, before: &BeforeHelm) -> Helm
     }
 }
 
-/// Judges the Job with this name. At its end, it loses its certificate, and one that could still start is deleted.
+/// Returns the next action while waiting for the Job `name`.
+///
+/// Once the outcome is final, the Job's kubeconfig is removed. A Job that has not ended by then is
+/// deleted, too, because it could otherwise still start later.
 pub fn await_helm(name: &str, run: &HelmRun, waited: Duration, limits: &Limits) -> HelmAction {
     match run {
         HelmRun::Job(job) => match job.outcome(waited, limits) {
             outcome @ Outcome::Waiting(_) => HelmAction::None(outcome),
             outcome @ (Outcome::Done | Outcome::Failed(_)) => {
-                HelmAction::End((!job.has_ended()).then(|| name.to_owned()), outcome)
+                let job_to_delete = if job.has_ended() {
+                    None
+                } else {
+                    Some(name.to_owned())
+                };
+                HelmAction::End(job_to_delete, outcome)
             }
         },
         HelmRun::Gone { deployed_by } if deployed_by.as_deref() == Some(name) => {

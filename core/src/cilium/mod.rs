@@ -1,5 +1,9 @@
-//! Decides about Cilium: whose it is, what an attempt may do (`plan`), what its Job runs and how that has ended (`job`, `helm`), and what the status of
-//! the cluster says (`report`). Installation, handover and upgrade are the same work: one Job applies the chart [helm-does-the-work].
+//! Decides how Ichor installs, takes over and upgrades Cilium.
+//!
+//! All three are the same work: one Job applies Cilium's Helm chart [helm-does-the-work]. This file
+//! describes the Cilium that a cluster has, and who owns it. `plan` decides whether Helm may run,
+//! and with which values. `job` builds the Job, and `helm` decides when it starts and ends.
+//! `report` writes the status of the cluster.
 
 mod helm;
 mod job;
@@ -21,38 +25,42 @@ use ichor_machineconfig::{Config, Typos, network};
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// The values of the label `k8s-app` of the usual pod networks.
+/// The values of the label `k8s-app` on the DaemonSets of common pod networks, separated by commas
+/// for a label selector.
 pub const NETWORKS: &str = "cilium,flannel,calico-node,canal,kube-router";
 
-/// Returns the settings of a cluster whose provider is Cilium.
+/// Returns `spec.cni.cilium` if the cluster's CNI provider is Cilium.
 pub fn settings(cluster: &TalosCluster) -> Option<&CiliumSettings> {
     let cni = cluster.spec.cni.as_ref()?;
-    cni.cilium
-        .as_ref()
-        .filter(|_| cni.provider == Some(CniProvider::Cilium))
+    if cni.provider == Some(CniProvider::Cilium) {
+        cni.cilium.as_ref()
+    } else {
+        None
+    }
 }
 
-/// Returns the setting for the handover.
+/// Returns `spec.cni.handover`. The default is `Disabled`.
 pub fn handover(cluster: &TalosCluster) -> CniHandover {
     cluster
         .spec
         .cni
         .as_ref()
-        .and_then(|it| it.handover)
+        .and_then(|cni| cni.handover)
         .unwrap_or(CniHandover::Disabled)
 }
 
-/// Returns a hash of the values of a user that ignores their layout. The error says why Helm could not use them.
+/// Returns a hash of the user's Helm values that ignores formatting and the order of keys. The
+/// error says why Helm could not use the values.
 pub fn values_hash(settings: &CiliumSettings) -> Result<String, String> {
-    let line = |error: serde_saphyr::Error| {
+    let at_line = |error: serde_saphyr::Error| {
         error
             .location()
-            .map(|it| format!(" at line {}", it.line()))
+            .map(|location| format!(" at line {}", location.line()))
             .unwrap_or_default()
     };
     let mut documents: Vec<Value> = serde_saphyr::from_multiple(values(settings))
-        .map_err(|it| format!("is not valid YAML{}", line(it)))?;
-    documents.retain(|it| !it.is_null());
+        .map_err(|error| format!("is not valid YAML{}", at_line(error)))?;
+    documents.retain(|document| !document.is_null());
     documents.iter_mut().for_each(Value::sort_all_objects);
     if !documents.iter().all(Value::is_object) {
         return Err(
@@ -63,13 +71,16 @@ pub fn values_hash(settings: &CiliumSettings) -> Result<String, String> {
     Ok(format!("{:.16}", hash(&Value::from(documents).to_string())))
 }
 
-/// Says why new values are refused. Stored ones may have typos, and stay in use [refuse-likely-typos].
+/// Returns why new Helm values are rejected, or `None` if they are valid. A likely typo is rejected
+/// only if the stored values do not have it already [refuse-likely-typos].
 pub fn values_error(new: &CiliumSettings, stored: &CiliumSettings) -> Option<String> {
-    let typo = Typos::of(values(new)).first_added(&Typos::of(values(stored)));
-    let typo = typo.map(|it| format!("has a typo: {it}"));
-    typo.or_else(|| values_hash(new).err())
+    Typos::of(values(new))
+        .first_added(&Typos::of(values(stored)))
+        .map(|typo| format!("has a typo: {typo}"))
+        .or_else(|| values_hash(new).err())
 }
 
+/// Returns the user's Helm values without a byte order mark.
 fn values(settings: &CiliumSettings) -> &str {
     settings
         .values
@@ -81,20 +92,21 @@ fn values(settings: &CiliumSettings) -> &str {
 /// What a control plane says about the network of its cluster.
 #[derive(Clone, Debug, Default)]
 pub struct ControlPlane {
-    /// The name of its Node.
+    /// The name of the control plane's Node.
     pub node: String,
-    /// The names of the DaemonSets in its bootstrap manifests.
+    /// The names of the DaemonSets in the control plane's bootstrap manifests.
     pub daemon_sets: Vec<String>,
-    /// The port of KubePrism, if that is on.
+    /// The port of KubePrism, if KubePrism is enabled.
     pub prism: Option<u64>,
 }
 
 impl ControlPlane {
-    /// Reads the bootstrap manifests and the configuration.
+    /// Extracts the facts from a control plane's bootstrap manifests and machine configuration.
     pub fn of(node: String, manifests: &[Value], configuration: &str) -> Self {
-        let sets = manifests.iter().filter(|it| it["kind"] == "DaemonSet");
-        let daemon_sets = sets
-            .filter_map(|it| Some(it["metadata"]["name"].as_str()?.to_owned()))
+        let daemon_sets = manifests
+            .iter()
+            .filter(|manifest| manifest["kind"] == "DaemonSet")
+            .filter_map(|manifest| Some(manifest["metadata"]["name"].as_str()?.to_owned()))
             .collect();
         let config = Config::parse(configuration).ok();
         let prism = config.as_ref().and_then(network::kube_prism_port);
@@ -105,95 +117,107 @@ impl ControlPlane {
         }
     }
 
+    /// Whether Talos installs this DaemonSet from a bootstrap manifest.
     fn installs(&self, daemon_set: &str) -> bool {
-        self.daemon_sets.iter().any(|it| it == daemon_set)
+        self.daemon_sets.iter().any(|name| name == daemon_set)
     }
 }
 
-/// The DaemonSet of Cilium's agents. There is no `Debug`, because their environment may have secrets.
+/// The DaemonSet of Cilium's agents. The type has no `Debug`, because the environment of the agents
+/// may contain secrets.
 #[derive(Clone, Default)]
 pub struct Agents {
-    /// Its namespace.
+    /// The namespace of the DaemonSet.
     pub namespace: String,
-    /// The Helm release that it names.
+    /// The name of the Helm release in the DaemonSet's annotations.
     pub release: Option<String>,
-    /// Whether Flux or Argo CD has marked it.
+    /// Whether the DaemonSet has the labels or annotations of Flux or Argo CD.
     pub is_of_git: bool,
     /// The image and the environment of the agents, and the entries of their ConfigMap.
     pub settings: BTreeMap<String, String>,
-    /// How many agents are wanted, and how many are both updated and available.
-    pub counts: (u64, u64),
+    /// The number of Nodes that should run an agent.
+    pub desired: u64,
+    /// The number of agents that are both updated and available.
+    pub ready: u64,
 }
 
 impl Agents {
-    /// Reads the DaemonSet.
-    pub fn of(set: &Value) -> Self {
+    /// Extracts the facts from the DaemonSet. The caller adds the entries of the ConfigMap to
+    /// `settings`.
+    pub fn of(daemon_set: &Value) -> Self {
         let text = |value: &Value| value.as_str().map(str::to_owned);
-        let (metadata, agent) = (
-            &set["metadata"],
-            &set["spec"]["template"]["spec"]["containers"][0],
-        );
-        let environment = agent["env"].as_array().into_iter().flatten();
-        let settings = environment.filter_map(|it| text(&it["name"]).zip(text(&it["value"])));
-        let count = |name: &str| set["status"][name].as_u64().unwrap_or_default();
-        let is_current = set["status"]["observedGeneration"] == metadata["generation"];
+        let metadata = &daemon_set["metadata"];
+        let status = &daemon_set["status"];
+        let container = &daemon_set["spec"]["template"]["spec"]["containers"][0];
+
+        let mut settings: BTreeMap<String, String> = container["env"]
+            .as_array()
+            .into_iter()
+            .flatten()
+            .filter_map(|variable| text(&variable["name"]).zip(text(&variable["value"])))
+            .collect();
+        if let Some(image) = text(&container["image"]) {
+            settings.insert("image".to_owned(), image);
+        }
+
+        let count = |name: &str| status[name].as_u64().unwrap_or_default();
+        // A status from an earlier generation counts the Pods of the previous template.
+        let ready = if status["observedGeneration"] == metadata["generation"] {
+            count("updatedNumberScheduled").min(count("numberAvailable"))
+        } else {
+            0
+        };
         Self {
             namespace: text(&metadata["namespace"]).unwrap_or_default(),
             release: text(&metadata["annotations"]["meta.helm.sh/release-name"]),
-            is_of_git: is_of_git(set),
-            settings: settings
-                .chain(text(&agent["image"]).map(|it| ("image".to_owned(), it)))
-                .collect(),
-            counts: (
-                count("desiredNumberScheduled"),
-                if is_current {
-                    count("updatedNumberScheduled").min(count("numberAvailable"))
-                } else {
-                    0
-                },
-            ),
+            is_of_git: is_of_git(daemon_set),
+            settings,
+            desired: count("desiredNumberScheduled"),
+            ready,
         }
     }
 
     fn have_rolled_out(&self) -> bool {
-        self.counts.0 > 0 && self.counts.1 >= self.counts.0
+        self.desired > 0 && self.ready >= self.desired
     }
 }
 
-/// A revision of the Helm release, by the labels of its Secret.
+/// A revision of the Helm release, as the labels of its Secret describe it.
 #[derive(Clone, Debug, Default)]
 pub struct Revision {
-    /// Its number.
+    /// The revision number.
     pub number: u64,
-    /// Its status, such as `deployed`.
+    /// The status of the revision, such as `deployed`.
     pub status: String,
-    /// The last Job of Ichor that has made it or one before it.
+    /// The name of Ichor's Job that created the revision. Helm copies labels to the next revision,
+    /// so a manual revision names the Job of an earlier revision.
     pub job: Option<String>,
-    /// The hash of the user's values in that Job.
+    /// The hash of the user's values that `job` applied.
     pub values: Option<String>,
 }
 
-/// What a cluster has. There is no `Debug`, because the values of a release may have secrets.
+/// The state of the pod network in a cluster. The type has no `Debug`, because the values of a Helm
+/// release may contain secrets.
 #[derive(Clone, Default)]
 pub struct Found {
     /// The agents of Cilium.
     pub agents: Option<Agents>,
-    /// The DaemonSet of another pod network.
+    /// The name of the DaemonSet of another pod network, such as Flannel.
     pub other: Option<String>,
-    /// The Nodes, and whether each is ready.
+    /// The name of each Node, and whether the Node is ready.
     pub nodes: Vec<(String, bool)>,
     /// The revisions of the release, the newest last.
     pub revisions: Vec<Revision>,
-    /// The version of the chart in the deployed revision, and its values.
+    /// The chart version and the values of the deployed revision.
     pub deployed: Option<(String, Value)>,
-    /// What the last attempt has stored.
+    /// The base values that the last attempt stored in the Job's Secret.
     pub base: Option<Base>,
 }
 
 /// Who has installed Cilium.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Owner {
-    /// It is absent, or an installation by Ichor has not ended.
+    /// Cilium is absent, or Ichor has begun an installation that has not finished.
     Nobody,
     Ichor,
     Other,
@@ -203,12 +227,11 @@ impl Found {
     /// Returns the namespace and the name of the release.
     pub fn release(&self) -> (&str, &str) {
         let agents = self.agents.as_ref();
-        (
-            agents.map_or(NAMESPACE, |it| &it.namespace),
-            agents
-                .and_then(|it| it.release.as_deref())
-                .unwrap_or("cilium"),
-        )
+        let namespace = agents.map_or(NAMESPACE, |agents| &agents.namespace);
+        let name = agents
+            .and_then(|agents| agents.release.as_deref())
+            .unwrap_or("cilium");
+        (namespace, name)
     }
 
     /// Returns the namespace and the name of the Secret in which Helm keeps a revision.
@@ -218,49 +241,50 @@ impl Found {
         (namespace.to_owned(), name)
     }
 
-    /// Returns the revision that runs.
+    /// Returns the deployed revision.
     pub fn revision(&self) -> Option<&Revision> {
-        self.revisions.iter().rfind(|it| it.status == "deployed")
+        self.revisions
+            .iter()
+            .rfind(|revision| revision.status == "deployed")
     }
 
     /// Returns the tag of the agents' image.
     fn tag(&self) -> Option<&str> {
-        Some(
-            self.agents
-                .as_ref()?
-                .settings
-                .get("image")?
-                .split('@')
-                .next()?
-                .rsplit_once(':')?
-                .1,
-        )
+        let image = self.agents.as_ref()?.settings.get("image")?;
+        let without_digest = image.split('@').next()?;
+        let (_, tag) = without_digest.rsplit_once(':')?;
+        Some(tag)
     }
 
+    /// Returns the running version with a leading `v`: the version of the deployed chart, or else
+    /// the tag of the agents' image.
     fn version(&self) -> Option<String> {
         let version = self
             .deployed
             .as_ref()
-            .map(|it| it.0.as_str())
+            .map(|(version, _)| version.as_str())
             .or(self.tag())?;
         Some(format!("v{}", version.trim_start_matches('v')))
     }
 
-    /// Whether a person has made the revision with Helm, which copies the labels of an earlier one.
+    /// Whether a user created the revision by running Helm manually. Helm copies the labels of the
+    /// previous revision, so such a revision has the same Job label as an earlier revision.
     fn is_by_hand(&self, revision: &Revision) -> bool {
         self.revisions
             .iter()
-            .any(|it| it.number < revision.number && it.job == revision.job)
+            .any(|other| other.number < revision.number && other.job == revision.job)
     }
 
     fn owner(&self) -> Owner {
-        let has_begun = |agents: &Agents| {
-            agents.release.is_some() && self.base.as_ref().is_some_and(|it| it.is_installation)
+        let is_unfinished_installation = |agents: &Agents| {
+            agents.release.is_some() && self.base.as_ref().is_some_and(|base| base.is_installation)
         };
         match (&self.agents, self.revision()) {
             (Some(agents), _) if agents.is_of_git => Owner::Other,
             (_, Some(revision)) if revision.job.is_some() => Owner::Ichor,
-            (agents, None) if agents.as_ref().is_none_or(has_begun) => Owner::Nobody,
+            (agents, None) if agents.as_ref().is_none_or(is_unfinished_installation) => {
+                Owner::Nobody
+            }
             _ => Owner::Other,
         }
     }

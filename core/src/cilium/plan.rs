@@ -1,6 +1,7 @@
 //! Decides whether Helm may run, and with which values.
 
-use super::{ControlPlane, Found, Owner, handover, settings, values_hash};
+use super::{Agents, ControlPlane, Found, Owner, handover, settings, values_hash};
+use crate::HasConditions as _;
 use crate::common::text::host_of;
 use crate::common::version::Minor;
 use ichor_crds::conditions::{CILIUM, cluster::HANDOVER_UNCONFIRMED};
@@ -9,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 
-/// The setting with which Cilium does the work of kube-proxy.
+/// The key in Cilium's ConfigMap that says whether Cilium replaces kube-proxy.
 pub(super) const REPLACES_PROXY: &str = "kube-proxy-replacement";
-/// The capabilities of the agent. Talos allows no `SYS_MODULE`.
+/// The Linux capabilities of the agent. `SYS_MODULE` is left out, because Talos does not allow it.
 const CAPABILITIES: [&str; 11] = [
     "CHOWN",
     "KILL",
@@ -26,10 +27,10 @@ const CAPABILITIES: [&str; 11] = [
     "SETUID",
 ];
 
-/// What is asked for.
+/// A request to apply one version of the Cilium chart to a cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Request<'a> {
-    /// The cluster.
+    /// The cluster whose spec has the Cilium settings.
     pub cluster: &'a TalosCluster,
     /// The control plane on which the Job runs.
     pub control_plane: &'a ControlPlane,
@@ -37,45 +38,53 @@ pub struct Request<'a> {
     pub version: &'a str,
 }
 
-/// The values with which Ichor has installed Cilium or taken it over. They stay below those of the user, so that no later change of Ichor or
-/// of the machines alters them.
+/// The Helm values with which Ichor first installed Cilium or took it over.
+///
+/// They are stored and reused in every later attempt, so that a new release of Ichor or a change of
+/// the machines does not alter them. The user's values override them.
 #[derive(Clone, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Base {
-    /// The values.
+    /// The Helm values.
     pub values: Value,
-    /// Whether there was no Cilium before.
+    /// Whether the values come from a new installation, as opposed to a handover.
     pub is_installation: bool,
 }
 
-/// One run of Helm.
+/// The plan for one run of Helm.
 pub struct Attempt<'a> {
     pub(super) request: Request<'a>,
     pub(super) settings: &'a CiliumSettings,
     pub(super) values_hash: String,
+    /// The namespace and the name of the Helm release.
     pub(super) release: (&'a str, &'a str),
     pub(super) base: Base,
     pub(super) is_handover: bool,
-    /// The settings that must not change. A handover may not add one either.
+    /// The settings of the agents that must not change. A handover may not add a setting either.
     pub(super) keep: BTreeMap<String, String>,
-    /// The revision that a killed Job has left pending, and that would block Helm.
+    /// The number of a pending revision that a killed Job has left behind, and that would block
+    /// Helm.
     pub abandoned: Option<u64>,
 }
 
-/// Says why Cilium cannot go from one version to another.
+/// Returns an error message if the change from `running` to `target` skips a minor release of
+/// Cilium, upwards or downwards.
 pub fn step_error(running: &str, target: &str) -> Option<String> {
     let (running, target) = Minor::of(running).zip(Minor::of(target))?;
-    let (side, first) = match (running.skips_minor(target), target.skips_minor(running)) {
-        (true, _) => ("after", format!(", first to {}", running.next())),
-        (_, true) => ("before", String::new()),
-        _ => return None,
+    let (side, first) = if running.skips_minor(target) {
+        ("after", format!(", first to {}", running.next()))
+    } else if target.skips_minor(running) {
+        ("before", String::new())
+    } else {
+        return None;
     };
     Some(format!(
         "skips a minor release {side} the running Cilium {running}: change one minor release at a time{first}"
     ))
 }
 
-/// Says why Ichor does not install Cilium.
+/// Returns why Ichor does not install Cilium: the cluster has another pod network, or Talos
+/// installs Cilium itself. `None` if neither is the case.
 pub(super) fn other_network(found: &Found, control_plane: &ControlPlane) -> Option<String> {
     let flannel = || control_plane.installs("kube-flannel").then_some("Flannel");
     match found.other.as_deref().or_else(flannel) {
@@ -88,7 +97,8 @@ pub(super) fn other_network(found: &Found, control_plane: &ControlPlane) -> Opti
     }
 }
 
-/// Says why a Cilium of somebody else cannot be taken over.
+/// Returns why Ichor cannot take over a Cilium that somebody else has installed, or `None` if it
+/// can.
 pub(super) fn handover_refusal(found: &Found, control_plane: &ControlPlane) -> Option<String> {
     let why = match &found.agents {
         None => "its Helm release has no DaemonSet; repair or uninstall the release",
@@ -113,45 +123,30 @@ pub fn plan<'a>(request: Request<'a>, found: &'a Found) -> Result<Attempt<'a>, S
     let values_hash = values_hash(settings)
         .map_err(|why| format!("spec.cni.cilium.values of the TalosCluster {why}"))?;
     let owner = found.owner();
-    refusal(request, found, owner).map_or(Ok(()), Err)?;
-    let mut keep = found
-        .agents
-        .as_ref()
-        .filter(|_| owner != Owner::Nobody)
-        .map(|it| it.settings.clone())
-        .unwrap_or_default();
-    let base = match (&found.base, &found.deployed) {
-        (Some(base), _) if owner == Owner::Ichor => base.clone(),
-        (_, deployed) => {
-            let mut values = match deployed {
-                Some((_, values)) => values.as_object().cloned().unwrap_or_default().into(),
-                None => for_talos(request, (owner == Owner::Other).then_some(&keep)),
-            };
-            if let Some(first) = found
-                .version()
-                .filter(|_| owner != Owner::Nobody)
-                .as_deref()
-                .or(Some(request.version))
-                .and_then(Minor::of)
-                && values["upgradeCompatibility"].is_null()
-            {
-                values["upgradeCompatibility"] = first.to_string().trim_start_matches('v').into();
-            }
-            Base {
-                values,
-                is_installation: owner == Owner::Nobody,
-            }
-        }
+    if let Some(why) = refusal(request, found, owner) {
+        return Err(why);
+    }
+    let mut keep = match &found.agents {
+        Some(agents) if owner != Owner::Nobody => agents.settings.clone(),
+        _ => BTreeMap::new(),
+    };
+    let base = match &found.base {
+        Some(base) if owner == Owner::Ichor => base.clone(),
+        _ => new_base(request, found, owner, &keep),
     };
     if owner == Owner::Ichor {
-        // Another mode gives all Pods new addresses. And exactly one of the two must serve the Services.
+        // An upgrade may change all settings but two. A different IPAM mode would give all Pods new
+        // addresses. And exactly one of Cilium and kube-proxy must serve the Services, so
+        // `kube-proxy-replacement` may change only if both or neither do so now.
         let has_proxy = request.control_plane.installs("kube-proxy");
         keep.retain(|name, value| {
             name == "ipam" || (name == REPLACES_PROXY && (value == "true") != has_proxy)
         });
     }
-    let abandoned = found.revisions.last().filter(|it| {
-        it.status.starts_with("pending-") && it.job.is_some() && !found.is_by_hand(it)
+    let abandoned = found.revisions.last().filter(|revision| {
+        revision.status.starts_with("pending-")
+            && revision.job.is_some()
+            && !found.is_by_hand(revision)
     });
     Ok(Attempt {
         request,
@@ -161,40 +156,99 @@ pub fn plan<'a>(request: Request<'a>, found: &'a Found) -> Result<Attempt<'a>, S
         base,
         is_handover: owner == Owner::Other,
         keep,
-        abandoned: abandoned.map(|it| it.number),
+        abandoned: abandoned.map(|revision| revision.number),
     })
 }
 
-fn refusal(request: Request<'_>, found: &Found, owner: Owner) -> Option<String> {
-    let (running, target) = (found.version().unwrap_or_default(), request.version);
-    let mut conditions = request.cluster.status.iter().flat_map(|it| &it.conditions);
-    let is_confirmed = conditions.any(|it| it.type_ == CILIUM && it.reason != HANDOVER_UNCONFIRMED);
-    let has_rolled_out = found
-        .agents
-        .as_ref()
-        .is_some_and(super::Agents::have_rolled_out);
-    match owner {
-        Owner::Nobody => other_network(found, request.control_plane),
-        Owner::Other if handover(request.cluster) != CniHandover::Automatic || !is_confirmed => {
-            Some("somebody else has installed Cilium, so Ichor leaves it alone. See spec.cni.handover of the TalosCluster".to_owned())
-        }
-        Owner::Other => handover_refusal(found, request.control_plane)
-            .or_else(|| (running != target).then(|| format!("Ichor has not taken Cilium over yet, and that keeps its version {running}"))),
-        Owner::Ichor => step_error(&running, target).map(|why| format!("{target} {why}")).or_else(|| {
-            // A failed attempt may have changed the agents already.
-            let is_next = Minor::of(&running).max(found.tag().and_then(Minor::of)) < Minor::of(target);
-            (is_next && !has_rolled_out).then(|| format!("the agents of Cilium {running} have not rolled out, so it cannot go to the next minor release"))
-        }),
+/// Returns the base values for a Cilium that has none yet: the values of the deployed Helm
+/// release, or else the values that Talos needs. `running` has the settings of the agents.
+fn new_base(
+    request: Request<'_>,
+    found: &Found,
+    owner: Owner,
+    running: &BTreeMap<String, String>,
+) -> Base {
+    let is_installation = owner == Owner::Nobody;
+    let mut values: Value = match &found.deployed {
+        Some((_, values)) => values.as_object().cloned().unwrap_or_default().into(),
+        None => for_talos(request, (owner == Owner::Other).then_some(running)),
+    };
+    // With `upgradeCompatibility`, later charts keep the defaults of the first minor release.
+    let running_version = if is_installation {
+        None
+    } else {
+        found.version()
+    };
+    let first_version = running_version.as_deref().unwrap_or(request.version);
+    if let Some(minor) = Minor::of(first_version)
+        && values["upgradeCompatibility"].is_null()
+    {
+        values["upgradeCompatibility"] = minor.to_string().trim_start_matches('v').into();
+    }
+    Base {
+        values,
+        is_installation,
     }
 }
 
-/// Returns the values that Talos needs. `running` has the settings of a Cilium from a manifest.
+/// Returns why Helm may not run for this request, or `None` if it may.
+fn refusal(request: Request<'_>, found: &Found, owner: Owner) -> Option<String> {
+    let running = found.version().unwrap_or_default();
+    let target = request.version;
+    match owner {
+        Owner::Nobody => other_network(found, request.control_plane),
+        Owner::Other if !is_handover_requested(request.cluster) => {
+            Some("somebody else has installed Cilium, so Ichor leaves it alone. See spec.cni.handover of the TalosCluster".to_owned())
+        }
+        Owner::Other => {
+            if let Some(why) = handover_refusal(found, request.control_plane) {
+                return Some(why);
+            }
+            (running != target).then(|| {
+                format!("Ichor has not taken Cilium over yet, and that keeps its version {running}")
+            })
+        }
+        Owner::Ichor => upgrade_refusal(found, &running, target),
+    }
+}
+
+/// Whether the spec asks for an automatic handover, and the `Cilium` condition shows that the
+/// controller has accepted that setting as a current request.
+fn is_handover_requested(cluster: &TalosCluster) -> bool {
+    let is_confirmed = cluster
+        .conditions()
+        .iter()
+        .any(|condition| condition.type_ == CILIUM && condition.reason != HANDOVER_UNCONFIRMED);
+    handover(cluster) == CniHandover::Automatic && is_confirmed
+}
+
+/// Returns why a Cilium that Ichor manages cannot go from `running` to `target`.
+fn upgrade_refusal(found: &Found, running: &str, target: &str) -> Option<String> {
+    if let Some(why) = step_error(running, target) {
+        return Some(format!("{target} {why}"));
+    }
+    // A failed attempt may already have given the agents a newer image than the deployed chart
+    // has. Repeating that attempt is not a move to the next minor release.
+    let newest_minor = Minor::of(running).max(found.tag().and_then(Minor::of));
+    let is_next_minor = newest_minor < Minor::of(target);
+    let has_rolled_out = found.agents.as_ref().is_some_and(Agents::have_rolled_out);
+    (is_next_minor && !has_rolled_out).then(|| {
+        format!("the agents of Cilium {running} have not rolled out, so it cannot go to the next minor release")
+    })
+}
+
+/// Returns the Helm values that Cilium needs on Talos. For the handover of a Cilium that was
+/// installed from a manifest, `running` has the settings of its agents, which the values keep.
 fn for_talos(request: Request<'_>, running: Option<&BTreeMap<String, String>>) -> Value {
-    let (cluster, control_plane) = (request.cluster, request.control_plane);
+    let cluster = request.cluster;
+    let control_plane = request.control_plane;
     let mut values = json!({
         "ipam": {"mode": "kubernetes"},
         "cgroup": {"autoMount": {"enabled": false}, "hostRoot": "/sys/fs/cgroup"},
-        "securityContext": {"capabilities": {"ciliumAgent": CAPABILITIES, "cleanCiliumState": ["NET_ADMIN", "SYS_ADMIN", "SYS_RESOURCE"]}},
+        "securityContext": {"capabilities": {
+            "ciliumAgent": CAPABILITIES,
+            "cleanCiliumState": ["NET_ADMIN", "SYS_ADMIN", "SYS_RESOURCE"],
+        }},
     });
     if let Some(running) = running {
         let setting = |name: &str| running.get(name).map(String::as_str);
@@ -203,35 +257,35 @@ fn for_talos(request: Request<'_>, running: Option<&BTreeMap<String, String>>) -
         if let Some((host, port)) =
             setting("KUBERNETES_SERVICE_HOST").zip(setting("KUBERNETES_SERVICE_PORT"))
         {
-            (values["k8sServiceHost"], values["k8sServicePort"]) = (host.into(), port.into());
+            values["k8sServiceHost"] = host.into();
+            values["k8sServicePort"] = port.into();
         }
         return values;
     }
-    // With this address, Cilium does not depend on kube-proxy, which may be switched off later.
+    // Give Cilium a direct address of the Kubernetes API: KubePrism, or else the cluster's
+    // endpoint. Cilium then does not depend on kube-proxy, which may be switched off later.
     let endpoint = cluster.spec.endpoint.trim_end_matches('/');
     let port = endpoint
         .rsplit_once(':')
-        .and_then(|it| it.1.parse().ok())
+        .and_then(|(_, port)| port.parse().ok())
         .unwrap_or(443);
     let (host, port) = control_plane
         .prism
         .map_or((host_of(endpoint), port), |port| ("localhost", port));
-    (values["k8sServiceHost"], values["k8sServicePort"]) = (host.into(), port.to_string().into());
+    values["k8sServiceHost"] = host.into();
+    values["k8sServicePort"] = port.to_string().into();
     values["kubeProxyReplacement"] = (!control_plane.installs("kube-proxy")).into();
-    if cluster
-        .spec
-        .network
-        .iter()
-        .flat_map(|it| &it.pod_cidrs)
-        .any(|it| it.contains(':'))
-    {
-        let has_v4 = cluster
+    let pod_cidrs = || {
+        cluster
             .spec
             .network
             .iter()
-            .flat_map(|it| &it.pod_cidrs)
-            .any(|it| !it.contains(':'));
-        (values["ipv4"], values["ipv6"]) = (json!({"enabled": has_v4}), json!({"enabled": true}));
+            .flat_map(|network| &network.pod_cidrs)
+    };
+    if pod_cidrs().any(|cidr| cidr.contains(':')) {
+        let has_v4 = pod_cidrs().any(|cidr| !cidr.contains(':'));
+        values["ipv4"] = json!({"enabled": has_v4});
+        values["ipv6"] = json!({"enabled": true});
         if !has_v4 {
             // Cilium 1.18 and 1.19 would tunnel over IPv4. Older charts ignore the value, but it
             // stays in the base for their upgrade.

@@ -1,4 +1,5 @@
-//! Reports Cilium in the status of a cluster, and decides when Ichor starts an installation or a handover by itself.
+//! Reports Cilium in the status of a cluster, and decides when Ichor starts an installation or a
+//! handover by itself.
 
 use super::plan::{REPLACES_PROXY, handover_refusal, other_network};
 use super::{ControlPlane, Found, Owner, handover, settings, values_hash};
@@ -13,126 +14,183 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
-/// What is known about a cluster.
+/// The facts about a cluster from which its Cilium status is derived.
 #[derive(Clone, Copy)]
 pub struct Facts<'a> {
-    /// The cluster.
+    /// The TalosCluster.
     pub cluster: &'a TalosCluster,
-    /// Its operation for Cilium that has not ended.
+    /// The cluster's unfinished operation for Cilium, if any.
     pub unfinished: Option<&'a TalosOperation>,
-    /// What it has, or why Ichor cannot go on; `None` while it is being read.
+    /// The state of the cluster's pod network, or the reason why Ichor cannot continue; `None`
+    /// while the cluster is still being read.
     pub seen: Option<Result<&'a (Found, ControlPlane), &'a str>>,
-    /// Whether this process has seen its creation, or has seen it without an automatic handover. That value is then a request of today.
+    /// Whether this process has seen the creation of the cluster, or has seen the cluster without
+    /// `handover: automatic`. If so, `automatic` was set recently, and is not an old setting.
     pub is_known: bool,
 }
 
-/// Whether time alone can change the status: Ichor waits for the cluster, or for an automatic handover to become possible (record 0060).
+/// Whether the cluster must be read again periodically, because its Cilium status can change
+/// without an event. That is the case while Ichor waits for the cluster, or for an automatic
+/// handover to become possible (record 0060).
 pub fn is_polled(cluster: &TalosCluster, status: &TalosClusterStatus) -> bool {
     let is_wanted = handover(cluster) == CniHandover::Automatic;
-    status.conditions.iter().any(|it| {
-        it.type_ == CILIUM
-            && (it.reason == reason::CILIUM_PENDING
-                || (it.reason == reason::CILIUM_NOT_MANAGED && is_wanted))
+    status.conditions.iter().any(|condition| {
+        condition.type_ == CILIUM
+            && (condition.reason == reason::CILIUM_PENDING
+                || (condition.reason == reason::CILIUM_NOT_MANAGED && is_wanted))
     })
 }
 
-/// Updates the status. Returns the operation to create; its name follows from the cluster, so that two processes cannot create two.
+/// Updates the `Cilium` condition, the Cilium version and the handover record in `status`.
+///
+/// Returns the operation to create if an installation or a handover should start. Its name is
+/// derived from the cluster, so two processes cannot create two different operations.
 pub fn report(
     status: &mut TalosClusterStatus,
     facts: Facts<'_>,
     now: Timestamp,
 ) -> Option<TalosOperation> {
     let cluster = facts.cluster;
-    let Some(settings) = settings(cluster).filter(|_| cluster.is_managed()) else {
-        status.conditions.retain(|it| it.type_ != CILIUM);
+    let managed_settings = if cluster.is_managed() {
+        settings(cluster)
+    } else {
+        None
+    };
+    let Some(settings) = managed_settings else {
+        status
+            .conditions
+            .retain(|condition| condition.type_ != CILIUM);
         status.cilium_version = None;
         return None;
     };
-    let before = status
+    let previous_reason = status
         .conditions
         .iter()
-        .find(|it| it.type_ == CILIUM)
-        .map(|it| it.reason.as_str());
-    let is_inherited = before.map_or(!facts.is_known, |it| it == reason::HANDOVER_UNCONFIRMED);
-    let pending = |operation: &TalosOperation| {
-        (
-            reason::CILIUM_PENDING,
-            format!("operation {} is not finished", operation.name_any()),
-        )
-    };
-    let mut start = None;
-    let (why, text) = match facts.seen {
-        _ if is_inherited && handover(cluster) == CniHandover::Automatic => {
+        .find(|condition| condition.type_ == CILIUM)
+        .map(|condition| condition.reason.as_str());
+    // `handover: automatic` may have been set long ago, when it had no effect. Such a setting must
+    // not start a handover until the user has set it again.
+    let is_unconfirmed = previous_reason.map_or(!facts.is_known, |previous| {
+        previous == reason::HANDOVER_UNCONFIRMED
+    });
+    let mut operation_to_create = None;
+    let summary = match facts.seen {
+        _ if is_unconfirmed && handover(cluster) == CniHandover::Automatic => {
             let text = "spec.cni.handover was set before this controller started, perhaps when it had no effect. Set it to manual, and then to automatic";
-            (reason::HANDOVER_UNCONFIRMED, text.to_owned())
+            Summary::new(reason::HANDOVER_UNCONFIRMED, text)
         }
-        None if before.is_some() && !is_inherited => return None,
-        None => (
-            reason::CILIUM_PENDING,
-            "the cluster has not been read yet".to_owned(),
-        ),
-        Some(Err(why)) => (
-            reason::CILIUM_PENDING,
-            format!("Ichor will try again: {why}"),
-        ),
+        // Keep the previous condition until the cluster has been read.
+        None if previous_reason.is_some() && !is_unconfirmed => return None,
+        None => Summary::pending("the cluster has not been read yet"),
+        Some(Err(why)) => Summary::pending(format!("Ichor will try again: {why}")),
         Some(Ok((found, control_plane))) => {
             let owner = found.owner();
-            status.cilium_version = found
-                .version()
-                .filter(|it| owner != Owner::Nobody && it.len() <= 64);
-            if let Some(handover) = status
-                .cni_handover
-                .as_mut()
-                .filter(|it| owner == Owner::Ichor && it.phase != CniHandoverPhase::Completed)
-            {
-                (handover.phase, handover.completed_at) =
-                    (CniHandoverPhase::Completed, Some(Time(now)));
+            set_version(status, found, owner);
+            if owner == Owner::Ichor {
+                complete_handover(status, now);
             }
             match (
                 facts.unfinished,
                 next(cluster, settings, found, control_plane),
             ) {
-                (Some(operation), _) => pending(operation),
-                (None, Err(state)) => state,
-                (None, Ok(_)) if cluster.spec.paused == Some(true) => {
-                    (reason::CILIUM_PENDING, "the cluster is paused".to_owned())
+                (Some(operation), _) => Summary::unfinished(operation),
+                (None, Next::Report(summary)) => summary,
+                (None, Next::Start(_)) if cluster.spec.paused == Some(true) => {
+                    Summary::pending("the cluster is paused")
                 }
-                (None, Ok(version)) => {
+                (None, Next::Start(version)) => {
                     if owner == Owner::Other {
-                        let handover = status.cni_handover.get_or_insert_default();
-                        (handover.phase, handover.completed_at) =
-                            (CniHandoverPhase::InProgress, None);
-                        handover.started_at.get_or_insert(Time(now));
+                        begin_handover(status, now);
                     }
-                    pending(start.insert(operation(cluster, owner, version)))
+                    let operation = new_operation(cluster, owner, version);
+                    let summary = Summary::unfinished(&operation);
+                    operation_to_create = Some(operation);
+                    summary
                 }
             }
         }
     };
-    let is_installed = why == reason::CILIUM_INSTALLED;
+    let is_installed = summary.reason == reason::CILIUM_INSTALLED;
     condition(
         &mut status.conditions,
         CILIUM,
         is_installed,
-        why,
-        &shorten(&text, LINE_MAX),
+        summary.reason,
+        &shorten(&summary.message, LINE_MAX),
         cluster.metadata.generation,
         now,
     );
-    start
+    operation_to_create
 }
 
-/// Returns the version with which Ichor starts an operation, or else the reason and the message of the condition.
+/// The reason and the message of the `Cilium` condition.
+struct Summary {
+    reason: &'static str,
+    message: String,
+}
+
+impl Summary {
+    fn new(reason: &'static str, message: impl Into<String>) -> Self {
+        Self {
+            reason,
+            message: message.into(),
+        }
+    }
+
+    fn pending(message: impl Into<String>) -> Self {
+        Self::new(reason::CILIUM_PENDING, message)
+    }
+
+    fn unfinished(operation: &TalosOperation) -> Self {
+        Self::pending(format!(
+            "operation {} is not finished",
+            operation.name_any()
+        ))
+    }
+}
+
+/// What Ichor does about Cilium if no operation for Cilium is in progress.
+enum Next {
+    /// Start an installation or a handover with this version of Cilium.
+    Start(String),
+    /// Start nothing, and only update the condition.
+    Report(Summary),
+}
+
+fn set_version(status: &mut TalosClusterStatus, found: &Found, owner: Owner) {
+    status.cilium_version = if owner == Owner::Nobody {
+        None
+    } else {
+        found.version().filter(|version| version.len() <= 64)
+    };
+}
+
+fn begin_handover(status: &mut TalosClusterStatus, now: Timestamp) {
+    let record = status.cni_handover.get_or_insert_default();
+    record.phase = CniHandoverPhase::InProgress;
+    record.completed_at = None;
+    record.started_at.get_or_insert(Time(now));
+}
+
+/// Marks the handover as completed, if the status records an unfinished handover.
+fn complete_handover(status: &mut TalosClusterStatus, now: Timestamp) {
+    if let Some(record) = status.cni_handover.as_mut()
+        && record.phase != CniHandoverPhase::Completed
+    {
+        record.phase = CniHandoverPhase::Completed;
+        record.completed_at = Some(Time(now));
+    }
+}
+
+/// Decides whether Ichor starts an installation or a handover. It never starts an upgrade.
 fn next(
     cluster: &TalosCluster,
     settings: &CiliumSettings,
     found: &Found,
     control_plane: &ControlPlane,
-) -> Result<String, (&'static str, String)> {
-    let (running, wanted) = (
-        found.version().unwrap_or_default(),
-        settings.version.clone().unwrap_or_default(),
-    );
+) -> Next {
+    let running = found.version().unwrap_or_default();
+    let wanted = settings.version.clone().unwrap_or_default();
     let flag = namespace_flag(cluster.metadata.namespace.as_deref());
     let command = |version: &str| {
         format!(
@@ -140,56 +198,25 @@ fn next(
             cluster.name_any()
         )
     };
-    let alone = |why: String| Err((reason::CILIUM_NOT_MANAGED, why));
+    let not_managed = |why: String| Next::Report(Summary::new(reason::CILIUM_NOT_MANAGED, why));
+    let has_ready_node = found.nodes.iter().any(|(_, is_ready)| *is_ready);
     match (found.owner(), handover(cluster)) {
-        (Owner::Ichor, _) if running != wanted => Err((
-            reason::CILIUM_DIFFERS,
-            format!(
-                "Cilium {running} runs, but the spec has {wanted}. Change spec.cni.cilium.version, or upgrade Cilium"
-            ),
-        )),
-        (Owner::Ichor, _)
-            if found.revision().and_then(|it| it.values.clone()) != values_hash(settings).ok() =>
-        {
-            Err((
-                reason::CILIUM_DIFFERS,
-                "spec.cni.cilium.values has changed, and an upgrade of Cilium applies it".to_owned(),
-            ))
-        }
-        (Owner::Ichor, _) if found.revision().is_some_and(|it| found.is_by_hand(it)) => Err((
-            reason::CILIUM_DIFFERS,
-            "somebody has changed the Helm release. Put that change into spec.cni.cilium.values, or it is lost with the next upgrade of Cilium".to_owned(),
-        )),
-        (Owner::Ichor, _)
-            if !control_plane.installs("kube-proxy")
-                && found.agents.as_ref().is_some_and(|it| {
-                    it.settings
-                        .get(REPLACES_PROXY)
-                        .is_some_and(|it| it == "false")
-                }) =>
-        {
-            Err((
-                reason::CILIUM_DIFFERS,
-                "kube-proxy is switched off, so set kubeProxyReplacement: true in spec.cni.cilium.values, and upgrade Cilium".to_owned(),
-            ))
-        }
-        (Owner::Ichor, _) => Err((
-            reason::CILIUM_INSTALLED,
-            format!("Cilium {running} is installed"),
-        )),
+        (Owner::Ichor, _) => Next::Report(compare_with_spec(settings, found, control_plane)),
         (Owner::Nobody, _) => match other_network(found, control_plane) {
-            Some(why) => alone(why),
-            None if found.agents.is_none() && found.nodes.iter().any(|it| it.1) => alone(format!(
+            Some(why) => not_managed(why),
+            None if found.agents.is_none() && has_ready_node => not_managed(format!(
                 "Nodes are ready, so the cluster has or had a pod network. If that is gone, install Cilium: {}",
                 command(&wanted)
             )),
-            None => Ok(wanted),
+            None => Next::Start(wanted),
         },
-        (Owner::Other, CniHandover::Disabled) => alone(format!(
+        (Owner::Other, CniHandover::Disabled) => not_managed(format!(
             "somebody else has installed Cilium {running}, so Ichor leaves it alone. To change that, set spec.cni.handover to manual"
         )),
-        (Owner::Other, _) if let Some(why) = handover_refusal(found, control_plane) => alone(why),
-        (Owner::Other, CniHandover::Automatic) => Ok(running),
+        (Owner::Other, _) if let Some(why) = handover_refusal(found, control_plane) => {
+            not_managed(why)
+        }
+        (Owner::Other, CniHandover::Automatic) => Next::Start(running),
         (Owner::Other, CniHandover::Manual) => {
             let (namespace, release) = found.release();
             let values = if found.deployed.is_some() {
@@ -201,12 +228,52 @@ fn next(
                 "Ichor would take Cilium {running} over as the Helm release {release} in namespace {namespace}, with {values} and spec.cni.cilium.values. \
                  It stops if a setting of the agents would change. To start, set spec.cni.handover to automatic"
             );
-            Err((reason::HANDOVER_PLANNED, text))
+            Next::Report(Summary::new(reason::HANDOVER_PLANNED, text))
         }
     }
 }
 
-fn operation(cluster: &TalosCluster, owner: Owner, version: String) -> TalosOperation {
+/// Reports the first difference between the spec and a Cilium that Ichor manages. Without a
+/// difference, Cilium is reported as installed.
+fn compare_with_spec(
+    settings: &CiliumSettings,
+    found: &Found,
+    control_plane: &ControlPlane,
+) -> Summary {
+    let running = found.version().unwrap_or_default();
+    let wanted = settings.version.clone().unwrap_or_default();
+    if running != wanted {
+        let text = format!(
+            "Cilium {running} runs, but the spec has {wanted}. Change spec.cni.cilium.version, or upgrade Cilium"
+        );
+        return Summary::new(reason::CILIUM_DIFFERS, text);
+    }
+    let deployed = found.revision();
+    if deployed.and_then(|revision| revision.values.clone()) != values_hash(settings).ok() {
+        let text = "spec.cni.cilium.values has changed, and an upgrade of Cilium applies it";
+        return Summary::new(reason::CILIUM_DIFFERS, text);
+    }
+    if deployed.is_some_and(|revision| found.is_by_hand(revision)) {
+        let text = "somebody has changed the Helm release. Put that change into spec.cni.cilium.values, or it is lost with the next upgrade of Cilium";
+        return Summary::new(reason::CILIUM_DIFFERS, text);
+    }
+    let needs_kube_proxy = found
+        .agents
+        .as_ref()
+        .and_then(|agents| agents.settings.get(REPLACES_PROXY))
+        .is_some_and(|value| value == "false");
+    if needs_kube_proxy && !control_plane.installs("kube-proxy") {
+        let text = "kube-proxy is switched off, so set kubeProxyReplacement: true in spec.cni.cilium.values, and upgrade Cilium";
+        return Summary::new(reason::CILIUM_DIFFERS, text);
+    }
+    Summary::new(
+        reason::CILIUM_INSTALLED,
+        format!("Cilium {running} is installed"),
+    )
+}
+
+/// Returns the operation that installs Cilium, or that takes it over from another owner.
+fn new_operation(cluster: &TalosCluster, owner: Owner, version: String) -> TalosOperation {
     let prefix = if owner == Owner::Other {
         "cilium-handover-"
     } else {

@@ -36,7 +36,8 @@ fn seen(words: &str) -> (Found, ControlPlane) {
         release: (!has("manifest")).then(|| "cilium".to_owned()),
         is_of_git: has("flux"),
         settings: settings.map(|it| (it.0.to_owned(), it.1.to_owned())).into(),
-        counts: (2, if has("rolling") { 1 } else { 2 }),
+        desired: 2,
+        ready: if has("rolling") { 1 } else { 2 },
     };
     let revision = |number, status: &str, job: Option<&str>| Revision {
         number,
