@@ -2,15 +2,21 @@
 
 use kube::ResourceExt;
 
-/// The annotation of `kubectl apply`.
+/// The annotation in which a client-side `kubectl apply` records the applied object.
 pub const LAST_APPLIED: &str = "kubectl.kubernetes.io/last-applied-configuration";
 
-/// Whether a tool has applied the object. Ichor's programs and the other commands of kubectl create an object only once.
+/// Whether a tool such as Flux or `kubectl apply` has applied the object.
+///
+/// Every field manager is taken for such a tool, except for Ichor's programs and the other kubectl
+/// commands, which create an object only once.
 pub fn is_applied(object: &impl ResourceExt) -> bool {
-    let fields = object.managed_fields().iter();
-    let mut managers = fields.filter_map(|fields| fields.manager.as_deref());
+    let mut managers = object
+        .managed_fields()
+        .iter()
+        .filter_map(|fields| fields.manager.as_deref());
     let is_tool = |manager: &str| {
-        // `kubectl replace` removes the annotation, but the manager of `kubectl apply` stays.
+        // `kubectl replace` removes the last-applied annotation, but keeps the field manager of an
+        // earlier `kubectl apply`.
         manager == "kubectl-client-side-apply"
             || (!manager.starts_with("ichor-") && !manager.starts_with("kubectl-"))
     };

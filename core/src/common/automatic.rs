@@ -1,13 +1,14 @@
-//! The one constructor of automatic operations.
+//! Builds the TalosOperations that the policies of a cluster start automatically.
 
 use super::text::hash;
 use ichor_crds::{AUTOMATIC, TalosOperation, TalosOperationSpec, YES};
 use kube::ResourceExt as _;
 
-/// Creates an operation of a policy. Its name follows from the `occasion`, so that the API server refuses a second one.
+/// Builds an operation for a policy. Its name ends with a hash of `occasion`, so the API server
+/// rejects a second operation for the same occasion.
 pub(crate) fn automatic(prefix: &str, occasion: &str, spec: TalosOperationSpec) -> TalosOperation {
     let mut operation = TalosOperation::new(&format!("{prefix}{:.8}", hash(occasion)), spec);
-    // Only then is it deleted after `--operation-history`.
+    // Only operations with a `generateName` are deleted after `--operation-history`.
     operation.metadata.generate_name = Some(prefix.to_owned());
     operation
         .labels_mut()

@@ -1,8 +1,10 @@
-//! Reads what earlier releases have stored only in words. No other decision reads a message of Ichor [prose-decides-nothing].
+//! Recognises facts that earlier releases stored only as the text of a message.
 //!
-//! These texts are in stored statuses, so they never change, whatever today's messages say.
+//! No other decision reads one of Ichor's messages [prose-decides-nothing]. The texts here must
+//! match what is in stored statuses, so do not update them when a current message is reworded.
 
-/// Release 0.2.0: whether the condition `VersionsDiffer` says that the upgrade policy has found no operation.
+/// Whether a `VersionsDiffer` message from release 0.2.0 says that the upgrade policy could not
+/// start an operation.
 pub(crate) fn is_refusal_of_policy(message: &str) -> bool {
     message.contains("the upgrade policy cannot start its operation")
         || message.contains(
@@ -10,20 +12,22 @@ pub(crate) fn is_refusal_of_policy(message: &str) -> bool {
         )
 }
 
-/// Release 0.4.0: whether the condition `Ready` says that the installer has failed.
+/// Whether a `Ready` message from release 0.4.0 says that the installer failed.
 pub(crate) fn is_failed_installer(message: &str) -> bool {
     message.contains("The disk may not boot")
 }
 
-/// Up to release 0.5.0: the message of the condition `ChangeFailed` for a released change.
+/// The `ChangeFailed` message with which releases up to 0.5.0 marked a failed change as corrected.
 pub(crate) const PARTIAL_CORRECTION: &str = "the objects no longer have the change that has failed";
 
-/// Up to release 0.5.0: whether the condition `ChangeFailed` says that the change is released. An edit of any one part was enough there.
+/// Whether a release up to 0.5.0 marked a failed change as corrected. The correction may be
+/// partial, because those releases accepted an edit of any one part of the change.
 pub(crate) fn is_partial_correction(message: &str) -> bool {
     message == PARTIAL_CORRECTION
 }
 
-/// Up to release 0.5.0: returns a warning of a reclaim's inspection in today's words.
+/// Translates a warning that a release up to 0.5.0 stored for a reclaim's inspection into the
+/// current wording.
 pub(crate) fn inspection_warning(warning: &str) -> String {
     warning
         .replace("it answers at", "it responds at")
@@ -31,13 +35,14 @@ pub(crate) fn inspection_warning(warning: &str) -> String {
         .replace("these claims:", "these PVCs:")
 }
 
-/// Up to release 0.6.0: whether the condition `Complete` says that an upgrade was withdrawn.
+/// Whether a `Complete` message from a release up to 0.6.0 says that an upgrade was withdrawn.
 pub(crate) fn is_withdrawal(message: &str) -> bool {
     message
         == "the upgrade has stopped, because the TalosCluster no longer asks for it. Machines that are upgraded keep their version"
 }
 
-/// Up to release 0.6.0: whether the failure of a shutdown says that a resume gives up the pending machines that have a message.
+/// Whether the failure message of a shutdown, from a release up to 0.6.0, says that a resume will
+/// skip the machines that still cannot be asked to shut down.
 pub(crate) fn gives_up_on_resume(failure: &str) -> bool {
     failure.ends_with(
         "it continues without the machines that still cannot be asked, and they keep running",

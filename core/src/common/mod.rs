@@ -1,4 +1,4 @@
-//! What all decisions share: texts, times, versions, statuses, and objects that can be read only in part.
+//! Helpers that all decisions share: texts, times, versions, statuses, and partly readable objects.
 
 pub(crate) mod accessors;
 pub mod applied;

@@ -1,22 +1,24 @@
 //! The proof that a destructive call was recorded [at-most-once].
 
-/// An order whose record the API server has stored. Every call that stops, wipes, installs or bootstraps a machine requires one. Only this
-/// crate creates it, from the object as it was stored, and it can be used only once.
+/// An order that is recorded in an object which the API server has stored.
+///
+/// Every call that stops, wipes, installs or bootstraps a machine requires this proof. Only this
+/// crate can create it, and does so from the stored object. Sending the order consumes the proof.
 #[derive(Debug)]
 pub struct Recorded<T>(T);
 
 impl<T> Recorded<T> {
-    /// Returns the proof if the stored object has the record of `order`.
+    /// Returns the proof for `order` if `is_stored`, which says that the stored object records it.
     pub(crate) fn if_stored(is_stored: bool, order: T) -> Option<Self> {
         is_stored.then_some(Self(order))
     }
 
-    /// Returns the order, to look at it.
+    /// Returns the order without consuming the proof.
     pub fn order(&self) -> &T {
         &self.0
     }
 
-    /// Returns the order, to send it.
+    /// Consumes the proof, and returns the order to send.
     pub fn into_order(self) -> T {
         self.0
     }

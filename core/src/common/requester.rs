@@ -1,4 +1,4 @@
-//! Says who has created an object.
+//! Determines who created an object: a user, a service account, or a policy of the cluster.
 
 use ichor_crds::{AUTOMATIC, REQUESTED_BY};
 use kube::core::ObjectMeta;
@@ -20,12 +20,16 @@ pub enum Requester<'a> {
 }
 
 impl<'a> Requester<'a> {
-    /// Reads the requester that admission has recorded. Anybody can copy the label of a policy, so
-    /// the name of a person counts first. The shutdown for a power cut skips the webhook, and so
-    /// has only its label.
+    /// Returns the requester that the admission webhook recorded in the object.
+    ///
+    /// Anybody can copy the label that marks a policy's operation, so the label is ignored if the
+    /// recorded user is not a service account. The shutdown for a power cut skips the webhook. It
+    /// has no recorded user, and is recognised by its label and name.
     pub fn of(metadata: &'a ObjectMeta) -> Option<Self> {
-        let mut labels = metadata.labels.iter();
-        let is_automatic = labels.any(|labels| labels.contains_key(AUTOMATIC));
+        let is_automatic = metadata
+            .labels
+            .as_ref()
+            .is_some_and(|labels| labels.contains_key(AUTOMATIC));
         let name = metadata.name.as_deref().unwrap_or_default();
         let is_for_power_cut = is_automatic && name.starts_with(POWER_CUT_PREFIX);
         let Some(user) = recorded_user(metadata) else {
@@ -53,8 +57,10 @@ impl<'a> Requester<'a> {
     }
 }
 
-/// Returns the Kubernetes user who has created an object, for programs. Only the controller can
-/// create an operation that skips the webhook.
+/// Returns the Kubernetes user name of an object's creator, for machine-readable output.
+///
+/// The shutdown for a power cut has no recorded user. It is attributed to the controller, because
+/// nobody else can create an operation that skips the webhook.
 pub fn user_name(metadata: &ObjectMeta) -> Option<String> {
     if let Some(user) = recorded_user(metadata) {
         return Some(user.to_owned());

@@ -1,4 +1,4 @@
-//! Calculates with times of the wall clock, and reads and writes durations.
+//! Calculates with wall-clock times, and parses and formats durations.
 
 pub mod cron;
 
@@ -8,12 +8,14 @@ use std::time::Duration;
 /// Maximum duration: ten years. Longer ones are mistakes, and would overflow later calculations.
 const MAX: Duration = Duration::from_hours(10 * 366 * 24);
 
-/// Returns a time as the API server stores it, in whole seconds, so that a stored record equals the written one.
+/// Truncates a time to whole seconds, as the API server does. A record with such a time is
+/// unchanged when it is read back.
 pub fn as_stored(time: Timestamp) -> Timestamp {
     Timestamp::from_second(time.as_second()).unwrap_or(time)
 }
 
-/// Parses a duration in a spec or a flag. A day has 24 hours. Empty and negative durations, and those of more than ten years, are rejected.
+/// Parses a duration in a spec or a flag. A day has 24 hours. Empty and negative durations, and
+/// those of more than ten years, are rejected.
 pub fn parse_duration(text: &str) -> Result<Duration, String> {
     let invalid = || format!("{text:?} is not a duration such as 15s, 1m30s or 90d");
     let span: Span = text.trim().parse().map_err(|_| invalid())?;
@@ -29,14 +31,22 @@ pub fn parse_duration(text: &str) -> Result<Duration, String> {
 
 /// Formats the whole seconds of a duration for a spec, such as `1h30m`.
 pub fn format_duration(duration: Duration) -> String {
-    let all = duration.as_secs();
-    let parts = [(all / 3600, "h"), (all / 60 % 60, "m"), (all % 60, "s")];
-    let parts = parts.into_iter().filter(|(number, _)| *number > 0);
-    let parts: Vec<_> = parts.map(|(n, unit)| format!("{n}{unit}")).collect();
-    parts.concat()
+    let seconds = duration.as_secs();
+    let parts = [
+        (seconds / 3600, "h"),
+        (seconds / 60 % 60, "m"),
+        (seconds % 60, "s"),
+    ];
+    parts
+        .into_iter()
+        .filter(|(number, _)| *number > 0)
+        .map(|(number, unit)| format!("{number}{unit}"))
+        .collect::<Vec<_>>()
+        .concat()
 }
 
-/// Returns the time between `since` and `now`; zero if `since` is later, because a clock was set.
+/// Returns the time between `since` and `now`, or zero if a clock change has put `since` after
+/// `now`.
 pub fn elapsed(since: Timestamp, now: Timestamp) -> Duration {
     Duration::try_from(since.duration_until(now)).unwrap_or(Duration::ZERO)
 }

@@ -1,4 +1,7 @@
-//! A warning of admission. `ichor config validate` and the diff of a commit sort it by its kind, and never by its words [prose-decides-nothing].
+//! The warnings that admission returns for a request that it accepts.
+//!
+//! `ichor config validate` and the diff of a commit classify a warning by its kind, never by its
+//! text [prose-decides-nothing].
 
 use std::fmt;
 
@@ -6,35 +9,36 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Warning {
-    /// What it means.
+    /// The category of the warning.
     pub kind: WarningKind,
-    /// The field that it is about, if it has one.
+    /// The path of the field, or `None` if the warning is about the whole object.
     pub path: Option<&'static str>,
     /// The problem, and its remedy.
     pub text: String,
 }
 
-/// What a warning means.
+/// The category of a warning.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WarningKind {
     /// The request probably has a mistake.
     Mistake,
-    /// A value is wrong unless a tool such as Flux replaces its `${…}`. Only the API server has the
-    /// final text, so a check of files leaves this out.
+    /// A value is wrong unless a tool such as Flux replaces its `${…}`. Files are checked before
+    /// that replacement, so only admission sees the final value.
     Variable,
-    /// It would be a refusal, if the object were not restored or adopted.
+    /// The request would be rejected, but is accepted because the object is restored or adopted.
     Excused,
-    /// A healthy cluster may keep it for ever.
+    /// The warning may apply permanently, even to a healthy cluster.
     Lasting,
-    /// The patch lets Pods use the Talos API. This may last, too.
+    /// The patch lets Pods use the Talos API. A healthy cluster may have this warning permanently.
     ApiAccess,
     /// The configuration of a machine had this problem before the request.
     AsBefore,
-    /// The stored patch was invalid, too.
+    /// The patch is invalid, but so was its stored version.
     StillInvalid,
     /// The Secret of a patch does not exist yet.
     NoPatchSecret,
-    /// The request leaves a patch or a machine unusable, whose own check finds that as well.
+    /// The request makes another patch or machine unusable. A check of that other object reports
+    /// the problem, too.
     BreaksOther,
 }
 

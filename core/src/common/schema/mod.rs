@@ -1,4 +1,4 @@
-//! Checks a new object against its CRD as the API server does, for files that no API server has seen.
+//! Checks an object from a file against its CRD, as the API server would.
 
 #[cfg(test)]
 mod editor_tests;
@@ -15,10 +15,11 @@ use serde_json::{Map, Value, json};
 use std::collections::BTreeMap;
 use std::sync::{Mutex, PoisonError};
 
-/// Maximum number of characters that a mistake repeats of a name.
-const SHOWN: usize = 64;
+/// Maximum number of characters of a name that are compared or quoted for a suggestion.
+const NAME_MAX: usize = 64;
 
-/// Removes the labels and annotations that have no value. The API server accepts them, but the types of the objects do not.
+/// Removes the labels and annotations whose value is null. The API server accepts them, but the
+/// Rust types of the objects cannot be deserialized with them.
 pub fn without_empty_metadata(mut object: Value) -> Value {
     for pointer in ["/metadata/annotations", "/metadata/labels"] {
         if let Some(Value::Object(entries)) = object.pointer_mut(pointer) {
@@ -40,27 +41,31 @@ pub struct Mistake {
 impl Mistake {
     /// Creates a mistake in a field.
     pub fn new(path: impl Into<String>, text: impl Into<String>) -> Self {
-        let (path, text) = (path.into(), text.into());
-        Self { path, text }
+        Self {
+            path: path.into(),
+            text: text.into(),
+        }
     }
 }
 
 /// The schemas of Ichor's kinds.
 #[derive(Default)]
 pub struct Schemas {
-    /// Those that were needed so far.
+    /// The schemas that have been loaded so far. Each is loaded on first use.
     by_kind: BTreeMap<String, Value>,
     rules: Rules,
 }
 
 impl Schemas {
+    /// Loads the schema of a kind, unless it is already loaded or the kind is unknown.
     fn load(&mut self, kind: &str) {
         if !self.by_kind.contains_key(kind)
             && let Some(crd) = crd_of(kind)
         {
             let mut schema = json!(crd.spec.versions)[0]["schema"]["openAPIV3Schema"].take();
             let fields = &mut schema["properties"];
-            (fields["apiVersion"], fields["kind"]) = (json!({}), json!({}));
+            fields["apiVersion"] = json!({});
+            fields["kind"] = json!({});
             fields["metadata"] = metadata_schema();
             self.by_kind.insert(kind.to_owned(), schema);
         }
@@ -75,8 +80,10 @@ impl Schemas {
         schemas
     }
 
-    /// Returns the mistakes in an object of Ichor. As in the API server, the object gets its defaults, and loses its status, its unknown fields
-    /// and those without a value.
+    /// Returns the mistakes in one of Ichor's objects.
+    ///
+    /// Also changes `object` as the API server would: sets the defaults, and removes the status,
+    /// unknown fields and null fields.
     pub fn check(&mut self, object: &mut Value) -> Vec<Mistake> {
         let kind = object["kind"].as_str().unwrap_or_default();
         self.load(kind);
@@ -92,18 +99,17 @@ impl Schemas {
         if let Some(fields) = object.as_object_mut() {
             fields.remove("status");
         }
-        let mut mistakes = metadata(&object["metadata"]);
+        let mut mistakes = check_metadata(&object["metadata"]);
         let rules = &mut self.rules;
         let walked = with_stack(|| walk(schema, "", object, rules, &mut mistakes));
-        mistakes.extend(
-            walked
-                .is_none()
-                .then(|| Mistake::new("", "cannot be checked")),
-        );
+        if walked.is_none() {
+            mistakes.push(Mistake::new("", "cannot be checked"));
+        }
         mistakes
     }
 
-    /// Returns the mistakes in the update of a stored object, apart from those of [`Self::check`].
+    /// Returns the mistakes that only an update can have, such as a change of an immutable field.
+    /// [`Self::check`] finds all other mistakes.
     pub fn check_update(&mut self, old: &Value, new: &Value) -> Vec<Mistake> {
         let kind = new["kind"].as_str().unwrap_or_default();
         self.load(kind);
@@ -115,6 +121,7 @@ impl Schemas {
     }
 }
 
+/// Checks the CEL transition rules of a changed value, and of the fields below it.
 fn walk_update(
     schema: &Value,
     path: &str,
@@ -129,7 +136,7 @@ fn walk_update(
     for (name, schema) in schema["properties"].as_object().into_iter().flatten() {
         mistakes.extend(walk_update(
             schema,
-            &field(path, name),
+            &field_path(path, name),
             &old[name],
             &new[name],
             rules,
@@ -138,7 +145,7 @@ fn walk_update(
     mistakes
 }
 
-/// A CRD has no schema for metadata.
+/// Returns a schema for `metadata`, which a CRD does not describe.
 fn metadata_schema() -> Value {
     let text = json!({"type": "string"});
     let list = json!({"type": "array"});
@@ -150,7 +157,8 @@ fn metadata_schema() -> Value {
     }})
 }
 
-fn metadata(metadata: &Value) -> Vec<Mistake> {
+/// Checks the syntax of an object's name, labels and annotations.
+fn check_metadata(metadata: &Value) -> Vec<Mistake> {
     let mut mistakes = Vec::new();
     let name = metadata["name"].as_str();
     if !name.map_or(metadata["generateName"].is_string(), is_object_name) {
@@ -174,7 +182,8 @@ fn metadata(metadata: &Value) -> Vec<Mistake> {
     mistakes
 }
 
-/// Checks a value and its parts. Returns whether it has the form that its rules expect.
+/// Checks a value and everything below it, and sets defaults. Returns whether the value is
+/// well-formed. CEL rules expect that, so they are evaluated only on well-formed values.
 fn walk(
     schema: &Value,
     path: &str,
@@ -183,31 +192,33 @@ fn walk(
     mistakes: &mut Vec<Mistake>,
 ) -> bool {
     if let Some(text) = wrong_type(schema, value).or_else(|| out_of_bounds(schema, value)) {
-        // Quotes alone do not make a version of 1.32, or a duration of 10.
+        // For a number in a string field, the usual advice is to quote it. But "1.32" is still not
+        // a version, and "10" not a duration. If the quoted value would break a CEL rule, report
+        // that rule instead.
         let quoted =
             (schema["type"] == "string" && value.is_number()).then(|| json!(value.to_string()));
-        let broken = quoted.and_then(|it| rules.check(schema, path, &it).pop());
+        let broken = quoted.and_then(|quoted| rules.check(schema, path, &quoted).pop());
         mistakes.push(broken.unwrap_or_else(|| Mistake::new(path, text)));
         return false;
     }
-    let mut has_form = true;
+    let mut is_well_formed = true;
     match value {
         Value::Object(fields) if schema["type"] == "object" => {
             let count = mistakes.len();
-            complete(schema, path, fields, mistakes);
-            has_form = mistakes.len() == count;
+            normalize_fields(schema, path, fields, mistakes);
+            is_well_formed = mistakes.len() == count;
             for (name, value) in fields {
                 let (schema, path) = match schema["properties"].get(name) {
-                    Some(schema) => (schema, field(path, name)),
+                    Some(schema) => (schema, field_path(path, name)),
                     None => (&schema["additionalProperties"], format!("{path}[{name}]")),
                 };
-                has_form &= walk(schema, &path, value, rules, mistakes);
+                is_well_formed &= walk(schema, &path, value, rules, mistakes);
             }
         }
         Value::Array(items) => {
             for (index, item) in items.iter_mut().enumerate() {
                 let path = format!("{path}[{index}]");
-                has_form &= walk(&schema["items"], &path, item, rules, mistakes);
+                is_well_formed &= walk(&schema["items"], &path, item, rules, mistakes);
             }
             let text = "is in the list twice; remove one, or give it another name";
             let twice = repeated(schema, items);
@@ -215,14 +226,15 @@ fn walk(
         }
         _ => {}
     }
-    if has_form {
+    if is_well_formed {
         mistakes.extend(rules.check(schema, path, value));
     }
-    has_form
+    is_well_formed
 }
 
-/// Sets defaults, removes unknown fields, and reports those and the missing ones.
-fn complete(
+/// Sets the defaults of a map, and removes its unknown and null fields. Reports unknown fields,
+/// null fields in the spec, and missing required fields.
+fn normalize_fields(
     schema: &Value,
     path: &str,
     fields: &mut Map<String, Value>,
@@ -233,19 +245,20 @@ fn complete(
         for name in fields.keys().filter(|name| !known.contains_key(*name)) {
             let remedy = suggest(name, known.keys().map(String::as_str));
             mistakes.push(Mistake::new(
-                field(path, name),
+                field_path(path, name),
                 format!("unknown field; {remedy}"),
             ));
         }
         fields.retain(|name, _| known.contains_key(name));
     }
-    // Client-side apply would drop such a field, so that an empty list of machines means all of them. Server-side apply refuses it.
+    // Server-side apply rejects a null field. Client-side apply would drop it silently, so a list
+    // of machines that is left blank would select all machines.
     for (name, _) in fields
         .iter()
         .filter(|(_, value)| value.is_null() && path.starts_with("spec"))
     {
         mistakes.push(Mistake::new(
-            field(path, name),
+            field_path(path, name),
             "has no value; give it one, or remove the field",
         ));
     }
@@ -256,15 +269,18 @@ fn complete(
         }
     }
     for name in texts(&schema["required"]).filter(|name| !fields.contains_key(*name)) {
-        // A misspelled field is also a missing one.
-        let guess = guess(name);
-        let is_said = |it: &Mistake| it.text.ends_with(&guess) || it.path == field(path, name);
-        if !mistakes.iter().skip(count).any(is_said) {
-            mistakes.push(Mistake::new(field(path, name), "is required"));
+        // A misspelled or null field is also missing, but has already been reported.
+        let suggestion = did_you_mean(name);
+        let is_reported = |mistake: &Mistake| {
+            mistake.text.ends_with(&suggestion) || mistake.path == field_path(path, name)
+        };
+        if !mistakes.iter().skip(count).any(is_reported) {
+            mistakes.push(Mistake::new(field_path(path, name), "is required"));
         }
     }
 }
 
+/// Returns a message if a value has the wrong type, or is not among the values of its enum.
 fn wrong_type(schema: &Value, value: &Value) -> Option<String> {
     let wanted = match (schema["type"].as_str()?, value) {
         ("string", Value::Bool(_) | Value::Number(_)) => "text; put it in quotes",
@@ -282,34 +298,35 @@ fn wrong_type(schema: &Value, value: &Value) -> Option<String> {
     Some(format!("must be {wanted}"))
 }
 
+/// Returns a message if a value is too small, too large, or does not match its pattern.
 fn out_of_bounds(schema: &Value, value: &Value) -> Option<String> {
     let count = |count: usize| Value::from(count).as_f64();
     let (size, [least, most], unit) = match value {
-        Value::Number(it) => (it.as_f64(), ["minimum", "maximum"], ""),
-        Value::String(it) => (
-            count(it.chars().count()),
+        Value::Number(number) => (number.as_f64(), ["minimum", "maximum"], ""),
+        Value::String(text) => (
+            count(text.chars().count()),
             ["minLength", "maxLength"],
             " characters",
         ),
-        Value::Array(it) => (count(it.len()), ["minItems", "maxItems"], " items"),
-        Value::Object(it) => (
-            count(it.len()),
+        Value::Array(items) => (count(items.len()), ["minItems", "maxItems"], " items"),
+        Value::Object(fields) => (
+            count(fields.len()),
             ["minProperties", "maxProperties"],
             " fields",
         ),
         _ => return None,
     };
     let verb = if unit.is_empty() { "be" } else { "have" };
-    if let Some(least) = schema[least].as_f64().filter(|it| Some(*it) > size) {
+    if let Some(least) = schema[least].as_f64().filter(|limit| Some(*limit) > size) {
         return Some(format!("must {verb} at least {least}{unit}"));
     }
-    if let Some(most) = schema[most].as_f64().filter(|it| Some(*it) < size) {
+    if let Some(most) = schema[most].as_f64().filter(|limit| Some(*limit) < size) {
         return Some(format!("must {verb} at most {most}{unit}"));
     }
     mismatch(schema["pattern"].as_str()?, value.as_str()?)
 }
 
-/// Each pattern of the CRDs is compiled once.
+/// Returns a message if `text` does not match `pattern`. Each pattern is compiled only once.
 fn mismatch(pattern: &str, text: &str) -> Option<String> {
     static COMPILED: Mutex<BTreeMap<String, Option<regex::Regex>>> = Mutex::new(BTreeMap::new());
     let mut compiled = COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
@@ -318,36 +335,43 @@ fn mismatch(pattern: &str, text: &str) -> Option<String> {
     (!regex.as_ref()?.is_match(text)).then(|| format!("must match {pattern}"))
 }
 
-/// Returns the indices of the items that repeat an earlier one in a set, or its keys in a map.
+/// Returns the indices of duplicate items. In a list of type `set`, those equal an earlier item. In
+/// a list of type `map`, they have the same keys as an earlier item.
 fn repeated<'a>(schema: &'a Value, items: &'a [Value]) -> impl Iterator<Item = usize> {
-    let is_same = |one: &Value, other: &Value| match schema["x-kubernetes-list-type"].as_str() {
-        Some("set") => one == other,
+    let is_same = |left: &Value, right: &Value| match schema["x-kubernetes-list-type"].as_str() {
+        Some("set") => left == right,
         Some("map") => {
-            texts(&schema["x-kubernetes-list-map-keys"]).all(|key| one[key] == other[key])
+            texts(&schema["x-kubernetes-list-map-keys"]).all(|key| left[key] == right[key])
         }
         _ => false,
     };
-    let indexed = items.iter().enumerate();
-    let again =
-        indexed.filter(move |(index, item)| items.iter().take(*index).any(|it| is_same(it, item)));
-    again.map(|(index, _)| index)
+    items
+        .iter()
+        .enumerate()
+        .filter(move |(index, later)| {
+            items
+                .iter()
+                .take(*index)
+                .any(|earlier| is_same(earlier, later))
+        })
+        .map(|(index, _)| index)
 }
 
-/// Names the closest of the known names, or all of them.
+/// Suggests the known name that is closest to `wrong`. If none is close, lists all known names.
 fn suggest<'a>(wrong: &str, known: impl Iterator<Item = &'a str>) -> String {
     let known: Vec<_> = known.collect();
-    let wrong: String = wrong.to_lowercase().chars().take(SHOWN).collect();
+    let wrong: String = wrong.to_lowercase().chars().take(NAME_MAX).collect();
     let distances = known
         .iter()
-        .map(|it| (strsim::osa_distance(&wrong, &it.to_lowercase()), it));
+        .map(|name| (strsim::osa_distance(&wrong, &name.to_lowercase()), name));
     match distances.min().filter(|(distance, _)| *distance <= 2) {
-        Some((_, name)) => guess(name),
+        Some((_, name)) => did_you_mean(name),
         None => format!("the known ones are {}", known.join(", ")),
     }
 }
 
-fn guess(name: &str) -> String {
-    format!("did you mean {}?", quoted(name, SHOWN))
+fn did_you_mean(name: &str) -> String {
+    format!("did you mean {}?", quoted(name, NAME_MAX))
 }
 
 fn texts(list: &Value) -> impl Iterator<Item = &str> {
@@ -357,6 +381,6 @@ fn texts(list: &Value) -> impl Iterator<Item = &str> {
         .filter_map(Value::as_str)
 }
 
-fn field(path: &str, name: &str) -> String {
+fn field_path(path: &str, name: &str) -> String {
     format!("{path}.{name}").trim_start_matches('.').to_owned()
 }

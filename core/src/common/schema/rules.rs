@@ -1,4 +1,6 @@
-//! Evaluates the CEL rules of a CRD, with those functions of Kubernetes that Ichor's rules use.
+//! Evaluates the CEL validation rules of a CRD.
+//!
+//! Of the functions that Kubernetes adds to CEL, only those that Ichor's rules use are available.
 
 use super::Mistake;
 use crate::common::expression::converted;
@@ -15,18 +17,20 @@ use std::sync::Arc;
 
 type Text = Arc<String>;
 
-/// The rules that were compiled so far, by their source.
+/// Evaluates CEL rules, and compiles each rule only once.
 pub(super) struct Rules {
     environment: Arc<Env>,
+    /// The programs by their source; `None` for a rule that does not compile.
     compiled: HashMap<String, Option<Program>>,
-    /// The results of rules with a pattern, by rule and value. The library compiles the pattern in each evaluation.
+    /// The cached results of rules that call `matches()`, by rule and value. These rules are slow,
+    /// because the `cel` crate compiles the regular expression in each evaluation.
     matched: HashMap<(String, String), Option<bool>>,
 }
 
 impl Default for Rules {
     fn default() -> Self {
         let mut environment = Env::stdlib().with_optional_support(true);
-        // Without a function, the rules that call it fail.
+        // An error can be ignored here: the rules that call a missing function then fail.
         environment.add_extension(cel::extensions::strings).ok();
         Self {
             environment: Arc::new(environment),
@@ -37,12 +41,14 @@ impl Default for Rules {
 }
 
 impl Rules {
-    /// Returns a mistake for each rule of `schema` that does not hold. Rules about changes do not apply to a new object.
+    /// Returns a mistake for each rule of `schema` that a new value breaks. Skips transition rules,
+    /// which need the old value.
     pub(super) fn check(&mut self, schema: &Value, path: &str, value: &Value) -> Vec<Mistake> {
         self.broken(schema, path, None, value)
     }
 
-    /// Does the same for the rules about changes.
+    /// Returns a mistake for each transition rule of `schema` that the change from `old` to `new`
+    /// breaks.
     pub(super) fn check_update(
         &mut self,
         schema: &Value,
@@ -53,6 +59,8 @@ impl Rules {
         self.broken(schema, path, Some(old), new)
     }
 
+    /// Evaluates the transition rules if there is an `old` value, and the other rules if there is
+    /// none. A rule that cannot be evaluated is reported as broken.
     fn broken(
         &mut self,
         schema: &Value,
@@ -74,6 +82,7 @@ impl Rules {
         broken.collect()
     }
 
+    /// Returns the result of a rule, from the cache if possible; `None` if the evaluation fails.
     fn holds(&mut self, source: &str, old: Option<&Value>, value: &Value) -> Option<bool> {
         if old.is_some() || !source.contains("matches(") {
             return self.evaluate(source, old, value);
@@ -88,8 +97,10 @@ impl Rules {
     }
 
     fn evaluate(&mut self, source: &str, old: Option<&Value>, value: &Value) -> Option<bool> {
-        let program = self.compiled.entry(source.to_owned());
-        let program = program.or_insert_with(|| self.environment.compile(source).ok());
+        let program = self
+            .compiled
+            .entry(source.to_owned())
+            .or_insert_with(|| self.environment.compile(source).ok());
         let mut context = Context::with_env(Arc::clone(&self.environment));
         add_functions(&mut context).ok()?;
         context.add_variable_from_value("self", converted(value));
@@ -104,30 +115,36 @@ impl Rules {
     }
 }
 
-/// A URL stays text here, and a duration becomes a number of seconds.
+/// Adds simplified versions of Kubernetes' CEL functions. They represent a URL as a string, and a
+/// duration as a number of seconds.
 fn add_functions(context: &mut Context<'_, '_>) -> Result<(), DeclarationError> {
-    let part = |part: fn(&Uri) -> &str| {
+    let url_getter = |part: fn(&Uri) -> &str| {
         move |This(url): This<Text>| {
             url.parse()
-                .map(|it| part(&it).to_owned())
+                .map(|uri| part(&uri).to_owned())
                 .unwrap_or_default()
         }
     };
-    context.add_function("isIP", |it: Text| it.parse().is_ok_and(is_plain))?;
-    context.add_function("isCIDR", |it: Text| {
-        it.parse().is_ok_and(|it: IpNet| is_plain(it.addr()))
+    context.add_function("isIP", |text: Text| text.parse().is_ok_and(is_canonical))?;
+    context.add_function("isCIDR", |text: Text| {
+        text.parse()
+            .is_ok_and(|network: IpNet| is_canonical(network.addr()))
     })?;
-    context.add_function("isURL", |it: Text| it.parse::<Uri>().is_ok())?;
-    context.add_function("url", |it: Text| it)?;
-    context.add_function("getScheme", part(|it| it.scheme_str().unwrap_or_default()))?;
-    context.add_function("getEscapedPath", part(Uri::path))?;
+    context.add_function("isURL", |text: Text| text.parse::<Uri>().is_ok())?;
+    context.add_function("url", |text: Text| text)?;
+    context.add_function(
+        "getScheme",
+        url_getter(|uri| uri.scheme_str().unwrap_or_default()),
+    )?;
+    context.add_function("getEscapedPath", url_getter(Uri::path))?;
     context.add_function("getSeconds", |This(seconds): This<i64>| seconds)?;
-    context.add_function("duration", |it: Text| {
-        it.parse().map_or(0, |it: SignedDuration| it.as_secs())
+    context.add_function("duration", |text: Text| {
+        text.parse()
+            .map_or(0, |duration: SignedDuration| duration.as_secs())
     })
 }
 
-/// Kubernetes refuses an IPv4 address that is written as one of IPv6.
-fn is_plain(address: IpAddr) -> bool {
+/// Whether an address is not an IPv4-mapped IPv6 address, which Kubernetes rejects.
+fn is_canonical(address: IpAddr) -> bool {
     address == address.to_canonical()
 }

@@ -1,15 +1,21 @@
-//! Turns the bytes of a log into lines that may be shown. Talos sends chunks that end anywhere, even inside a character.
+//! Turns the bytes of a log into lines that are safe to show.
+//!
+//! Talos sends a log in chunks that may end anywhere, even inside a character.
 
 use super::remote::without_keys;
 use ichor_crds::text::escape;
 
-/// Maximum length of a line, in bytes. The rest is dropped, so that a log without line breaks needs no more memory.
+/// Maximum length of a line, in bytes. The rest is dropped, so that a log without line breaks
+/// cannot use unlimited memory.
 const LINE_MAX: usize = 16 << 10;
 
-/// Splits one log into lines, without hidden characters, and without what looks like a key or a token.
+/// Splits one log into lines. Escapes invisible characters, and hides what looks like a key or a
+/// token.
 #[derive(Debug, Default)]
 pub struct LogLines {
+    /// The bytes of the line that is not complete yet.
     line: Vec<u8>,
+    /// Whether the incomplete line has exceeded [`LINE_MAX`].
     is_cut: bool,
 }
 
@@ -23,7 +29,7 @@ impl LogLines {
             self.is_cut |= text.len() > room;
             self.line.extend_from_slice(&text[..text.len().min(room)]);
             if text.len() < part.len() {
-                lines.push(self.take());
+                lines.push(self.take_line());
             }
         }
         lines
@@ -31,10 +37,10 @@ impl LogLines {
 
     /// Returns the last line of a log that has ended without a line break.
     pub fn finish(&mut self) -> Option<String> {
-        (!self.line.is_empty()).then(|| self.take())
+        (!self.line.is_empty()).then(|| self.take_line())
     }
 
-    fn take(&mut self) -> String {
+    fn take_line(&mut self) -> String {
         let Self { line, is_cut } = std::mem::take(self);
         let text = String::from_utf8_lossy(&line);
         let text = without_colours(text.trim_end_matches('\r')).replace('\t', "  ");
@@ -43,12 +49,14 @@ impl LogLines {
     }
 }
 
-/// Removes the sequences with which Talos colours the levels in its own logs. Any other sequence is shown as text.
+/// Removes the ANSI colour sequences that Talos puts around log levels. Other escape sequences are
+/// kept, and later shown as text.
 fn without_colours(line: &str) -> String {
     let mut parts = line.split("\x1b[");
     let mut plain = parts.next().unwrap_or_default().to_owned();
     for part in parts {
-        let rest = part.trim_start_matches(|it: char| it.is_ascii_digit() || it == ';');
+        let rest = part
+            .trim_start_matches(|character: char| character.is_ascii_digit() || character == ';');
         match rest.strip_prefix('m') {
             Some(text) => plain.push_str(text),
             None => plain.extend(["\x1b[", part]),
@@ -80,7 +88,7 @@ mod tests {
         ];
         for (chunks, want) in cases {
             let mut log = LogLines::default();
-            let mut lines: Vec<_> = chunks.iter().flat_map(|it| log.push(it)).collect();
+            let mut lines: Vec<_> = chunks.iter().flat_map(|chunk| log.push(chunk)).collect();
             lines.extend(log.finish());
             assert_eq!(lines, want);
         }

@@ -1,4 +1,6 @@
-//! Makes the text of a verified peer fit for a message: one line of bounded length, without hidden characters and without secrets
+//! Sanitizes text from a verified peer, such as Talos or the API server, for use in a message.
+//!
+//! The result is one line of bounded length, without invisible characters and without secrets
 //! [never-show-secrets].
 
 use super::shorten;
@@ -21,7 +23,8 @@ const CREDENTIALS: [&str; 6] = ["pass", "secret", "token", "key", "auth", "crede
 /// The characters in which Talos quotes a value.
 const QUOTES: [char; 3] = ['"', '\'', '`'];
 
-/// Returns an error, a warning or a condition of a verified peer that was not sent any secret. Secrets are recognized by their form.
+/// Sanitizes an error, a warning or a condition from a verified peer. Secrets are recognized only
+/// by their form, so use a [`Redactor`] instead if the peer was sent any secret.
 pub fn remote(text: &str) -> String {
     Redactor::default().quote(text)
 }
@@ -29,12 +32,14 @@ pub fn remote(text: &str) -> String {
 /// Removes the secrets of a configuration from what a machine says about it.
 #[derive(Default)]
 pub struct Redactor {
-    /// The letters and digits of each secret, and whether it may also be a word of a sentence.
+    /// Maps each secret, reduced to its letters and digits, to whether it could also be an ordinary
+    /// word. Such a word is hidden only where it appears as a value.
     secrets: BTreeMap<String, bool>,
 }
 
 impl Redactor {
-    /// Treats every text that a diff would hide as a secret. Returns `None` if the configuration cannot be read, so its secrets are unknown.
+    /// Creates a redactor for every value of a configuration that a diff would hide. Returns `None`
+    /// if the configuration cannot be parsed, because its secrets are then unknown.
     pub fn of(configuration: &str) -> Option<Self> {
         let mut redactor = Self::default();
         for (field, text) in hidden_texts(&Config::parse(configuration).ok()?) {
@@ -46,13 +51,15 @@ impl Redactor {
     /// Treats the values of a document from a Secret as secrets, whatever their fields are called.
     pub fn add_secret(&mut self, document: &Value) {
         for (field, text) in leaves("", document) {
-            // A shorter text is also a part of many harmless lines.
+            // A very short value also occurs in many harmless lines, so it is treated as a
+            // credential only if its own field is named like one.
             let field = if text.len() < 6 { field } else { "secret" };
             self.add_spellings(field, &text);
         }
     }
 
-    /// Treats those values of a document as secrets whose fields are named like credentials, and the logins of its URLs.
+    /// Adds the credentials in a document as secrets: the values of fields with names such as
+    /// `password`, and the logins in URLs.
     pub fn add_credentials(&mut self, document: &Value) {
         for (field, text) in leaves("", document) {
             if is_credential(field) {
@@ -63,12 +70,13 @@ impl Redactor {
         }
     }
 
+    /// Adds a secret in every form in which a peer may repeat it, whether encoded or decoded.
     fn add_spellings(&mut self, field: &str, text: &str) {
         self.add_encodings(field, text);
         if let Ok(Ok(decoded)) = BASE64_STANDARD.decode(text).map(String::from_utf8) {
             self.add_lines(field, &decoded);
         }
-        // A client sends the login of a URL decoded, and then in base64.
+        // An HTTP client percent-decodes the login of a URL, and then sends it in base64.
         if let Some(login) = login(text) {
             let login = percent_decode_str(login).decode_utf8_lossy();
             self.add_encodings("password", &login);
@@ -78,35 +86,50 @@ impl Redactor {
         }
     }
 
+    /// Adds a secret as it is, in base64, and with the escapes of JSON and of URLs.
     fn add_encodings(&mut self, field: &str, text: &str) {
         self.add_lines(field, text);
         self.add(field, &BASE64_STANDARD.encode(text));
-        // The JSON encoder of Go, and URLs.
-        let in_json = escaped(text, |it| "&<>".contains(it), |it| format!("\\u{it:04x}"));
-        let in_url = escaped(text, |it| !"-._~".contains(it), |it| format!("%{it:02X}"));
-        for spelling in [in_json, in_url].iter().filter(|it| *it != text) {
+        // Go's JSON encoder escapes `&`, `<` and `>`. URLs escape most punctuation.
+        let in_json = escaped(
+            text,
+            |sign| "&<>".contains(sign),
+            |code| format!("\\u{code:04x}"),
+        );
+        let in_url = escaped(
+            text,
+            |sign| !"-._~".contains(sign),
+            |code| format!("%{code:02X}"),
+        );
+        for spelling in [in_json, in_url]
+            .iter()
+            .filter(|spelling| *spelling != text)
+        {
             self.add_lines(field, spelling);
         }
     }
 
+    /// Adds each line of a secret, and the parts of a line that a peer may quote separately.
     fn add_lines(&mut self, field: &str, text: &str) {
         for line in text.lines() {
             self.add(field, line);
-            // With `/`, `?` or `#` in the password of a URL, an error quotes only a part of it.
+            // If the password in a URL contains `/`, `?` or `#`, an error quotes only a part of the
+            // password.
             for part in login(line)
                 .iter()
                 .flat_map(|login| login.split([':', '/', '?', '#']))
             {
                 self.add("password", part);
             }
-            // Kubernetes stores and logs the two halves of a bootstrap token apart.
+            // Kubernetes stores and logs the ID and the secret of a bootstrap token separately.
             if let Some((id, secret)) = line.split_once('.')
                 && (id.len(), secret.len()) == (6, 16)
                 && is_credential(field)
             {
                 self.add(field, secret);
             }
-            // Such as `PASSWORD=value` or `user:password`.
+            // The value in a line such as `PASSWORD=value` or `user:password` is a secret by
+            // itself.
             if let Some((name, value)) = line.split_once(['=', ':']) {
                 self.add(if is_credential(name) { name } else { field }, value);
             }
@@ -122,32 +145,43 @@ impl Redactor {
         }
     }
 
-    /// Returns the text as it may be shown.
+    /// Returns the text as one line of bounded length, with its secrets hidden.
     pub fn quote(&self, text: &str) -> String {
         let text = beginning(text);
         let mut secrets = self.find(text);
-        secrets.extend(blocks(text).chain(keys(text)).chain(values(text)));
+        secrets.extend(
+            find_blocks(text)
+                .chain(find_keys(text))
+                .chain(find_credentials(text)),
+        );
         let shown = hide(text, secrets);
         let line = shown.split_whitespace().collect::<Vec<_>>().join(" ");
         // Talos wraps even a single error in lists.
         shorten(&line.replace("1 error occurred: * ", ""), REMOTE_MAX)
     }
 
-    /// Returns a whole file without the known secrets, and without what looks like one. Its lines stay.
+    /// Hides the known secrets in a whole file, and everything that looks like a secret. Unlike
+    /// [`Self::quote`], it neither joins lines nor shortens the text.
     pub fn scrub(&self, text: &str) -> String {
-        let (mut secrets, mut start) = (self.find(text), 0);
+        let mut secrets = self.find(text);
+        let mut start = 0;
         for whole in text.split_inclusive('\n') {
             let line = whole.trim_end();
-            let found = blocks(line).chain(keys(line)).chain(values(line));
-            secrets.extend(found.map(|it| start + it.start..start + it.end));
+            let found = find_blocks(line)
+                .chain(find_keys(line))
+                .chain(find_credentials(line));
+            secrets.extend(found.map(|range| start + range.start..start + range.end));
             start += whole.len();
         }
         hide(text, secrets)
     }
 
-    /// Finds the known secrets. Only letters and digits are compared, because a peer may quote, escape, indent or wrap a value.
+    /// Finds the known secrets. Only letters and digits are compared, because a peer may quote,
+    /// escape, indent or wrap a value.
     fn find(&self, text: &str) -> Vec<Range<usize>> {
-        let (mut plain, mut places) = (String::new(), Vec::new());
+        let mut plain = String::new();
+        // For each byte of `plain`, its position in `text`.
+        let mut places = Vec::new();
         for (at, letter) in letters(text) {
             plain.push(letter);
             places.extend(at..at + letter.len_utf8());
@@ -156,12 +190,16 @@ impl Redactor {
         for (secret, may_be_word) in &self.secrets {
             for (at, _) in plain.match_indices(secret.as_str()) {
                 let place = places[at]..places[at + secret.len() - 1] + 1;
-                let (before, after) = (&text[..place.start], &text[place.end..]);
-                let is_part = before.ends_with(char::is_alphanumeric) && !before.ends_with("\\n")
+                let before = &text[..place.start];
+                let after = &text[place.end..];
+                let is_inside_word = before.ends_with(char::is_alphanumeric)
+                    && !before.ends_with("\\n")
                     || after.starts_with(char::is_alphanumeric);
                 let is_value = before.trim_end().ends_with(['"', '\'', '`', ':', '=', '-'])
                     && (after.is_empty() || after.starts_with(['"', '\'', '`', '\n']));
-                if is_value || !may_be_word && (!is_part || secret.len() >= 8) {
+                // A match that is quoted or assigned like a value is always hidden. Elsewhere, an
+                // ordinary word stays visible, and so does a short secret inside a longer word.
+                if is_value || !may_be_word && (!is_inside_word || secret.len() >= 8) {
                     found.push(with_signs(text, place));
                 }
             }
@@ -176,14 +214,17 @@ impl std::fmt::Debug for Redactor {
     }
 }
 
-/// Hides what looks like a key or a token. Assignments stay, because services log many that are harmless.
+/// Hides what looks like a key or a token. Assignments such as `key=value` stay visible, because
+/// services log many harmless ones.
 pub(super) fn without_keys(line: &str) -> String {
-    hide(line, blocks(line).chain(keys(line)).collect())
+    hide(line, find_blocks(line).chain(find_keys(line)).collect())
 }
 
+/// Replaces these byte ranges of a text with [`HIDDEN`]. The ranges may overlap.
 fn hide(text: &str, mut secrets: Vec<Range<usize>>) -> String {
     secrets.sort_by_key(|secret| secret.start);
-    let (mut shown, mut end) = (String::new(), 0);
+    let mut shown = String::new();
+    let mut end = 0;
     for secret in secrets.into_iter().filter(|secret| !secret.is_empty()) {
         if secret.start >= end {
             shown.push_str(&text[end..secret.start]);
@@ -195,34 +236,38 @@ fn hide(text: &str, mut secrets: Vec<Range<usize>>) -> String {
     shown
 }
 
-/// Returns the texts and numbers of a document with the names of their fields, except those that say what kind of document it is.
+/// Returns the strings and numbers of a document, each with the name of its field. Skips
+/// `apiVersion`, `kind` and `op`, which only say what type of document it is.
 fn leaves<'a>(field: &'a str, value: &'a Value) -> Vec<(&'a str, String)> {
     match value {
         _ if ["apiVersion", "kind", "op"].contains(&field) => Vec::new(),
         Value::String(text) => vec![(field, text.clone())],
         Value::Number(number) => vec![(field, number.to_string())],
-        Value::Array(items) => items.iter().flat_map(|it| leaves(field, it)).collect(),
+        Value::Array(items) => items
+            .iter()
+            .flat_map(|element| leaves(field, element))
+            .collect(),
         Value::Object(fields) => fields
             .iter()
-            .flat_map(|(name, it)| leaves(name, it))
+            .flat_map(|(name, child)| leaves(name, child))
             .collect(),
         Value::Null | Value::Bool(_) => Vec::new(),
     }
 }
 
-/// Replaces the ASCII signs that an encoder escapes.
+/// Applies `escape` to each ASCII punctuation character that `is_escaped` selects.
 fn escaped(text: &str, is_escaped: fn(char) -> bool, escape: fn(u32) -> String) -> String {
-    let spelling = |it: char| {
-        if it.is_ascii_punctuation() && is_escaped(it) {
-            escape(it.into())
+    let spelling = |character: char| {
+        if character.is_ascii_punctuation() && is_escaped(character) {
+            escape(character.into())
         } else {
-            it.to_string()
+            character.to_string()
         }
     };
     text.chars().map(spelling).collect()
 }
 
-/// Returns the user and the password of a URL.
+/// Returns the `user:password` part of a URL.
 fn login(text: &str) -> Option<&str> {
     let (_, rest) = text.split_once("://")?;
     Some(rest.rsplit_once('@')?.0).filter(|login| !login.contains('\n'))
@@ -233,7 +278,8 @@ fn is_credential(name: &str) -> bool {
     CREDENTIALS.iter().any(|part| name.contains(part))
 }
 
-/// Cuts a long text between words, so that no half of a secret remains.
+/// Returns at most [`READ_MAX`] bytes of a text. Cuts between words, because half of a secret would
+/// not be recognized.
 fn beginning(text: &str) -> &str {
     if text.len() <= READ_MAX {
         return text;
@@ -242,22 +288,23 @@ fn beginning(text: &str) -> &str {
     &text[..spaces.take_while(|at| *at <= READ_MAX).last().unwrap_or(0)]
 }
 
-/// Returns the letters and digits of a text with their positions, without the letters of the escapes `\n`, `\r` and `\t`.
+/// Returns the letters and digits of a text with their positions, without the letters of the
+/// escapes `\n`, `\r` and `\t`.
 fn letters(text: &str) -> impl Iterator<Item = (usize, char)> {
     text.char_indices().filter(|(at, letter)| {
         letter.is_alphanumeric() && !("nrt".contains(*letter) && text[..*at].ends_with('\\'))
     })
 }
 
-/// Extends a secret to the signs at its ends, which may be a part of it.
+/// Extends the range of a secret over the adjacent punctuation, which may belong to the secret.
 fn with_signs(text: &str, place: Range<usize>) -> Range<usize> {
     let is_sign = |sign: char| "!#$%&*+?@^_~".contains(sign);
     let after = text[place.end..].trim_start_matches(|sign| is_sign(sign) || sign == '=');
     text[..place.start].trim_end_matches(is_sign).len()..text.len() - after.len()
 }
 
-/// Finds PEM blocks, and the beginnings of values that the YAML decoder of Talos quotes.
-fn blocks(text: &str) -> impl Iterator<Item = Range<usize>> {
+/// Finds PEM blocks, and the truncated values that the YAML decoder of Talos quotes in its errors.
+fn find_blocks(text: &str) -> impl Iterator<Item = Range<usize>> {
     let pem = text.match_indices("-----BEGIN ").map(|(start, _)| {
         let footer = text[start..].split_once("-----END ");
         let after = footer.and_then(|(_, label)| label.split_once("-----"));
@@ -268,12 +315,13 @@ fn blocks(text: &str) -> impl Iterator<Item = Range<usize>> {
 }
 
 /// Finds keys in base64, and tokens such as `abcdef.0123456789abcdef`.
-fn keys(text: &str) -> impl Iterator<Item = Range<usize>> {
+fn find_keys(text: &str) -> impl Iterator<Item = Range<usize>> {
     let base64 = runs(text, "+/-_").filter_map(|run| {
         let word = &text[run.clone()];
-        // Names and paths have few capitals.
+        // Unlike random base64, names and paths have few capital letters.
         let capitals = word.matches(char::is_uppercase).count();
         let is_random = capitals * 5 >= word.len() && word.contains(char::is_lowercase);
+        // A key of 32 bytes is 43 characters of base64, followed by `=`.
         let is_key = word.len() == 43 && text[run.end..].starts_with('=');
         (is_key || is_random && word.len() >= 32).then(|| with_signs(text, run))
     });
@@ -284,7 +332,7 @@ fn keys(text: &str) -> impl Iterator<Item = Range<usize>> {
     base64.chain(tokens)
 }
 
-/// Finds the longest sequences of ASCII letters, digits and these signs.
+/// Finds the unbroken runs of ASCII letters, digits and the characters in `signs`.
 fn runs<'a>(text: &'a str, signs: &'a str) -> impl Iterator<Item = Range<usize>> {
     let is_other = |sign: char| !sign.is_ascii_alphanumeric() && !signs.contains(sign);
     let ends = text.match_indices(is_other).chain([(text.len(), "")]);
@@ -294,7 +342,7 @@ fn runs<'a>(text: &'a str, signs: &'a str) -> impl Iterator<Item = Range<usize>>
 }
 
 /// Finds credentials in URLs, and the values in assignments such as `token=value`.
-fn values(text: &str) -> impl Iterator<Item = Range<usize>> {
+fn find_credentials(text: &str) -> impl Iterator<Item = Range<usize>> {
     let word = |start: usize| {
         let mut words = text[start..].split(|sign: char| sign.is_whitespace() || sign == '"');
         words.next().unwrap_or_default()
@@ -306,13 +354,15 @@ fn values(text: &str) -> impl Iterator<Item = Range<usize>> {
     let assigned = runs(text, "_-").filter_map(move |name| {
         let value = text[name.end..].strip_prefix('=')?;
         let start = text.len() - value.trim_start_matches(QUOTES).len();
-        let (name, value) = (&text[name], word(start));
-        // The services of Talos log the host of each call, and flags with switches and paths.
+        let name = &text[name];
+        let value = word(start);
+        // Some names only look like credentials. The services of Talos log the host of each call as
+        // `authority`, and flags whose values are booleans or paths.
         let is_harmless = name == "authority"
             || ["true", "false"].contains(&value)
             || ["/system/", "/etc/", "/var/"]
                 .iter()
-                .any(|it| value.starts_with(it));
+                .any(|folder| value.starts_with(folder));
         (is_credential(name) && !is_harmless).then(|| start..start + value.len())
     });
     in_urls.chain(assigned)

@@ -1,4 +1,7 @@
-//! Schedules of backups and maintenance windows. They have the syntax of a Kubernetes CronJob (robfig/cron v3), and croner's `L`, `W` and `#`.
+//! Parses and evaluates the schedules of backups and maintenance windows.
+//!
+//! The syntax is that of a Kubernetes CronJob (robfig/cron v3), plus `L`, `W` and `#` from the
+//! `croner` crate.
 
 #[cfg(test)]
 #[path = "cron_tests.rs"]
@@ -9,8 +12,9 @@ use croner::Cron;
 use jiff::tz::TimeZone;
 use jiff::{Timestamp, Zoned};
 
-/// Start of the year 4900. Schedules contain no year, and croner stops searching in the year 5000, so a schedule that never occurs is detected
-/// in milliseconds.
+/// Start of the year 4900, from which the checks search for occurrences. Any year would do, because
+/// schedules contain none. croner stops searching in the year 5000, so with this late start a
+/// schedule that never occurs is detected in milliseconds.
 const START: Timestamp = Timestamp::constant(92_461_910_400, 0);
 
 const DESCRIPTORS: [(&str, &str); 7] = [
@@ -23,14 +27,14 @@ const DESCRIPTORS: [(&str, &str); 7] = [
     ("@annually", "0 0 1 1 *"),
 ];
 
-/// One of the five fields.
+/// One of the five fields of a cron expression.
 struct Field {
     name: &'static str,
-    /// The values, for errors.
+    /// Describes the allowed values in error messages.
     range: &'static str,
-    /// The end of a step such as `0/15`.
+    /// The value at which an open-ended step such as `0/15` ends.
     last: u8,
-    /// The words that the field may have, without the number before `L` or `W`.
+    /// The allowed words, separated by spaces. A number before `L` or `W` is not part of the word.
     words: &'static str,
 }
 
@@ -72,12 +76,14 @@ const FIELDS: [Field; 5] = [
 pub enum Schedule {
     /// The times that match five fields.
     Fields(Box<Cron>),
-    /// Multiples of this number of seconds since 1970 in UTC. A CronJob counts from its last run, which a window does not have.
+    /// The times that are multiples of this number of seconds since the Unix epoch. A CronJob
+    /// counts `@every` from its last run instead, but a maintenance window has no last run.
     Every(i64),
 }
 
 impl Schedule {
-    /// Reads a stored schedule. It accepts more than [`Self::check`], because earlier releases did.
+    /// Parses a stored schedule. This is more lenient than [`Self::check`], so that schedules which
+    /// earlier releases accepted keep working.
     pub fn parse(text: &str) -> Option<Self> {
         let words: Vec<_> = expand(text).split_whitespace().collect();
         let text = match words[..] {
@@ -86,17 +92,19 @@ impl Schedule {
                 let seconds = i64::try_from(seconds).ok()?;
                 return (seconds >= 60).then_some(Self::Every(seconds));
             }
-            [_, _, _, _, _] => {
-                let fields = FIELDS.iter().zip(words);
-                let fields: Vec<_> = fields.map(|(field, text)| field.translate(text)).collect();
-                fields.join(" ")
-            }
+            [_, _, _, _, _] => FIELDS
+                .iter()
+                .zip(words)
+                .map(|(field, text)| field.translate(text))
+                .collect::<Vec<_>>()
+                .join(" "),
             _ => words.join(" "),
         };
         Some(Self::Fields(Box::new(text.parse().ok()?)))
     }
 
-    /// Requires that a new schedule is valid and occurs. The error names the wrong field.
+    /// Checks that a new schedule is valid and occurs at least once. The error names the wrong
+    /// field.
     pub fn check(text: &str) -> Result<(), String> {
         let words: Vec<_> = expand(text).split_whitespace().collect();
         let why = match words[..] {
@@ -111,7 +119,10 @@ impl Schedule {
             [_, _, _, _, _] => {
                 check_fields(&words)?;
                 let start = START.to_zoned(TimeZone::UTC);
-                if Self::parse(text).and_then(|it| it.after(&start)).is_some() {
+                if Self::parse(text)
+                    .and_then(|schedule| schedule.after(&start))
+                    .is_some()
+                {
                     return Ok(());
                 }
                 "never occurs: no month has this day"
@@ -123,7 +134,7 @@ impl Schedule {
         Err(why.to_owned())
     }
 
-    /// Returns the first time after `time`, in its time zone.
+    /// Returns the first occurrence after `time`, in the time zone of `time`.
     pub fn after(&self, time: &Zoned) -> Option<Zoned> {
         match self {
             Self::Fields(cron) => cron.find_next_occurrence(time, false).ok(),
@@ -135,29 +146,32 @@ impl Schedule {
         }
     }
 
-    /// Returns the shortest interval between two times in a week. The first 300 times are enough, because a day has fewer unless they are
+    /// Returns the shortest interval between two occurrences within a week, in minutes.
+    ///
+    /// The first 300 occurrences are enough: they span more than a day, unless some of them are
     /// less than five minutes apart.
     pub fn shortest_minutes(&self) -> Option<i64> {
-        let week = START.as_second() + 7 * 24 * 3600;
+        let end_of_week = START.as_second() + 7 * 24 * 3600;
         let first = self.after(&START.to_zoned(TimeZone::UTC));
         let times: Vec<i64> = std::iter::successors(first, |time| self.after(time))
             .map(|time| time.timestamp().as_second())
-            .take_while(|time| *time < week)
+            .take_while(|time| *time < end_of_week)
             .take(300)
             .collect();
         let pairs = times.iter().zip(times.iter().skip(1));
-        pairs.map(|(one, next)| (next - one) / 60).min()
+        pairs.map(|(time, next)| (next - time) / 60).min()
     }
 }
 
 /// Replaces a descriptor such as `@daily` with its fields.
 fn expand(text: &str) -> &str {
-    let mut descriptors = DESCRIPTORS.iter();
-    let found = descriptors.find(|(name, _)| name.eq_ignore_ascii_case(text.trim()));
-    found.map_or(text, |(_, fields)| fields)
+    DESCRIPTORS
+        .iter()
+        .find(|(name, _)| name.eq_ignore_ascii_case(text.trim()))
+        .map_or(text, |(_, fields)| fields)
 }
 
-/// Parses each field by itself, because croner's errors do not name it.
+/// Checks each field separately, because croner's errors do not say which field is wrong.
 fn check_fields(texts: &[&str]) -> Result<(), String> {
     for (index, (field, text)) in FIELDS.iter().zip(texts).enumerate() {
         let mut alone = ["*"; 5];
@@ -174,35 +188,38 @@ fn check_fields(texts: &[&str]) -> Result<(), String> {
 }
 
 impl Field {
-    /// Rewrites the forms that a CronJob accepts and croner does not. All others keep the meaning that croner gives them.
+    /// Rewrites the syntax that a CronJob accepts but croner does not, such as `0/15`. All other
+    /// syntax is passed to croner unchanged.
     fn translate(&self, text: &str) -> String {
         let text = text.replace('?', "*");
-        if text.split(',').any(|item| item == "*") {
+        if text.split(',').any(|part| part == "*") {
             return "*".to_owned();
         }
-        let items = text.split(',').map(|item| match item.split_once('/') {
+        let parts = text.split(',').map(|part| match part.split_once('/') {
             Some((start, step)) if !start.contains(['*', '-']) => {
                 format!("{start}-{}/{step}", self.last)
             }
-            _ => item.to_owned(),
+            _ => part.to_owned(),
         });
-        items.collect::<Vec<_>>().join(",")
+        parts.collect::<Vec<_>>().join(",")
     }
 
-    /// croner replaces names in every field, so it would read `mon` as January, or as the first day of a month. It also accepts a field
-    /// without a value.
+    /// Whether `text` is not empty, and has only words that this field allows.
+    ///
+    /// croner checks neither. It replaces names with numbers in every field, so it would read `mon`
+    /// as January, or as the first day of a month.
     fn has_known_words(&self, text: &str) -> bool {
         let text = text.to_ascii_lowercase();
         let is_known = |value: &str| {
-            let letters = value.trim_start_matches(|it: char| it.is_ascii_digit());
+            let letters = value.trim_start_matches(|character: char| character.is_ascii_digit());
             let word = if ["l", "w"].contains(&letters) {
                 letters
             } else {
                 value
             };
-            letters.is_empty() || self.words.split(' ').any(|it| it == word)
+            letters.is_empty() || self.words.split(' ').any(|known| known == word)
         };
         let mut values = text.split([',', '-', '/', '#', '+', '*', '?']);
-        text.contains(|it| it != ',') && values.all(is_known)
+        text.contains(|character| character != ',') && values.all(is_known)
     }
 }
