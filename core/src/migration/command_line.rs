@@ -1,17 +1,23 @@
-//! Under contract v1.14, an installer gives GRUB the kernel command line of its image. Before, it kept arguments of the running one.
+//! Finds the kernel arguments that a machine with GRUB loses after a migration.
+//!
+//! Under contract v1.14, the installer gives GRUB the kernel command line of the new image. Under
+//! older contracts, it kept arguments from the running command line.
 
+use crate::MachineExt as _;
 use crate::config::image::Upgrade;
 use ichor_crds::{TalosClusterSpec, TalosMachine};
 
-/// The setting that the proof reports for this.
+/// The setting under which the proof reports that the command line now comes from the image.
 pub(super) const SETTING: &str = "UnattendedInstallConfig: grubUseUKICmdline";
 
+/// The warning to show if [`SETTING`] changes.
 pub(super) const WARNING: &str = "a machine that boots with GRUB gets the kernel command line of the image at its next upgrade, and loses all other \
      arguments. Without net.ifnames=0, for example, eth0 gets another name. Read /proc/cmdline of each machine, and put the arguments that it needs \
      into extraKernelArgs of its schematic";
 
-/// The arguments that the boot loader adds, or that every image has or no longer needs (`DefaultArgs` in `pkg/machinery/kernel`).
-const OF_TALOS: [&str; 16] = [
+/// The arguments that the boot loader adds, or that every image has or no longer needs
+/// (`DefaultArgs` in `pkg/machinery/kernel`).
+const DEFAULT_ARGUMENTS: [&str; 16] = [
     "BOOT_IMAGE",
     "console=tty0",
     "consoleblank=0",
@@ -30,13 +36,13 @@ const OF_TALOS: [&str; 16] = [
     "talos.platform",
 ];
 
-/// Whether a machine may boot with GRUB.
+/// Whether a machine may boot with GRUB, because it is not known to boot a unified kernel image.
 pub fn may_use_grub(machine: &TalosMachine) -> bool {
-    let status = machine.status.as_ref();
-    status.and_then(|status| status.running_image.as_ref()?.uki) != Some(true)
+    machine.running_image().and_then(|image| image.uki) != Some(true)
 }
 
-/// Returns the names of the arguments in the command line of a machine that its next image lacks. Their values may be secret.
+/// Returns the kernel arguments in `command_line` that the machine's next image lacks. Returns only
+/// their names, because the values may be secret.
 pub fn lost_arguments(
     command_line: &str,
     machine: &TalosMachine,
@@ -45,9 +51,9 @@ pub fn lost_arguments(
     let in_image = image_arguments(machine, cluster).unwrap_or_default();
     let lost = command_line.split_whitespace().filter_map(|argument| {
         let name = argument.split_once('=').map_or(argument, |(name, _)| name);
-        let stays = OF_TALOS.contains(&argument)
-            || OF_TALOS.contains(&name)
-            || in_image.iter().any(|own| own == argument);
+        let stays = DEFAULT_ARGUMENTS.contains(&argument)
+            || DEFAULT_ARGUMENTS.contains(&name)
+            || in_image.iter().any(|kept| kept == argument);
         (!stays).then(|| name.to_owned())
     });
     let mut lost: Vec<String> = lost.collect();
@@ -55,10 +61,11 @@ pub fn lost_arguments(
     lost
 }
 
+/// Returns the kernel arguments of the image that the machine's next upgrade would install.
 fn image_arguments(machine: &TalosMachine, cluster: &TalosClusterSpec) -> Option<Vec<String>> {
-    let runs = machine.status.as_ref()?.running_image.as_deref()?;
+    let running = machine.running_image()?;
     let upgrade = Upgrade::new(&cluster.talos_version, None, machine, cluster).ok()?;
-    Some(upgrade.kernel_arguments(&upgrade.choose(runs).ok()?.image, runs))
+    Some(upgrade.kernel_arguments(&upgrade.choose(running).ok()?.image, running))
 }
 
 #[cfg(test)]

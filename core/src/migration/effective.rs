@@ -1,4 +1,6 @@
-//! The settings that Talos 1.14 takes from a configuration, in whichever format it has them. They have the names of the new format.
+//! Computes the settings that Talos 1.14 reads from a configuration in the old or the new format.
+//!
+//! Settings are always named as in the new format, so that the two formats can be compared.
 
 use super::table::{
     ADMISSION, API_ACCESS, API_SERVER, AUDIT, AUTHENTICATION, AUTHORIZER, CLUSTER, CONTROL_PLANE,
@@ -19,41 +21,50 @@ pub(super) const ISSUER: &str = "KubeServiceAccountConfig: issuer.issuerURL";
 
 /// The setting that says how a machine without a static host name gets one.
 pub(super) const AUTOMATIC_NAME: &str = "HostnameConfig: auto";
-/// Its value for a name from the address, which no document can have.
+/// The value of [`AUTOMATIC_NAME`] if the host name is derived from the address. No document can
+/// set this value.
 pub(super) const BY_ADDRESS: &str = "address";
-/// What Talos does if a configuration omits an old field. No document can ask for it.
+/// The setting for a kubelet that runs the Pods in `/etc/kubernetes/manifests` only because
+/// `disableManifestsDirectory` is omitted. The new format cannot express it.
 pub(super) const READS_MANIFESTS: &str = "the kubelet's folder for static Pods";
+/// The setting for a machine that uses the Kubernetes discovery registry only because the
+/// registry's `disabled` is omitted. The new format cannot express it.
 pub(super) const USES_REGISTRY: &str = "the Kubernetes registry of discovery";
 
-/// Returns the names of the settings that differ between two configurations, in whichever formats they are.
+/// Returns the names of the settings that differ between two configurations, in whichever formats
+/// they are.
 pub fn changed_settings(old: &Config, new: &Config) -> BTreeSet<String> {
     differing(&settings(old), &settings(new))
 }
 
+/// Returns the names of the settings that were added, removed or changed.
 pub(super) fn differing(old: &Settings, new: &Settings) -> BTreeSet<String> {
     if old == new {
         return BTreeSet::new();
     }
-    let keys = old.keys().chain(new.keys());
-    let keys = keys.filter(|key| old.get(*key) != new.get(*key));
-    keys.cloned().collect()
+    old.keys()
+        .chain(new.keys())
+        .filter(|key| old.get(*key) != new.get(*key))
+        .cloned()
+        .collect()
 }
 
-/// Returns the settings of a configuration. Keys and certificates are left out, because no patch that is moved has any.
+/// Returns the settings of a configuration. Keys and certificates are left out, because a patch
+/// that sets them is never migrated.
 pub(super) fn settings(config: &Config) -> Settings {
     let mut view = View::of(config);
     let is_control_plane = view.main["machine"]["type"] != "worker";
-    view.automatic_name();
-    view.static_pods();
-    view.registry();
-    view.api_server();
-    view.pod_network();
-    view.installation();
-    view.identity();
-    let switched_off = view.switches();
-    view.old_defaults();
+    view.convert_automatic_name();
+    view.convert_static_pods();
+    view.convert_registry();
+    view.convert_api_server();
+    view.convert_pod_network();
+    view.convert_installation();
+    view.convert_identity();
+    let switched_off = view.convert_switches();
+    view.fill_old_defaults();
     view.follow_table();
-    view.node(is_control_plane);
+    view.convert_node(is_control_plane);
     view.unify_defaults();
     let mut settings = Settings::new();
     flatten("", view.main, &mut settings);
@@ -73,7 +84,7 @@ pub(super) fn settings(config: &Config) -> Settings {
     settings
 }
 
-/// Returns the expression for the path of a disk, or for a disk selector.
+/// Returns the CEL expression that matches a disk path or a disk selector.
 pub(super) fn disk_match(value: &Value) -> Option<String> {
     let field = if value.is_string() {
         "disk"
@@ -84,18 +95,23 @@ pub(super) fn disk_match(value: &Value) -> Option<String> {
     disk_expression(&install).ok()
 }
 
-/// A configuration whose fields move from the main document to the others.
+/// A configuration that is being converted to the new format. Each `convert_*` method moves some
+/// fields from the main document to the other documents.
 struct View {
     main: Value,
+    /// The other documents, by `Kind` or `Kind name`.
     documents: BTreeMap<String, Value>,
-    /// The API server asks them in this order.
+    /// The authorizers, in the order in which the API server consults them.
     authorizers: Vec<Value>,
+    /// Whether the configuration had a `KubeNodeConfig` before the conversion.
     has_new_node: bool,
 }
 
 impl View {
     fn of(config: &Config) -> Self {
-        let (mut main, mut documents, mut authorizers) = (json!({}), BTreeMap::new(), Vec::new());
+        let mut main = json!({});
+        let mut documents = BTreeMap::new();
+        let mut authorizers = Vec::new();
         for document in config.documents() {
             let mut value = document.value().clone();
             take(&mut value, "apiVersion");
@@ -103,7 +119,9 @@ impl View {
             match (document.kind(), document.name()) {
                 (MAIN, _) => main = value,
                 (AUTHORIZER, _) => authorizers.push(value),
-                (kind, None) => drop(documents.insert(kind.to_owned(), value)),
+                (kind, None) => {
+                    documents.insert(kind.to_owned(), value);
+                }
                 (kind, Some(name)) => {
                     take(&mut value, "name");
                     documents.insert(format!("{kind} {name}"), value);
@@ -118,7 +136,7 @@ impl View {
         }
     }
 
-    /// Returns a field of a document. Both are created if they are missing.
+    /// Returns a field of a document. Creates the document and the field if they are missing.
     fn at(&mut self, document: &str, path: &str) -> &mut Value {
         let top = match document {
             MAIN => &mut self.main,
@@ -132,6 +150,7 @@ impl View {
         })
     }
 
+    /// Sets a field unless it already has a value.
     fn fill(&mut self, document: &str, path: &str, value: impl Into<Value>) {
         let field = self.at(document, path);
         if field.is_null() {
@@ -139,7 +158,7 @@ impl View {
         }
     }
 
-    fn automatic_name(&mut self) {
+    fn convert_automatic_name(&mut self) {
         let is_stable =
             take(&mut self.main, "machine.features.stableHostname") == Some(true.into());
         if !is_stable && !self.documents.contains_key(HOSTNAME) {
@@ -147,8 +166,9 @@ impl View {
         }
     }
 
-    /// A folder into which the configuration writes a file is as wanted as one that it switches on.
-    fn static_pods(&mut self) {
+    /// Records whether the kubelet reads its folder of static Pods by default, or on purpose.
+    /// Writing a file into the folder shows the same intent as `disableManifestsDirectory: false`.
+    fn convert_static_pods(&mut self) {
         const FIELD: &str = "machine.kubelet.disableManifestsDirectory";
         if self.documents.contains_key(KUBELET) || !self.at(MAIN, FIELD).is_null() {
             return;
@@ -165,8 +185,9 @@ impl View {
         }
     }
 
-    /// The only registry is as wanted as one that the configuration switches on.
-    fn registry(&mut self) {
+    /// Records whether the Kubernetes discovery registry is used by default, or on purpose.
+    /// Disabling the other registry shows the same intent as enabling this registry explicitly.
+    fn convert_registry(&mut self) {
         const FIELD: &str = "cluster.discovery.registries.kubernetes.disabled";
         let is_disabled = take(&mut self.main, FIELD);
         let discovery = &self.main["cluster"]["discovery"];
@@ -180,7 +201,7 @@ impl View {
         }
     }
 
-    fn api_server(&mut self) {
+    fn convert_api_server(&mut self) {
         let is_old = !self.documents.contains_key(API_SERVER);
         self.fill(API_SERVER, "startupProbes", !is_old);
         let plugins = take(&mut self.main, "cluster.apiServer.admissionControl");
@@ -196,19 +217,22 @@ impl View {
         )));
         if is_old {
             *self.at(AUTHENTICATION, "configuration") = json!({"anonymous": {"enabled": false}});
-            for (index, (name, own)) in [("node", "Node"), ("rbac", "RBAC")].iter().enumerate() {
-                if authorizers.iter().all(|it| it["type"] != *own) {
-                    authorizers.insert(index, json!({"name": name, "type": own}));
+            for (index, (name, kind)) in [("node", "Node"), ("rbac", "RBAC")].iter().enumerate() {
+                if authorizers
+                    .iter()
+                    .all(|authorizer| authorizer["type"] != *kind)
+                {
+                    authorizers.insert(index, json!({"name": name, "type": kind}));
                 }
             }
         }
         *self.at(AUTHORIZER, "order") = authorizers.into();
     }
 
-    fn pod_network(&mut self) {
+    fn convert_pod_network(&mut self) {
         let is_old = !self.main["cluster"]["network"].is_null();
         let name = take(&mut self.main, "cluster.network.cni.name");
-        if is_old && name.is_none_or(|it| it == "flannel") {
+        if is_old && name.is_none_or(|name| name == "flannel") {
             self.fill(FLANNEL, "backendType", "vxlan");
             self.fill(FLANNEL, "backendPort", 4789);
         } else {
@@ -219,7 +243,7 @@ impl View {
         *self.at(MAIN, "cluster.extraManifests") = sorted(manifests);
     }
 
-    fn installation(&mut self) {
+    fn convert_installation(&mut self) {
         let has_document = self.documents.contains_key(INSTALL);
         let from_image = take(&mut self.main, "machine.install.grubUseUKICmdline");
         *self.at(INSTALL, "grubUseUKICmdline") = from_image.unwrap_or(has_document.into());
@@ -230,40 +254,44 @@ impl View {
         }
     }
 
-    /// Keeps the issuer of tokens, and the names of the keys with which the Secrets in etcd are marked.
-    fn identity(&mut self) {
+    /// Drops the documents with the cluster's keys and certificates. Keeps only the issuer of
+    /// service account tokens, and the key names with which encrypted Secrets are marked in etcd.
+    fn convert_identity(&mut self) {
         let accounts = self.documents.remove("KubeServiceAccountConfig");
         let endpoint = self.main["cluster"]["controlPlane"]["endpoint"].clone();
-        *self.at("KubeServiceAccountConfig", "issuer.issuerURL") =
-            accounts.map_or(endpoint, |mut it| it["issuer"]["issuerURL"].take());
+        *self.at("KubeServiceAccountConfig", "issuer.issuerURL") = accounts
+            .map_or(endpoint, |mut document| {
+                document["issuer"]["issuerURL"].take()
+            });
         let encryption = self.documents.remove("KubeEtcdEncryptionConfig");
         let providers = encryption
             .as_ref()
-            .map(|it| &it["config"]["resources"][0]["providers"]);
+            .map(|document| &document["config"]["resources"][0]["providers"]);
         let mut names = Vec::new();
         for (provider, name) in [("secretbox", "key2"), ("aescbc", "key1")] {
             if !self.main["cluster"][format!("{provider}EncryptionSecret")].is_null() {
                 names.push(json!([provider, name]));
             }
             let listed = providers.and_then(Value::as_array).into_iter().flatten();
-            let keys = listed.filter_map(|it| it[provider]["keys"].as_array());
+            let keys = listed.filter_map(|entry| entry[provider]["keys"].as_array());
             names.extend(keys.flatten().map(|key| json!([provider, key["name"]])));
         }
         *self.at("KubeEtcdEncryptionConfig", "names") = names.into();
-        let secret = [
+        let secret_documents = [
             "DiscoveryIdentityConfig",
             "KubeAPIServerCAConfig",
             "KubeAggregatorCAConfig",
         ];
         self.documents
-            .retain(|id, _| !secret.contains(&id.as_str()));
+            .retain(|id, _| !secret_documents.contains(&id.as_str()));
     }
 
-    /// Creates the documents of the features that are switched on in the old format. Returns those that are switched off there.
-    fn switches(&mut self) -> Vec<&'static str> {
+    /// Creates the documents of the features that the old format switches on. Returns the documents
+    /// of the features that it switches off.
+    fn convert_switches(&mut self) -> Vec<&'static str> {
         let mut off = Vec::new();
         let service = "cluster.discovery.registries.service.disabled";
-        let has_service = take(&mut self.main, service).is_none_or(|it| it == false);
+        let has_service = take(&mut self.main, service).is_none_or(|disabled| disabled == false);
         for (document, parent) in [
             (PRISM, "/machine/features/kubePrism"),
             (API_ACCESS, "/machine/features/kubernetesTalosAPIAccess"),
@@ -272,7 +300,7 @@ impl View {
             let Some(old) = self.main.pointer_mut(parent) else {
                 continue;
             };
-            let is_on = take(old, "enabled").is_some_and(|it| it == true);
+            let is_on = take(old, "enabled").is_some_and(|enabled| enabled == true);
             if !is_on || (document == DISCOVERY && !has_service) {
                 off.push(document);
                 continue;
@@ -287,8 +315,9 @@ impl View {
         off
     }
 
-    /// Fills in what Talos takes for absent fields. It does not do that for the documents that replace them.
-    fn old_defaults(&mut self) {
+    /// Fills in Talos's defaults for absent old fields of the audit policy and the network. Talos
+    /// applies no such defaults to the documents that replace these fields.
+    fn fill_old_defaults(&mut self) {
         for (path, fate) in TABLE {
             if let Fate::Moves(document @ (AUDIT | NETWORK), _) = fate
                 && !self.documents.contains_key(*document)
@@ -302,6 +331,7 @@ impl View {
         }
     }
 
+    /// Moves the remaining old fields to the documents that [`TABLE`] names.
     fn follow_table(&mut self) {
         for (path, fate) in TABLE {
             let (document, to) = match *fate {
@@ -311,7 +341,7 @@ impl View {
                 Fate::Addresses => (RESOLVER, "nameservers"),
                 Fate::Hostname => (HOSTNAME, "hostname"),
                 Fate::Implied(_, only, _) => {
-                    if let Some(other) = take(&mut self.main, path).filter(|it| *it != only) {
+                    if let Some(other) = take(&mut self.main, path).filter(|value| *value != only) {
                         *self.at(MAIN, path) = other;
                     }
                     continue;
@@ -329,26 +359,30 @@ impl View {
                 Fate::Inverts(_) => (value != true).into(),
                 Fate::Addresses => {
                     let addresses = items(Some(value)).into_iter();
-                    addresses.map(|it| json!({"address": it})).collect()
+                    addresses
+                        .map(|address| json!({"address": address}))
+                        .collect()
                 }
                 _ => value,
             };
         }
     }
 
-    /// The old format gives control planes their label and their taint without saying so.
-    fn node(&mut self, is_control_plane: bool) {
+    /// Adds the label and the taint that the old format gives to control planes implicitly.
+    fn convert_node(&mut self, is_control_plane: bool) {
         let masters = take(&mut self.main, "cluster.allowSchedulingOnMasters");
         let allowed = take(&mut self.main, "cluster.allowSchedulingOnControlPlanes").or(masters);
         if !is_control_plane || self.has_new_node {
             return;
         }
         self.at(NODE, "labels")[CONTROL_PLANE] = "".into();
-        if allowed.is_none_or(|it| it == false) {
+        if allowed.is_none_or(|allowed| allowed == false) {
             self.at(NODE, "taints")[CONTROL_PLANE] = "NoSchedule".into();
         }
     }
 
+    /// Gives one form to the different ways of writing the same setting, such as an explicit
+    /// default and an absent field.
     fn unify_defaults(&mut self) {
         for document in [DNS, MANAGER, PROXY, SCHEDULER] {
             self.fill(document, "enabled", true);
@@ -362,24 +396,26 @@ impl View {
         if has_name || *automatic == "stable" {
             automatic.take();
         }
-        // Talos adds the host of the endpoint itself, and older contracts also list it.
+        // Talos always adds the endpoint's host to the certificate, so it makes no difference that
+        // older contracts also list that host.
         let endpoint = self.at(CLUSTER, "endpoint").clone();
         let host = host_of(endpoint.as_str().unwrap_or_default());
         let names = self.at(API_SERVER, "certExtraSANs");
         let mut others = items(Some(names.take()));
-        others.retain(|it| it != host);
+        others.retain(|name| name != host);
         *names = sorted(others);
     }
 }
 
-/// Whether a document has an effect without any field. The others stand for sections of the main document.
+/// Whether the mere presence of a document is a setting. That is not so for most documents that
+/// only replace a section of the main document.
 fn matters_if_empty(id: &str) -> bool {
     let (kind, name) = kind_and_name(id);
     let is_section = is_new(kind) || [RESOLVER, HOSTNAME].contains(&kind);
     !is_section || name.is_some() || [API_ACCESS, FLANNEL, PRISM].contains(&kind)
 }
 
-/// Removes the value at a path.
+/// Removes and returns the value at a dotted path.
 fn take(value: &mut Value, path: &str) -> Option<Value> {
     match path.split_once('.') {
         Some((first, rest)) => take(value.get_mut(first)?, rest),
@@ -395,10 +431,11 @@ fn items(list: Option<Value>) -> Vec<Value> {
 }
 
 fn sorted(mut texts: Vec<Value>) -> Value {
-    texts.sort_by(|one, other| one.as_str().cmp(&other.as_str()));
+    texts.sort_by(|left, right| left.as_str().cmp(&right.as_str()));
     texts.into()
 }
 
+/// Adds each scalar and each non-empty list below `value` to `settings`, by its path.
 fn flatten(path: &str, value: Value, settings: &mut Settings) {
     match value {
         Value::Object(fields) => {
@@ -410,6 +447,8 @@ fn flatten(path: &str, value: Value, settings: &mut Settings) {
         }
         Value::Null => {}
         Value::Array(items) if items.is_empty() => {}
-        value => drop(settings.insert(path.to_owned(), value)),
+        value => {
+            settings.insert(path.to_owned(), value);
+        }
     }
 }

@@ -1,8 +1,10 @@
-//! Plans the move of the patches in files: Ichor's objects by their clusters, and plain Talos patches together.
+//! Plans the migration of the patches in a set of files.
+//!
+//! Ichor's objects are migrated cluster by cluster. All plain Talos patches are migrated together.
 
 use super::manifest::File;
 use super::objects::{Objects, require_version};
-use super::outline::{Block, documents, split_marker};
+use super::outline::{Block, Entry, documents, split_marker};
 use super::plan::{Options, Origin, Plan, Subject, plan};
 use super::report::Report;
 use super::table::{CONTRACT, INSTALL};
@@ -12,12 +14,15 @@ use kube::ResourceExt as _;
 use serde_json::{Value, json};
 use std::path::{Path, PathBuf};
 
-/// Ends the name of a new file for control planes.
-const SUFFIX: &str = "-controlplane.yaml";
+/// The end of the name of a new file that only control planes may get.
+const CONTROL_PLANE_SUFFIX: &str = "-controlplane.yaml";
 
-/// Plans a move. Returns the files to write, each with the index of the one that it replaces or comes from. New files come first.
+/// Plans the migration of `files`. Returns the files to write, each with the index of the input
+/// file that it replaces or is derived from. New files come first.
 pub fn plan_files(files: &[File], options: &Options, report: &mut Report) -> Vec<(usize, File)> {
-    let (mut objects, mut plain, mut skipped) = (Objects::default(), Vec::new(), Vec::new());
+    let mut objects = Objects::default();
+    let mut plain = Vec::new();
+    let mut skipped = Vec::new();
     for (index, file) in files.iter().enumerate() {
         if is_plain_patch(&file.text) {
             plain.push(index);
@@ -43,41 +48,43 @@ pub fn plan_files(files: &[File], options: &Options, report: &mut Report) -> Vec
     written
 }
 
-/// Whether a file that cannot be rewritten has a TalosConfigPatch that does not name the new contract. It may be a template, or encrypted.
+/// Whether a text has a TalosConfigPatch that does not name the new contract. It only counts field
+/// names, so it also works on templates and encrypted files, which cannot be parsed.
 pub fn has_old_patch(text: &str) -> bool {
     documents(text).iter().any(|document| {
         let lines = document.lines().filter_map(|line| line.split('#').next());
-        let signs = lines.collect::<String>().replace([' ', '"', '\''], "");
-        let count = |field: &str| signs.matches(field).count();
-        // A list may have several patches, and objects of other kinds.
+        let compact = lines.collect::<String>().replace([' ', '"', '\''], "");
+        let count = |field: &str| compact.matches(field).count();
+        // A List may hold several patches, and other kinds that also have a `clusterRef`.
         let patches = count("clusterRef:").min(count("patch:") + count("secretRef:"));
         patches > count(&format!("contract:{CONTRACT}"))
     })
 }
 
-/// Whether a document of the file is one of Talos. A file with the secrets of a cluster has `cluster`, too, but also other fields.
+/// Whether a file has a plain Talos patch: a main document, a `v1alpha1` document, or a JSON patch.
 fn is_plain_patch(text: &str) -> bool {
     documents(&format!("{text}\n")).iter().any(|document| {
         let body = split_marker(document).1;
         let Some(block) = Block::parse(body) else {
             return body
                 .lines()
-                .any(|it| ["machine:", "cluster:"].contains(&it.trim_end()));
+                .any(|line| ["machine:", "cluster:"].contains(&line.trim_end()));
         };
         let has = |key| block.get(key).is_some();
+        // A secrets bundle also has `cluster`, but is recognised by its `secrets`.
         let is_main =
             (has("machine") || has_talos_cluster(&block)) && !has("kind") && !has("secrets");
-        let version = block
-            .get("apiVersion")
-            .and_then(super::outline::Entry::value);
-        let first = block.entries.first().filter(|it| it.key.is_none());
-        let path = first.and_then(|it| it.value()?.get("path")?.as_str().map(str::to_owned));
+        let version = block.get("apiVersion").and_then(Entry::value);
+        let first = block.entries.first().filter(|entry| entry.key.is_none());
+        let path =
+            first.and_then(|operation| operation.value()?.get("path")?.as_str().map(str::to_owned));
         is_main
-            || version.is_some_and(|it| it == "v1alpha1")
-            || path.is_some_and(|it| it.starts_with("/machine") || it.starts_with("/cluster"))
+            || version.is_some_and(|version| version == "v1alpha1")
+            || path.is_some_and(|path| path.starts_with("/machine") || path.starts_with("/cluster"))
     })
 }
 
+/// Whether a file has a document whose only field is `cluster`.
 fn has_only_cluster(text: &str) -> bool {
     documents(&format!("{text}\n")).iter().any(|document| {
         let block = Block::parse(split_marker(document).1);
@@ -85,7 +92,10 @@ fn has_only_cluster(text: &str) -> bool {
     })
 }
 
-/// The values of a Helm chart may have a `cluster`, too. They have other fields beside it, or in it none of Talos but `id`.
+/// Whether a document has the `cluster` section of a Talos patch.
+///
+/// The values of a Helm chart may have a `cluster`, too. Such values either have top-level fields
+/// that Talos does not know, or their `cluster` has no Talos field other than `id`.
 fn has_talos_cluster(block: &Block) -> bool {
     let Some(cluster) = block.get("cluster") else {
         return false;
@@ -95,18 +105,24 @@ fn has_talos_cluster(block: &Block) -> bool {
         keys.collect()
     };
     let is_known = |patch: Value| Patch::parse(&patch.to_string()).is_ok();
-    let is_alone = names(block)
+    let has_only_talos_fields = names(block)
         .iter()
         .all(|name| is_known(json!({"cluster": null, name: null})));
-    let mut fields = cluster.children().map(|it| names(&it)).unwrap_or_default();
+    let mut fields = cluster
+        .children()
+        .map(|children| names(&children))
+        .unwrap_or_default();
     fields.retain(|name| name != "id" && name != "$patch");
     let has_known = fields
         .iter()
         .any(|name| is_known(json!({"cluster": {name: null}})));
-    is_alone && (fields.is_empty() || has_known)
+    has_only_talos_fields && (fields.is_empty() || has_known)
 }
 
-/// Users of envsubst write `$$patch`, which it turns into `$patch`. Then all new deletions need that form, except in a file that has the other.
+/// Plans the migration of plain patches, and keeps their way of writing `$patch`.
+///
+/// Users of envsubst write `$$patch`, which envsubst turns into `$patch`. If any file does so, new
+/// deletions are escaped as well, except in a file that has only the unescaped form.
 fn plan_escaped(
     files: &[File],
     plain: &[usize],
@@ -136,6 +152,7 @@ fn plan_escaped(
     written
 }
 
+/// Plans the migration of the plain patches, whose indices in `files` are in `plain`.
 fn plan_plain(
     files: &[File],
     plain: &[usize],
@@ -145,6 +162,7 @@ fn plan_plain(
     let Some(&first) = plain.first() else {
         return Vec::new();
     };
+    // The planner works on TalosConfigPatches. The numbered names keep the order of the files.
     let patches = plain.iter().filter_map(|&index| {
         let File { path, text } = &files[index];
         let spec = json!({"clusterRef": {"name": ""}, "patch": text});
@@ -162,20 +180,23 @@ fn plan_plain(
         origin: Origin::Files,
     };
     let Plan { changes, added, .. } = plan(&subject, options, report);
-    let (mut new, mut changed) = (Vec::new(), Vec::new());
-    let mut of_control_planes: Vec<PathBuf> = Vec::new();
+    let mut new = Vec::new();
+    let mut changed = Vec::new();
+    let mut control_plane_files: Vec<PathBuf> = Vec::new();
     for patch in added {
         let name = format!("{}.yaml", patch.name_any());
-        if files.iter().all(|it| !it.path.ends_with(&name)) {
+        if files.iter().all(|file| !file.path.ends_with(&name)) {
             require_version(&patch, options, report);
-            let (path, text) = (files[first].path.with_file_name(name), patch.spec.patch);
+            let path = files[first].path.with_file_name(name);
+            let text = patch.spec.patch;
             new.push((first, File { path, text }));
         }
     }
     for change in changes {
         let index = plain[change.index];
         let path = files[index].path.clone();
-        // Talos's patcher copies an expression from a patch even if that has none.
+        // Talos's patcher copies the disk expression from a patch even if the patch has none, and
+        // so erases an earlier expression.
         if change.text.contains(INSTALL) && !change.text.contains("diskSelector:") {
             report.note(format!(
                 "with {}, talosctl forgets the disk to install on; add provisioning.diskSelector.match to its {INSTALL}, or give a patch with the disk after it",
@@ -183,38 +204,44 @@ fn plan_plain(
             ));
         }
         if let Some(text) = change.for_control_planes {
-            let path = for_control_planes(&path);
+            let path = control_plane_path(&path);
             new.push((index, File { path, text }));
         }
-        of_control_planes.extend(change.is_for_control_planes.then(|| path.clone()));
+        if change.is_for_control_planes {
+            control_plane_files.push(path.clone());
+        }
         let text = change.text;
         changed.push((index, File { path, text }));
     }
     for (_, file) in &new {
-        report.show(&file.path.display().to_string(), " (new)", "", &file.text);
+        report.add_diff(&file.path.display().to_string(), " (new)", "", &file.text);
     }
     if !new.is_empty() {
         report.note("give the new files to talosctl, too: those with 00- before all others, and those with -controlplane to control planes only".to_owned());
     }
     let paths = new.iter().map(|(_, file)| file.path.clone());
-    of_control_planes.extend(paths.filter(|path| path.to_string_lossy().ends_with(SUFFIX)));
-    report.warnings.extend(misplaced(of_control_planes));
+    control_plane_files
+        .extend(paths.filter(|path| path.to_string_lossy().ends_with(CONTROL_PLANE_SUFFIX)));
+    report
+        .warnings
+        .extend(misplacement_warning(control_plane_files));
     new.extend(changed);
     new
 }
 
-/// topf gives the files in the folders `all` and `worker` to workers.
-fn misplaced(mut of_control_planes: Vec<PathBuf>) -> Option<String> {
-    of_control_planes.retain(|path| {
+/// Returns a warning if files for control planes are in a folder named `all` or `worker`. The tool
+/// topf applies the files in those folders to workers.
+fn misplacement_warning(mut control_plane_files: Vec<PathBuf>) -> Option<String> {
+    control_plane_files.retain(|path| {
         path.parent()
             .is_some_and(|folder| folder.ends_with("all") || folder.ends_with("worker"))
     });
-    of_control_planes.sort();
-    let folder = of_control_planes
+    control_plane_files.sort();
+    let folder = control_plane_files
         .first()?
         .parent()?
         .with_file_name("control-plane");
-    let names: Vec<String> = of_control_planes
+    let names: Vec<String> = control_plane_files
         .iter()
         .map(|path| path.display().to_string())
         .collect();
@@ -225,8 +252,8 @@ fn misplaced(mut of_control_planes: Vec<PathBuf>) -> Option<String> {
     ))
 }
 
-fn for_control_planes(path: &Path) -> PathBuf {
+fn control_plane_path(path: &Path) -> PathBuf {
     let mut name = path.file_stem().unwrap_or_default().to_owned();
-    name.push(SUFFIX);
+    name.push(CONTROL_PLANE_SUFFIX);
     path.with_file_name(name)
 }

@@ -1,6 +1,8 @@
-//! The patches that a move adds. Most come before all others.
+//! Builds the patches that a migration adds.
+//!
+//! Most of them keep the old behaviour, and are applied before all other patches.
 
-use super::rewrite::deletions;
+use super::rewrite::{TargetedText, deletions};
 use super::table::{API_SERVER, AUTHENTICATION, CONTRACT, Part};
 use ichor_crds::{
     LocalReference, MachineRole, MachineTarget, TalosConfigPatch, TalosConfigPatchSpec,
@@ -11,10 +13,10 @@ use serde_json::{Map, Value, json};
 
 /// A part of the names of the patches that keep the old behaviour.
 pub(super) const KEEP: &str = "-keep-v";
-/// Maximum number of machines in a target.
+/// Maximum number of machines that the target of a patch may list.
 pub(super) const TARGET_MAX: usize = 256;
 
-/// What contract v1.14 switches on in every machine, with the document that does it.
+/// The features that contract v1.14 switches on in every machine: the document, and a description.
 const SWITCHES: [(&str, &str); 3] = [
     (
         "SecurityProfileConfig",
@@ -26,21 +28,34 @@ const SWITCHES: [(&str, &str); 3] = [
         "secure mount options for EPHEMERAL",
     ),
 ];
+/// Describes the feature that contract v1.14 switches on in the API server.
 const PROBES: &str =
     "probes of the API server, with anonymous access to /livez, /readyz and /healthz";
 
-fn has_old_api_server(keep: &[&Part]) -> bool {
-    keep.iter().any(|it| it.documents.contains(&API_SERVER))
+/// The patch texts that switch off what contract v1.14 switches on.
+pub(super) struct OldBehaviour {
+    pub for_all: String,
+    /// `None` if the API server stays in the old format.
+    pub for_control_planes: Option<String>,
 }
 
-/// Returns what contract v1.14 switches on.
+fn has_old_api_server(keep: &[&Part]) -> bool {
+    keep.iter().any(|part| part.documents.contains(&API_SERVER))
+}
+
+/// Describes the features that contract v1.14 switches on, given the parts that stay in the old
+/// format.
 pub(super) fn switches(keep: &[&Part]) -> Vec<&'static str> {
     let probes = (!has_old_api_server(keep)).then_some(PROBES);
-    SWITCHES.iter().map(|it| it.1).chain(probes).collect()
+    SWITCHES
+        .iter()
+        .map(|(_, description)| *description)
+        .chain(probes)
+        .collect()
 }
 
-/// Returns the texts that switch it off again: for all machines, and for control planes.
-pub(super) fn old_behaviour(keep: &[&Part]) -> (String, Option<String>) {
+/// Returns the patch texts that switch the new features of contract v1.14 off again.
+pub(super) fn old_behaviour(keep: &[&Part]) -> OldBehaviour {
     let all = SWITCHES
         .map(|(document, what)| format!("# Switches off {what}.\n{}", deletions(&[document])));
     let probes = [
@@ -50,19 +65,22 @@ pub(super) fn old_behaviour(keep: &[&Part]) -> (String, Option<String>) {
         format!("apiVersion: v1alpha1\nkind: {AUTHENTICATION}"),
         "configuration:\n  anonymous:\n    enabled: false\n  jwt: []\n".to_owned(),
     ];
-    let probes = (!has_old_api_server(keep)).then(|| probes.join("\n"));
-    (all.join("---\n"), probes)
+    OldBehaviour {
+        for_all: all.join("---\n"),
+        for_control_planes: (!has_old_api_server(keep)).then(|| probes.join("\n")),
+    }
 }
 
-/// Returns the fields of a part in a configuration without patches.
+/// Returns the old-format fields of a part. `config` must be rendered without patches.
 pub(super) fn fields_of(part: &Part, config: &Config) -> Map<String, Value> {
     let pointer = format!("/{}", part.field.replace('.', "/"));
     let main = config.documents().first();
-    let fields = main.and_then(|it| it.value().pointer(&pointer)?.as_object());
+    let fields = main.and_then(|document| document.value().pointer(&pointer)?.as_object());
     fields.cloned().unwrap_or_default()
 }
 
-/// Returns the text that replaces the documents of a part with these fields.
+/// Returns a patch text that deletes the documents of a part, and sets `fields` in the old format
+/// instead.
 pub(super) fn old_format(part: &Part, fields: &Map<String, Value>) -> String {
     let keys = part.field.rsplit('.');
     let main = keys.fold(json!(fields), |value, key| json!({ key: value }));
@@ -75,7 +93,8 @@ pub(super) fn old_format(part: &Part, fields: &Map<String, Value>) -> String {
     )
 }
 
-/// Makes an object with the lowest priority. Its name comes first, too, because Flux applies the objects of a kind by name.
+/// Builds a TalosConfigPatch with the lowest priority. Its name starts with `00`, so that Flux,
+/// which applies the objects of a kind in the order of their names, applies it first.
 pub(super) fn object(
     cluster: &str,
     name: &str,
@@ -90,25 +109,25 @@ pub(super) fn object(
     };
     let spec = TalosConfigPatchSpec {
         cluster_ref: LocalReference::new(cluster),
-        target: Some(target).filter(|it| *it != MachineTarget::default()),
+        target: Some(target).filter(|target| *target != MachineTarget::default()),
         priority: -1000,
         contract: Some(CONTRACT.to_owned()),
         patch: text,
         secret_ref: None,
     };
-    let parts = ["00", cluster, name].into_iter();
-    let parts: Vec<_> = parts.filter(|it| !it.is_empty()).collect();
+    let parts: Vec<_> = ["00", cluster, name]
+        .into_iter()
+        .filter(|part| !part.is_empty())
+        .collect();
     TalosConfigPatch::new(&parts.join("-"), spec)
 }
 
-/// Makes the objects for the texts that only some machines of a patch need. They follow that patch.
-pub(super) fn beside(
-    origin: &TalosConfigPatch,
-    texts: &[(Vec<String>, String)],
-) -> Vec<TalosConfigPatch> {
-    let lists = texts
-        .iter()
-        .flat_map(|(machines, text)| machines.chunks(TARGET_MAX).map(move |list| (list, text)));
+/// Builds the TalosConfigPatches for the texts that only some machines of `origin` need. Their
+/// priority and names make them apply after `origin`.
+pub(super) fn beside(origin: &TalosConfigPatch, texts: &[TargetedText]) -> Vec<TalosConfigPatch> {
+    let lists = texts.iter().flat_map(|TargetedText { machines, text }| {
+        machines.chunks(TARGET_MAX).map(move |list| (list, text))
+    });
     let objects = (1..).zip(lists).map(|(number, (machines, text))| {
         let cluster = &origin.spec.cluster_ref.name;
         let mut patch = object(cluster, "", text.clone(), None, machines.to_vec());

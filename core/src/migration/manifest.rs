@@ -1,4 +1,4 @@
-//! Changes the specs of Kubernetes objects in the text of a document, and leaves all other text as it is.
+//! Edits fields of Kubernetes objects in a YAML document, and leaves all other text unchanged.
 
 use super::outline::{indent_of, indented};
 use ichor_crds::{GROUP, TalosConfigPatch, VERSION};
@@ -12,18 +12,20 @@ use std::path::PathBuf;
 /// A file with Unix line ends.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct File {
-    /// Its path.
+    /// The path of the file.
     pub path: PathBuf,
-    /// Its text.
+    /// The content of the file.
     pub text: String,
 }
 
-/// Where the spec of an object is written, or the values of a Secret.
+/// The location of an object's spec, or of a Secret's values, in the input files.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Place {
+    /// The index of the file.
     pub file: usize,
+    /// The index of the YAML document in the file.
     pub document: usize,
-    /// The JSON pointer.
+    /// The JSON pointer within the document.
     pub spec: String,
 }
 
@@ -33,18 +35,19 @@ pub(super) struct Edit {
     /// The JSON pointer of the spec, such as `/items/3/spec`.
     pub spec: String,
     pub field: String,
-    /// A text or a number.
+    /// The new value, which is a string or a number.
     pub value: Value,
 }
 
-/// Where a field is written.
+/// The byte ranges of a field in the text of a document.
 struct Position {
     key: Range<usize>,
-    /// The value, if it is a text.
+    /// The range and style of the value, if it is a scalar.
     value: Option<(Range<usize>, ScalarStyle)>,
 }
 
-/// Reads a document. A List may have thousands of objects.
+/// Parses a YAML document. The parser's size limits are lifted, because a List may have thousands
+/// of objects. They stay in force if the document may have aliases.
 pub(super) fn value(document: &str) -> Option<Value> {
     let options = serde_saphyr::options! { budget: None };
     let has_aliases = document.contains(": *") || document.contains("- *");
@@ -54,20 +57,25 @@ pub(super) fn value(document: &str) -> Option<Value> {
     serde_saphyr::from_str_with_options(document, options).ok()
 }
 
-/// Returns the document with the new values; `None` if it is written in a way that would give other values.
+/// Applies the edits to the text of a document. Returns `None` if the edited text would not parse
+/// to the intended object, for example because of an alias.
 pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
-    let (places, mut wanted) = (places(document)?, value(document)?);
+    let positions = positions(document)?;
+    let mut wanted = value(document)?;
     let mut replacements = Vec::new();
     for edit in edits {
-        replacements.push(match places.get(&format!("{}/{}", edit.spec, edit.field)) {
-            Some(place) => replace(document, place, &edit.value)?,
-            None => insert(document, places.get(&edit.spec)?, edit)?,
-        });
+        replacements.push(
+            match positions.get(&format!("{}/{}", edit.spec, edit.field)) {
+                Some(position) => replace(document, position, &edit.value)?,
+                None => insert(document, positions.get(&edit.spec)?, edit)?,
+            },
+        );
         let spec = wanted.pointer_mut(&edit.spec)?.as_object_mut()?;
         spec.insert(edit.field.clone(), edit.value.clone());
     }
-    replacements.sort_by_key(|it| it.0.start);
-    let (mut text, mut end) = (String::new(), 0);
+    replacements.sort_by_key(|(range, _)| range.start);
+    let mut text = String::new();
+    let mut end = 0;
     for (range, new) in replacements {
         text.extend([document.get(end..range.start)?, &new]);
         end = range.end;
@@ -75,10 +83,11 @@ pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
     text.push_str(document.get(end..)?);
     let mut written = value(&text)?;
     for edit in edits {
-        // The header of a block decides about the line ends after its last line.
+        // Ignore trailing line ends in the comparison. They depend on the header of a block scalar
+        // (`|`, `|-` or `|+`), whose chomping indicator is not edited.
         let field = written.pointer_mut(&edit.spec)?.get_mut(&edit.field)?;
-        if let (Some(is), Some(should)) = (field.as_str(), edit.value.as_str())
-            && is.trim_end_matches('\n') == should.trim_end_matches('\n')
+        if let (Some(actual), Some(expected)) = (field.as_str(), edit.value.as_str())
+            && actual.trim_end_matches('\n') == expected.trim_end_matches('\n')
         {
             *field = edit.value.clone();
         }
@@ -86,8 +95,9 @@ pub(super) fn edit(document: &str, edits: &[Edit]) -> Option<String> {
     (written == wanted).then_some(text)
 }
 
-fn replace(document: &str, place: &Position, value: &Value) -> Option<(Range<usize>, String)> {
-    let (range, style) = place.value.clone()?;
+/// Returns the range to replace, and its new text, to give an existing field a new value.
+fn replace(document: &str, position: &Position, value: &Value) -> Option<(Range<usize>, String)> {
+    let (range, style) = position.value.clone()?;
     let Some(value) = value.as_str() else {
         return Some((range, value.to_string()));
     };
@@ -96,18 +106,18 @@ fn replace(document: &str, place: &Position, value: &Value) -> Option<(Range<usi
         ScalarStyle::Plain if !value.contains([' ', '\n']) => return Some((range, value.into())),
         _ => return Some((range, json!(value).to_string())),
     }
-    let start = line_end(document, place.key.end)?;
+    let start = line_end(document, position.key.end)?;
     let lines = document[start..].split_inclusive('\n');
     let is_empty = |line: &str| line.trim().is_empty();
-    let indent = indent_of(lines.clone().find(|it| !is_empty(it))?);
-    let block = lines.take_while(|it| is_empty(it) || indent_of(it) >= indent);
+    let indent = indent_of(lines.clone().find(|line| !is_empty(line))?);
+    let block = lines.take_while(|line| is_empty(line) || indent_of(line) >= indent);
     let block = &document[start..start + block.map(str::len).sum::<usize>()];
-    let header = document[place.key.end..start].replacen(": >", ": |", 1);
+    let header = document[position.key.end..start].replacen(": >", ": |", 1);
     let text = header + &indented(value.trim_end(), indent);
-    Some((place.key.end..start + block.trim_end().len(), text))
+    Some((position.key.end..start + block.trim_end().len(), text))
 }
 
-/// Adds a field at the start of a spec.
+/// Returns the empty range and the text that add a field at the start of a spec.
 fn insert(document: &str, spec: &Position, edit: &Edit) -> Option<(Range<usize>, String)> {
     let Edit { field, value, .. } = edit;
     let rest = document[spec.key.end..].trim_start_matches([':', ' ', '\n']);
@@ -117,7 +127,8 @@ fn insert(document: &str, spec: &Position, edit: &Edit) -> Option<(Range<usize>,
     }
     let at = line_end(document, spec.key.end)?;
     let mut lines = document[at..].lines();
-    let first = lines.find(|it| !it.trim().is_empty() && !it.trim_start().starts_with('#'))?;
+    let first =
+        lines.find(|line| !line.trim().is_empty() && !line.trim_start().starts_with('#'))?;
     let value = value
         .as_str()
         .map_or_else(|| value.to_string(), str::to_owned);
@@ -129,16 +140,20 @@ fn line_end(text: &str, from: usize) -> Option<usize> {
     Some(from + text.get(from..)?.find('\n')? + 1)
 }
 
-/// What comes next in a list or a map.
+/// What the parser will return next in an open list or map.
 enum Next {
+    /// The list item with this index.
     Item(usize),
     Key,
+    /// The value of the field with this JSON pointer.
     Value(String),
 }
 
-/// Returns the places of the fields, by their JSON pointers.
-fn places(document: &str) -> Option<HashMap<String, Position>> {
-    let (mut places, mut open) = (HashMap::new(), Vec::<(String, Next)>::new());
+/// Returns the positions of all fields of a document, by their JSON pointers.
+fn positions(document: &str) -> Option<HashMap<String, Position>> {
+    let mut positions = HashMap::new();
+    // The lists and maps around the current event, each with its JSON pointer.
+    let mut open = Vec::<(String, Next)>::new();
     for next in Parser::new_from_str(document) {
         let (event, span) = next.ok()?;
         let inner = match &event {
@@ -158,8 +173,9 @@ fn places(document: &str) -> Option<HashMap<String, Position>> {
                 *index += 1;
             }
             (Some((outer, next @ Next::Key)), Event::Scalar(name, ..)) => {
-                let (key, field) = (span.byte_range()?, format!("{outer}/{name}"));
-                places.insert(field.clone(), Position { key, value: None });
+                let key = span.byte_range()?;
+                let field = format!("{outer}/{name}");
+                positions.insert(field.clone(), Position { key, value: None });
                 *next = Next::Value(field);
             }
             (Some((_, next)), _) => {
@@ -167,7 +183,7 @@ fn places(document: &str) -> Option<HashMap<String, Position>> {
                     return None;
                 };
                 if let Event::Scalar(_, style, ..) = &event {
-                    places.get_mut(&field)?.value = Some((span.byte_range()?, *style));
+                    positions.get_mut(&field)?.value = Some((span.byte_range()?, *style));
                 }
                 pointer = field;
             }
@@ -175,10 +191,10 @@ fn places(document: &str) -> Option<HashMap<String, Position>> {
         }
         open.extend(inner.map(|next| (pointer, next)));
     }
-    Some(places)
+    Some(positions)
 }
 
-/// Writes a patch that the move adds.
+/// Returns the YAML manifest of a patch that the migration adds.
 pub(super) fn write(patch: &TalosConfigPatch, namespace: Option<&str>) -> String {
     let mut spec = json!(patch.spec);
     if let Some(fields) = spec.as_object_mut() {
@@ -186,7 +202,7 @@ pub(super) fn write(patch: &TalosConfigPatch, namespace: Option<&str>) -> String
     }
     // Serializing plain values into memory cannot fail.
     let spec = serde_saphyr::to_string(&spec).unwrap_or_default();
-    let namespace = namespace.map(|it| format!("  namespace: {it}\n"));
+    let namespace = namespace.map(|namespace| format!("  namespace: {namespace}\n"));
     format!(
         "apiVersion: {GROUP}/{VERSION}\nkind: TalosConfigPatch\nmetadata:\n  name: {}\n{}spec:\n{}  patch: |\n{}",
         patch.name_any(),

@@ -1,7 +1,13 @@
-//! Moves patches to the format of contract v1.14, and proves that each machine keeps its settings [migrate-with-proof].
+//! Migrates patches to the format of contract v1.14, and proves that each machine keeps its
+//! settings [migrate-with-proof].
 //!
-//! `table` says what becomes of each old field, `rewrite` moves its lines, `scenes` says which machines need them, and `proof` compares the
-//! settings before and after. [`plan`] does this for the patches of a cluster, and [`plan_files`] for files.
+//! The old format has most settings in one main document. The new format has a separate document
+//! for each topic. `table` says what becomes of each old field, and `rewrite` moves the field's
+//! lines. `scenes` decides which machines need the new lines, and `proof` compares the settings
+//! before and after.
+//!
+//! [`plan`] migrates the patches of one cluster. [`plan_files`] migrates files, which hold either
+//! Ichor's objects or plain Talos patches for talosctl.
 
 mod command_line;
 mod effective;

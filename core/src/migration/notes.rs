@@ -1,4 +1,4 @@
-//! What a person should know about every move, whatever its patches are.
+//! Writes the notes about the general effects of a migration: new features, reboots and restarts.
 
 use super::generated::{self, KEEP};
 use super::report::Report;
@@ -9,10 +9,13 @@ use ichor_machineconfig::Effect;
 use kube::ResourceExt;
 use std::collections::BTreeSet;
 
-/// Says what the contract changes, and what the `added` patches keep.
-pub(super) fn switches(added: &[TalosConfigPatch], keep: &[&Part], report: &mut Report) {
-    let names = added.iter().map(ResourceExt::name_any);
-    let names: Vec<_> = names.filter(|it| it.contains(KEEP)).collect();
+/// Notes which features the new contract switches on, and which `added` patches keep them off.
+pub(super) fn report_switches(added: &[TalosConfigPatch], keep: &[&Part], report: &mut Report) {
+    let names: Vec<_> = added
+        .iter()
+        .map(ResourceExt::name_any)
+        .filter(|name| name.contains(KEEP))
+        .collect();
     if !names.is_empty() {
         let switches = generated::switches(keep).join("; ");
         report.note(format!("contract {CONTRACT} switches on: {switches}"));
@@ -28,14 +31,15 @@ pub(super) fn switches(added: &[TalosConfigPatch], keep: &[&Part], report: &mut 
         ),
         ("proxy", "kube-proxy reads its settings from a file"),
     ] {
-        if !names.is_empty() && keep.iter().all(|it| it.name != part) {
+        if !names.is_empty() && keep.iter().all(|kept| kept.name != part) {
             report.note(format!("{what}, unless you add --keep-old {part}"));
         }
     }
 }
 
-/// Says whether the move needs reboots. `delayed` has the sections that Talos does not apply at once.
-pub(super) fn reboots(delayed: &BTreeSet<(Effect, String)>, report: &mut Report) {
+/// Reports whether the migration needs reboots or new installations. `delayed` has the changed
+/// sections that Talos does not apply immediately.
+pub(super) fn report_reboots(delayed: &BTreeSet<(Effect, String)>, report: &mut Report) {
     if delayed.is_empty() {
         report.note("the new format needs no reboot".to_owned());
     }
@@ -43,7 +47,7 @@ pub(super) fn reboots(delayed: &BTreeSet<(Effect, String)>, report: &mut Report)
         (Effect::Reboot, "a reboot"),
         (Effect::Installation, "a new installation"),
     ] {
-        let affected = delayed.iter().filter(|(own, _)| *own == effect);
+        let affected = delayed.iter().filter(|(needed, _)| *needed == effect);
         let sections: Vec<String> = affected.map(|(_, section)| section.clone()).collect();
         if !sections.is_empty() {
             report.warn(format!(
@@ -54,12 +58,18 @@ pub(super) fn reboots(delayed: &BTreeSet<(Effect, String)>, report: &mut Report)
     }
 }
 
-/// Says what the move does to a running cluster. `name` is empty for plain files.
-pub(super) fn restarts(name: &str, cluster: &TalosCluster, keep: &[&Part], report: &mut Report) {
+/// Notes which Kubernetes components the migration restarts, and how to update kube-proxy. `name`
+/// is the name of the cluster, or empty for plain files.
+pub(super) fn report_restarts(
+    name: &str,
+    cluster: &TalosCluster,
+    keep: &[&Part],
+    report: &mut Report,
+) {
     report.note(
-            "the new format restarts the API server, the controller manager and the scheduler of each control plane. \
-             With one control plane, the Kubernetes API is down for about a minute".to_owned(),
-        );
+        "the new format restarts the API server, the controller manager and the scheduler of each control plane. \
+         With one control plane, the Kubernetes API is down for about a minute".to_owned(),
+    );
     if keep.iter().any(|part| part.name == "proxy") {
         return;
     }

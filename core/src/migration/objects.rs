@@ -1,4 +1,4 @@
-//! Finds Ichor's objects and their Secrets in files, and plans the edits that move them.
+//! Finds Ichor's objects and their Secrets in files, and plans the edits that migrate them.
 
 use super::manifest::{self, Edit, File, Place};
 use super::outline::{documents, split_marker};
@@ -13,7 +13,10 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// A part in the old format has its image in a patch, and a guessed version would upgrade Kubernetes.
+/// Reports an obstacle if an added patch names an image, but the Kubernetes version is unknown.
+///
+/// The patch that keeps a part in the old format pins that part's image. With a guessed version,
+/// the patch could upgrade Kubernetes.
 pub(super) fn require_version(added: &TalosConfigPatch, options: &Options, report: &mut Report) {
     if added.spec.patch.contains("image:") && options.kubernetes_version.is_none() {
         report.obstacles.push(format!(
@@ -28,8 +31,9 @@ pub(super) fn require_version(added: &TalosConfigPatch, options: &Options, repor
 struct Cluster {
     object: Option<(Place, TalosCluster)>,
     machines: Vec<TalosMachine>,
+    /// The patches, each with its label for messages.
     patches: Vec<(String, TalosConfigPatch)>,
-    /// The place of each patch.
+    /// The location of each patch, in the order of `patches`.
     places: Vec<Place>,
 }
 
@@ -37,11 +41,11 @@ struct Cluster {
 #[derive(Default)]
 struct Changes {
     edits: Vec<Edit>,
-    /// The objects to put before it, so that kubectl applies them first.
+    /// The manifests to insert before the document, so that kubectl applies them first.
     added: Vec<String>,
 }
 
-/// The edits of documents, by the indices of their files and their own.
+/// The changes to documents, by the index of the file and the index of the document in it.
 type Edits = BTreeMap<(usize, usize), Changes>;
 
 /// The objects in all files.
@@ -53,9 +57,11 @@ pub(super) struct Objects {
 }
 
 impl Objects {
-    /// Adds the objects of a file. Returns whether it has any.
+    /// Adds the objects of the file with this index. Returns whether the file has a Secret or one
+    /// of Ichor's objects.
     pub fn read(&mut self, index: usize, file: &File, report: &mut Report) -> bool {
-        let (name, mut is_own) = (file.path.display(), false);
+        let name = file.path.display();
+        let mut has_objects = false;
         for (document, text) in documents(&file.text).iter().enumerate() {
             if !text.contains(GROUP) && !text.contains("Secret") {
                 continue;
@@ -70,8 +76,13 @@ impl Objects {
                 ));
                 return true;
             };
-            let items = value["items"].as_array().into_iter().flatten().enumerate();
-            let items = items.map(|(number, item)| (format!("/items/{number}"), item));
+            // A document is either one object, or a List of objects.
+            let items = value["items"]
+                .as_array()
+                .into_iter()
+                .flatten()
+                .enumerate()
+                .map(|(number, object)| (format!("/items/{number}"), object));
             for (pointer, object) in items.chain([(String::new(), &value)]) {
                 let place = |spec| Place {
                     file: index,
@@ -79,31 +90,29 @@ impl Objects {
                     spec,
                 };
                 if object["kind"] == "Secret" {
-                    is_own = true;
+                    has_objects = true;
                     self.secrets.add(place(pointer), object);
                     continue;
                 }
                 if !object["apiVersion"]
                     .as_str()
-                    .is_some_and(|it| it.starts_with(GROUP))
+                    .is_some_and(|version| version.starts_with(GROUP))
                 {
                     continue;
                 }
-                is_own = true;
-                let [kind, own] = [&object["kind"], &object["metadata"]["name"]].map(Value::as_str);
-                let label = format!(
-                    "{name} ({} {})",
-                    kind.unwrap_or_default(),
-                    own.unwrap_or_default()
-                );
+                has_objects = true;
+                let kind = object["kind"].as_str().unwrap_or_default();
+                let object_name = object["metadata"]["name"].as_str().unwrap_or_default();
+                let label = format!("{name} ({kind} {object_name})");
                 if let Err(why) = self.add(&label, place(pointer + "/spec"), object) {
                     report.refusals.push(format!("{label}: {why}"));
                 }
             }
         }
-        is_own
+        has_objects
     }
 
+    /// Adds an object to its cluster. The error says why the object cannot be migrated.
     fn add(&mut self, label: &str, place: Place, object: &Value) -> Result<(), &'static str> {
         const TWICE: &str =
             "it occurs twice; move the files of each cluster or overlay by themselves";
@@ -123,7 +132,9 @@ impl Objects {
             "TalosMachine" => {
                 let machine: TalosMachine = typed(object)?;
                 let cluster = machine.spec.cluster_ref.clone();
-                if let Some(cluster) = cluster.filter(|_| machine.is_approved()) {
+                if let Some(cluster) = cluster
+                    && machine.is_approved()
+                {
                     self.clusters
                         .entry(cluster.name)
                         .or_default()
@@ -140,7 +151,7 @@ impl Objects {
                 if cluster
                     .patches
                     .iter()
-                    .any(|it| it.1.metadata.name == patch.metadata.name)
+                    .any(|(_, known)| known.metadata.name == patch.metadata.name)
                 {
                     return Err(TWICE);
                 }
@@ -152,7 +163,8 @@ impl Objects {
         Ok(())
     }
 
-    /// Returns the files that change, each with its index.
+    /// Plans the migration of every cluster. Returns the changed files, each with its index in
+    /// `files`.
     pub fn plan(
         self,
         files: &[File],
@@ -160,6 +172,7 @@ impl Objects {
         report: &mut Report,
     ) -> Vec<(usize, File)> {
         let mut changes = Edits::new();
+        // For each patch in a Secret: its label, the value in the Secret, and its new text.
         let mut rewritten = Vec::new();
         for (name, mut cluster) in self.clusters {
             let texts = cluster.read_secrets(&self.secrets, report);
@@ -176,13 +189,13 @@ impl Objects {
             let is_same_key = |other: &Text| other.place == text.place && other.key == text.key;
             if rewritten
                 .iter()
-                .any(|(_, other, others)| is_same_key(other) && others != new)
+                .any(|(_, other, other_new)| is_same_key(other) && other_new != new)
             {
                 report.refusals.push(format!(
                     "{label}: another patch needs another new text in the same Secret; give each patch a key of its own"
                 ));
             } else if *new != text.saved.text() {
-                edit(&mut changes, &text.place, &text.key, text.encode(new));
+                add_edit(&mut changes, &text.place, &text.key, text.encode(new));
             }
         }
         for file in self.secrets.files() {
@@ -196,7 +209,7 @@ impl Objects {
                 format!("a Secret in {path} is NOT ENCRYPTED. Encrypt the file before you commit")
             });
         }
-        let indices: BTreeSet<_> = changes.keys().map(|it| it.0).collect();
+        let indices: BTreeSet<_> = changes.keys().map(|(file, _)| *file).collect();
         let written = indices.into_iter().map(|index| {
             let File { path, text } = &files[index];
             let documents = documents(text).into_iter().enumerate();
@@ -211,14 +224,15 @@ impl Objects {
                     text
                 }),
             });
-            let (path, text) = (path.clone(), texts.collect());
+            let path = path.clone();
+            let text = texts.collect();
             (index, File { path, text })
         });
         written.collect()
     }
 }
 
-fn edit(changes: &mut Edits, place: &Place, field: &str, value: Value) {
+fn add_edit(changes: &mut Edits, place: &Place, field: &str, value: Value) {
     let edits = &mut changes
         .entry((place.file, place.document))
         .or_default()
@@ -235,7 +249,8 @@ fn edit(changes: &mut Edits, place: &Place, field: &str, value: Value) {
 }
 
 impl Cluster {
-    /// Puts the texts from their Secrets into the patches. Returns each copy of a text, with the index of its patch.
+    /// Fills in the text of each patch that is stored in a Secret. Returns the Secret's value from
+    /// every copy of that Secret, each with the index of the patch.
     fn read_secrets(&mut self, secrets: &Secrets, report: &mut Report) -> Vec<(usize, Text)> {
         let mut all = Vec::new();
         for (index, (label, patch)) in self.patches.iter_mut().enumerate() {
@@ -254,7 +269,8 @@ impl Cluster {
         all
     }
 
-    /// Adds the edits of the objects. Returns the new texts for Secrets, by the indices of their patches.
+    /// Adds the edits of this cluster's objects to `changes`. Returns the new texts that belong in
+    /// Secrets, by the index of their patch.
     fn plan(
         &self,
         name: &str,
@@ -263,8 +279,10 @@ impl Cluster {
         changes: &mut Edits,
     ) -> BTreeMap<usize, String> {
         let mut for_secrets = BTreeMap::new();
-        let cluster = self.object.as_ref().map(|it| &it.1);
-        let Some(first) = self.object.as_ref().map(|it| &it.0).or(self.places.first()) else {
+        let cluster = self.object.as_ref().map(|(_, cluster)| cluster);
+        let cluster_place = self.object.as_ref().map(|(place, _)| place);
+        // New patches are inserted before the TalosCluster, or else before the first patch.
+        let Some(first) = cluster_place.or(self.places.first()) else {
             return for_secrets;
         };
         let subject = Subject {
@@ -278,21 +296,23 @@ impl Cluster {
         for change in plan.changes {
             let place = &self.places[change.index];
             let spec = &self.patches[change.index].1.spec;
-            edit(changes, place, "contract", CONTRACT.into());
+            add_edit(changes, place, "contract", CONTRACT.into());
             if spec.secret_ref.is_some() {
                 for_secrets.insert(change.index, change.text);
             } else if change.text != spec.patch {
-                edit(changes, place, "patch", change.text.into());
+                add_edit(changes, place, "patch", change.text.into());
             }
         }
         if let Some(patches) = plan.raises_contract {
-            edit(changes, first, "versionContract", CONTRACT.into());
-            edit(changes, first, "contractPatches", patches.into());
+            add_edit(changes, first, "versionContract", CONTRACT.into());
+            add_edit(changes, first, "contractPatches", patches.into());
         }
-        let model = cluster.map(|it| &it.metadata);
-        let model = model.or(self.patches.first().map(|it| &it.1.metadata));
+        let namespace = cluster
+            .map(|cluster| &cluster.metadata)
+            .or(self.patches.first().map(|(_, patch)| &patch.metadata))
+            .and_then(|metadata| metadata.namespace.as_deref());
         for patch in &plan.added {
-            let text = manifest::write(patch, model.and_then(|it| it.namespace.as_deref()));
+            let text = manifest::write(patch, namespace);
             changes
                 .entry((first.file, first.document))
                 .or_default()
@@ -308,6 +328,7 @@ impl Cluster {
 }
 
 impl Changes {
+    /// Returns the edited document after the added manifests; `None` if it cannot be edited safely.
     fn apply(&self, document: &str) -> Option<String> {
         let edited = manifest::edit(document, &self.edits)?;
         let has_marker = !split_marker(document).0.is_empty();
@@ -316,7 +337,7 @@ impl Changes {
         } else {
             ["", "---\n"]
         };
-        let added = self.added.iter().flat_map(|it| [before, it, after]);
+        let added = self.added.iter().flat_map(|object| [before, object, after]);
         Some(added.collect::<String>() + &edited)
     }
 }

@@ -1,5 +1,7 @@
-//! The settings that a configuration may omit in the old format, but not in the new one. Nobody has chosen what their absence means, so a move
-//! changes them like the other defaults of a contract, and names them [migrate-with-proof].
+//! Reports the settings that a configuration may omit in the old format, but not in the new one.
+//!
+//! The user has not chosen a value for an omitted setting. So a migration may change it like any
+//! other default of a contract, and names it in the output [migrate-with-proof].
 
 use super::command_line;
 use super::effective::{READS_MANIFESTS, Settings, USES_REGISTRY};
@@ -7,7 +9,8 @@ use super::report::Report;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The settings, each with a warning if a machine may depend on its absence.
+/// The settings that the new format always sets. Each has a warning if a machine may depend on the
+/// setting's absence.
 #[rustfmt::skip]
 const FORCED: [(&str, Option<&str>); 6] = [
     (command_line::SETTING, Some(command_line::WARNING)),
@@ -27,7 +30,10 @@ const FORCED: [(&str, Option<&str>); 6] = [
     ("UnattendedInstallConfig: provisioning.diskSelector.match", None),
 ];
 
-/// Whether a setting changes only because the `old` ones omit its field. A switch that is written has another name there, or is refused.
+/// Whether a setting changes only because the old configuration omits its field.
+///
+/// Only a string in `old` shows that the field was set. A boolean field that is set explicitly
+/// either appears under another key, or is refused by the rewrite.
 pub(super) fn is_forced(key: &str, old: &Settings) -> bool {
     FORCED.iter().any(|(setting, _)| *setting == key) && !old.get(key).is_some_and(Value::is_string)
 }

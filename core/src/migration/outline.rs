@@ -1,5 +1,7 @@
-//! Cuts YAML into documents, fields and items that keep their text, with the comments above them. A parser would lose the comments, and may
-//! reject a `${VARIABLE}`. A wrong cut changes the meaning of a patch, which the proof finds.
+//! Splits YAML into documents, fields and list items, and keeps their exact text and comments.
+//!
+//! A YAML parser would lose the comments, and may reject a `${VARIABLE}`. If a wrong split changes
+//! the meaning of a patch, the proof detects it.
 
 use super::variables::blanked;
 use serde_json::Value;
@@ -13,46 +15,52 @@ pub(super) struct Block {
     pub below: String,
 }
 
-/// A field or an item.
+/// A field of a map, or an item of a list.
 pub(super) struct Entry {
-    /// The comments and empty lines before it.
+    /// The comments and empty lines before the entry.
     pub above: String,
-    /// Its lines.
+    /// The lines of the entry, including its value.
     pub text: String,
     /// The name of the field; `None` for an item.
     pub key: Option<String>,
     indent: usize,
-    /// The position after the colon or the dash.
+    /// The byte offset in `text` after the colon or the dash.
     value_at: usize,
 }
 
-/// Returns the documents of a text, each with its line `---`.
+/// Splits a text into YAML documents. Each keeps its leading `---` line.
 pub(super) fn documents(text: &str) -> Vec<String> {
     let lines: Vec<_> = text.split_inclusive('\n').collect();
     let documents = lines.chunk_by(|_, next| !is_marker(next));
     documents.map(<[&str]>::concat).collect()
 }
 
-/// Splits a document into its line `---`, which may be missing, and the rest.
+/// Splits a document into its leading `---` line, which is empty if missing, and the rest.
 pub(super) fn split_marker(document: &str) -> (&str, &str) {
     let first = document.split_inclusive('\n').next();
-    document.split_at(first.filter(|it| is_marker(it)).map_or(0, str::len))
+    document.split_at(first.filter(|line| is_marker(line)).map_or(0, str::len))
 }
 
 fn is_marker(line: &str) -> bool {
-    let rest = line.strip_prefix("---");
-    rest.is_some_and(|it| it.is_empty() || it.starts_with([' ', '\t', '\n']))
+    line.strip_prefix("---")
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with([' ', '\t', '\n']))
 }
 
 impl Block {
-    /// Cuts a text that ends with a line end. A map or list in brackets gets a line for each entry. `None` for any other value.
+    /// Splits a map or a list into its entries. `text` must end with a line end. Flow style (`{…}`
+    /// or `[…]`) is converted to block style first. Returns `None` for any other value.
     pub fn parse(text: &str) -> Option<Self> {
-        let first = text.lines().find(|it| !is_filler(it)).unwrap_or_default();
+        let first = text
+            .lines()
+            .find(|line| !is_filler(line))
+            .unwrap_or_default();
         let indent = indent_of(first);
         if first.trim_start().starts_with(['{', '[']) {
             return Self::parse(&unfold(text, indent)?);
         }
-        let (mut entries, mut pending) = (Vec::<Entry>::new(), String::new());
+        let mut entries = Vec::<Entry>::new();
+        // Comments and empty lines. The next line with content decides which entry gets them.
+        let mut pending = String::new();
         for line in text.split_inclusive('\n') {
             let is_deeper = indent_of(line) > indent && !line.trim().is_empty();
             match entries.last_mut() {
@@ -64,24 +72,29 @@ impl Block {
                 _ => entries.push(Entry::start(line, std::mem::take(&mut pending))?),
             }
         }
-        let below = pending;
-        Some(Self { entries, below })
+        Some(Self {
+            entries,
+            below: pending,
+        })
     }
 
+    /// Returns the field with this key.
     pub fn get(&self, key: &str) -> Option<&Entry> {
-        let mut entries = self.entries.iter();
-        entries.find(|it| it.key.as_deref() == Some(key))
+        self.entries
+            .iter()
+            .find(|entry| entry.key.as_deref() == Some(key))
     }
 }
 
 impl Entry {
+    /// Starts an entry from its first line; `None` if the line is neither a field nor a list item.
     fn start(line: &str, above: String) -> Option<Self> {
         let indent = indent_of(line);
         let content = &line[indent..];
         let (key, length) = if is_item(content) {
             (None, 1)
         } else {
-            let mut colons = content.match_indices(':').map(|it| it.0);
+            let mut colons = content.match_indices(':').map(|(at, _)| at);
             let colon = colons.find(|at| content[at + 1..].starts_with([' ', '\t', '\n']))?;
             let key = content[..colon].trim_end().trim_matches(['"', '\'']);
             (Some(key.to_owned()), colon + 1)
@@ -95,24 +108,25 @@ impl Entry {
         })
     }
 
-    /// The items of a list and a closing bracket need not be indented.
+    /// Whether a line belongs to this entry although it is not indented further. YAML allows that
+    /// for a closing bracket, and for the list items below a key.
     fn continues_with(&self, line: &str) -> bool {
         let content = line.trim_start();
         content.starts_with(['}', ']']) || (self.key.is_some() && is_item(content))
     }
 
-    /// The rest of the first line.
+    /// Returns the rest of the first line, after the colon or the dash.
     fn inline(&self) -> &str {
         let rest = &self.text[self.value_at..];
         rest.lines().next().unwrap_or_default().trim()
     }
 
-    /// The comment after a key whose value starts on the next line.
+    /// Returns the comment after a key whose value starts on the next line.
     pub fn comment(&self) -> Option<&str> {
-        Some(self.inline()).filter(|it| self.key.is_some() && it.starts_with('#'))
+        Some(self.inline()).filter(|rest| self.key.is_some() && rest.starts_with('#'))
     }
 
-    /// The first line, for a value that starts on the next one.
+    /// Returns the first line without any value on it: the key, and the comment after the key.
     pub fn head(&self) -> &str {
         let end = match self.inline() {
             inline if is_filler(inline) => self.text.find('\n').unwrap_or(self.value_at),
@@ -121,7 +135,8 @@ impl Entry {
         &self.text[..end]
     }
 
-    /// The fields or items of its value.
+    /// Returns the fields or items of the entry's value. A null value has none. Returns `None` for
+    /// any other value that is not a map or a list.
     pub fn children(&self) -> Option<Block> {
         let rest = &self.text[self.value_at..];
         match &self.key {
@@ -134,7 +149,7 @@ impl Entry {
         }
     }
 
-    /// Its value; `None` if that cannot be read alone.
+    /// Parses the entry's value; `None` if it cannot be parsed without the rest of the document.
     pub fn value(&self) -> Option<Value> {
         let text = self.with_start(if self.key.is_some() { "it:" } else { "-" });
         let read = |text: &str| serde_saphyr::from_str::<Value>(text).ok();
@@ -145,6 +160,7 @@ impl Entry {
         }
     }
 
+    /// Whether the entry's value is `$patch: delete`.
     pub fn is_deletion(&self) -> bool {
         self.text.contains("$patch")
             && self
@@ -152,24 +168,31 @@ impl Entry {
                 .is_some_and(|value| value["$patch"] == "delete")
     }
 
-    /// Its lines without their indentation, with `start` in the place of its key and colon, or of its dash.
+    /// Returns the entry's unindented lines, with `start` instead of the key and colon, or the
+    /// dash.
     pub fn with_start(&self, start: &str) -> String {
         let lines = outdent(&self.text, self.indent);
         start.to_owned() + &lines[self.value_at - self.indent..]
     }
 
-    /// Its lines without their indentation.
+    /// Returns the entry's unindented lines.
     pub fn outdented(&self) -> String {
         outdent(&self.text, self.indent)
     }
 }
 
-/// Writes the entries of a map or list in brackets as a block. Their values keep their text.
+/// Converts a map or list from flow style to block style. The values keep their text.
 fn unfold(text: &str, indent: usize) -> Option<String> {
-    let (is_map, parts, rest) = parts_in_brackets(text)?;
-    let (mut block, mut end) = (String::new(), 0);
+    let Flow {
+        is_map,
+        parts,
+        rest_at,
+    } = parse_flow(text)?;
+    let mut block = String::new();
+    let mut end = 0;
     for entry in parts.chunks(if is_map { 2 } else { 1 }) {
-        let (first, value) = (entry.first()?, entry.last()?);
+        let first = entry.first()?;
+        let value = entry.last()?;
         block.push_str(&comments_in(text.get(end..first.start)?));
         let key = text.get(first.clone())?;
         let start = if is_map { [key, ": "] } else { ["-", " "] };
@@ -178,16 +201,29 @@ fn unfold(text: &str, indent: usize) -> Option<String> {
         block.push('\n');
         end = value.end;
     }
-    let after = text.get(rest..)?;
-    after.lines().all(is_filler).then_some(())?;
+    let after = text.get(rest_at..)?;
+    if !after.lines().all(is_filler) {
+        return None;
+    }
     block.push_str(&comments_in(text.get(end..)?));
     Some(indented(&block, indent))
 }
 
-/// Returns whether the outer brackets are those of a map, the places of its keys and values or of its items, and their end.
-fn parts_in_brackets(text: &str) -> Option<(bool, Vec<Range<usize>>, usize)> {
+/// The layout of a map or list in flow style.
+struct Flow {
+    is_map: bool,
+    /// The byte ranges of a list's items, or of a map's keys and values in turn.
+    parts: Vec<Range<usize>>,
+    /// The byte offset after the closing bracket.
+    rest_at: usize,
+}
+
+/// Finds the parts of the outermost map or list in a text in flow style.
+fn parse_flow(text: &str) -> Option<Flow> {
     let blanked = blanked(text);
-    let (mut is_map, mut parts, mut depth) = (false, Vec::<Range<usize>>::new(), 0);
+    let mut is_map = false;
+    let mut parts = Vec::<Range<usize>>::new();
+    let mut depth = 0;
     for next in Parser::new_from_str(&blanked) {
         let (event, span) = next.ok()?;
         match event {
@@ -199,7 +235,11 @@ fn parts_in_brackets(text: &str) -> Option<(bool, Vec<Range<usize>>, usize)> {
                 depth += 1;
             }
             Event::MappingEnd | Event::SequenceEnd if depth == 1 => {
-                return Some((is_map, parts, after_bracket(span)?));
+                return Some(Flow {
+                    is_map,
+                    parts,
+                    rest_at: after_bracket(span)?,
+                });
             }
             Event::MappingEnd | Event::SequenceEnd => {
                 depth -= 1;
@@ -218,13 +258,16 @@ fn after_bracket(span: Span) -> Option<usize> {
 
 /// Returns the comments in a text without values, each on its own line.
 pub(super) fn comments_in(text: &str) -> String {
-    let comments = text.lines().filter_map(|it| it.get(it.find('#')?..));
-    comments.flat_map(|it| [it, "\n"]).collect()
+    text.lines()
+        .filter_map(|line| line.get(line.find('#')?..))
+        .flat_map(|comment| [comment, "\n"])
+        .collect()
 }
 
 fn is_item(content: &str) -> bool {
-    let rest = content.strip_prefix('-');
-    rest.is_some_and(|it| it.starts_with([' ', '\t', '\n']))
+    content
+        .strip_prefix('-')
+        .is_some_and(|rest| rest.starts_with([' ', '\t', '\n']))
 }
 
 /// Whether a line is empty, a comment, or the end of a document.
@@ -237,13 +280,15 @@ pub(super) fn indent_of(line: &str) -> usize {
 }
 
 fn outdent(text: &str, columns: usize) -> String {
-    let lines = text.split_inclusive('\n');
-    lines.map(|it| &it[indent_of(it).min(columns)..]).collect()
+    text.split_inclusive('\n')
+        .map(|line| &line[indent_of(line).min(columns)..])
+        .collect()
 }
 
+/// Indents every line that is not empty.
 pub(super) fn indented(text: &str, columns: usize) -> String {
     let margin = " ".repeat(columns);
-    let lines = text.split_inclusive('\n');
-    let lines = lines.flat_map(|it| [if it == "\n" { "" } else { &margin }, it]);
-    lines.collect()
+    text.split_inclusive('\n')
+        .flat_map(|line| [if line == "\n" { "" } else { &margin }, line])
+        .collect()
 }

@@ -1,63 +1,70 @@
-//! Plans the move of the patches of one cluster.
+//! Plans the migration of the patches of one cluster.
+//!
+//! It adds the patches that keep the old behaviour, rewrites the existing patches, proves that
+//! every machine keeps its settings, and reports the result.
 
-use super::generated::{self, KEEP, TARGET_MAX};
-use super::proof::{self, Pair, Prover};
+use super::generated::{self, KEEP, OldBehaviour, TARGET_MAX};
+use super::proof::{self, Case, Pair, Prover};
 use super::report::Report;
 use super::rewrite::{
-    Rewritten, SINGLE_DELETIONS, Usage, has_new_format, keeps, named_documents, rewrite,
+    NamedDocument, Rewritten, SINGLE_DELETIONS, Usage, has_new_format, keeps, named_documents,
+    rewrite,
 };
-use super::scenes::Stage;
+use super::scenes::SceneRenderer;
 use super::table::{CONTRACT, PARTS, Part};
-use super::{notes, omitted, variables};
+use super::variables::{self, ParseError, PatchPair, Side};
+use super::{notes, omitted};
+use crate::MachineExt;
 use crate::common::version::Minor;
 use crate::config::patch_text::{allowed, concealed, contract_of, is_unread};
 use ichor_crds::{MachineRole, TalosCluster, TalosConfigPatch, TalosMachine};
-use ichor_machineconfig::Effect;
-use ichor_machineconfig::{Error, Patch};
+use ichor_machineconfig::{Effect, Error, Patch};
 use kube::ResourceExt;
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
-/// The search for failures ends after so many, because each takes several renders.
+/// The proof stops after this many failures, because locating each failure takes several renders.
 const FAILURES_MAX: usize = 20;
 
-/// What a person has chosen.
+/// The user's choices for a migration.
 #[derive(Clone, Debug)]
 pub struct Options {
-    /// The old contract, unless the cluster has one. For plain files, the default is v1.13.
+    /// The old contract, unless the cluster has moved. For plain files, the default is v1.13.
     pub from: Option<String>,
     /// The parts that stay in the old format.
     pub keep_old: Vec<&'static Part>,
     /// The role of the machines that get plain files; `None` for both.
     pub role: Option<MachineRole>,
-    /// The version of Kubernetes, unless the cluster has one.
+    /// The version of Kubernetes, unless the cluster has moved.
     pub kubernetes_version: Option<String>,
 }
 
-/// The patches to move.
+/// The patches to migrate, with their cluster and its machines.
 pub struct Subject<'a> {
     /// The name of the cluster; empty for plain files.
     pub name: &'a str,
     /// The cluster, if it is known.
     pub cluster: Option<&'a TalosCluster>,
-    /// Its approved machines.
+    /// The approved machines of the cluster.
     pub machines: &'a [TalosMachine],
-    /// Its patches, each with what messages call it, and with the text from its Secret if that can be read.
+    /// The patches, each with its label for messages. A patch that refers to a Secret has the text
+    /// from that Secret, if the Secret can be read.
     pub patches: &'a [(String, TalosConfigPatch)],
-    /// Where they are.
+    /// Where the patches come from.
     pub origin: Origin,
 }
 
-/// Where patches are.
+/// Where the patches of a migration come from.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Origin {
-    /// In files, whose Secrets are rewritten, too.
+    /// From files. Secrets in those files are rewritten, too.
     Files,
-    /// In the API server, whose Secrets stay as they are.
+    /// From the API server. Secrets are not changed.
     Stored,
 }
 
-/// What a move changes. It may be carried out if the report has neither refusals nor obstacles.
+/// The changes of a migration. They may be applied only if the report has neither refusals nor
+/// obstacles.
 #[derive(Debug, Default)]
 pub struct Plan {
     /// The patches with a new text. Each must also name the new contract.
@@ -71,104 +78,106 @@ pub struct Plan {
 /// The new text of a patch.
 #[derive(Debug)]
 pub struct Change {
-    /// Its index in [`Subject::patches`].
+    /// The index of the patch in [`Subject::patches`].
     pub index: usize,
-    /// The text.
+    /// The migrated text.
     pub text: String,
     /// The documents of a plain file that only control planes may get.
     pub for_control_planes: Option<String>,
-    /// Whether a plain file now has only such documents.
+    /// Whether a plain file now has only documents for control planes.
     pub is_for_control_planes: bool,
 }
 
-/// Plans a move, and adds what a person must know to the report.
+/// Plans a migration, and adds its diff, notes and refusals to the report.
 pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Plan {
-    let Some(cluster) = subject.cluster.cloned().or_else(|| example(options)) else {
+    let Some(cluster) = subject
+        .cluster
+        .cloned()
+        .or_else(|| example_cluster(options))
+    else {
         return Plan::default();
     };
-    let own = contract_of(&cluster.spec);
-    let is_raised = cluster.spec.version_contract.as_deref() == Some(CONTRACT);
-    let is_known = subject.cluster.is_some() && own != CONTRACT;
-    let is_named = cluster.spec.version_contract.is_some();
+    let current = contract_of(&cluster.spec);
+    let has_new_contract = cluster.spec.version_contract.as_deref() == Some(CONTRACT);
+    let has_old_contract = subject.cluster.is_some() && current != CONTRACT;
+    let is_explicit = cluster.spec.version_contract.is_some();
     let from = match &options.from {
-        Some(from) if !(is_known && is_named) => from,
-        _ if is_known => own,
+        Some(from) if !(has_old_contract && is_explicit) => from,
+        _ if has_old_contract => current,
         _ => "v1.13",
     };
-    if subject.cluster.is_some() && !is_named && options.from.is_none() {
+    if subject.cluster.is_some() && !is_explicit && options.from.is_none() {
         report.obstacles.push(format!(
             "TalosCluster {} has no spec.versionContract; copy it from the stored object, or add --from",
             subject.name
         ));
     }
-    let is_kept = |part: &&'static Part| {
-        let mut texts = subject.patches.iter().map(|it| &it.1.spec.patch);
-        options.keep_old.contains(part) || texts.any(|it| keeps(it, part))
-    };
+
     let prover = Prover::new(&cluster, from, subject.machines);
     let mut planner = Planner {
         subject,
         options,
-        keep: PARTS.iter().filter(is_kept).collect(),
+        keep: kept_parts(subject, options),
         prover: &prover,
-        has_old_contract: is_known,
+        has_old_contract,
         report,
         refused: BTreeSet::new(),
         pairs: Vec::new(),
         owners: Vec::new(),
     };
     let examples = planner.examples();
-    let mut added = planner.add_patches(from);
-    let mut moves = planner.read_all(
+    let mut added = planner.generate_patches(from);
+    let mut moves = planner.rewrite_all(
         &added,
-        &Stage::new(subject.patches, subject.machines, &prover, &examples),
+        &SceneRenderer::new(subject.patches, subject.machines, &prover, &examples),
     );
-    let is_done = is_raised && planner.refused.is_empty() && !moves.iter().any(Move::is_change);
+    let is_done =
+        has_new_contract && planner.refused.is_empty() && !moves.iter().any(MovedPatch::is_change);
     if is_done {
         return Plan {
-            changes: planner.count(moves),
+            changes: planner.collect_changes(moves),
             ..Plan::default()
         };
     }
     let delayed = planner.prove(&examples);
-    planner.delete_once(&mut moves);
+    planner.remove_repeated_deletions(&mut moves);
     added.extend(
         moves
             .iter_mut()
-            .flat_map(|one| std::mem::take(&mut one.beside)),
+            .flat_map(|migrated| std::mem::take(&mut migrated.beside)),
     );
-    let changes = planner.count(moves);
-    let existing: HashSet<_> = subject.patches.iter().map(|it| it.1.name_any()).collect();
-    added.retain(|it| !existing.contains(&it.name_any()));
-    if is_raised && options.from.is_none() {
-        // The machines may run with all that the contract switches on.
-        added.retain(|it| !it.name_any().contains(KEEP));
+    let changes = planner.collect_changes(moves);
+    let existing: HashSet<_> = subject
+        .patches
+        .iter()
+        .map(|(_, patch)| patch.name_any())
+        .collect();
+    added.retain(|patch| !existing.contains(&patch.name_any()));
+    if has_new_contract && options.from.is_none() {
+        // The machines may already use the features that the new contract switches on, so do not
+        // add the patches that switch them off.
+        added.retain(|patch| !patch.name_any().contains(KEEP));
         planner.report.note(format!(
             "cluster {} has contract {CONTRACT} already, so nothing is switched off. If its machines still run an older one, add --from",
             subject.name
         ));
     }
-    if planner.usage() == Usage::Object {
-        for patch in &added {
-            let label = format!("TalosConfigPatch {}", patch.name_any());
-            planner.report.show(&label, " (new)", "", &patch.spec.patch);
-        }
-    }
-    notes::switches(&added, &planner.keep, planner.report);
-    if !is_raised || options.from.is_some() {
+    planner.report_added(&added);
+    notes::report_switches(&added, &planner.keep, planner.report);
+    if !has_new_contract || options.from.is_some() {
         if planner.report.refusals.is_empty() {
-            notes::reboots(&delayed, planner.report);
+            notes::report_reboots(&delayed, planner.report);
         }
-        notes::restarts(subject.name, &cluster, &planner.keep, planner.report);
+        notes::report_restarts(subject.name, &cluster, &planner.keep, planner.report);
     }
     let named = subject
         .patches
         .iter()
-        .filter(|it| it.1.spec.contract.as_deref() == Some(CONTRACT));
+        .filter(|(_, patch)| patch.spec.contract.as_deref() == Some(CONTRACT));
     let count = named.count() + changes.len() + added.len();
-    let raises_contract = (subject.cluster.is_some() && !is_raised).then_some(count);
+    let raises_contract = (subject.cluster.is_some() && !has_new_contract).then_some(count);
     if raises_contract.is_some() {
-        planner.raise(&cluster, from, count);
+        planner.report_new_contract(&cluster, from, count);
     }
     Plan {
         changes,
@@ -177,8 +186,17 @@ pub fn plan(subject: &Subject<'_>, options: &Options, report: &mut Report) -> Pl
     }
 }
 
-/// Returns a cluster that has nothing but a version.
-fn example(options: &Options) -> Option<TalosCluster> {
+/// Returns the parts that stay in the old format, by request or because a patch already keeps them.
+fn kept_parts(subject: &Subject<'_>, options: &Options) -> Vec<&'static Part> {
+    let is_kept = |part: &&'static Part| {
+        let mut texts = subject.patches.iter().map(|(_, patch)| &patch.spec.patch);
+        options.keep_old.contains(part) || texts.any(|text| keeps(text, part))
+    };
+    PARTS.iter().filter(is_kept).collect()
+}
+
+/// Returns a minimal cluster, which stands in when the TalosCluster is unknown.
+fn example_cluster(options: &Options) -> Option<TalosCluster> {
     let version = options.kubernetes_version.as_deref().unwrap_or("v1.36.0");
     let spec = json!({
         "endpoint": "https://unknown:6443", "talosVersion": "v1.14.0", "kubernetesVersion": version,
@@ -190,30 +208,35 @@ fn example(options: &Options) -> Option<TalosCluster> {
     ))
 }
 
-/// A patch that was written for the old contract.
-struct Move<'a> {
+/// A patch that was written for the old contract, with its rewritten text.
+struct MovedPatch<'a> {
     index: usize,
     object: &'a TalosConfigPatch,
     rewritten: Rewritten,
-    /// The new patches for some of its machines.
+    /// The new patches with the lines that only some of its machines need.
     beside: Vec<TalosConfigPatch>,
 }
 
-impl Move<'_> {
+impl MovedPatch<'_> {
+    /// Whether the object must be updated, because its text changes or it names an old contract.
     fn is_change(&self) -> bool {
         let spec = &self.object.spec;
         self.rewritten.text != spec.patch || spec.contract.is_some()
     }
 }
 
+/// The state of one call of [`plan`].
 struct Planner<'a, 'r> {
     subject: &'a Subject<'a>,
     options: &'a Options,
+    /// The parts that stay in the old format.
     keep: Vec<&'static Part>,
     prover: &'a Prover,
-    /// Whether the cluster is known to have an older contract, under which all its patches are in effect.
+    /// Whether the cluster is known to have an older contract, under which all its patches are in
+    /// effect.
     has_old_contract: bool,
     report: &'r mut Report,
+    /// The indices of the patches that cannot be migrated.
     refused: BTreeSet<usize>,
     /// The patches to prove.
     pairs: Vec<Pair>,
@@ -238,16 +261,18 @@ impl<'a> Planner<'a, '_> {
         }
     }
 
-    /// Returns a sample machine of each role that gets the patches.
+    /// Returns an example machine of each role that gets the patches.
     fn examples(&self) -> Vec<TalosMachine> {
         let only = if self.usage() == Usage::Object {
             None
         } else {
             self.options.role
         };
-        let roles = [MachineRole::ControlPlane, MachineRole::Worker].into_iter();
-        let roles = roles.filter(|role| only.is_none_or(|only| only == *role));
-        roles.filter_map(proof::example).collect()
+        [MachineRole::ControlPlane, MachineRole::Worker]
+            .into_iter()
+            .filter(|role| only.is_none_or(|only| only == *role))
+            .filter_map(proof::example)
+            .collect()
     }
 
     fn add_pair(&mut self, pair: Pair, owner: Option<usize>) {
@@ -255,8 +280,13 @@ impl<'a> Planner<'a, '_> {
         self.owners.push(owner);
     }
 
-    /// Rewrites the patches in the order in which they are applied, because each meets the result of the earlier ones.
-    fn read_all(&mut self, added: &[TalosConfigPatch], stage: &Stage<'_>) -> Vec<Move<'a>> {
+    /// Rewrites the patches in the order in which they are applied, because the new text of a patch
+    /// depends on the result of the earlier patches.
+    fn rewrite_all(
+        &mut self,
+        added: &[TalosConfigPatch],
+        renderer: &SceneRenderer<'_>,
+    ) -> Vec<MovedPatch<'a>> {
         for object in added {
             if let Ok(patch) = Patch::parse(&object.spec.patch) {
                 self.add_pair(Pair::new(object, None, patch), None);
@@ -268,21 +298,26 @@ impl<'a> Planner<'a, '_> {
             let object = &patches[*index].1;
             (object.spec.priority, &object.metadata.name)
         });
-        let moves = order
+        let mut moves: Vec<_> = order
             .into_iter()
-            .filter_map(|index| self.read(index, stage));
-        let mut moves: Vec<_> = moves.collect();
-        moves.sort_by_key(|one| one.index);
+            .filter_map(|index| self.rewrite_patch(index, renderer))
+            .collect();
+        moves.sort_by_key(|migrated| migrated.index);
         moves
     }
 
-    /// Rewrites a patch. `None` if it is refused or unread, or names the new contract.
-    fn read(&mut self, index: usize, stage: &Stage<'_>) -> Option<Move<'a>> {
+    /// Rewrites a patch, and queues it for the proof. Returns `None` if the patch is refused, is in
+    /// an unreadable Secret, or already names the new contract.
+    fn rewrite_patch(
+        &mut self,
+        index: usize,
+        renderer: &SceneRenderer<'_>,
+    ) -> Option<MovedPatch<'a>> {
         let (label, object) = &self.subject.patches[index];
         let spec = &object.spec;
         let documents = named_documents(&spec.patch);
         let mut kept = self.options.keep_old.iter();
-        if let Some(part) = kept.find(|it| sets_document_of(&documents, it)) {
+        if let Some(part) = kept.find(|part| sets_document_of(&documents, part)) {
             let why = format!(
                 "it has the new format of {0} already, so --keep-old {0} is too late; restore the files from before the move, and move them together",
                 part.name
@@ -295,7 +330,7 @@ impl<'a> Planner<'a, '_> {
             self.report_unread(label);
             return None;
         }
-        let scenes = stage.scenes(object, &self.pairs);
+        let scenes = renderer.scenes(object, &self.pairs);
         let rewritten = rewrite(&spec.patch, &self.keep, self.usage(), &scenes);
         drop(scenes);
         if names_contract {
@@ -311,17 +346,16 @@ impl<'a> Planner<'a, '_> {
         }
         let is_same = rewritten.text == spec.patch;
         let mut whole = rewritten.text.clone();
-        whole.extend(
-            rewritten
-                .for_control_planes
-                .as_ref()
-                .map(|it| format!("\n---\n{it}")),
-        );
-        let parsed = variables::parse([&spec.patch, &whole], &allowed(object.annotations()));
+        if let Some(text) = &rewritten.for_control_planes {
+            whole.extend(["\n---\n", text.as_str()]);
+        }
+        let parsed = variables::parse(&spec.patch, &whole, &allowed(object.annotations()));
         let refusals = match &parsed {
-            Err((0, error)) => vec![format!("it is not a valid patch: {}", error.without_names())],
+            Err(ParseError { side: Side::Before, error }) => {
+                vec![format!("it is not a valid patch: {}", error.without_names())]
+            }
             _ if !rewritten.refusals.is_empty() => rewritten.refusals.clone(),
-            Err((_, error)) => vec![unreadable(error)],
+            Err(ParseError { error, .. }) => vec![unreadable(error)],
             Ok(_) if !is_same && spec.secret_ref.is_some() && self.subject.origin == Origin::Stored => vec![
                 "its text is in a Secret; save that as a file, move it with --role controlplane, put it back, and set spec.contract of the patch".to_owned(),
             ],
@@ -333,22 +367,26 @@ impl<'a> Planner<'a, '_> {
         if !refusals.is_empty() {
             return None;
         }
-        let [before, after] = parsed.ok()?;
+        let PatchPair { before, after } = parsed.ok()?;
         let is_new = is_same && spec.contract.is_none() && has_new_format(&spec.patch);
         if self.has_old_contract || !is_new {
             self.add_pair(Pair::new(object, Some(before), after), Some(index));
         }
         let beside = generated::beside(object, &rewritten.beside);
         for other in &beside {
-            let texts = ["machine: {}", &other.spec.patch];
-            match variables::parse(texts, &allowed(object.annotations())) {
-                Ok([nothing, patch]) => {
-                    self.add_pair(Pair::new(other, Some(nothing), patch), Some(index));
+            // The new patch did not exist before, which is the same as an empty patch.
+            match variables::parse(
+                "machine: {}",
+                &other.spec.patch,
+                &allowed(object.annotations()),
+            ) {
+                Ok(PatchPair { before, after }) => {
+                    self.add_pair(Pair::new(other, Some(before), after), Some(index));
                 }
-                Err((_, error)) => self.refuse(index, &unreadable(&error)),
+                Err(ParseError { error, .. }) => self.refuse(index, &unreadable(&error)),
             }
         }
-        Some(Move {
+        Some(MovedPatch {
             index,
             object,
             rewritten,
@@ -356,7 +394,8 @@ impl<'a> Planner<'a, '_> {
         })
     }
 
-    /// With the new contract, a patch in the old format would keep its machines from getting any configuration.
+    /// Reports a patch whose Secret cannot be read as an obstacle. If the patch has the old format,
+    /// its machines would get no configuration at all under the new contract.
     fn report_unread(&mut self, label: &str) {
         let first_way = match self.subject.origin {
             Origin::Files => {
@@ -370,54 +409,68 @@ impl<'a> Planner<'a, '_> {
         ));
     }
 
-    /// Returns the patches that keep the old behaviour, and the parts in the old format.
-    fn add_patches(&self, from: &str) -> Vec<TalosConfigPatch> {
+    /// Returns the new patches that keep the old behaviour, and those that keep parts in the old
+    /// format.
+    fn generate_patches(&self, from: &str) -> Vec<TalosConfigPatch> {
         let object = |name: &str, text, role, machines| {
             generated::object(self.subject.name, name, text, role, machines)
         };
         let control_planes = Some(MachineRole::ControlPlane);
-        let (mut all, mut probes) = generated::old_behaviour(&self.keep);
-        if self.usage() != Usage::SharedFile {
-            all.extend(probes.take().map(|it| format!("---\n{it}")));
+        let OldBehaviour {
+            mut for_all,
+            mut for_control_planes,
+        } = generated::old_behaviour(&self.keep);
+        // Only a file that workers also get needs a separate patch for control planes.
+        if self.usage() != Usage::SharedFile
+            && let Some(text) = for_control_planes.take()
+        {
+            for_all.extend(["---\n", text.as_str()]);
         }
-        let mut added = vec![object(&format!("keep-{from}"), all, None, Vec::new())];
+        let mut added = vec![object(&format!("keep-{from}"), for_all, None, Vec::new())];
         let name = format!("keep-{from}-controlplane");
-        added.extend(probes.map(|it| object(&name, it, control_planes, Vec::new())));
+        added
+            .extend(for_control_planes.map(|text| object(&name, text, control_planes, Vec::new())));
         let groups = proof::groups(self.subject.machines);
         for part in &self.keep {
-            let role = control_planes.filter(|_| part.is_for_control_planes());
+            let role = if part.is_for_control_planes() {
+                control_planes
+            } else {
+                None
+            };
             let fields = |machine: &TalosMachine| {
                 let config = self.prover.before(machine, &[]).ok()?;
                 Some(generated::fields_of(part, &config))
             };
-            let common = proof::example(MachineRole::ControlPlane).and_then(|it| fields(&it));
-            let common = common.unwrap_or_default();
-            let suffix = role.filter(|_| self.usage() == Usage::SharedFile);
-            let name = format!(
-                "old-{}{}",
-                part.name,
-                suffix.map_or("", |_| "-controlplane")
-            );
+            let common = proof::example(MachineRole::ControlPlane)
+                .and_then(|machine| fields(&machine))
+                .unwrap_or_default();
+            let suffix = if role.is_some() && self.usage() == Usage::SharedFile {
+                "-controlplane"
+            } else {
+                ""
+            };
+            let name = format!("old-{}{suffix}", part.name);
             added.push(object(
                 &name,
                 generated::old_format(part, &common),
                 role,
                 Vec::new(),
             ));
-            // The spec of a machine may add to the documents, as the taints of a worker do.
-            let mut special = BTreeMap::<String, Vec<String>>::new();
+            // A machine's spec may add fields to the part, as the taints of a worker do. Such
+            // machines get an extra patch with those fields.
+            let mut machines_by_text = BTreeMap::<String, Vec<String>>::new();
             for group in &groups {
-                let mut own = fields(group.machine).unwrap_or_default();
-                own.retain(|key, value| common.get(key) != Some(value));
-                if !own.is_empty() {
-                    let names = special.entry(generated::old_format(part, &own));
+                let mut extra = fields(group.machine).unwrap_or_default();
+                extra.retain(|key, value| common.get(key) != Some(value));
+                if !extra.is_empty() {
+                    let names = machines_by_text.entry(generated::old_format(part, &extra));
                     names.or_default().extend(group.names.iter().cloned());
                 }
             }
-            let lists = special.iter().flat_map(|(text, machines)| {
+            let lists = machines_by_text.iter().flat_map(|(text, machines)| {
                 machines
                     .chunks(TARGET_MAX)
-                    .map(move |it| (text.clone(), it.to_vec()))
+                    .map(move |chunk| (text.clone(), chunk.to_vec()))
             });
             for (number, (text, machines)) in (1..).zip(lists) {
                 added.push(object(&format!("{name}-{number}"), text, None, machines));
@@ -426,7 +479,8 @@ impl<'a> Planner<'a, '_> {
         added
     }
 
-    /// Returns the sections that need a reboot or more on any machine.
+    /// Proves that all machines keep their settings, and reports each failure as a refusal. Returns
+    /// the changed sections that need a reboot or a new installation on any machine.
     fn prove(&mut self, examples: &[TalosMachine]) -> BTreeSet<(Effect, String)> {
         let mut delayed = BTreeSet::new();
         let pairs = std::mem::take(&mut self.pairs);
@@ -434,8 +488,9 @@ impl<'a> Planner<'a, '_> {
         let Subject {
             machines, patches, ..
         } = *self.subject;
-        let (mut changed, mut failures) = (BTreeSet::new(), 0);
-        for (machine, indices) in proof::cases(machines, examples, &pairs, is_plain) {
+        let mut changed = BTreeSet::new();
+        let mut failures = 0;
+        for Case { machine, indices } in proof::cases(machines, examples, &pairs, is_plain) {
             match self.prover.prove(machine, &pairs, &indices) {
                 Ok(settings) => {
                     changed.extend(settings);
@@ -459,30 +514,37 @@ impl<'a> Planner<'a, '_> {
             }
         }
         self.report.machines += machines.len();
-        let is_empty =
-            |role: &&TalosMachine| machines.iter().all(|it| it.spec.role != role.spec.role);
-        self.report.roles += examples.iter().filter(is_empty).count();
+        let has_no_machine = |example: &&TalosMachine| {
+            machines
+                .iter()
+                .all(|machine| machine.spec.role != example.spec.role)
+        };
+        self.report.roles += examples.iter().filter(has_no_machine).count();
         omitted::report(changed, self.report);
         delayed
     }
 
-    /// Leaves each deletion of a default in the first plain file that has it. Unlike talosctl, Ichor skips a second one.
-    fn delete_once(&mut self, moves: &mut [Move<'_>]) {
-        let is_plain = self.usage() != Usage::Object;
-        for deletion in SINGLE_DELETIONS.into_iter().filter(|_| is_plain) {
-            // An earlier run may have written it.
+    /// Keeps each deletion of a default only in the first plain file that has it, because talosctl
+    /// fails on a second deletion. TalosConfigPatches need no such care: Ichor skips the
+    /// repetition.
+    fn remove_repeated_deletions(&mut self, moves: &mut [MovedPatch<'_>]) {
+        if self.usage() == Usage::Object {
+            return;
+        }
+        for deletion in SINGLE_DELETIONS {
+            // An earlier migration may already have written the deletion into a file.
             let mut patches = self.subject.patches.iter();
             let written = patches.find(|(_, patch)| patch.spec.patch.contains(deletion.trim_end()));
             let mut earliest = written.map(|(label, _)| label.as_str());
-            for one in moves
+            for migrated in moves
                 .iter_mut()
-                .filter(|it| !it.object.spec.patch.contains(deletion.trim_end()))
+                .filter(|migrated| !migrated.object.spec.patch.contains(deletion.trim_end()))
             {
-                let label = self.subject.patches[one.index].0.as_str();
-                let rewritten = &mut one.rewritten;
+                let label = self.subject.patches[migrated.index].0.as_str();
+                let rewritten = &mut migrated.rewritten;
                 let mut texts =
                     std::iter::once(&mut rewritten.text).chain(&mut rewritten.for_control_planes);
-                // The last line of a file may lack its end.
+                // Search without the final line end, which the last line of a file may lack.
                 let Some(text) = texts.find(|text| text.contains(deletion.trim_end())) else {
                     continue;
                 };
@@ -498,45 +560,50 @@ impl<'a> Planner<'a, '_> {
         }
     }
 
-    /// Reports each patch, and returns those that change.
-    fn count(&mut self, mut moves: Vec<Move<'_>>) -> Vec<Change> {
-        moves.retain(|it| !self.refused.contains(&it.index));
+    /// Counts each patch in the report, and adds its diff. Returns the patches that change.
+    fn collect_changes(&mut self, mut moves: Vec<MovedPatch<'_>>) -> Vec<Change> {
+        moves.retain(|migrated| !self.refused.contains(&migrated.index));
         self.report.refused += self.refused.len();
         let is_object = self.usage() == Usage::Object;
-        let fields = if is_object {
+        let suffix = if is_object {
             " (spec.contract: v1.14)"
         } else {
             ""
         };
-        let (mut changes, mut staying) = (Vec::new(), BTreeSet::new());
-        for mut one in moves {
-            staying.append(&mut one.rewritten.staying);
-            let is_change = one.is_change();
-            *match (one.rewritten.kept.is_empty(), is_change) {
-                (false, _) => &mut self.report.kept,
-                (true, true) => &mut self.report.converted,
-                (true, false) => &mut self.report.unchanged,
-            } += 1;
-            let (label, spec) = (&self.subject.patches[one.index].0, &one.object.spec);
-            // Once its file is encrypted again, only spec.contract says that a patch in a Secret was checked.
+        let mut changes = Vec::new();
+        let mut staying = BTreeSet::new();
+        for mut migrated in moves {
+            staying.append(&mut migrated.rewritten.staying);
+            let is_change = migrated.is_change();
+            if !migrated.rewritten.kept.is_empty() {
+                self.report.kept += 1;
+            } else if is_change {
+                self.report.converted += 1;
+            } else {
+                self.report.unchanged += 1;
+            }
+            let label = &self.subject.patches[migrated.index].0;
+            let spec = &migrated.object.spec;
+            // A patch in a Secret gets `spec.contract` even if its text is unchanged. After the
+            // Secret is encrypted again, only that field shows that the patch was checked.
             let is_checked = spec.secret_ref.is_some() && self.subject.origin == Origin::Files;
             if !is_change && !is_checked {
                 continue;
             }
             if spec.secret_ref.is_some() {
-                self.report.show(label, fields, "", "");
+                self.report.add_diff(label, suffix, "", "");
             } else {
                 self.report
-                    .show(label, fields, &spec.patch, &one.rewritten.text);
+                    .add_diff(label, suffix, &spec.patch, &migrated.rewritten.text);
             }
-            if one.rewritten.is_for_control_planes {
+            if migrated.rewritten.is_for_control_planes {
                 self.report.note(format!("{label} now has only documents that Talos rejects on a worker; give it to control planes only"));
             }
             changes.push(Change {
-                index: one.index,
-                is_for_control_planes: one.rewritten.is_for_control_planes,
-                text: one.rewritten.text,
-                for_control_planes: one.rewritten.for_control_planes,
+                index: migrated.index,
+                is_for_control_planes: migrated.rewritten.is_for_control_planes,
+                text: migrated.rewritten.text,
+                for_control_planes: migrated.rewritten.for_control_planes,
             });
         }
         if !staying.is_empty() {
@@ -546,17 +613,38 @@ impl<'a> Planner<'a, '_> {
         changes
     }
 
-    fn raise(&mut self, cluster: &TalosCluster, from: &str, patches: usize) {
+    /// Adds the new TalosConfigPatches to the diff. New plain files are added by the caller, which
+    /// chooses their paths.
+    fn report_added(&mut self, added: &[TalosConfigPatch]) {
+        if self.usage() != Usage::Object {
+            return;
+        }
+        for patch in added {
+            let label = format!("TalosConfigPatch {}", patch.name_any());
+            self.report
+                .add_diff(&label, " (new)", "", &patch.spec.patch);
+        }
+    }
+
+    /// Adds the cluster's new contract to the diff. Reports an obstacle if the spec or any machine
+    /// has a Talos version that is too old for that contract.
+    fn report_new_contract(&mut self, cluster: &TalosCluster, from: &str, patches: usize) {
         let name = cluster.name_any();
         self.report.diff.extend([
             format!("--- TalosCluster {name}\n+++ TalosCluster {name}\n@@ -1 +1,2 @@\n"),
             format!("-versionContract: {from}\n+versionContract: {CONTRACT}\n+contractPatches: {patches}\n"),
         ]);
-        let statuses = self.subject.machines.iter().flat_map(|it| &it.status);
-        let running = statuses.filter_map(|it| it.talos_version.as_ref());
-        let versions = running.chain([&cluster.spec.talos_version]);
-        let oldest = versions.filter_map(|it| Minor::of(it)).min();
-        if let Some(oldest) = oldest.filter(|it| *it < Minor::new(1, 14)) {
+        let oldest = self
+            .subject
+            .machines
+            .iter()
+            .filter_map(MachineExt::talos_version)
+            .chain([cluster.spec.talos_version.as_str()])
+            .filter_map(Minor::of)
+            .min();
+        if let Some(oldest) = oldest
+            && oldest < Minor::new(1, 14)
+        {
             self.report.obstacles.push(format!(
                 "cluster {name} has Talos {oldest}, which rejects contract {CONTRACT}; upgrade all its machines and set spec.talosVersion first"
             ));
@@ -564,12 +652,14 @@ impl<'a> Planner<'a, '_> {
     }
 }
 
-/// Whether one of the documents of a patch is new for a part, and is not deleted.
-fn sets_document_of(documents: &[(String, bool)], part: &Part) -> bool {
-    let mut set = documents.iter().filter(|(_, is_deleted)| !is_deleted);
-    set.any(|(id, _)| part.documents.contains(&id.as_str()))
+/// Whether a patch sets, rather than deletes, one of the new documents of a part.
+fn sets_document_of(documents: &[NamedDocument], part: &Part) -> bool {
+    documents
+        .iter()
+        .any(|document| !document.is_deleted && part.documents.contains(&document.id.as_str()))
 }
 
+/// Returns the refusal for a patch whose rewritten text is invalid.
 fn unreadable(error: &Error) -> String {
     format!(
         "write out anchors and aliases (&name and *name), and set at most one of disk and diskSelector. Otherwise the result is not valid: in it, {}",
@@ -577,7 +667,8 @@ fn unreadable(error: &Error) -> String {
     )
 }
 
-/// Replaces a deletion with a comment. Its first line is the name of a map, which stays if the map has more entries.
+/// Replaces a deletion with a comment. The first line of `deletion` is the key of a map, and is
+/// kept if that map has other entries.
 fn without_deletion(text: &str, deletion: &str, comment: &str) -> String {
     let Some((before, after)) = text.split_once(deletion.trim_end()) else {
         return text.to_owned();

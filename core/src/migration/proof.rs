@@ -3,6 +3,7 @@
 use super::effective::{AUTOMATIC_NAME, BY_ADDRESS, ISSUER, Settings, differing, settings};
 use super::omitted;
 use super::table::{self, CONTRACT, Fate, TABLE};
+use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::common::version::Minor;
 use crate::config::target::includes;
@@ -19,10 +20,10 @@ use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 /// A patch in both formats.
 pub(super) struct Pair {
-    /// Its priority and its name.
+    /// The priority and the name, which decide the order in which patches are applied.
     pub rank: (i32, String),
     pub target: Option<MachineTarget>,
-    /// `None` if it is one of the patches that a move puts before all others.
+    /// The patch in the old format; `None` for a patch that the migration puts before all others.
     pub before: Option<Patch>,
     after: Patch,
     after_for_workers: Patch,
@@ -40,16 +41,25 @@ impl Pair {
     }
 }
 
-/// Machines that get the same patches, and whose specs differ in nothing that a patch can meet.
+/// Machines with the same [`shape`], on which any patch has the same effect.
 pub(super) struct Group<'a> {
+    /// The machine that represents the group.
     pub machine: &'a TalosMachine,
-    /// The names of all of them.
+    /// The names of all machines in the group.
     pub names: Vec<String>,
+}
+
+/// A machine to prove, with the patches that it gets.
+pub(super) struct Case<'a> {
+    pub machine: &'a TalosMachine,
+    /// The indices of the patches in the list of all pairs.
+    pub indices: Vec<usize>,
 }
 
 /// Why a machine would not keep its settings.
 pub(super) struct Failure {
-    /// The index of the patch with which it begins.
+    /// The index of the patch that introduces the failure; `None` if it occurs without any of the
+    /// user's patches.
     pub patch: Option<usize>,
     /// The problem and the remedy, without values.
     pub text: String,
@@ -57,13 +67,13 @@ pub(super) struct Failure {
 
 /// Renders the machines of a cluster.
 pub(super) struct Prover {
-    /// The cluster before and after.
+    /// The cluster under the old contract, and under the new contract.
     clusters: [TalosCluster; 2],
     secrets: Secrets,
     has_machines: bool,
 }
 
-/// Groups machines by all that matters to the proof, except for their patches.
+/// Groups machines by their [`shape`].
 pub(super) fn groups(machines: &[TalosMachine]) -> Vec<Group<'_>> {
     let mut groups = BTreeMap::<String, Group<'_>>::new();
     for machine in machines {
@@ -76,10 +86,13 @@ pub(super) fn groups(machines: &[TalosMachine]) -> Vec<Group<'_>> {
     groups.into_values().collect()
 }
 
-/// Host names, addresses, disks and the values of labels are left out: a patch replaces them or leaves them alone, whatever their values.
+/// Returns a key for everything about a machine that matters to the proof, except for its patches.
+///
+/// The values of host names, addresses, disks and labels are left out. A patch either replaces such
+/// a value or leaves it alone, whatever the value is.
 pub(super) fn shape(machine: &TalosMachine) -> String {
     let spec = &machine.spec;
-    let has_selector = spec.install.as_ref().map(|it| it.disk.is_none());
+    let has_selector = spec.install.as_ref().map(|install| install.disk.is_none());
     let optional = (
         spec.hostname.is_some(),
         spec.network
@@ -88,18 +101,17 @@ pub(super) fn shape(machine: &TalosMachine) -> String {
         has_selector,
     );
     let labels: Vec<_> = spec.labels.keys().collect();
-    json!([spec.role, labels, spec.taints, optional, version(machine)]).to_string()
+    json!([
+        spec.role,
+        labels,
+        spec.taints,
+        optional,
+        machine.kubernetes_version()
+    ])
+    .to_string()
 }
 
-fn version(machine: &TalosMachine) -> Option<&str> {
-    machine.status.as_ref()?.kubernetes_version.as_deref()
-}
-
-fn talos_version(machine: &TalosMachine) -> Option<&str> {
-    machine.status.as_ref()?.talos_version.as_deref()
-}
-
-/// Returns a machine that has nothing but a role.
+/// Returns a minimal machine of a role. Its empty name marks it as an example.
 pub(super) fn example(role: MachineRole) -> Option<TalosMachine> {
     let spec = json!({"approval": "Approved", "role": role, "identity": {"uuid": ""}, "install": {"disk": "/dev/sda"}});
     Some(TalosMachine::new("", serde_json::from_value(spec).ok()?))
@@ -107,49 +119,63 @@ pub(super) fn example(role: MachineRole) -> Option<TalosMachine> {
 
 /// Returns the indices of the patches that a machine gets.
 pub(super) fn targeting(pairs: &[Pair], machine: &TalosMachine) -> Vec<usize> {
-    let indices = 0..pairs.len();
-    let indices = indices.filter(|it| includes(pairs[*it].target.as_ref(), machine));
-    indices.collect()
+    (0..pairs.len())
+        .filter(|index| includes(pairs[*index].target.as_ref(), machine))
+        .collect()
 }
 
-/// Returns the machines to prove, each with the indices of its patches. An example stands in for a role without machines, and for the machines of a
-/// patch that has none. Nobody knows which plain files are used together, so each is also proved alone.
+/// Returns the combinations of machines and patches to prove.
+///
+/// Similar machines with the same patches are proved once. An example machine stands in for a role
+/// without machines, and for a patch that targets no machine. It is unknown which plain files are
+/// used together, so each of them is also proved alone.
 pub(super) fn cases<'m>(
     machines: &'m [TalosMachine],
     examples: &'m [TalosMachine],
     pairs: &[Pair],
     is_plain: bool,
-) -> Vec<(&'m TalosMachine, Vec<usize>)> {
-    let (mut cases, mut seen) = (Vec::new(), HashSet::new());
+) -> Vec<Case<'m>> {
+    let mut cases = Vec::new();
+    let mut seen = HashSet::new();
     let mut is_used = vec![false; pairs.len()];
     for machine in machines {
         let indices = targeting(pairs, machine);
         for index in &indices {
             is_used[*index] = true;
         }
-        if seen.insert((shape(machine), talos_version(machine), indices.clone())) {
-            cases.push((machine, indices));
+        if seen.insert((shape(machine), machine.talos_version(), indices.clone())) {
+            cases.push(Case { machine, indices });
         }
     }
     for example in examples {
         let all = targeting(pairs, example);
         let mut common = all.clone();
-        common.retain(|it| !is_plain || pairs[*it].before.is_none());
+        common.retain(|index| !is_plain || pairs[*index].before.is_none());
         for (index, pair) in pairs.iter().enumerate() {
-            let role = pair.target.as_ref().and_then(|it| it.role);
-            let is_open = !is_used[index] && pair.before.is_some() && !common.contains(&index);
-            if is_open && role.is_none_or(|it| Some(it) == example.spec.role) {
-                cases.push((example, [common.as_slice(), &[index]].concat()));
+            let role = pair.target.as_ref().and_then(|target| target.role);
+            let is_unproved = !is_used[index] && pair.before.is_some() && !common.contains(&index);
+            if is_unproved && role.is_none_or(|role| Some(role) == example.spec.role) {
+                cases.push(Case {
+                    machine: example,
+                    indices: [common.as_slice(), &[index]].concat(),
+                });
             }
         }
-        if machines.iter().all(|it| it.spec.role != example.spec.role) {
-            cases.push((example, all));
+        if machines
+            .iter()
+            .all(|machine| machine.spec.role != example.spec.role)
+        {
+            cases.push(Case {
+                machine: example,
+                indices: all,
+            });
         }
     }
     cases
 }
 
 impl Prover {
+    /// Creates a prover for a migration from the contract `from`.
     pub fn new(cluster: &TalosCluster, from: &str, machines: &[TalosMachine]) -> Self {
         let clusters = [from, CONTRACT].map(|contract| {
             let mut cluster = cluster.clone();
@@ -171,62 +197,73 @@ impl Prover {
         self.render(machine, pairs, false)
     }
 
-    /// Renders it under the new one.
+    /// Renders a machine under the new contract.
     pub fn after(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<Config, RenderError> {
         self.render(machine, pairs, true)
     }
 
-    /// Proves that a machine keeps its settings with these patches. Returns the settings that the contract itself changes.
+    /// Proves that a machine keeps its settings with these patches. Returns the settings that the
+    /// contract itself changes.
     pub fn prove(
         &self,
         machine: &TalosMachine,
         pairs: &[Pair],
         indices: &[usize],
     ) -> Result<BTreeSet<String>, Failure> {
-        let (mut own, added): (Vec<usize>, Vec<usize>) =
-            indices.iter().partition(|it| pairs[**it].before.is_some());
-        own.sort_by_key(|it| &pairs[*it].rank);
+        let (mut migrated, added): (Vec<usize>, Vec<usize>) = indices
+            .iter()
+            .partition(|index| pairs[**index].before.is_some());
+        migrated.sort_by_key(|index| &pairs[*index].rank);
         let compare = |count: usize| {
-            let chosen = added.iter().chain(&own[..count]);
-            self.compare(machine, &chosen.map(|it| &pairs[*it]).collect::<Vec<_>>())
+            let chosen = added.iter().chain(&migrated[..count]);
+            self.compare(
+                machine,
+                &chosen.map(|index| &pairs[*index]).collect::<Vec<_>>(),
+            )
         };
-        compare(own.len()).map_err(|text| {
-            let counts: Vec<_> = (0..own.len()).collect();
-            // Some patches are right only together with later ones, so another failure on the way means nothing.
+        compare(migrated.len()).map_err(|text| {
+            let counts: Vec<_> = (0..migrated.len()).collect();
+            // Bisect for the patch that introduces this failure. Other failures along the way are
+            // ignored, because some patches are correct only together with later ones.
             let needed =
                 counts.partition_point(|count| compare(*count).err().as_ref() != Some(&text));
             Failure {
-                patch: own[..needed].last().copied(),
+                patch: migrated[..needed].last().copied(),
                 text,
             }
         })
     }
 
-    /// Returns the sections that Talos does not apply at once on a machine, as the diff judges them.
+    /// Returns the changed sections that Talos does not apply immediately on a machine, by the same
+    /// rules as `ichor config diff`.
     pub fn delayed(
         &self,
         machine: &TalosMachine,
         pairs: &[Pair],
         indices: &[usize],
     ) -> BTreeSet<(Effect, String)> {
-        // The example of a role without machines reboots nothing.
+        // If the cluster's machines are known, an example machine represents none of them, and so
+        // causes no reboot.
         if self.has_machines && machine.name_any().is_empty() {
             return BTreeSet::new();
         }
         let chosen: Vec<_> = indices.iter().map(|index| &pairs[*index]).collect();
         // The proof refuses a machine that cannot be rendered.
-        let Ok([before, after]) = self.both(machine, &chosen) else {
+        let Ok([before, after]) = self.render_both(machine, &chosen) else {
             return BTreeSet::new();
         };
-        // An older Talos must be upgraded first.
-        let runs = talos_version(machine).unwrap_or(&self.clusters[0].spec.talos_version);
-        let runs = if Minor::of(runs) < Minor::of_release(CONTRACT) {
+        // A machine with an older Talos must be upgraded before the migration, so assess it as if
+        // it had been.
+        let running = machine
+            .talos_version()
+            .unwrap_or(&self.clusters[0].spec.talos_version);
+        let running = if Minor::of(running) < Minor::of_release(CONTRACT) {
             format!("{CONTRACT}.0")
         } else {
-            runs.to_owned()
+            running.to_owned()
         };
         let mut upgraded = machine.clone();
-        upgraded.status.get_or_insert_default().talos_version = Some(runs);
+        upgraded.status.get_or_insert_default().talos_version = Some(running);
         let differences = assessment::shown(
             &upgraded,
             &LastChange::of(&upgraded),
@@ -242,14 +279,18 @@ impl Prover {
             .collect()
     }
 
+    /// Compares a machine's settings under both contracts. Returns the settings that the contract
+    /// itself changes. Fails if a patched setting would change, or if Talos would reject the
+    /// result.
     fn compare(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<BTreeSet<String>, String> {
-        let [before, after] = self.both(machine, pairs)?;
+        let [before, after] = self.render_both(machine, pairs)?;
         if let Some(problem) = new_problem(&before, &after) {
             return Err(format!("under contract {CONTRACT}, {problem}. {BY_HAND}"));
         }
         let [old, new] = [&before, &after].map(settings);
         let mut changed = differing(&old, &new);
-        // Only machines that run have a name to keep, so only they get a patch for it.
+        // Only real machines get a patch that keeps a host name derived from the address. An
+        // example machine has no name to keep, so ignore that change for it.
         let has_address_name = [&old, &new].iter().any(|side| {
             side.get(AUTOMATIC_NAME)
                 .is_some_and(|auto| auto == BY_ADDRESS)
@@ -260,9 +301,11 @@ impl Prover {
         if changed.is_empty() {
             return Ok(changed);
         }
+        // Render again without the user's patches. A change that also occurs there comes from the
+        // contract itself.
         let mut added = pairs.to_vec();
-        added.retain(|it| it.before.is_none());
-        let [old_base, new_base] = self.both(machine, &added)?.each_ref().map(settings);
+        added.retain(|pair| pair.before.is_none());
+        let [old_base, new_base] = self.render_both(machine, &added)?.each_ref().map(settings);
         let is_patched = |key: &&String| {
             let is_default =
                 old.get(*key) == old_base.get(*key) && new.get(*key) == new_base.get(*key);
@@ -275,7 +318,10 @@ impl Prover {
         if patched.is_empty() {
             return Ok(changed);
         }
-        if let Some(refusal) = patched.iter().find_map(|key| without_form(key, &old)) {
+        if let Some(refusal) = patched
+            .iter()
+            .find_map(|key| refusal_if_inexpressible(key, &old))
+        {
             return Err(refusal);
         }
         Err(format!(
@@ -285,13 +331,13 @@ impl Prover {
         ))
     }
 
-    fn both(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<[Config; 2], String> {
-        let before = self.before(machine, pairs);
-        let before =
-            before.map_err(|it| format!("it fails under the old contract: {}", cause(&it)))?;
-        let after = self.after(machine, pairs);
-        let after =
-            after.map_err(|it| format!("it fails under contract {CONTRACT}: {}", cause(&it)))?;
+    fn render_both(&self, machine: &TalosMachine, pairs: &[&Pair]) -> Result<[Config; 2], String> {
+        let before = self
+            .before(machine, pairs)
+            .map_err(|error| format!("it fails under the old contract: {}", cause(&error)))?;
+        let after = self
+            .after(machine, pairs)
+            .map_err(|error| format!("it fails under contract {CONTRACT}: {}", cause(&error)))?;
         Ok([before, after])
     }
 
@@ -318,7 +364,7 @@ impl Prover {
             machine: &machine.spec,
             secrets: &self.secrets,
             running: Running {
-                kubernetes: version(machine),
+                kubernetes: machine.kubernetes_version(),
                 config: None,
             },
             volumes: &[],
@@ -328,7 +374,7 @@ impl Prover {
 }
 
 /// Returns the refusal for a changed setting that the new format cannot express.
-fn without_form(key: &str, old: &Settings) -> Option<String> {
+fn refusal_if_inexpressible(key: &str, old: &Settings) -> Option<String> {
     TABLE.iter().find_map(|(path, fate)| {
         let why = match fate {
             Fate::Implied(_, only, remedy) if *path == key => table::always(*only, remedy),
@@ -348,16 +394,25 @@ fn cause(error: &RenderError) -> String {
     }
 }
 
-/// The remedy of a problem may name a field that the old format lacks.
+/// The advice that follows a new problem. The problem's own remedy may name a field that the old
+/// format lacks.
 const BY_HAND: &str = "To set a field of a new document, move these settings by hand into a patch of their own in the new format, and migrate the \
                        files again. Commit both changes together";
 
-/// Returns why Talos would reject the new configuration. A wrong value that has only moved is no new problem.
+/// Returns why Talos would reject the new configuration, unless the old one had that problem, too.
+/// An invalid value that has only moved is not a new problem.
 fn new_problem(before: &Config, after: &Config) -> Option<String> {
     let mut found = findings(after);
-    found.retain(|it| it.weight >= Weight::Incomplete);
-    let known = found.first().map(|_| findings(before))?;
-    let was_invalid = known.iter().any(|it| it.weight == Weight::Invalid);
-    found.retain(|it| !known.contains(it) && (it.weight != Weight::Invalid || !was_invalid));
-    found.into_iter().next().map(|it| it.text)
+    found.retain(|finding| finding.weight >= Weight::Incomplete);
+    if found.is_empty() {
+        return None;
+    }
+    let known = findings(before);
+    let was_invalid = known
+        .iter()
+        .any(|finding| finding.weight == Weight::Invalid);
+    found.retain(|finding| {
+        !known.contains(finding) && (finding.weight != Weight::Invalid || !was_invalid)
+    });
+    found.into_iter().next().map(|finding| finding.text)
 }

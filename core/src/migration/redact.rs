@@ -5,7 +5,7 @@ use super::variables::blanked;
 use ichor_machineconfig::{Concealed, Typos};
 use serde_saphyr::granit_parser::{Event, Parser};
 
-/// The fields at the top of a document whose values are shown.
+/// The top-level fields whose values are shown.
 const TOP: [&str; 6] = [
     "auto",
     "backendPort",
@@ -20,34 +20,43 @@ const SHOWN: [&str; 22] = [
     "apiPort", "certExtraSANs", "certSANs", "clusterDNS", "disk", "diskSelector", "dnsDomain", "hostname", "image", "labels", "localAPIServerPort",
     "nameservers", "nodeIP", "nodeLabels", "nodeTaints", "podSubnets", "port", "searchDomains", "servers", "serviceSubnets", "sysctls", "taints",
 ];
-/// The fields with keys of the user's choice, below which [`SHOWN`] does not apply.
+/// The fields in which the user chooses the keys. A key below them may match [`SHOWN`] by chance,
+/// so that list does not apply there.
 #[rustfmt::skip]
 const FREE_FORM: [&str; 14] = [
     "annotations", "config", "configuration", "credentialProviderConfig", "env", "extraArgs", "extraConfig", "extraManifestHeaders", "headers",
     "nodeAnnotations", "pods", "registries", "variables", "webhook",
 ];
 
-/// An open map or list.
+/// A map or list that the parser has entered and not yet left.
 enum Open {
     /// A map, with the key whose value comes next.
     Map(Option<String>),
     List,
 }
 
-/// Returns the text with the same lines, but only with keys, booleans, and the values of fields that are never secret.
+/// Hides the comments and values in a patch, and keeps its lines. Only keys, booleans, and the
+/// values of fields that are never secret stay visible.
 pub(super) fn redacted(text: &str) -> String {
-    // A typo may turn a part of a password into a key.
+    // A typo may turn a part of a password into a key, so a patch with a typo is hidden completely.
     let has_typo = Typos::of(text).first().is_some();
-    let shown = (!has_typo).then(|| hide_values(text)).flatten();
-    let mut shown = shown.unwrap_or_else(|| hide(text));
+    let mut shown = if has_typo {
+        hide(text)
+    } else {
+        hide_values(text).unwrap_or_else(|| hide(text))
+    };
     if !shown.is_empty() && !shown.ends_with('\n') {
         shown.push('\n');
     }
     shown
 }
 
+/// Hides the comments, and the values that may be secret. Returns `None` if the text is not valid
+/// YAML.
 fn hide_values(text: &str) -> Option<String> {
-    let (mut result, mut end, mut open) = (String::new(), 0, Vec::new());
+    let mut result = String::new();
+    let mut end = 0;
+    let mut open = Vec::new();
     for next in Parser::new_from_str(&blanked(text)) {
         let (event, span) = next.ok()?;
         match event {
@@ -77,26 +86,30 @@ fn hide_values(text: &str) -> Option<String> {
     Some(hide_comments(&(result + text.get(end..)?)))
 }
 
+/// Records that a value has ended, so the next scalar in the enclosing map is a key.
 fn end_value(open: &mut [Open]) {
     if let Some(Open::Map(key)) = open.last_mut() {
         *key = None;
     }
 }
 
+/// Whether a scalar may be shown. `open` has the maps and lists around it.
 fn is_shown(open: &[Open], value: &str) -> bool {
-    let keys = open.iter().filter_map(|it| match it {
-        Open::Map(key) => key.as_deref(),
-        Open::List => None,
-    });
-    let keys: Vec<_> = keys.collect();
+    let keys: Vec<_> = open
+        .iter()
+        .filter_map(|outer| match outer {
+            Open::Map(key) => key.as_deref(),
+            Open::List => None,
+        })
+        .collect();
     let is_private =
         Concealed::is_private(value) || keys.iter().any(|key| Concealed::names_credential(key));
-    let mut fixed = keys.iter().take_while(|it| !FREE_FORM.contains(it));
+    let mut schema_keys = keys.iter().take_while(|key| !FREE_FORM.contains(key));
     matches!(value, "true" | "false")
         || (keys.last() == Some(&"$patch") && value == "delete")
         || matches!(keys.as_slice(), [key] if TOP.contains(key))
         || (matches!(keys.last(), Some(&("apiVersion" | "kind"))) && !is_private)
-        || (fixed.any(|it| SHOWN.contains(it)) && !is_private)
+        || (schema_keys.any(|key| SHOWN.contains(key)) && !is_private)
 }
 
 /// Hides each line, and keeps its indentation.

@@ -1,26 +1,27 @@
-//! What a person is told about a move.
+//! The report of a migration: its diff, notes, warnings, refusals and counts.
 
 use super::redact::redacted;
 use similar::TextDiff;
 
-/// The changes, remarks and refusals of a move. Nothing in it is secret.
+/// The changes, notes and refusals of a migration. It contains no secrets.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// The changes, in the unified format, without values that may be secret.
+    /// A unified diff of the changes, without values that may be secret.
     pub diff: String,
-    /// What a person should know.
+    /// Information that needs no action to keep the machines' settings.
     pub notes: Vec<String>,
-    /// What a person must do, or else a machine changes.
+    /// Steps that the user must take, or else a machine changes.
     pub warnings: Vec<String>,
-    /// What may have patches, but was not read. The proof says nothing about machines that get them.
+    /// The files and Secrets that may hold patches, but were not read. The proof does not cover the
+    /// machines that get those patches.
     pub unread: Vec<String>,
     /// Whether the contract itself changes settings, which the notes or the warnings name.
     pub has_exceptions: bool,
     /// Whether machines with GRUB get another kernel command line.
     pub changes_command_line: bool,
-    /// What cannot be moved, with the remedy.
+    /// The reasons why patches cannot be migrated, each with its remedy.
     pub refusals: Vec<String>,
-    /// Why a correct move may not be written yet.
+    /// The reasons why the migration may not be written yet, even if it is correct.
     pub obstacles: Vec<String>,
     /// The number of patches that are now in the new format.
     pub converted: usize,
@@ -28,32 +29,33 @@ pub struct Report {
     pub kept: usize,
     /// The number of patches that need no change.
     pub unchanged: usize,
-    /// The number of patches that cannot be moved.
+    /// The number of patches that cannot be migrated.
     pub refused: usize,
     /// The number of machines that keep their settings.
     pub machines: usize,
-    /// The number of roles without machines for which the settings stay the same.
+    /// The number of roles that have no machine, and were proved with an example machine.
     pub roles: usize,
 }
 
 impl Report {
-    /// Adds the change of a patch. `fields` are the other changes of its object.
-    pub(super) fn show(&mut self, label: &str, fields: &str, before: &str, after: &str) {
+    /// Adds the redacted diff of a patch. `suffix` follows the label in the header, and names any
+    /// other change to the object, such as ` (new)`.
+    pub(super) fn add_diff(&mut self, label: &str, suffix: &str, before: &str, after: &str) {
         let [before, after] = [before, after].map(redacted);
         let lines = TextDiff::from_lines(&before, &after);
         let hunks = lines.unified_diff().to_string();
-        let parts = ["--- ", label, "\n+++ ", label, fields, "\n", &hunks];
+        let parts = ["--- ", label, "\n+++ ", label, suffix, "\n", &hunks];
         self.diff.extend(parts);
     }
 
-    /// Adds a warning once.
+    /// Adds a warning, unless the report already has it.
     pub(super) fn warn(&mut self, text: String) {
         if !self.warnings.contains(&text) {
             self.warnings.push(text);
         }
     }
 
-    /// Adds a remark once.
+    /// Adds a note, unless the report already has it.
     pub(super) fn note(&mut self, text: String) {
         if !self.notes.contains(&text) {
             self.notes.push(text);

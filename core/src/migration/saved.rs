@@ -1,14 +1,15 @@
-//! A file as an editor has saved it: with its encoding, its byte order marks and its line ends.
+//! Decodes a file, and encodes a new text with the same encoding, byte order marks and line ends.
 
 use similar::{ChangeTag, TextDiff};
 
-const MARK: char = '\u{feff}';
+const BYTE_ORDER_MARK: char = '\u{feff}';
 
 /// The text of a file, and how to save a new one in the same way.
 pub struct Saved {
     original: String,
     encoding: Encoding,
-    /// Whether all its lines end with a carriage return alone. `original` then has line feeds instead.
+    /// Whether every line of the file ends with only a carriage return. If so, `original` has line
+    /// feeds in their place.
     has_only_returns: bool,
 }
 
@@ -24,8 +25,11 @@ impl Saved {
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let utf16 = |unit: fn([u8; 2]) -> u16| {
             let (pairs, rest) = bytes.as_chunks();
+            if !rest.is_empty() {
+                return None;
+            }
             let units: Vec<_> = pairs.iter().copied().map(unit).collect();
-            String::from_utf16(&units).ok().filter(|_| rest.is_empty())
+            String::from_utf16(&units).ok()
         };
         let (original, encoding) = match bytes {
             [0xfe, 0xff, ..] | [0, _, ..] => (utf16(u16::from_be_bytes)?, Encoding::Utf16Big),
@@ -47,24 +51,32 @@ impl Saved {
 
     /// Returns the text with Unix line ends, and without byte order marks.
     pub fn text(&self) -> String {
-        // Files that were joined have a mark at the start of each part.
+        // A concatenation of files has a byte order mark at the start of each part.
         let lines = self.original.split_inclusive('\n');
-        let text: String = lines.map(|it| it.trim_start_matches(MARK)).collect();
+        let text: String = lines
+            .map(|line| line.trim_start_matches(BYTE_ORDER_MARK))
+            .collect();
         text.replace("\r\n", "\n")
     }
 
-    /// Encodes a new text. Lines that the file has keep their bytes, and the others get its usual line end.
+    /// Encodes a new text for the file. Unchanged lines keep their bytes. New lines get the line
+    /// end that most lines of the file have.
     pub fn write(&self, text: &str) -> Vec<u8> {
         let old = self.text();
         let saved: Vec<_> = self
             .original
-            .trim_start_matches(MARK)
+            .trim_start_matches(BYTE_ORDER_MARK)
             .split_inclusive('\n')
             .collect();
         let is_windows = old.matches('\n').count() < 2 * self.original.matches("\r\n").count();
         let end = if is_windows { "\r\n" } else { "\n" };
-        let mut result = String::from_iter(self.original.chars().next().filter(|it| *it == MARK));
-        let [old, new] = [&old, text].map(|it| it.split_inclusive('\n').collect::<Vec<_>>());
+        let mut result = String::from_iter(
+            self.original
+                .chars()
+                .next()
+                .filter(|first| *first == BYTE_ORDER_MARK),
+        );
+        let [old, new] = [&old, text].map(|side| side.split_inclusive('\n').collect::<Vec<_>>());
         let is_uniform = saved
             .iter()
             .zip(&old)

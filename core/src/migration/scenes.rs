@@ -1,5 +1,9 @@
-//! Decides which machines need the lines that a move writes. The old format ignores a field that has no effect, such as the port of a feature that
-//! is off. In the new format, the same lines would create a document, or delete something that does not exist.
+//! Decides which machines need the lines that a migration writes.
+//!
+//! The old format ignores a field that has no effect, such as the port of a feature that is off. In
+//! the new format, the same lines would create a document, or delete something that does not exist.
+//! So the decision looks at scenes: the configurations to which the patch is applied on its
+//! machines.
 
 use super::effective::{Settings, settings};
 use super::proof::{self, Pair, Prover};
@@ -7,7 +11,7 @@ use super::rewrite::{Machines, Need, Piece, Placement};
 use super::table::{
     CONTRACT, CONTROL_PLANE, HOSTNAME, MAIN, NODE, is_for_control_planes, kind_and_name,
 };
-use super::variables;
+use super::variables::{self, PatchPair};
 use crate::config::patch_text::allowed;
 use crate::config::target::includes;
 use ichor_crds::{MachineRole, TalosConfigPatch, TalosMachine};
@@ -17,32 +21,34 @@ use serde_json::Value;
 use std::cell::{LazyCell, OnceCell};
 use std::collections::BTreeMap;
 
-/// The machines of one patch. They are rendered only if its text leaves a question open.
+/// The scenes of one patch. They are rendered only when the text of the patch alone does not show
+/// where its lines belong.
 pub(super) struct Scenes<'a> {
-    /// `None` if no new patch may get its lines.
+    /// The patch, if some of its lines may be split off into new patches.
     splittable: Option<&'a TalosConfigPatch>,
     all: LazyCell<Vec<Scene>, Box<dyn FnOnce() -> Vec<Scene> + 'a>>,
 }
 
-/// What a patch meets on some machines.
+/// The configurations before and after a patch, on a group of similar machines.
 struct Scene {
-    /// Their names; empty for a sample machine.
+    /// The names of the machines; empty for an example machine.
     names: Vec<String>,
     /// The configuration in the old format, after the earlier patches.
     old: Config,
-    /// The same in the new format.
+    /// The configuration in the new format, after the earlier patches.
     new: Config,
-    /// The new format without patches.
+    /// The configuration in the new format, without patches.
     unpatched: Config,
-    /// The old format after all patches.
+    /// The configuration in the old format, after all patches.
     last: Config,
+    /// The settings after all patches.
     last_settings: Settings,
     /// The settings right after the patch.
     next_settings: Settings,
 }
 
 /// Renders the scenes of the patches of a cluster.
-pub(super) struct Stage<'a> {
+pub(super) struct SceneRenderer<'a> {
     patches: &'a [(String, TalosConfigPatch)],
     machines: &'a [TalosMachine],
     prover: &'a Prover,
@@ -50,10 +56,12 @@ pub(super) struct Stage<'a> {
     written: OnceCell<Written>,
 }
 
-/// The readable patches as they are written.
+/// The patches that can be parsed, with their texts from before the migration.
 #[derive(Default)]
 struct Written {
+    /// The patches that do not name the new contract.
     old: Vec<Pair>,
+    /// The patches that name the new contract.
     new: Vec<Pair>,
 }
 
@@ -78,16 +86,20 @@ impl Machines for Scenes<'_> {
         let is_listed = target.is_some_and(|target| !target.machines.is_empty());
         let role = target.and_then(|target| target.role);
         if needing.is_empty() {
-            // Without any such machine, nothing is known, unless the patch can never get one.
-            let may_get_one = others.is_empty() && !is_listed && role != Some(MachineRole::Worker);
-            return if may_get_one {
+            // No machine needs the piece. But if no machine was relevant at all, one that joins
+            // later may need it. Then keep the piece, unless the target lists its machines or
+            // selects only workers.
+            let may_be_needed_later =
+                others.is_empty() && !is_listed && role != Some(MachineRole::Worker);
+            return if may_be_needed_later {
                 Placement::InPatch
             } else {
                 Placement::Nowhere
             };
         }
-        let suits_the_rest = match piece.need {
-            // Ichor skips a deletion on the others.
+        // The piece can stay in the patch if it does no harm on the machines that do not need it.
+        let is_harmless_for_others = match piece.need {
+            // Ichor skips a deletion on a machine that has nothing to delete.
             Need::Always | Need::Never | Need::Document | Need::Key(..) => true,
             Need::Feature | Need::NoSelector => others.is_empty(),
             Need::NoTaint => {
@@ -100,7 +112,7 @@ impl Machines for Scenes<'_> {
             .iter()
             .flat_map(|scene| scene.names.clone())
             .collect();
-        if suits_the_rest || names.is_empty() || self.splittable.is_none() {
+        if is_harmless_for_others || names.is_empty() || self.splittable.is_none() {
             Placement::InPatch
         } else {
             Placement::Beside(names)
@@ -109,6 +121,7 @@ impl Machines for Scenes<'_> {
 }
 
 impl Scene {
+    /// Whether the machines of this scene need a piece.
     fn needs(&self, piece: &Piece) -> bool {
         let document = piece.document.as_str();
         let is_unnamed = || {
@@ -143,14 +156,16 @@ impl Scene {
     }
 }
 
+/// Whether a configuration has a document, and in it a value at the path `keys`.
 fn has<'k>(config: &Config, document: &str, keys: impl IntoIterator<Item = &'k str>) -> bool {
     let mut documents = config.documents().iter();
-    let found = documents.find(|own| (own.kind(), own.name()) == kind_and_name(document));
-    let value = found.and_then(|own| keys.into_iter().try_fold(own.value(), Value::get));
+    let found =
+        documents.find(|candidate| (candidate.kind(), candidate.name()) == kind_and_name(document));
+    let value = found.and_then(|found| keys.into_iter().try_fold(found.value(), Value::get));
     value.is_some()
 }
 
-impl<'a> Stage<'a> {
+impl<'a> SceneRenderer<'a> {
     pub fn new(
         patches: &'a [(String, TalosConfigPatch)],
         machines: &'a [TalosMachine],
@@ -166,9 +181,11 @@ impl<'a> Stage<'a> {
         }
     }
 
-    /// Returns the scenes of a patch. `moved` are the patches that the move has added or rewritten so far.
+    /// Returns the scenes of a patch. `moved` has the patches that the migration has added or
+    /// rewritten so far.
     pub fn scenes<'s>(&'s self, patch: &'s TalosConfigPatch, moved: &'s [Pair]) -> Scenes<'s> {
-        // Plain files have no targets, and nothing may leave a Secret.
+        // A plain file cannot target machines, and text from a Secret must not be copied into an
+        // ordinary patch. So neither can be split.
         let is_splittable =
             !patch.spec.cluster_ref.name.is_empty() && patch.spec.secret_ref.is_none();
         Scenes {
@@ -177,12 +194,14 @@ impl<'a> Stage<'a> {
         }
     }
 
+    /// Renders a scene for each group of similar machines that get the patch. Leaves out a group
+    /// whose configuration cannot be rendered.
     fn render(&self, patch: &TalosConfigPatch, moved: &[Pair]) -> Vec<Scene> {
         let written = self.written.get_or_init(|| self.parse());
         let target = patch.spec.target.as_ref();
         let rank = (patch.spec.priority, patch.name_any());
-        let scene = |machine: &TalosMachine, names, counts: &dyn Fn(&Pair) -> bool| {
-            let gets = |pair: &&Pair| counts(pair) && includes(pair.target.as_ref(), machine);
+        let scene = |machine: &TalosMachine, names, is_included: &dyn Fn(&Pair) -> bool| {
+            let gets = |pair: &&Pair| is_included(pair) && includes(pair.target.as_ref(), machine);
             let mut old: Vec<&Pair> = written.old.iter().filter(gets).collect();
             let last = self.prover.before(machine, &old).ok()?;
             old.retain(|pair| pair.rank <= rank);
@@ -222,10 +241,13 @@ impl<'a> Stage<'a> {
                 .filter_map(|(machine, names)| scene(machine, names, &|_| true))
                 .collect();
         }
-        // Nobody knows with which other patches it is used.
+        // No known machine gets the patch, so it is unclear which other patches are used with it.
+        // Render each example machine twice: with the user's other patches, and without them.
         let role = target.and_then(|target| target.role);
-        let examples = self.examples.iter();
-        let examples = examples.filter(|example| role.is_none() || role == example.spec.role);
+        let examples = self
+            .examples
+            .iter()
+            .filter(|example| role.is_none() || role == example.spec.role);
         let is_alone = |pair: &Pair| pair.before.is_none() || pair.rank == rank;
         let scenes = examples.flat_map(|example| {
             [
@@ -240,7 +262,8 @@ impl<'a> Stage<'a> {
         let mut written = Written::default();
         for (_, object) in self.patches {
             let text = object.spec.patch.as_str();
-            let Ok([before, after]) = variables::parse([text; 2], &allowed(object.annotations()))
+            let Ok(PatchPair { before, after }) =
+                variables::parse(text, text, &allowed(object.annotations()))
             else {
                 continue;
             };

@@ -1,4 +1,4 @@
-//! Reads the texts of patches from the decrypted Secrets in files, and encodes new ones in the same way.
+//! Reads patch texts from the unencrypted Secrets in files, and encodes new texts for them.
 
 use super::manifest::Place;
 use super::saved::Saved;
@@ -7,13 +7,14 @@ use base64::prelude::BASE64_STANDARD;
 use ichor_crds::TalosConfigPatch;
 use serde_json::Value;
 
-/// The Secrets that SOPS has not encrypted. There is no `Debug`.
+/// The Secrets that SOPS has not encrypted. The type has no `Debug`, so that their values cannot be
+/// printed by accident.
 #[derive(Default)]
 pub(super) struct Secrets(Vec<(Place, Value)>);
 
 /// The value of a key in a Secret.
 pub(super) struct Text {
-    /// The map with the key.
+    /// The location of the map that has the key: `data` or `stringData`.
     pub place: Place,
     pub key: String,
     pub saved: Saved,
@@ -33,7 +34,7 @@ impl Secrets {
         self.0.iter().map(|(place, _)| place.file)
     }
 
-    /// Returns the text of a patch in each copy of its Secret.
+    /// Returns the text of a patch from each copy of its Secret in the files.
     pub fn texts(&self, patch: &TalosConfigPatch) -> Vec<Text> {
         let Some(reference) = &patch.spec.secret_ref else {
             return Vec::new();
@@ -44,7 +45,7 @@ impl Secrets {
                 .as_str()
                 .zip(patch.metadata.namespace.as_deref());
             metadata["name"] == reference.name
-                && namespaces.is_none_or(|(own, wanted)| own == wanted)
+                && namespaces.is_none_or(|(actual, wanted)| actual == wanted)
         });
         copies
             .filter_map(|(place, secret)| Text::read(place, secret, &reference.key))
@@ -53,7 +54,8 @@ impl Secrets {
 }
 
 impl Text {
-    /// As in the API server, `stringData` takes precedence, and base64 may have line breaks.
+    /// Reads the value of a key. As in the API server, `stringData` takes precedence over `data`,
+    /// and base64 may have line breaks.
     fn read(object: &Place, secret: &Value, key: &str) -> Option<Self> {
         let is_base64 = secret["stringData"][key].is_null();
         let field = if is_base64 { "data" } else { "stringData" };
@@ -76,7 +78,7 @@ impl Text {
         })
     }
 
-    /// Returns the value for a new text.
+    /// Encodes a new text in the same way as the current value.
     pub fn encode(&self, text: &str) -> Value {
         let bytes = self.saved.write(text);
         if self.is_base64 {

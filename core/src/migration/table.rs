@@ -1,4 +1,6 @@
-//! What becomes of each deprecated field of the main document under contract v1.14. The meanings are those of Talos v1.14.0-rc.1
+//! Lists what becomes of each deprecated field of the main document under contract v1.14.
+//!
+//! The table follows Talos v1.14.0-rc.1
 //! (`pkg/machinery/config/types/v1alpha1/v1alpha1_*_bridge.go`).
 
 use Fate::{
@@ -6,14 +8,14 @@ use Fate::{
     Scheduling, StableName, Stays, Switch,
 };
 
-/// The contract to which patches are moved.
+/// The contract to which patches are migrated.
 pub const CONTRACT: &str = crate::config::patch_text::SPLIT_CONTRACT;
 /// Stands for the main document, which has no kind.
 pub(super) const MAIN: &str = "v1alpha1";
 /// The label and the taint of a control plane.
 pub(super) const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
-// A document is its kind, and its name if it has one.
+// A document is identified as `Kind`, or as `Kind name` if it has a name.
 pub(super) const ADMISSION: &str = "KubeAdmissionControlConfig";
 pub(super) const API_ACCESS: &str = "KubeTalosAPIAccessConfig";
 pub(super) const API_SERVER: &str = "KubeAPIServerConfig";
@@ -42,35 +44,36 @@ pub(super) const SWITCHED: [&str; 4] = [API_ACCESS, DISCOVERY, FLANNEL, PRISM];
 /// What becomes of a field.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Fate {
-    /// It works beside the documents of contract v1.14.
+    /// The field stays, because it still works beside the documents of contract v1.14.
     Stays,
-    /// Its value goes to this document and path.
+    /// The value moves to this document and path.
     Moves(&'static str, &'static str),
     /// `disabled` becomes `enabled` in this document.
     Inverts(&'static str),
     /// The document exists if the field has this value, and is deleted otherwise.
     Switch(&'static str, bool),
-    /// The document always acts as if the field had this value. Any other needs this remedy.
+    /// The document always acts as if the field had this value. The other value is refused with
+    /// this remedy.
     Implied(&'static str, bool, &'static str),
     /// Each item becomes a document of this kind.
     Named(&'static str),
-    /// It has no successor, and needs this remedy.
+    /// The field has no successor, and is refused with this remedy.
     Lost(&'static str),
-    /// It is a key or the identity of the cluster, which the secrets bundle sets.
+    /// The field is a key or the identity of the cluster, which only the secrets bundle may set.
     Owned,
     /// The name servers, each of which becomes a map.
     Addresses,
     /// The arguments of the API server, of which the document rejects [`DENIED_ARGUMENTS`].
     Arguments,
-    /// The name of the pod network, which becomes the presence of a document.
+    /// The name of the CNI, which decides whether the Flannel document exists.
     Cni,
     /// The disk to install Talos on, which becomes an expression.
     Disk,
-    /// The host name, which also turns the automatic one off.
+    /// The static host name. Its document must also turn the automatic host name off.
     Hostname,
-    /// The stable host name, which becomes the presence of a document.
+    /// The switch for a stable host name, which decides whether a `HostnameConfig` exists.
     StableName,
-    /// Workloads on control planes, which becomes the deletion of their taint.
+    /// The switch that allows workloads on control planes. It becomes the deletion of their taint.
     Scheduling,
 }
 
@@ -78,7 +81,8 @@ const NO_EFFECT: &str = "Talos 1.14 ignores it anyway";
 const IN_IMAGE: &str = "put kernel arguments and extensions into the installer image: spec.schematic of the TalosCluster, or a schematic of the Image Factory";
 const NO_VOLUMES: &str = "do without the files that it mounts";
 
-/// The fields by their paths. A field that is neither listed nor above a listed one is not deprecated.
+/// The deprecated fields, by path. A field is not deprecated if it is neither listed nor the parent
+/// of a listed field.
 #[rustfmt::skip]
 pub(super) const TABLE: &[(&str, Fate)] = &[
     ("persist", Stays),
@@ -191,7 +195,8 @@ pub(super) const TABLE: &[(&str, Fate)] = &[
     ("cluster.serviceAccount", Owned),
 ];
 
-/// What Talos takes for an absent old field, if the new format has another default or none, or if it is a switch that is not `false`.
+/// The values that Talos uses for absent old fields. A field is listed if the new format has
+/// another default or none, or if it is a switch whose default is not `false`.
 #[rustfmt::skip]
 const DEFAULTS: [(&str, &str); 8] = [
     ("machine.features.kubePrism.port", "7445"),
@@ -204,14 +209,19 @@ const DEFAULTS: [(&str, &str); 8] = [
     ("cluster.network.serviceSubnets", "[10.96.0.0/12]"),
 ];
 
-/// Returns the YAML that means the same as the deletion of an old field; `None` if the deletion can move like a value.
+/// Returns the YAML value that has the same effect as deleting an old field. Returns `None` if the
+/// deletion itself can be moved to the new document.
 pub(super) fn default(path: &str, fate: Fate) -> Option<&'static str> {
-    let listed = DEFAULTS.iter().find(|row| row.0 == path).map(|row| row.1);
+    let listed = DEFAULTS
+        .iter()
+        .find(|(field, _)| *field == path)
+        .map(|(_, value)| *value);
     let is_switch = matches!(fate, Inverts(_) | Switch(..) | Scheduling | StableName);
     listed.or(is_switch.then_some("false"))
 }
 
-/// The parents of listed fields that contract v1.14 still allows. Talos rejects each other one, even if it is empty.
+/// The parents of listed fields that contract v1.14 still allows. Talos rejects every other parent,
+/// even if it is empty.
 pub(super) const REMAINING: [&str; 5] = [
     "machine",
     "machine.features",
@@ -220,7 +230,8 @@ pub(super) const REMAINING: [&str; 5] = [
     "cluster.etcd",
 ];
 
-/// The starts of the arguments that a `KubeAPIServerConfig` may not have (`types/k8s/apiserver.go`).
+/// The prefixes of the arguments that a `KubeAPIServerConfig` may not have
+/// (`types/k8s/apiserver.go`).
 pub(super) const DENIED_ARGUMENTS: [&str; 6] = [
     "anonymous-auth",
     "authentication-config",
@@ -230,16 +241,20 @@ pub(super) const DENIED_ARGUMENTS: [&str; 6] = [
     "oidc-",
 ];
 
-/// A part of the configuration that can stay in the old format, because Talos 1.14 reads it if its documents are deleted.
+/// A part of the configuration that can stay in the old format. Talos 1.14 still reads the part's
+/// old fields if its new documents are deleted.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Part {
-    /// Its name on the command line.
+    /// The name of the part in `--keep-old`.
     pub name: &'static str,
+    /// The path of the part's section in the main document.
     pub(super) field: &'static str,
+    /// The documents that replace that section.
     pub(super) documents: &'static [&'static str],
 }
 
-/// The parts that can stay in the old format. Discovery cannot, because `cluster.discovery` requires `cluster.id` and `cluster.secret`.
+/// The parts that can stay in the old format. Discovery cannot, because `cluster.discovery`
+/// requires `cluster.id` and `cluster.secret`.
 #[rustfmt::skip]
 pub static PARTS: [Part; 5] = [
     Part { name: "api-server", field: "cluster.apiServer", documents: &[API_SERVER, POD_SECURITY, AUDIT, AUTHENTICATION, "KubeAuthorizerConfig node", "KubeAuthorizerConfig rbac"] },
@@ -250,25 +265,31 @@ pub static PARTS: [Part; 5] = [
 ];
 
 impl Part {
-    /// Returns the part to which a field belongs. What goes to the `KubeNodeConfig` belongs to none, because that document always exists.
+    /// Returns the part to which a field belongs. A field that moves to the `KubeNodeConfig`
+    /// belongs to no part, because that document always exists.
     pub(super) fn of(path: &str) -> Option<&'static Self> {
         let document = match fate(path) {
             Some(Moves(NODE, _)) => return None,
             Some(Moves(document, _) | Inverts(document)) => document,
             _ => "",
         };
-        PARTS.iter().find(|it| {
-            path == it.field || is_below(path, it.field) || it.documents.contains(&document)
+        PARTS.iter().find(|part| {
+            path == part.field || is_below(path, part.field) || part.documents.contains(&document)
         })
     }
 
     pub(super) fn is_for_control_planes(&self) -> bool {
-        self.documents.iter().all(|it| is_for_control_planes(it))
+        self.documents
+            .iter()
+            .all(|document| is_for_control_planes(document))
     }
 }
 
 pub(super) fn fate(path: &str) -> Option<Fate> {
-    TABLE.iter().find(|row| row.0 == path).map(|row| row.1)
+    TABLE
+        .iter()
+        .find(|(field, _)| *field == path)
+        .map(|(_, fate)| *fate)
 }
 
 /// Says why an [`Implied`] field cannot be moved.
@@ -287,17 +308,17 @@ pub(super) fn refusal(path: &str, why: &str) -> String {
     }
 }
 
-/// Whether fields below this one are listed.
+/// Whether the table lists any field below `path`.
 pub(super) fn is_parent(path: &str) -> bool {
-    TABLE.iter().any(|row| is_below(row.0, path))
+    TABLE.iter().any(|(field, _)| is_below(field, path))
 }
 
 pub(super) fn is_below(path: &str, parent: &str) -> bool {
-    let rest = path.strip_prefix(parent);
-    rest.is_some_and(|it| it.starts_with('.'))
+    path.strip_prefix(parent)
+        .is_some_and(|rest| rest.starts_with('.'))
 }
 
-/// Splits a document into its kind and its name.
+/// Splits the identifier of a document into its kind and its name.
 pub(super) fn kind_and_name(document: &str) -> (&str, Option<&str>) {
     let named = document.split_once(' ');
     named.map_or((document, None), |(kind, name)| (kind, Some(name)))
@@ -354,7 +375,7 @@ mod tests {
     #[test]
     fn every_deprecated_field_has_a_row() {
         let lines = include_str!("tests/deprecated.txt").lines();
-        for path in lines.filter(|it| !it.starts_with('#')) {
+        for path in lines.filter(|line| !line.starts_with('#')) {
             let is_covered = TABLE
                 .iter()
                 .any(|row| row.0 == path || is_below(path, row.0));
@@ -366,8 +387,8 @@ mod tests {
     fn every_field_of_a_section_that_ends_has_a_row() {
         let types = types();
         for (path, _) in TABLE {
-            let parents = path.match_indices('.').map(|it| &path[..it.0]);
-            for parent in parents.filter(|it| !REMAINING.contains(it)) {
+            let parents = path.match_indices('.').map(|(dot, _)| &path[..dot]);
+            for parent in parents.filter(|parent| !REMAINING.contains(parent)) {
                 let name = type_at(&types, MAIN, parent).expect(parent);
                 let fields = types["structs"][name.trim_start_matches('*')].as_object();
                 for key in fields.expect(parent).keys() {

@@ -4,51 +4,85 @@ use ichor_machineconfig::{Allowed, Error, Patch};
 use std::collections::HashMap;
 use std::ops::Range;
 
-/// The number of forms in [`example`].
+/// The number of forms, such as an address or a number, in which [`example`] can return a value.
 const FORMS: usize = 5;
 
-/// Parses a patch before and after its move. If a variable is not valid in its place, each gets an example value that is valid in both texts.
-pub(super) fn parse(texts: [&str; 2], allowed: &Allowed) -> Result<[Patch; 2], (usize, Error)> {
-    let mut forms = HashMap::<&str, usize>::new();
-    let mut result = parse_both(texts.map(str::to_owned), allowed);
-    if result.is_ok() || !texts[0].contains("${") {
+/// A patch before and after its migration.
+pub(super) struct PatchPair {
+    pub before: Patch,
+    pub after: Patch,
+}
+
+/// One of the two texts of a patch.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Side {
+    Before,
+    After,
+}
+
+/// Why one of the two texts of a patch is invalid.
+pub(super) struct ParseError {
+    pub side: Side,
+    pub error: Error,
+}
+
+/// Parses a patch before and after its migration.
+///
+/// If a text is invalid and the patch has variables, each variable is replaced with an example
+/// value, which is the same in both texts. After a type error, a variable on that line gets its
+/// next form of value, until both texts are valid or no form is left.
+pub(super) fn parse(before: &str, after: &str, allowed: &Allowed) -> Result<PatchPair, ParseError> {
+    let mut result = parse_both(before, after, allowed);
+    if result.is_ok() || !before.contains("${") {
         return result;
     }
+    let mut forms = HashMap::<&str, usize>::new();
     loop {
         let value = |name: &str| example(name, forms.get(name).copied().unwrap_or_default());
-        result = parse_both(texts.map(|it| replaced(it, value)), allowed);
-        let Err((which, Error::WrongType { line, .. })) = &result else {
+        result = parse_both(&replaced(before, value), &replaced(after, value), allowed);
+        let Err(ParseError {
+            side,
+            error: Error::WrongType { line, .. },
+        }) = &result
+        else {
             return result;
         };
-        let line = texts[*which].lines().nth(line.saturating_sub(1));
-        let line = line.unwrap_or_default();
-        let mut names = places(line).map(|it| &line[it]);
-        let Some(name) = names.find(|it| forms.get(it).is_none_or(|form| form + 1 < FORMS)) else {
+        let text = match side {
+            Side::Before => before,
+            Side::After => after,
+        };
+        let line = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
+        let mut names = places(line).map(|place| &line[place]);
+        let Some(name) = names.find(|name| forms.get(name).is_none_or(|form| form + 1 < FORMS))
+        else {
             return result;
         };
         *forms.entry(name).or_default() += 1;
     }
 }
 
-fn parse_both(
-    [before, after]: [String; 2],
-    allowed: &Allowed,
-) -> Result<[Patch; 2], (usize, Error)> {
-    let old = Patch::parse_allowing(&before, allowed).map_err(|error| (0, error))?;
-    if before == after {
-        return Ok([old.clone(), old]);
-    }
-    Ok([
-        old,
-        Patch::parse_allowing(&after, allowed).map_err(|error| (1, error))?,
-    ])
+fn parse_both(before: &str, after: &str, allowed: &Allowed) -> Result<PatchPair, ParseError> {
+    let parse_side = |text: &str, side: Side| {
+        Patch::parse_allowing(text, allowed).map_err(|error| ParseError { side, error })
+    };
+    let old = parse_side(before, Side::Before)?;
+    let new = if before == after {
+        old.clone()
+    } else {
+        parse_side(after, Side::After)?
+    };
+    Ok(PatchPair {
+        before: old,
+        after: new,
+    })
 }
 
-/// Returns a value that depends on the name, so that the proof notices if two variables change places.
+/// Returns an example value for a variable. The value depends on the name, so that the proof
+/// notices if two variables change places.
 fn example(name: &str, form: usize) -> String {
     let number = name
         .bytes()
-        .fold(0, |sum, it| (sum * 31 + u32::from(it)) % 251);
+        .fold(0, |sum, byte| (sum * 31 + u32::from(byte)) % 251);
     match form {
         0 => format!("192.0.2.{number}"),
         1 => (number + 1).to_string(),
@@ -63,8 +97,10 @@ pub(super) fn blanked(text: &str) -> String {
     replaced(text, |name| "x".repeat(name.len()))
 }
 
+/// Replaces each variable with what `value` returns for its whole `${NAME}`.
 fn replaced(text: &str, value: impl Fn(&str) -> String) -> String {
-    let (mut result, mut end) = (String::new(), 0);
+    let mut result = String::new();
+    let mut end = 0;
     for place in places(text) {
         result.push_str(&text[end..place.start]);
         end = place.end;
@@ -73,7 +109,7 @@ fn replaced(text: &str, value: impl Fn(&str) -> String) -> String {
     result + &text[end..]
 }
 
-/// Returns the places of the variables, with their brackets.
+/// Returns the byte ranges of the variables, including `${` and `}`.
 fn places(text: &str) -> impl Iterator<Item = Range<usize>> {
     text.match_indices("${").filter_map(|(start, _)| {
         let end = start + 2 + text[start + 2..].find(['}', '$', '\n'])?;

@@ -3,16 +3,27 @@
 use crate::migration::outline::{comments_in, indented};
 use crate::migration::table::{MAIN, SWITCHED, is_for_control_planes, kind_and_name};
 
-/// The lines for new documents, in the order in which the patch had them.
+/// The pieces of the new documents, in the order in which the patch had their fields.
 #[derive(Default)]
 pub(super) struct Documents(Vec<Piece>);
 
-/// Lines of a new document.
+/// The texts of the new documents of a patch.
+pub(super) struct DocumentTexts {
+    /// The documents that are split off, because only control planes may get them.
+    pub split_off: Vec<String>,
+    /// The documents that stay in the patch.
+    pub in_patch: Vec<String>,
+}
+
+/// The lines that an old field contributes to a new document.
 pub(in crate::migration) struct Piece {
+    /// The document, as `Kind` or `Kind name`.
     pub document: String,
-    /// Whether only control planes may get them. They are never in the same document as other lines.
+    /// Whether only control planes may get the lines. Such lines never share a document with lines
+    /// for all machines.
     pub is_for_control_planes: bool,
-    /// Whether they are the deletion of the document. That stays before a later document of the same name.
+    /// Whether the lines delete the document. The deletion is written before any later piece that
+    /// creates the document again.
     pub deletes: bool,
     /// The names of the maps around the lines.
     pub parents: Vec<&'static str>,
@@ -21,25 +32,25 @@ pub(in crate::migration) struct Piece {
     pub need: Need,
 }
 
-/// The machines that need a piece.
+/// Which machines need a piece.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(in crate::migration) enum Need {
     Always,
-    /// The piece is only a comment.
+    /// No machine, because the piece is only a comment.
     Never,
-    /// Those with the document that it deletes.
+    /// The machines that have the document which the piece deletes.
     Document,
-    /// Those with the key that it deletes in this map.
+    /// The machines that have the entry which the piece deletes, given as a map and a key in it.
     Key(&'static str, &'static str),
-    /// Those on which the feature of its document is on.
+    /// The machines on which the feature of the piece's document is switched on.
     Feature,
-    /// Control planes without their taint.
+    /// The control planes that lack the control plane taint.
     NoTaint,
-    /// Those without a disk selector, which Talos prefers to a disk.
+    /// The machines without a disk selector. Talos ignores a disk path if there is a selector.
     NoSelector,
-    /// Those whose `HostnameConfig` gets no name from their spec or from the old field.
+    /// The machines that get no host name from their spec or from `machine.network.hostname`.
     NoHostname,
-    /// Those without any static host name, and without that document.
+    /// The machines that have neither a static host name nor a `HostnameConfig`.
     NoHostnameDocument,
 }
 
@@ -59,16 +70,18 @@ impl Piece {
         }
     }
 
-    /// Returns comments that stay in the main document.
+    /// Creates a piece with only comments, which stay in the main document.
     pub fn remark(comments: String) -> Self {
         Self::new(MAIN, comments).needed(Need::Never)
     }
 
+    /// Sets which machines need the piece.
     pub fn needed(self, need: Need) -> Self {
         Self { need, ..self }
     }
 
-    /// Returns its comments, and as comments the lines that a person has written.
+    /// Returns the comments to leave behind if no machine needs the piece. The user's settings for
+    /// a feature that is off are commented out, so that they are not lost.
     pub fn as_comments(&self) -> String {
         if self.need == Need::Feature {
             commented(&self.text)
@@ -77,6 +90,7 @@ impl Piece {
         }
     }
 
+    /// Creates a piece that deletes a document.
     pub fn deletion(document: &str, comments: &str) -> Self {
         Self {
             deletes: true,
@@ -95,43 +109,59 @@ impl Documents {
         self.0.push(piece);
     }
 
-    /// Puts comments above a piece.
+    /// Puts comments above the piece at `index`.
     pub fn comment(&mut self, index: usize, comments: &str) {
         if let Some(piece) = self.0.get_mut(index) {
             piece.text.insert_str(0, comments);
         }
     }
 
-    /// Returns the documents for control planes if they are `split` off, and the others.
-    pub fn texts(self, split: bool) -> (Vec<String>, Vec<String>) {
+    /// Merges the pieces into documents. With `split`, the documents for control planes are
+    /// returned separately.
+    pub fn texts(self, split: bool) -> DocumentTexts {
         let mut groups: Vec<Vec<&Piece>> = Vec::new();
         for piece in &self.0 {
-            let same = groups.iter_mut().find(|group| belongs(piece, group[0]));
+            let same = groups
+                .iter_mut()
+                .find(|group| shares_document(piece, group[0]));
             match same {
                 Some(group) => group.push(piece),
                 None => groups.push(vec![piece]),
             }
         }
-        let (mut apart, mut beside) = (Vec::new(), Vec::new());
+        let mut split_off = Vec::new();
+        let mut in_patch = Vec::new();
         for group in groups {
-            let is_apart = split && group[0].is_for_control_planes;
-            if is_apart { &mut apart } else { &mut beside }.push(write(&group));
+            if split && group[0].is_for_control_planes {
+                split_off.push(write(&group));
+            } else {
+                in_patch.push(write(&group));
+            }
         }
-        (apart, beside)
+        DocumentTexts {
+            split_off,
+            in_patch,
+        }
     }
 }
 
-/// The settings of a feature that is switched off go with its deletion. A named item that is deleted may be added again.
-fn belongs(piece: &Piece, first: &Piece) -> bool {
+/// Whether `piece` is written into the document that begins with `first`.
+///
+/// Pieces for the same document are usually merged, even with its deletion: the settings of a
+/// feature that is off must not create its document again. Admission plugins and authorizers are
+/// never merged, because one that is deleted may be added again.
+fn shares_document(piece: &Piece, first: &Piece) -> bool {
     let is_item = first.is_for_control_planes && kind_and_name(&first.document).1.is_some();
     piece.document == first.document
         && piece.is_for_control_planes == first.is_for_control_planes
         && !is_item
 }
 
+/// Returns the text of one document. If a piece deletes the document, the other pieces become
+/// comments.
 fn write(pieces: &[&Piece]) -> String {
     let header = header(&pieces[0].document);
-    let Some(deletion) = pieces.iter().position(|it| it.deletes) else {
+    let Some(deletion) = pieces.iter().position(|piece| piece.deletes) else {
         return header + &nest(pieces, 0);
     };
     let texts = pieces.iter().enumerate().map(|(index, piece)| {
@@ -143,9 +173,11 @@ fn write(pieces: &[&Piece]) -> String {
     header + &texts.collect::<String>()
 }
 
-/// Writes the pieces below their parents, of which the first `depth` are written.
+/// Returns the pieces nested in their parent maps. The caller has already written the first `depth`
+/// parents.
 fn nest(pieces: &[&Piece], depth: usize) -> String {
-    let (mut text, mut written) = (String::new(), Vec::new());
+    let mut text = String::new();
+    let mut written = Vec::new();
     for piece in pieces {
         match piece.parents.get(depth) {
             None => text.push_str(&piece.text),
@@ -153,7 +185,7 @@ fn nest(pieces: &[&Piece], depth: usize) -> String {
             Some(parent) => {
                 written.push(parent);
                 let mut inner = pieces.to_vec();
-                inner.retain(|it| it.parents.get(depth) == Some(parent));
+                inner.retain(|other| other.parents.get(depth) == Some(parent));
                 text.extend([parent, ":\n", &indented(&nest(&inner, depth + 1), 2)]);
             }
         }
@@ -171,22 +203,22 @@ fn header(document: &str) -> String {
 
 /// Turns lines into comments.
 pub(super) fn commented(text: &str) -> String {
-    let lines = text.split_inclusive('\n');
-    let lines = lines.flat_map(|it| {
-        [
-            if it.starts_with(['#', '\n']) {
+    text.split_inclusive('\n')
+        .flat_map(|line| {
+            let prefix = if line.starts_with(['#', '\n']) {
                 ""
             } else {
                 "# "
-            },
-            it,
-        ]
-    });
-    lines.collect()
+            };
+            [prefix, line]
+        })
+        .collect()
 }
 
 /// Returns a patch that deletes these documents.
 pub fn deletions(documents: &[&str]) -> String {
-    let texts = documents.iter().map(|it| header(it) + "$patch: delete\n");
+    let texts = documents
+        .iter()
+        .map(|document| header(document) + "$patch: delete\n");
     texts.collect::<Vec<_>>().join("---\n")
 }

@@ -1,4 +1,6 @@
-//! Translates one field, as the table says. If its value cannot keep its text, that stays as a comment.
+//! Translates one deprecated field into lines of the new format, as the table prescribes.
+//!
+//! If the value has to be written differently, the old field is kept as a comment.
 
 use super::document::{Need, Piece, commented};
 use crate::migration::effective::disk_match;
@@ -13,7 +15,8 @@ const NO_SUCCESSOR: &str = "has no successor in contract v1.14";
 const UNREADABLE: &str =
     "becomes another form, so it cannot be a variable, an alias or a deletion; write its value";
 
-/// The deletions of defaults of control planes that a move writes. Talos fails if two patches delete the same key.
+/// The deletions of control plane defaults that a migration writes. Each may occur only once,
+/// because Talos fails if two patches delete the same key.
 pub const SINGLE_DELETIONS: [&str; 2] = [WITHOUT_TAINT, WITHOUT_LABEL];
 const WITHOUT_TAINT: &str =
     "taints:\n  node-role.kubernetes.io/control-plane:\n    $patch: delete\n";
@@ -21,7 +24,8 @@ const WITHOUT_LABEL: &str =
     "labels:\n  node.kubernetes.io/exclude-from-external-load-balancers:\n    $patch: delete\n";
 const BALANCER_LABEL: &str = "node.kubernetes.io/exclude-from-external-load-balancers";
 
-/// Returns the lines for a field. The error continues a sentence that starts with the path.
+/// Returns the new lines for a field. The error is the rest of a sentence that starts with the
+/// field's path.
 pub(super) fn translate(path: &str, fate: Fate, entry: &Entry) -> Result<Vec<Piece>, String> {
     let former = former(path, entry);
     let is_deletion = entry.is_deletion();
@@ -37,14 +41,16 @@ pub(super) fn translate(path: &str, fate: Fate, entry: &Entry) -> Result<Vec<Pie
     let flag = || value()?.as_bool().ok_or(UNREADABLE);
     let piece = match fate {
         Fate::Stays => return Ok(Vec::new()),
-        // The old format gives control planes their own label and taint anyway.
+        // In the old format, control planes keep their role label even if all labels are deleted.
+        // So only the load balancer label is deleted here.
         Fate::Moves(NODE, "labels") if is_deletion => {
             of_control_planes(former + WITHOUT_LABEL).needed(Need::Key("labels", BALANCER_LABEL))
         }
         Fate::Moves(CLUSTER, "endpoint") if is_deletion => {
             return Err("is deleted, but contract v1.14 requires it; remove the deletion".into());
         }
-        // The new format cannot lack these. The proof says whether that changes a machine.
+        // The new format cannot express these deletions, so they become comments. The proof detects
+        // whether that changes a machine.
         Fate::Moves(NODE, "taints")
         | Fate::Moves(CLUSTER, _)
         | Fate::Implied(..)
@@ -59,7 +65,8 @@ pub(super) fn translate(path: &str, fate: Fate, entry: &Entry) -> Result<Vec<Pie
         Fate::Inverts(document) => Piece::new(document, format!("{former}enabled: {}\n", !flag()?)),
         Fate::Switch(document, on) if flag()? == on => Piece::new(document, former),
         Fate::Switch(document, _) => Piece::deletion(document, &former),
-        // The registry matters only while discovery is on, which the proof sees.
+        // The Kubernetes registry matters only while discovery is on, so leave the decision to the
+        // proof.
         Fate::Implied(DISCOVERY, ..) => Piece::remark(former),
         Fate::Implied(_, only, _) if flag() == Ok(only) => Piece::remark(former),
         Fate::Implied(_, only, remedy) => return Err(always(only, remedy)),
@@ -101,12 +108,12 @@ pub(super) fn translate(path: &str, fate: Fate, entry: &Entry) -> Result<Vec<Pie
     Ok(vec![piece])
 }
 
-/// Returns a field as a comment, after the comments above it.
+/// Returns the comments above a field, followed by the field itself as a `# was …` comment.
 pub(super) fn former(path: &str, entry: &Entry) -> String {
     comments_in(&entry.above) + &commented(&entry.with_start(&format!("was {path}:")))
 }
 
-/// Lines about the Node of a control plane.
+/// Creates a piece of the `KubeNodeConfig` that only control planes get.
 fn of_control_planes(text: String) -> Piece {
     Piece {
         is_for_control_planes: true,
@@ -114,7 +121,7 @@ fn of_control_planes(text: String) -> Piece {
     }
 }
 
-/// The lines of a field under another path.
+/// Moves a field to the path `to` in a document, and keeps the text of its value.
 fn renamed(entry: &Entry, document: &str, to: &'static str) -> Piece {
     let mut parents: Vec<_> = to.split('.').collect();
     let key = parents.pop().unwrap_or_default();
@@ -125,11 +132,17 @@ fn renamed(entry: &Entry, document: &str, to: &'static str) -> Piece {
     }
 }
 
+/// Moves the extra arguments of the API server. Fails if the new document rejects any of them.
 fn arguments(entry: &Entry, value: &Value) -> Result<Piece, String> {
-    let names = value.as_object().into_iter().flatten().map(|it| it.0);
+    let names = value
+        .as_object()
+        .into_iter()
+        .flatten()
+        .map(|(name, _)| name);
     let mut denied = names.filter_map(|name| {
-        let mut starts = DENIED_ARGUMENTS.iter();
-        starts.find(|it| name.starts_with(**it))
+        DENIED_ARGUMENTS
+            .iter()
+            .find(|prefix| name.starts_with(**prefix))
     });
     match denied.next() {
         None => Ok(renamed(entry, API_SERVER, "extraArgs")),
@@ -139,23 +152,25 @@ fn arguments(entry: &Entry, value: &Value) -> Result<Piece, String> {
     }
 }
 
+/// Turns each name server into a map with an `address`.
 fn addresses(entry: &Entry) -> Result<Piece, String> {
     let items = entry.children().ok_or(UNREADABLE)?;
-    if items.entries.iter().all(|it| it.key.is_some()) {
+    if items.entries.iter().all(|child| child.key.is_some()) {
         return Ok(renamed(entry, RESOLVER, "nameservers"));
     }
     let mut text = comments_before(entry) + "nameservers:\n";
-    for item in &items.entries {
-        let lines = comments_in(&item.above) + &item.with_start("- address:");
-        text.extend(lines.lines().flat_map(|it| ["  ", it, "\n"]));
+    for server in &items.entries {
+        let lines = comments_in(&server.above) + &server.with_start("- address:");
+        text.extend(lines.lines().flat_map(|line| ["  ", line, "\n"]));
     }
     Ok(Piece::new(RESOLVER, text + &comments_in(&items.below)))
 }
 
+/// Turns the path or selector of the installation disk into a CEL expression.
 fn disk(value: &Value, former: &str) -> Result<Piece, String> {
-    // A path and a link to it need different expressions.
-    let expression = disk_match(value).filter(|it| !it.contains("${"));
-    let expression = expression.ok_or(
+    // A variable is refused. It may stand for a device or for a symlink to one, and the two need
+    // different expressions.
+    let expression = disk_match(value).filter(|expression| !expression.contains("${")).ok_or(
         "cannot be written as an expression; use spec.install of the TalosMachine, or a disk or selector without a variable or a name",
     )?;
     let text = format!("{former}match: '{}'\n", expression.replace('\'', "''"));
@@ -176,19 +191,25 @@ fn named(kind: &str, entry: &Entry, former: &str) -> Result<Vec<Piece>, String> 
     if list.get("$patch").is_some() && kind == ADMISSION {
         return Ok(vec![Piece::deletion(POD_SECURITY, former)]);
     }
-    let items = list.entries.iter().map(|it| Some((it, it.children()?)));
-    let items: Vec<_> = items.collect::<Option<_>>().ok_or(UNREADABLE)?;
+    let items: Vec<_> = list
+        .entries
+        .iter()
+        .map(|element| Some((element, element.children()?)))
+        .collect::<Option<_>>()
+        .ok_or(UNREADABLE)?;
     let mut moved = Vec::new();
-    // Talos added these two only if the list had none of their type.
-    for (own, default) in [("Node", "node"), ("RBAC", "rbac")] {
-        let has_type = |it: &(_, Block)| text_of(&it.1, "type").as_deref() == Some(own);
+    // In the old format, Talos adds the default Node and RBAC authorizers only if the list has none
+    // of that type. So delete the default document if the list has its own.
+    for (default_type, default) in [("Node", "node"), ("RBAC", "rbac")] {
+        let has_type =
+            |(_, fields): &(_, Block)| text_of(fields, "type").as_deref() == Some(default_type);
         if kind == AUTHORIZER && items.iter().any(has_type) {
             moved.push(Piece::deletion(&format!("{kind} {default}"), ""));
         }
     }
-    for (item, fields) in &items {
+    for (element, fields) in &items {
         let name = text_of(fields, "name").ok_or("has an item without a name; add one")?;
-        let mut text = comments_in(&item.above);
+        let mut text = comments_in(&element.above);
         for field in &fields.entries {
             text.push_str(&comments_in(&field.above));
             if field.key.as_deref() == Some("name") {
@@ -212,7 +233,7 @@ fn text_of(fields: &Block, key: &str) -> Option<String> {
     Some(fields.get(key)?.value()?.as_str()?.to_owned())
 }
 
-/// The comments above a field, and after its key.
+/// Returns the comments above a field, and the comment after its key.
 fn comments_before(entry: &Entry) -> String {
     comments_in(&entry.above) + &comments_in(entry.comment().unwrap_or_default())
 }

@@ -1,4 +1,6 @@
-//! Moves the lines of deprecated fields from the main document of a patch into documents of their own. All other text stays as it is.
+//! Moves the deprecated fields of a patch from its main document into documents of their own.
+//!
+//! All other text, including comments, stays as it is.
 
 mod document;
 mod field;
@@ -11,26 +13,28 @@ use super::saved::Saved;
 use super::table::{
     self, Fate, HOSTNAME, INSTALL, Part, REMAINING, RESOLVER, TABLE, kind_and_name,
 };
-use document::Documents;
+use document::{DocumentTexts, Documents};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How the patch is used.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Usage {
-    /// As a TalosConfigPatch, which admission judges alone. So it deletes the documents of the parts that stay in the old format.
+    /// As a TalosConfigPatch. Admission checks each patch by itself, so a patch that sets fields of
+    /// a part in the old format must also delete that part's new documents.
     Object,
     /// As a file for control planes.
     ControlPlaneFile,
-    /// As a file that workers may get, too. The documents for control planes need a file of their own.
+    /// As a file that workers may get, too. The documents for control planes need a file of their
+    /// own.
     SharedFile,
 }
 
 /// The machines that get the patch.
 pub(super) trait Machines {
-    /// Whether one of them has an old field before the patch.
+    /// Whether any of the machines has the old field at `path` before the patch is applied.
     fn have(&self, path: &str) -> bool;
 
-    /// Returns where they need a piece.
+    /// Decides where a piece is written, so that the machines that need it get it.
     fn place(&self, piece: &Piece) -> Placement;
 }
 
@@ -55,7 +59,7 @@ impl Machines for Unknown {
     }
 }
 
-/// A patch after its move.
+/// A patch after its migration.
 #[derive(Default)]
 pub(super) struct Rewritten {
     pub text: String,
@@ -63,14 +67,28 @@ pub(super) struct Rewritten {
     pub for_control_planes: Option<String>,
     /// Whether a [`Usage::SharedFile`] has nothing left for workers, and was not split.
     pub is_for_control_planes: bool,
-    /// The texts of new patches, by the machines that need them.
-    pub beside: Vec<(Vec<String>, String)>,
-    /// The parts in the old format of which it sets fields.
+    /// The texts of new patches, which only some of the machines need.
+    pub beside: Vec<TargetedText>,
+    /// The names of the parts that stay in the old format, and whose fields the patch sets.
     pub kept: BTreeSet<&'static str>,
-    /// Its deprecated fields that still work.
+    /// The deprecated fields that stay in the patch, because they still work.
     pub staying: BTreeSet<String>,
     /// The fields that cannot be moved, each with the reason and the remedy.
     pub refusals: Vec<String>,
+}
+
+/// The text of a new patch, and the names of the machines that need it.
+pub(super) struct TargetedText {
+    pub machines: Vec<String>,
+    pub text: String,
+}
+
+/// A document of a patch, other than the main document.
+pub(super) struct NamedDocument {
+    /// `Kind`, or `Kind name` if the document has a name.
+    pub id: String,
+    /// Whether the patch deletes the document.
+    pub is_deleted: bool,
 }
 
 /// Rewrites a patch, except for the parts in `keep`.
@@ -80,11 +98,14 @@ pub(super) fn rewrite(
     usage: Usage,
     machines: &dyn Machines,
 ) -> Rewritten {
-    // A stored text may still have the line ends of its file.
-    let saved = text
-        .contains(['\r', '\u{feff}'])
-        .then(|| Saved::read(text.as_bytes()));
-    let Some(saved) = saved.flatten() else {
+    // A stored patch may still have the line ends and the byte order mark of the file that it came
+    // from.
+    let saved = if text.contains(['\r', '\u{feff}']) {
+        Saved::read(text.as_bytes())
+    } else {
+        None
+    };
+    let Some(saved) = saved else {
         return rewrite_lines(text, keep, usage, machines);
     };
     let mut result = rewrite_lines(&saved.text(), keep, usage, machines);
@@ -92,14 +113,15 @@ pub(super) fn rewrite(
     result
 }
 
+/// Rewrites a patch that has Unix line ends and no byte order mark.
 fn rewrite_lines(
     text: &str,
     keep: &[&'static Part],
     usage: Usage,
     machines: &dyn Machines,
 ) -> Rewritten {
-    let is_open = !text.ends_with('\n');
-    let whole = text.to_owned() + if is_open { "\n" } else { "" };
+    let lacks_line_end = !text.ends_with('\n');
+    let whole = text.to_owned() + if lacks_line_end { "\n" } else { "" };
     let mut walk = Walk {
         keep,
         machines,
@@ -109,28 +131,36 @@ fn rewrite_lines(
         beside: BTreeMap::new(),
         result: Rewritten::default(),
     };
-    let (mut shared, mut separate) = (String::new(), Vec::new());
-    // The documents of a patch are applied after its main one, wherever they stand.
-    let (mut written, mut before_written) = (Vec::new(), None);
+    let mut shared = String::new();
+    let mut separate = Vec::new();
+    // The documents that the user has written so far, and where the first starts in `shared`.
+    let mut written = Vec::new();
+    let mut before_written = None;
     for document in documents(&whole) {
         let (marker, body) = split_marker(&document);
-        let block = Block::parse(body).filter(|it| it.get("kind").is_none());
-        let Some(rest) = block.and_then(|it| walk.document(&it)) else {
-            for (name, _) in named_documents(&document) {
+        let main = Block::parse(body).filter(|block| block.get("kind").is_none());
+        let Some(rest) = main.and_then(|block| walk.rewrite_document(&block)) else {
+            for named in named_documents(&document) {
                 before_written.get_or_insert(shared.len());
-                written.push(name);
+                written.push(named.id);
             }
             shared.push_str(&document);
             continue;
         };
-        let (apart, mut beside) = std::mem::take(&mut walk.moved).texts(usage == Usage::SharedFile);
+        let DocumentTexts {
+            split_off,
+            mut in_patch,
+        } = std::mem::take(&mut walk.moved).texts(usage == Usage::SharedFile);
+        // The other documents of a patch are applied after its main document, even if they come
+        // first in the text. To keep that order, a moved field is inserted before the user's own
+        // document of the same kind and name.
         if let Some(position) = &mut before_written {
             let is_written = |text: &mut String| {
                 named_documents(text)
                     .iter()
-                    .any(|(name, _)| written.contains(name))
+                    .any(|named| written.contains(&named.id))
             };
-            for text in beside.extract_if(.., is_written) {
+            for text in in_patch.extract_if(.., is_written) {
                 let has_marker = !split_marker(&shared[*position..]).0.is_empty();
                 let text = if has_marker {
                     format!("---\n{text}")
@@ -141,24 +171,25 @@ fn rewrite_lines(
                 *position += text.len();
             }
         }
-        shared.push_str(&assemble(marker, &rest, &beside));
-        separate.extend(apart);
+        shared.push_str(&assemble(marker, &rest, &in_patch));
+        separate.extend(split_off);
     }
     let mut result = walk.result;
     for (machines, documents) in walk.beside {
-        let (_, texts) = documents.texts(false);
-        result.beside.push((machines, texts.join("---\n")));
+        let text = documents.texts(false).in_patch.join("---\n");
+        result.beside.push(TargetedText { machines, text });
     }
-    let kept = keep.iter().filter(|it| result.kept.contains(it.name));
-    for part in kept.filter(|_| usage == Usage::Object) {
-        if !part.documents.iter().all(|it| walk.deleted.contains(*it)) {
-            shared.push_str("---\n");
-            shared.push_str(&deletions(part.documents));
+    if usage == Usage::Object {
+        for part in keep.iter().filter(|part| result.kept.contains(part.name)) {
+            if !part.documents.iter().all(|id| walk.deleted.contains(*id)) {
+                shared.push_str("---\n");
+                shared.push_str(&deletions(part.documents));
+            }
         }
     }
     let separate = separate.join("---\n");
     if has_content(&shared) {
-        result.for_control_planes = Some(separate).filter(|it| !it.is_empty());
+        result.for_control_planes = Some(separate).filter(|text| !text.is_empty());
     } else if separate.is_empty() && shared != whole {
         // A patch may not be empty.
         shared.push_str("machine: {}\n");
@@ -166,94 +197,119 @@ fn rewrite_lines(
         result.is_for_control_planes = !separate.is_empty();
         shared.push_str(&separate);
     }
-    if is_open {
+    if lacks_line_end {
         shared.pop();
     }
     result.text = shared;
     result
 }
 
-/// Puts the new documents after what remains of the main one, or in its place.
+/// Appends the new documents to what remains of the main document. If only comments remain, the
+/// first new document takes its place.
 fn assemble(marker: &str, rest: &str, new: &[String]) -> String {
     let has_both = has_content(rest) && !new.is_empty();
     let between = if has_both { "---\n" } else { "" };
     [marker, rest, between, &new.join("---\n")].concat()
 }
 
+/// Whether a text has more than comments, empty lines and document markers.
 fn has_content(text: &str) -> bool {
-    let mut lines = text.lines();
-    lines.any(|it| !is_filler(it) && !it.starts_with("---"))
+    text.lines()
+        .any(|line| !is_filler(line) && !line.starts_with("---"))
 }
 
-/// Returns the documents that a patch has, each with whether the patch deletes it.
-pub(super) fn named_documents(text: &str) -> Vec<(String, bool)> {
+/// Returns the documents of a patch that have a `kind`.
+pub(super) fn named_documents(text: &str) -> Vec<NamedDocument> {
     let documents = documents(&format!("{text}\n"));
     let named = documents.iter().filter_map(|document| {
         let block = Block::parse(split_marker(document).1)?;
         let text = |key| Some(block.get(key)?.value()?.as_str()?.to_owned());
         let mut id = text("kind")?;
-        id.extend(text("name").map(|it| format!(" {it}")));
-        Some((id, block.get("$patch").is_some()))
+        id.extend(text("name").map(|name| format!(" {name}")));
+        Some(NamedDocument {
+            id,
+            is_deleted: block.get("$patch").is_some(),
+        })
     });
     named.collect()
 }
 
 /// Whether a patch has a document of contract v1.14.
 pub(super) fn has_new_format(text: &str) -> bool {
-    named_documents(text).iter().any(|(document, _)| {
-        let kind = kind_and_name(document).0;
-        // Older contracts have a ResolverConfig, too, but not this field of it.
+    named_documents(text).iter().any(|document| {
+        let (kind, _) = kind_and_name(&document.id);
+        // Older contracts also have a `ResolverConfig`, but without `hostDNS`.
         table::is_new(kind) || (kind == RESOLVER && text.contains("hostDNS"))
     })
 }
 
 fn deleted_documents(text: &str) -> BTreeSet<String> {
-    let named = text.contains("$patch").then(|| named_documents(text));
-    let deleted = named.into_iter().flatten().filter(|it| it.1);
-    deleted.map(|it| it.0).collect()
+    if !text.contains("$patch") {
+        return BTreeSet::new();
+    }
+    named_documents(text)
+        .into_iter()
+        .filter(|document| document.is_deleted)
+        .map(|document| document.id)
+        .collect()
 }
 
-/// Whether a patch already keeps a part in the old format: it deletes its document, and sets its fields.
+/// Whether a patch already keeps a part in the old format: it deletes the part's documents, and
+/// sets old fields of the part.
 pub(super) fn keeps(text: &str, part: &'static Part) -> bool {
-    let mut documents = part.documents.iter();
-    documents.all(|it| text.contains(kind_and_name(it).0))
+    // The first test is a cheap way to avoid parsing most patches.
+    part.documents
+        .iter()
+        .all(|id| text.contains(kind_and_name(id).0))
         && part
             .documents
             .iter()
-            .all(|it| deleted_documents(text).contains(*it))
+            .all(|id| deleted_documents(text).contains(*id))
         && !rewrite(text, &[part], Usage::Object, &Unknown)
             .kept
             .is_empty()
 }
 
+/// Walks through the main documents of a patch, and moves their deprecated fields out.
 struct Walk<'a> {
     keep: &'a [&'static Part],
     machines: &'a dyn Machines,
     has_new_format: bool,
     /// The documents that the patch deletes.
     deleted: BTreeSet<String>,
-    /// What has left the current document.
+    /// The pieces that were moved out of the current main document.
     moved: Documents,
-    /// What has left the patch, by the machines that need it.
+    /// The pieces that go into new patches, by the names of the machines that need them.
     beside: BTreeMap<Vec<String>, Documents>,
     result: Rewritten,
 }
 
 impl Walk<'_> {
-    /// Returns what remains of a main document; `None` if nothing has left it.
-    fn document(&mut self, block: &Block) -> Option<String> {
-        let rest = self.block("", block)?;
+    /// Rewrites a main document. Returns its remaining text, or `None` if it is unchanged.
+    fn rewrite_document(&mut self, block: &Block) -> Option<String> {
+        let rest = self.rewrite_block("", block)?;
         let left = Block::parse(&rest)?;
-        let version = left.get("version").filter(|_| left.entries.len() == 1);
-        // Alone, the version is no document.
-        Some(version.map_or(rest.clone(), |it| {
-            [it.above.as_str(), &comments_in(&it.text), &left.below].concat()
-        }))
+        // A document with nothing but `version` is dropped, and only its comments are kept.
+        if left.entries.len() == 1
+            && let Some(version) = left.get("version")
+        {
+            return Some(
+                [
+                    version.above.as_str(),
+                    &comments_in(&version.text),
+                    &left.below,
+                ]
+                .concat(),
+            );
+        }
+        Some(rest)
     }
 
-    /// Returns what remains of a map; `None` if nothing has left it.
-    fn block(&mut self, parent: &str, block: &Block) -> Option<String> {
-        let (mut rest, mut is_changed) = (String::new(), false);
+    /// Rewrites the map at the path `parent`. Returns its remaining text, or `None` if it is
+    /// unchanged.
+    fn rewrite_block(&mut self, parent: &str, block: &Block) -> Option<String> {
+        let mut rest = String::new();
+        let mut is_changed = false;
         for entry in &block.entries {
             let key = entry.key.as_deref().unwrap_or_default();
             let path = if parent.is_empty() {
@@ -261,7 +317,7 @@ impl Walk<'_> {
             } else {
                 format!("{parent}.{key}")
             };
-            match self.entry(&path, entry) {
+            match self.rewrite_entry(&path, entry) {
                 Some(text) => {
                     rest.push_str(&text);
                     is_changed = true;
@@ -272,16 +328,17 @@ impl Walk<'_> {
         is_changed.then(|| rest + &block.below)
     }
 
-    /// Returns what remains of a field, with the comments above it; `None` if it stays as it is.
-    fn entry(&mut self, path: &str, entry: &Entry) -> Option<String> {
-        let (fate, part) = (table::fate(path), Part::of(path));
-        let kept = part.filter(|it| self.keep.contains(it));
+    /// Rewrites a field. Returns its remaining text with the comments above it, or `None` if it is
+    /// unchanged.
+    fn rewrite_entry(&mut self, path: &str, entry: &Entry) -> Option<String> {
+        let fate = table::fate(path);
+        let kept = Part::of(path).filter(|part| self.keep.contains(part));
         if table::is_parent(path) {
-            let rest = self.parent(path, entry, kept.is_some());
+            let rest = self.rewrite_parent(path, entry, kept.is_some());
             let is_left = rest.as_deref().is_none_or(has_content);
-            self.result
-                .kept
-                .extend(kept.filter(|_| is_left).map(|it| it.name));
+            if is_left && let Some(part) = kept {
+                self.result.kept.insert(part.name);
+            }
             return rest;
         }
         if let Some(part) = kept {
@@ -304,7 +361,8 @@ impl Walk<'_> {
         }
     }
 
-    /// Moves a field. Returns the comments that remain of it; `None` if it is refused.
+    /// Moves a field. Returns the comments that stay in its place, or `None` if the field is
+    /// refused.
     fn translate(&mut self, path: &str, fate: Fate, entry: &Entry) -> Option<String> {
         match field::translate(path, fate, entry) {
             Ok(pieces) => Some(pieces.into_iter().map(|piece| self.place(piece)).collect()),
@@ -315,7 +373,8 @@ impl Walk<'_> {
         }
     }
 
-    /// Puts a piece where it is needed. Returns the comments that remain if that is nowhere.
+    /// Adds a piece to this patch, or to a new patch. If no machine needs the piece, returns the
+    /// comments that stay in its place.
     fn place(&mut self, piece: Piece) -> String {
         match self.machines.place(&piece) {
             Placement::InPatch => self.moved.push(piece),
@@ -325,9 +384,10 @@ impl Walk<'_> {
         String::new()
     }
 
-    /// Replaces the deletion of a section with those of the fields that machines have in it. Returns the comments that remain of them.
+    /// Replaces the deletion of a section with a deletion of each field that the machines have in
+    /// that section. Returns the comments that stay in the section's place.
     fn delete_fields(&mut self, section: &str) -> String {
-        // This document is invalid without its fields.
+        // An `UnattendedInstallConfig` without fields is invalid, so delete the whole document.
         if section == "machine.install" {
             return self.place(Piece::deletion(INSTALL, ""));
         }
@@ -346,13 +406,15 @@ impl Walk<'_> {
         comments
     }
 
-    /// Like [`Self::entry`], for a field with listed ones below it. If all of them leave, its comments go with the first.
-    fn parent(&mut self, path: &str, entry: &Entry, is_kept: bool) -> Option<String> {
+    /// Rewrites a section that contains deprecated fields. Returns its remaining text, or `None` if
+    /// it is unchanged. If all fields move out, the section's comments move with the first field.
+    fn rewrite_parent(&mut self, path: &str, entry: &Entry, is_kept: bool) -> Option<String> {
         let may_remain = is_kept || REMAINING.contains(&path);
         if entry.is_deletion() && !may_remain {
             return Some(field::former(path, entry) + &self.delete_fields(path));
         }
-        // The deletion stays for the fields that do not move. After an earlier move, the others are deleted already.
+        // Keep the deletion of the section for the fields that do not move, and add deletions for
+        // the fields that do. A patch that is already migrated has those deletions.
         if entry.is_deletion() && !is_kept && !self.has_new_format {
             let start = self.moved.len();
             self.delete_fields(path);
@@ -365,20 +427,21 @@ impl Walk<'_> {
             return None;
         };
         let start = self.moved.len();
-        let rest = match self.block(path, &children) {
+        let rest = match self.rewrite_block(path, &children) {
             None if children.entries.is_empty() && !may_remain => children.below,
             rest => rest?,
         };
         if has_content(&rest) {
             return Some([entry.above.as_str(), entry.head(), "\n", &rest].concat());
         }
-        let own = comments_in(entry.comment().unwrap_or_default()) + &comments_in(&rest);
-        // The comments at the top of a document are about all of it.
+        let comments = comments_in(entry.comment().unwrap_or_default()) + &comments_in(&rest);
+        // The comments above a top-level field describe the whole document, so they stay. Comments
+        // also stay if no piece was moved that could take them.
         if !path.contains('.') || self.moved.len() == start {
-            return Some(entry.above.clone() + &own);
+            return Some(entry.above.clone() + &comments);
         }
         self.moved
-            .comment(start, &(comments_in(&entry.above) + &own));
+            .comment(start, &(comments_in(&entry.above) + &comments));
         Some(String::new())
     }
 
