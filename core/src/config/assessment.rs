@@ -1,10 +1,17 @@
-//! Decides what a change needs on one machine. The table of effects has the worst case, and the machine's version, disks and lists may allow
-//! less [compare-by-meaning].
+//! Decides whether a change applies at once on a machine, or needs a reboot or a wipe
+//! [compare-by-meaning].
+//!
+//! The table of effects (`machineconfig/src/effects.rs`) gives the worst case for each setting. A
+//! machine may need less, depending on its Talos version, its disks and the order of its lists.
+//!
+//! An upgrade of Ichor must not send a change that an earlier release has held or staged. Such a
+//! change keeps the effects that the earlier release gave it, until a person edits it.
 
 use super::lookup::{MAIN, find};
 use crate::common::text::hash;
 use crate::common::version::Minor;
 use crate::last_change::LastChange;
+use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::conditions::machine::{INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED};
 use ichor_crds::conditions::{CHANGE_ASSESSED, READY};
 use ichor_crds::{Install, TalosMachine};
@@ -17,13 +24,17 @@ use serde_json::{Value, json};
 /// What has decided the effects of a change.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Basis {
-    /// The table, because nothing about the machine matters.
+    /// The table of effects decided, because nothing about the machine changes the result.
     Table,
-    /// The machine. The condition `ChangeAssessed` records this, so that the change does not look inherited in the next reconcile.
+    /// Facts about the machine decided. The condition `ChangeAssessed` records this, so that the
+    /// next reconcile does not take the change for [`Self::Inherited`].
     Machine,
-    /// The same for a change of the old features. It has another reason, because releases up to 0.7.0 have always rebooted for those.
+    /// Like [`Self::Machine`], for a change of `machine.features` that Talos 1.14 applies at once.
+    /// The condition gets a different reason, because releases of Ichor up to 0.7.0 always rebooted
+    /// for such a change.
     MachineWithFeatures,
-    /// The table, because an earlier release may have held or staged this very configuration. An upgrade of Ichor must not release it.
+    /// The table of effects decided, because an earlier release of Ichor may have held or staged
+    /// exactly this configuration. Upgrading Ichor must not send it to the machine.
     Inherited,
 }
 
@@ -38,16 +49,18 @@ impl Basis {
     }
 }
 
-/// A configuration for a machine, compared with the one that it runs.
+/// A new configuration for a machine, compared with the configuration that the machine runs.
 pub(super) struct Assessment {
     pub config: Config,
     pub differences: Vec<Difference>,
     pub basis: Basis,
-    /// The new installation disk. The effects assume that Talos runs from it.
+    /// The new installation disk, if the effects assume that Talos already runs from that disk.
     pub assumed_disk: Option<Install>,
 }
 
 impl Assessment {
+    /// Compares `declared` with `current`, and lowers the effects as far as the machine allows. The
+    /// result may have its lists in the order of `current`, because a new order needs a reboot.
     pub fn of(
         machine: &TalosMachine,
         last: &LastChange,
@@ -55,16 +68,16 @@ impl Assessment {
         declared: Config,
         concealed: &Concealed,
     ) -> Self {
-        let mut literal = Self {
+        let mut by_table = Self {
             differences: concealed.diff(current, &declared),
             config: declared,
             basis: Basis::Table,
             assumed_disk: None,
         };
-        if effect(&literal.differences) == Effect::Immediate {
-            return literal;
+        if effect(&by_table.differences) == Effect::Immediate {
+            return by_table;
         }
-        let config = literal.config.clone().in_order_of(current);
+        let config = by_table.config.clone().in_order_of(current);
         let mut details = concealed.details(current, &config);
         let assumed_disk = lower_effects(&mut details, machine, last, current, &config);
         let basis = if details.iter().any(is_live_feature) {
@@ -77,15 +90,17 @@ impl Assessment {
             .into_iter()
             .map(|detail| detail.difference)
             .collect();
-        if differences == literal.differences && config == literal.config && !depends_on_version {
-            return literal;
+        if differences == by_table.differences && config == by_table.config && !depends_on_version {
+            return by_table;
         }
-        let mut listed = literal.differences.iter();
-        let was_held = is_assessed_by_earlier(machine, &literal.config)
-            && listed.any(|difference| ends_limit(difference, current, &config));
-        if was_held || is_inherited(machine, last, &literal.config) {
-            literal.basis = Basis::Inherited;
-            return literal;
+        let was_held = was_assessed_by_0_6_0(machine, &by_table.config)
+            && by_table
+                .differences
+                .iter()
+                .any(|difference| removes_ephemeral_limit(difference, current, &config));
+        if was_held || is_inherited(machine, last, &by_table.config) {
+            by_table.basis = Basis::Inherited;
+            return by_table;
         }
         Self {
             config,
@@ -96,7 +111,7 @@ impl Assessment {
     }
 }
 
-/// Lists the differences for a person, with their effects on this machine.
+/// Returns the differences to show to a user, with the effects that they have on this machine.
 pub fn shown(
     machine: &TalosMachine,
     last: &LastChange,
@@ -104,7 +119,7 @@ pub fn shown(
     rendered: &Config,
     concealed: &Concealed,
 ) -> Vec<Difference> {
-    if (is_inherited(machine, last, rendered) || is_assessed_by_earlier(machine, rendered))
+    if (is_inherited(machine, last, rendered) || was_assessed_by_0_6_0(machine, rendered))
         && Assessment::of(machine, last, current, rendered.clone(), concealed).basis
             == Basis::Inherited
     {
@@ -137,27 +152,39 @@ pub(crate) fn is_ephemeral(path: &str) -> bool {
         || path.starts_with("VolumeConfig EPHEMERAL: provisioning")
 }
 
-/// The status has this configuration already, but no assessment. The reason of `Ready` would not do, because a lost connection replaces it.
+/// Whether an earlier release of Ichor may have held or staged the `declared` configuration.
+///
+/// In that case the status already has the hash of the configuration, but the machine is not ready
+/// and has no condition `ChangeAssessed`. The reason of `Ready` alone is no proof, because a lost
+/// connection overwrites it.
 fn is_inherited(machine: &TalosMachine, last: &LastChange, declared: &Config) -> bool {
-    machine.status.as_ref().is_some_and(|status| {
-        let has = |kind: &str| {
-            let mut conditions = status.conditions.iter();
-            conditions.any(|condition| condition.type_ == kind && condition.status == "True")
-        };
-        // The machine has run this configuration before. Unless its correction is staged or held, the difference is only drift.
-        let is_drift = status.applied_hash == status.config_hash
-            && last.reboot.is_none()
-            && !status.conditions.iter().any(|condition| {
-                [INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED].contains(&condition.reason.as_str())
-            });
-        !has(READY)
-            && !is_drift
-            && !has(CHANGE_ASSESSED)
-            && status.config_hash == Some(hash(&declared.to_yaml()))
-    })
+    let conditions = machine.conditions();
+    let is_true = |kind: &str| {
+        conditions
+            .iter()
+            .any(|condition| condition.type_ == kind && condition.status == "True")
+    };
+    let awaits_wipe_or_reboot = conditions.iter().any(|condition| {
+        [INSTALL_TIME_ONLY_CHANGE, REBOOT_REQUIRED].contains(&condition.reason.as_str())
+    });
+    // If the machine has run this configuration before, the difference is only drift, unless the
+    // correction of that drift is already staged or held.
+    let is_drift = machine.applied_hash() == machine.config_hash()
+        && last.reboot.is_none()
+        && !awaits_wipe_or_reboot;
+    !is_true(READY) && !is_drift && !is_true(CHANGE_ASSESSED) && is_in_status(machine, declared)
 }
 
-/// Returns the disk that the new effects assume.
+/// Whether `status.configHash` of the machine is the hash of this configuration.
+fn is_in_status(machine: &TalosMachine, config: &Config) -> bool {
+    machine
+        .config_hash()
+        .is_some_and(|recorded| recorded == hash(&config.to_yaml()))
+}
+
+/// Lowers the effect of each difference for which this machine needs less than the table says.
+///
+/// Returns the new installation disk if a lowered effect assumes that Talos runs from that disk.
 fn lower_effects(
     details: &mut [Detail],
     machine: &TalosMachine,
@@ -165,21 +192,21 @@ fn lower_effects(
     current: &Config,
     rendered: &Config,
 ) -> Option<Install> {
-    // The last difference stands for unlisted ones.
+    // The list is cut off, and its last entry stands for all differences that are not listed.
     if details.len() >= DIFFERENCES_MAX {
         return None;
     }
     let mut assumed_disk = None;
     for detail in details {
-        if is_live_feature(detail) && is_assessed_without_features(machine, rendered) {
+        if is_live_feature(detail) && was_assessed_without_features(machine, rendered) {
             detail.is_live_since_1_14 = false;
         }
         let difference = &mut detail.difference;
         let needs_wipe = difference.effect == Effect::Installation;
         // Talos does not reload udev when its last rule is removed.
-        let ends_rules = difference.path.starts_with("machine.udev")
+        let removes_last_udev_rule = difference.path.starts_with("machine.udev")
             && find(rendered, MAIN, "/machine/udev/rules/0").is_none();
-        if detail.is_live_since_1_14 && runs_1_14(machine) && !ends_rules {
+        if detail.is_live_since_1_14 && runs_1_14(machine) && !removes_last_udev_rule {
             difference.effect = Effect::Immediate;
         } else if needs_wipe && is_install_disk(&difference.path) {
             if is_revert(last, current, rendered, is_install_disk) {
@@ -188,18 +215,19 @@ fn lower_effects(
                 difference.effect = Effect::Immediate;
                 assumed_disk = Some(disk);
             }
-        } else if ends_limit(difference, current, rendered) {
+        } else if removes_ephemeral_limit(difference, current, rendered) {
             difference.effect = Effect::Reboot;
         } else if needs_wipe
             && is_ephemeral(&difference.path)
-            && loses_its_limit(rendered, current)
-            && is_revert(last, current, rendered, |part| {
-                part.starts_with("VolumeConfig: provisioning")
+            && ephemeral_loses_limit(rendered, current)
+            && is_revert(last, current, rendered, |path| {
+                path.starts_with("VolumeConfig: provisioning")
             })
         {
+            // The change brings back a size limit of EPHEMERAL that the unproven change removed.
             difference.effect = Effect::Immediate;
         } else if needs_wipe && is_volume_size(&difference.path) {
-            if grows(&difference.path, current, rendered) == Some(true) {
+            if may_grow(&difference.path, current, rendered) == Some(true) {
                 difference.effect = Effect::Reboot;
             } else if is_revert(last, current, rendered, is_volume_size) {
                 difference.effect = Effect::Immediate;
@@ -209,40 +237,44 @@ fn lower_effects(
     assumed_disk
 }
 
+/// Whether a difference is in `machine.features`, and Talos applies it at once from 1.14 on.
 fn is_live_feature(detail: &Detail) -> bool {
     detail.is_live_since_1_14 && detail.difference.path.starts_with("machine.features.")
 }
 
-/// Whether release 0.6.0 or 0.7.0 has assessed this very configuration. It stays staged or held, with that order of its lists.
-fn is_assessed_without_features(machine: &TalosMachine, rendered: &Config) -> bool {
-    machine.status.as_ref().is_some_and(|status| {
-        let mut conditions = status.conditions.iter();
-        conditions.any(|condition| {
-            condition.type_ == CHANGE_ASSESSED
-                && Some(condition.reason.as_str()) != Basis::MachineWithFeatures.reason()
-        }) && status.config_hash == Some(hash(&rendered.to_yaml()))
-    })
+/// Whether Ichor 0.6.0 or 0.7.0 has assessed exactly this configuration. These releases required a
+/// reboot for `machine.features`, so the change stays staged or held. Its lists keep the order that
+/// this assessment gave them.
+fn was_assessed_without_features(machine: &TalosMachine, rendered: &Config) -> bool {
+    let has_old_reason = machine.conditions().iter().any(|condition| {
+        condition.type_ == CHANGE_ASSESSED
+            && Some(condition.reason.as_str()) != Basis::MachineWithFeatures.reason()
+    });
+    has_old_reason && is_in_status(machine, rendered)
 }
 
-/// Whether the machine is known to run Talos 1.14 or later. An early pre-release may lack a controller.
+/// Whether the machine is known to run Talos 1.14 or later. Alphas and betas of 1.14.0 do not
+/// count, because they may lack a controller that applies a setting without a reboot.
 fn runs_1_14(machine: &TalosMachine) -> bool {
-    let status = machine.status.as_ref();
-    let version = status.and_then(|status| status.talos_version.as_deref());
-    version.is_some_and(|version| {
+    machine.talos_version().is_some_and(|version| {
         let is_early = version.starts_with("v1.14.0-alpha") || version.starts_with("v1.14.0-beta");
         Minor::of(version) >= Some(Minor::new(1, 14)) && !is_early
     })
 }
 
-/// Whether these settings only return to their values before the machine's unproven change. Talos ignores the old disk and the smaller size,
-/// and a hold would keep the rest of a revert from the machine.
+/// Whether the settings that `includes` selects by path only return to the values that they had
+/// before the machine's unproven change.
+///
+/// Talos ignores the old disk or the smaller size in such a revert. If Ichor held the revert for a
+/// wipe, its other settings would not reach the machine either.
 fn is_revert(
     last: &LastChange,
     current: &Config,
     rendered: &Config,
     includes: fn(&str) -> bool,
 ) -> bool {
-    // Staging the revert has ended the record.
+    // Staging a revert ends the record of the unproven change, so the comparison below would no
+    // longer recognize the revert.
     let staged = last
         .reboot
         .as_ref()
@@ -257,12 +289,16 @@ fn is_revert(
     parts.retain(|part| includes(&part.path));
     !parts.is_empty()
         && parts.iter().all(|new| {
-            let mut recorded = change.content.parts().iter();
-            recorded.any(|old| (old.place, old.before) == (new.place, new.after))
+            change
+                .content
+                .parts()
+                .iter()
+                .any(|old| (old.place, old.before) == (new.place, new.after))
         })
 }
 
-/// Returns the disk that a configuration selects; `None` for an expression from a patch, which Ichor cannot evaluate.
+/// Returns the installation disk that a configuration selects. Returns `None` if a patch selects
+/// the disk with its own expression, which Ichor cannot evaluate.
 fn install_disk(machine: &TalosMachine, config: &Config) -> Option<Install> {
     if let Some(document) = find(config, "UnattendedInstallConfig", "") {
         let install = machine.spec.install.clone()?;
@@ -271,21 +307,23 @@ fn install_disk(machine: &TalosMachine, config: &Config) -> Option<Install> {
             .then_some(install);
     }
     let install = find(config, MAIN, "/machine/install")?;
-    // Talos prefers the selector.
-    let mut fields = ["diskSelector", "disk"].into_iter();
-    let field = fields.find(|field| !install[*field].is_null())?;
+    // If both fields are set, Talos uses the selector.
+    let field = ["diskSelector", "disk"]
+        .into_iter()
+        .find(|field| !install[*field].is_null())?;
     serde_json::from_value(json!({(field): install[field]})).ok()
 }
 
-/// Whether the next boot may grow the volume of a path. Talos 1.9 to 1.14 do that up to a size in bytes (`volumes/grow.go`), so this is
-/// `None` for a size that depends on the disk.
-fn grows(path: &str, current: &Config, rendered: &Config) -> Option<bool> {
+/// Whether the next boot may grow the volume that `path` refers to. Talos 1.9 to 1.14 grow a volume
+/// up to its maximum size in bytes (`volumes/grow.go`). Returns `None` if a maximum size depends on
+/// the size of the disk.
+fn may_grow(path: &str, current: &Config, rendered: &Config) -> Option<bool> {
     let (volume, _) = path.strip_prefix("VolumeConfig ")?.split_once(':')?;
     let old = provisioning(current, volume)?;
     let new = provisioning(rendered, volume)?;
-    let is_on = match volume {
+    let is_growth_enabled = match volume {
         "EPHEMERAL" => new["grow"] != false,
-        // Without a size, these are directories.
+        // Without a maximum size, these volumes are only directories on EPHEMERAL.
         "CRI" | "ETCD" | "KUBELET" | "LOG" => new["grow"] == true && old["maxSize"].is_string(),
         _ => false,
     };
@@ -293,13 +331,14 @@ fn grows(path: &str, current: &Config, rendered: &Config) -> Option<bool> {
         None => Some(u64::MAX),
         Some(size) => size_in_bytes(size).filter(|bytes| *bytes > 0),
     };
-    Some(is_on && limit(new)? >= limit(old)?)
+    Some(is_growth_enabled && limit(new)? >= limit(old)?)
 }
 
-/// Whether EPHEMERAL returns to its defaults, and had only another size. It then grows at the next boot.
-fn loses_its_limit(current: &Config, rendered: &Config) -> bool {
+/// Whether EPHEMERAL has its default provisioning in `after`, and differed from that only in size
+/// in `before`. The volume then grows at the next boot.
+fn ephemeral_loses_limit(before: &Config, after: &Config) -> bool {
     let [old, new] =
-        [current, rendered].map(|config| volume_of(config, "EPHEMERAL").unwrap_or(&Value::Null));
+        [before, after].map(|config| volume_of(config, "EPHEMERAL").unwrap_or(&Value::Null));
     let disk = &old["provisioning"]["diskSelector"]["match"];
     new["provisioning"].is_null()
         && (disk.is_null() || disk == "system_disk")
@@ -308,23 +347,26 @@ fn loses_its_limit(current: &Config, rendered: &Config) -> bool {
             .all(|field| old[field] == new[field])
 }
 
-/// Whether a difference belongs to the removal of EPHEMERAL's limit, and is more than a larger size. Release 0.6.0 has held that for a wipe.
-fn ends_limit(difference: &Difference, current: &Config, rendered: &Config) -> bool {
+/// Whether a difference is part of removing the size limit of EPHEMERAL. A difference that
+/// [`may_grow`] already covers does not count. Ichor 0.6.0 held the other ones for a wipe, although
+/// a reboot is enough.
+fn removes_ephemeral_limit(difference: &Difference, current: &Config, rendered: &Config) -> bool {
     let path = &difference.path;
     difference.effect == Effect::Installation
         && difference.rendered.is_none()
         && is_ephemeral(path)
-        && loses_its_limit(current, rendered)
-        && !(is_volume_size(path) && grows(path, current, rendered) == Some(true))
+        && ephemeral_loses_limit(current, rendered)
+        && !(is_volume_size(path) && may_grow(path, current, rendered) == Some(true))
 }
 
-/// Whether release 0.6.0 has assessed this very configuration. It wrote the type of the condition as its reason.
-fn is_assessed_by_earlier(machine: &TalosMachine, declared: &Config) -> bool {
-    machine.status.as_ref().is_some_and(|status| {
-        let mut conditions = status.conditions.iter();
-        conditions.any(|condition| condition.reason == CHANGE_ASSESSED)
-            && status.config_hash == Some(hash(&declared.to_yaml()))
-    })
+/// Whether Ichor 0.6.0 has assessed exactly this configuration. That release gave the condition
+/// `ChangeAssessed` the reason `ChangeAssessed`.
+fn was_assessed_by_0_6_0(machine: &TalosMachine, declared: &Config) -> bool {
+    machine
+        .conditions()
+        .iter()
+        .any(|condition| condition.reason == CHANGE_ASSESSED)
+        && is_in_status(machine, declared)
 }
 
 fn provisioning<'a>(config: &'a Config, volume: &str) -> Option<&'a Value> {
@@ -332,8 +374,9 @@ fn provisioning<'a>(config: &'a Config, volume: &str) -> Option<&'a Value> {
 }
 
 fn volume_of<'a>(config: &'a Config, volume: &str) -> Option<&'a Value> {
-    let mut documents = config.documents().iter();
-    let found = documents
+    let document = config
+        .documents()
+        .iter()
         .find(|document| document.kind() == "VolumeConfig" && document.name() == Some(volume))?;
-    Some(found.value())
+    Some(document.value())
 }

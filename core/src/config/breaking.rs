@@ -1,18 +1,25 @@
-//! The settings that a release of Talos breaks. The source is `hack/release.toml` of siderolabs/talos.
+//! Warns about settings that stop working after an upgrade to a new minor release of Talos. The
+//! source of the table is `hack/release.toml` in siderolabs/talos.
 
+use crate::MachineExt as _;
 use crate::common::version::Minor;
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::Config;
 use serde_json::Value;
 
+/// A setting that a release of Talos breaks.
 struct Row {
     release: Minor,
-    /// Where the setting may be: the kind of a document, and a path that passes through lists.
+    /// Where the setting may be: the kind of a document, and a dotted path in that document. If the
+    /// path leads through a list, every item is searched.
     places: &'static [(&'static str, &'static str)],
-    /// Tests a text or a number there, or a key of a map.
+    /// Whether the release breaks a value at one of the `places`. The function gets each string,
+    /// number or map key there.
     matches: fn(&str) -> bool,
-    /// Tests for another value there that solves the problem.
+    /// Recognizes a value that solves the problem. If one of the `places` has such a value, there
+    /// is no warning.
     unless: Option<fn(&str) -> bool>,
+    /// What goes wrong. It completes the sentence "Talos v1.x …".
     effect: &'static str,
     remedy: &'static str,
 }
@@ -44,7 +51,8 @@ const TABLE: [Row; 11] = [
         effect: "cannot start etcd 3.5",
         remedy: "Set cluster.etcd.image to etcd 3.6 first",
     },
-    // etcd refuses cipher suites with TLS 1.3. Talos reserves the other arguments (`services/etcd.go`).
+    // etcd refuses cipher suites with TLS 1.3. Talos reserves the other arguments
+    // (`services/etcd.go`).
     Row {
         release: Minor::new(1, 14),
         places: &[("v1alpha1", "cluster.etcd.extraArgs")],
@@ -140,13 +148,10 @@ const TABLE: [Row; 11] = [
     },
 ];
 
-/// Returns the minor release of a version if the machine runs an older one.
+/// Returns the minor release of `version` if the machine runs an older or an unknown release.
 pub fn new_release(machine: &TalosMachine, version: &str) -> Option<Minor> {
-    let runs = machine
-        .status
-        .as_ref()
-        .and_then(|status| Minor::of(status.talos_version.as_deref()?));
-    Minor::of(version).filter(|release| runs < Some(*release))
+    let running = machine.talos_version().and_then(Minor::of);
+    Minor::of(version).filter(|release| running < Some(*release))
 }
 
 /// Whether Ichor knows of anything that a release breaks.
@@ -154,35 +159,37 @@ pub fn has_rows(release: Minor) -> bool {
     TABLE.iter().any(|row| row.release == release)
 }
 
-/// Returns the address of the notes of a release.
+/// Returns the URL of the release notes of a minor release.
 pub fn release_notes(release: Minor) -> String {
     format!("https://github.com/siderolabs/talos/releases/tag/{release}.0")
 }
 
-/// Says what a release breaks in a configuration. The texts have none of its values.
+/// Returns a warning for each setting in a configuration that a release breaks. The warnings quote
+/// no value from the configuration.
 pub fn warnings(release: Minor, config: &Config) -> Vec<String> {
     let finds = |row: &Row, matches: fn(&str) -> bool| {
         row.places.iter().any(|(kind, path)| {
-            let mut documents = config.documents().iter();
-            documents
-                .any(|document| document.kind() == *kind && has(document.value(), path, matches))
+            config.documents().iter().any(|document| {
+                document.kind() == *kind && has_match(document.value(), path, matches)
+            })
         })
     };
-    let rows = TABLE
+    TABLE
         .iter()
         .filter(|row| row.release == release)
         .filter(|row| finds(row, row.matches))
-        .filter(|row| row.unless.is_none_or(|solves| !finds(row, solves)));
-    rows.map(|row| format!("Talos {release} {}. {}", row.effect, row.remedy))
+        .filter(|row| row.unless.is_none_or(|solves| !finds(row, solves)))
+        .map(|row| format!("Talos {release} {}. {}", row.effect, row.remedy))
         .collect()
 }
 
-fn has(value: &Value, path: &str, matches: fn(&str) -> bool) -> bool {
+/// Whether any string, number or map key at the dotted `path` below `value` passes `matches`.
+fn has_match(value: &Value, path: &str, matches: fn(&str) -> bool) -> bool {
     let (field, rest) = path.split_once('.').unwrap_or((path, ""));
     match value {
-        Value::Array(items) => items.iter().any(|item| has(item, path, matches)),
+        Value::Array(items) => items.iter().any(|item| has_match(item, path, matches)),
         Value::Object(fields) if path.is_empty() => fields.keys().any(|key| matches(key)),
-        Value::Object(_) => has(&value[field], rest, matches),
+        Value::Object(_) => has_match(&value[field], rest, matches),
         Value::String(text) => path.is_empty() && matches(text),
         Value::Number(number) => path.is_empty() && matches(&number.to_string()),
         Value::Null | Value::Bool(_) => false,

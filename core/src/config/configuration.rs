@@ -1,19 +1,19 @@
-//! Renders the configuration of a machine from the objects of Ichor, for the controller and the command line.
+//! Renders the configuration of a machine from Ichor's objects, and compares it with the
+//! configuration that the machine runs. Both the controller and the command line use this module.
 
 pub use crate::common::text::hash;
-use crate::last_change::LastChange;
 pub use ichor_machineconfig::kubernetes_version;
 
+use crate::MachineExt as _;
 use crate::config::assessment::{Assessment, Basis};
 use crate::config::claims::{Claim, Conflict, claims};
 use crate::config::encryption::lacks_key;
-use crate::config::patch_text;
+use crate::config::lookup::find;
 use crate::config::risks::Risks;
-use crate::config::rotation;
 use crate::config::tested::{Refusal, Tested, TestedPatches};
-use ichor_crds::{
-    Install, MachineRole, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage,
-};
+use crate::config::{patch_text, reach, reboot_cause, rotation, sections};
+use crate::last_change::LastChange;
+use ichor_crds::{Install, TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use ichor_machineconfig::{
     Concealed, Config, Difference, Encryption, Finding, Input, Inventory, Part, RankedPatch,
     RenderError, Running, Secrets, Weight, findings, findings_allowing,
@@ -31,7 +31,7 @@ use std::sync::{Arc, OnceLock};
 pub struct Objects {
     /// The machine.
     pub machine: TalosMachine,
-    /// Its cluster.
+    /// The cluster of the machine.
     pub cluster: TalosCluster,
     /// The patches that apply to the machine, with the texts from their Secrets.
     pub patches: Vec<TalosConfigPatch>,
@@ -45,7 +45,7 @@ pub struct Rendered {
     text: String,
     hash: String,
     concealed: Concealed,
-    /// It is made at its first use, because most configurations are only compared.
+    /// The inventory is built on first use, because most configurations are only compared as text.
     inventory: Arc<OnceLock<Option<Inventory>>>,
 }
 
@@ -61,13 +61,13 @@ impl Rendered {
         }
     }
 
-    /// Takes the text of a configuration that was not rendered from objects.
+    /// Wraps the text of a configuration, without marking any of its values as concealed.
     pub fn of_text(text: String) -> Self {
-        let (hash, concealed) = (hash(&text), Concealed::default());
+        let hash = hash(&text);
         Self {
             text,
             hash,
-            concealed,
+            concealed: Concealed::default(),
             inventory: Arc::default(),
         }
     }
@@ -77,7 +77,7 @@ impl Rendered {
         &self.text
     }
 
-    /// Returns its values from Secrets, which no message may contain.
+    /// Returns the values that come from Secrets. No message may contain them.
     pub fn concealed(&self) -> &Concealed {
         &self.concealed
     }
@@ -87,10 +87,11 @@ impl Rendered {
         &self.hash
     }
 
-    /// Returns the digest of its value at the place of a part.
+    /// Returns the digest of the value that this configuration has at the place of `part`, or
+    /// `None` if it has no value there.
     pub fn value(&self, part: &Part) -> Option<u64> {
-        let list = || Config::parse(&self.text).ok().as_ref().map(Inventory::of);
-        self.inventory.get_or_init(list).as_ref()?.value(part)
+        let build = || Config::parse(&self.text).ok().as_ref().map(Inventory::of);
+        self.inventory.get_or_init(build).as_ref()?.value(part)
     }
 }
 
@@ -108,32 +109,37 @@ impl fmt::Debug for Rendered {
     }
 }
 
-/// What changes the configuration of a machine that has one.
+/// A new configuration for an already configured machine, and what sending it would change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Update {
     /// The new configuration. It keeps settings that Ichor does not know [keep-unknown-documents].
     pub rendered: Rendered,
-    /// How it differs from the current one. A machine without differences needs no update, even if the texts differ.
+    /// How the new configuration differs from the current one. Without differences, the machine
+    /// needs no update, even if the texts differ.
     pub differences: Vec<Difference>,
-    /// The same, in the form by which the change is recognized on other machines.
+    /// The differences as digests, by which Ichor recognizes the same change on other machines.
     pub parts: Vec<Part>,
     /// What is risky about the differences.
     pub risks: Risks,
-    /// The addresses that the machine does not have yet. [`crate::config::fleet::Fleet::shared`] compares them with those of other machines.
+    /// The addresses that the machine does not have yet. [`crate::config::fleet::Fleet::shared`]
+    /// compares them with the addresses of other machines.
     pub added: Vec<Claim>,
-    /// Those of them that other machines have too, on links that may be isolated.
+    /// The `added` addresses that other machines also have, on links that may be isolated.
     pub shared: Vec<IpAddr>,
-    /// The differences that come only from a correction in Ichor [corrections-wait].
+    /// The differences that exist only because a release of Ichor has corrected its rendering
+    /// [corrections-wait].
     pub corrections: Vec<Difference>,
-    /// Says which patch needs a reboot, if the change needs one.
+    /// A message that names the patches that need a reboot, if the change needs one.
     pub reboot_cause: Option<String>,
-    /// The patches that cause the change, if Talos may have to try it.
+    /// The names of the patches that cause the change, if it may have to be sent in try mode.
     pub tried_patches: Vec<String>,
     /// What has decided the effects of the differences.
     pub basis: Basis,
-    /// A new installation disk. It holds the update until the machine has shown that Talos runs from it.
+    /// A new installation disk. The update waits until the machine has shown that Talos runs from
+    /// this disk.
     pub unconfirmed_disk: Option<Install>,
-    /// Whether a patch names the installer image. A configuration keeps its image when that patch is deleted.
+    /// Whether a patch sets the installer image. The image alone does not show this, because a
+    /// configuration keeps its image after that patch is deleted.
     pub has_patched_image: bool,
 }
 
@@ -148,7 +154,7 @@ pub enum ConfigurationError {
         /// The reason and the remedy.
         reason: String,
     },
-    /// The patches select another disk than `spec.install`, which a person has confirmed.
+    /// The patches select a different disk than `spec.install`, which a person has confirmed.
     #[error(
         "a TalosConfigPatch sets a different installation disk than spec.install of the TalosMachine; remove the disk from the patch"
     )]
@@ -165,15 +171,16 @@ pub enum ConfigurationError {
 }
 
 impl Objects {
-    /// Adds a patch. It replaces the stored one with the same name.
+    /// Adds a patch, or replaces the patch with the same name.
     pub fn set_patch(&mut self, patch: TalosConfigPatch) {
         let name = &patch.metadata.name;
         self.patches.retain(|stored| stored.metadata.name != *name);
         self.patches.push(patch);
     }
 
-    /// Renders the configuration of the machine. `current` is the one that it runs, if it was read. Its versions are kept, because only
-    /// operations change them.
+    /// Renders the configuration of the machine. `current` is the configuration that the machine
+    /// runs, if it was read. The result keeps the versions in `current`, because only operations
+    /// change versions.
     pub fn render(
         &self,
         current: Option<&Config>,
@@ -182,7 +189,8 @@ impl Objects {
         self.render_using(current, secrets, &TestedPatches::default())
     }
 
-    /// Like [`Self::render`], for one of many renders with the same patches.
+    /// Like [`Self::render`], but skips the tests of patches that `tested` has already seen pass.
+    /// Use this for many renders with the same patches.
     pub(crate) fn render_using(
         &self,
         current: Option<&Config>,
@@ -190,29 +198,34 @@ impl Objects {
         tested: &TestedPatches,
     ) -> Result<Config, ConfigurationError> {
         let patches = self.parse_patches(tested)?;
-        let config = self.render_with(current, secrets, &patches);
-        config.map_err(|error| self.conceal(error.into()))
+        self.render_with(current, secrets, &patches)
+            .map_err(|error| self.conceal(error.into()))
     }
 
     /// Returns the parts of the patches that no message may contain.
     pub fn concealed(&self) -> Concealed {
-        patch_text::concealed(self.patches.iter().map(|it| &it.spec))
+        patch_text::concealed(self.patches.iter().map(|patch| &patch.spec))
     }
 
+    /// Hides the concealed values of the patches in the text of an error.
     fn conceal(&self, error: ConfigurationError) -> ConfigurationError {
         let concealed = self.concealed();
         if let ConfigurationError::Patch { name, reason } = error {
             let reason = concealed.message(&reason);
             return ConfigurationError::Patch { name, reason };
         }
-        match concealed.message(&error.to_string()) {
-            text if text == error.to_string() => error,
-            text => ConfigurationError::Unusable(text),
+        let original = error.to_string();
+        let message = concealed.message(&original);
+        if message == original {
+            error
+        } else {
+            ConfigurationError::Unusable(message)
         }
     }
 
-    /// Like [`Self::render`], but fails if the patches do not give a complete configuration. A machine that was not read may run others with
-    /// problems, so those can be shown.
+    /// Like [`Self::render`], but fails if the patches do not give a complete configuration, or
+    /// delete an encryption key that `current` has. Other problems do not keep the result from
+    /// being shown, because a machine that was not read may already run with them.
     pub fn render_complete(
         &self,
         current: Option<&Config>,
@@ -231,7 +244,8 @@ impl Objects {
         Ok(config)
     }
 
-    /// Fails if a render repeats an exemption or a key slot. Admission allows that for the time of a rename, but no machine can run with it.
+    /// Fails if a configuration repeats a Pod Security exemption or a key slot. Admission allows a
+    /// repeat, because a renamed patch exists twice for a moment. But no machine can run with it.
     pub fn refuse_repeats(
         &self,
         config: &Config,
@@ -241,13 +255,14 @@ impl Objects {
         self.refuse(|finding| repeats.contains(finding), None, config, secrets)
     }
 
-    /// Renders the first configuration of the machine. A person has confirmed the disk to install Talos on, so patches may not select another
-    /// one.
+    /// Renders the first configuration of the machine. Fails if a patch selects a different
+    /// installation disk than the disk that a person has confirmed.
     pub fn render_first(&self, secrets: &Secrets) -> Result<Rendered, ConfigurationError> {
         self.first(secrets).map(|(rendered, _)| rendered)
     }
 
-    /// Like [`Self::render_first`], and also returns the addresses to compare with those of other machines.
+    /// Like [`Self::render_first`], but also returns the machine's addresses, so that the caller
+    /// can compare them with the addresses of other machines.
     pub fn first(&self, secrets: &Secrets) -> Result<(Rendered, Vec<Claim>), ConfigurationError> {
         let config = self.render(None, secrets)?;
         if install_disk(&config) != install_disk(&self.render_unpatched(None, secrets)?) {
@@ -258,7 +273,8 @@ impl Objects {
         Ok((Rendered::new(&config, concealed), added))
     }
 
-    /// Renders the configuration for a machine that runs `current`, and compares them.
+    /// Renders the configuration for a machine that runs `current`, checks it, and compares it with
+    /// `current`.
     pub fn update(
         &self,
         current: &Config,
@@ -267,16 +283,18 @@ impl Objects {
         self.update_using(current, secrets, &TestedPatches::default())
     }
 
-    /// Like [`Self::update`], for one of many machines with the same patches.
+    /// Like [`Self::update`], but skips the tests of patches that `tested` has already seen pass.
+    /// Use this for many machines with the same patches.
     pub(crate) fn update_using(
         &self,
         current: &Config,
         secrets: &Secrets,
         tested: &TestedPatches,
     ) -> Result<Update, ConfigurationError> {
-        let config = self.render_using(Some(current), secrets, tested)?;
-        let mut config = config.keep_unknown(current);
-        let is_control_plane = self.machine.spec.role == Some(MachineRole::ControlPlane);
+        let mut config = self
+            .render_using(Some(current), secrets, tested)?
+            .keep_unknown(current);
+        let is_control_plane = self.machine.is_control_plane();
         rotation::keep_order(&self.cluster, is_control_plane, current, &mut config);
         Ok(Update {
             added: self.check(Some(current), &config, secrets)?,
@@ -284,7 +302,8 @@ impl Objects {
         })
     }
 
-    /// Returns the update from `current` to a render of these objects, without checking that render or its addresses.
+    /// Returns the update from `current` to `declared`, which is a render of these objects. Unlike
+    /// [`Self::update`], this checks neither the render nor its addresses.
     pub(crate) fn compare(
         &self,
         current: &Config,
@@ -293,7 +312,8 @@ impl Objects {
         tested: &TestedPatches,
     ) -> Update {
         let concealed = self.concealed();
-        // An acceptance of a hidden value must not cover another one [accept-risky-changes].
+        // Give each hidden value its own digest. Otherwise, accepting one hidden value would also
+        // accept every other [accept-risky-changes].
         let keyed = concealed.clone().with_digests(secrets);
         let Assessment {
             config,
@@ -316,7 +336,7 @@ impl Objects {
             &keyed,
         );
         let rotated = rotation::replaceable(&self.cluster, current);
-        risks.keys.retain(|it| !rotated.contains(it));
+        risks.keys.retain(|field| !rotated.contains(field));
         let mut rendered = Rendered::new(&config, concealed);
         let mut parts = Vec::new();
         if !differences.is_empty() {
@@ -324,36 +344,34 @@ impl Objects {
             parts = inventory.since(&Inventory::of(current));
             rendered.inventory = Arc::new(Some(inventory).into());
         }
-        let without = |patch: &TalosConfigPatch| {
+        let render_without = |patch: &TalosConfigPatch| {
             let mut others = self.clone();
             others
                 .patches
                 .retain(|other| other.metadata.name != patch.metadata.name);
             others.render_using(Some(current), secrets, tested).ok()
         };
-        let has_patched_image = install_image(&config).is_some_and(|image| {
-            // The text may have the image in a comment. Only a render that keeps nothing shows that.
-            self.patches
-                .iter()
-                .any(|patch| patch.spec.patch.contains(image))
-                && self
-                    .render_using(None, secrets, tested)
-                    .ok()
-                    .is_none_or(|first| install_image(&first) == Some(image))
-        });
-        let is_inside = self.machine.spec.role == Some(MachineRole::ControlPlane)
-            && super::reach::runs_ichor(&self.cluster);
-        let mut changed = Vec::new();
-        if risks.network.is_some() || is_inside {
-            changed.extend(parts.iter().map(|part| super::sections::of(&part.path)));
-            changed.dedup();
+        let has_patched_image = self.has_patched_image(&config, secrets, tested);
+        // Try mode is for changes of the network, and for the control planes of the cluster in
+        // which Ichor runs [try-network-changes] [try-the-only-api-server].
+        let is_own_control_plane =
+            self.machine.is_control_plane() && reach::runs_ichor(&self.cluster);
+        let mut tried_sections = Vec::new();
+        if risks.network.is_some() || is_own_control_plane {
+            tried_sections.extend(parts.iter().map(|part| sections::of(&part.path)));
+            tried_sections.dedup();
         }
         Update {
             has_patched_image,
-            tried_patches: super::reboot_cause::sources(&self.patches, without, &changed, &parts),
-            reboot_cause: super::reboot_cause::describe(
+            tried_patches: reboot_cause::causing_patches(
                 &self.patches,
-                without,
+                render_without,
+                &tried_sections,
+                &parts,
+            ),
+            reboot_cause: reboot_cause::describe(
+                &self.patches,
+                render_without,
                 &differences,
                 &parts,
             ),
@@ -369,8 +387,35 @@ impl Objects {
         }
     }
 
-    /// Returns the differences that Ichor 0.1 would not have found, unless a later release has seen the machine run its render. That one applied
-    /// deletions last, and kept a KubeSpanEndpointsConfig as an unknown document.
+    /// Whether the installer image in `config` comes from a patch.
+    fn has_patched_image(
+        &self,
+        config: &Config,
+        secrets: &Secrets,
+        tested: &TestedPatches,
+    ) -> bool {
+        let Some(image) = install_image(config) else {
+            return false;
+        };
+        if !self
+            .patches
+            .iter()
+            .any(|patch| patch.spec.patch.contains(image))
+        {
+            return false;
+        }
+        // A patch may mention the image only in a comment, while `config` has kept the image from
+        // the machine. A render without the machine's configuration tells the two cases apart.
+        self.render_using(None, secrets, tested)
+            .ok()
+            .is_none_or(|first| install_image(&first) == Some(image))
+    }
+
+    /// Returns the differences that Ichor 0.1 would not have found [corrections-wait].
+    ///
+    /// Ichor 0.1 applied the deletions of a patch last, and kept a KubeSpanEndpointsConfig as an
+    /// unknown document. The result is empty once a later release has seen the machine run its
+    /// render (`status.matchedAt`).
     fn corrections(
         &self,
         current: &Config,
@@ -379,7 +424,7 @@ impl Objects {
         secrets: &Secrets,
     ) -> Vec<Difference> {
         let status = self.machine.status.as_ref();
-        if differences.is_empty() || status.is_some_and(|it| it.matched_at.is_some()) {
+        if differences.is_empty() || status.is_some_and(|status| status.matched_at.is_some()) {
             return Vec::new();
         }
         let mut patches = self
@@ -387,22 +432,30 @@ impl Objects {
             .unwrap_or_default();
         let mut is_reordered = false;
         for (_, patch) in &mut patches {
-            if let Some(earlier) = patch.with_deletions_last() {
-                (*patch, is_reordered) = (Rc::new(earlier), true);
+            if let Some(reordered) = patch.with_deletions_last() {
+                *patch = Rc::new(reordered);
+                is_reordered = true;
             }
         }
-        let earlier = is_reordered.then(|| self.render_with(Some(current), secrets, &patches));
-        let corrected = earlier
-            .and_then(Result::ok)
-            .map(|it| self.concealed().diff(&it, config));
-        let is_corrected = |it: &&Difference| {
-            corrected.iter().flatten().any(|same| same.path == it.path)
-                || (it.path == "document KubeSpanEndpointsConfig" && it.rendered.is_none())
+        let corrected = if is_reordered
+            && let Ok(old_render) = self.render_with(Some(current), secrets, &patches)
+        {
+            self.concealed().diff(&old_render, config)
+        } else {
+            Vec::new()
+        };
+        let is_corrected = |difference: &&Difference| {
+            corrected
+                .iter()
+                .any(|correction| correction.path == difference.path)
+                || (difference.path == "document KubeSpanEndpointsConfig"
+                    && difference.rendered.is_none())
         };
         differences.iter().filter(is_corrected).cloned().collect()
     }
 
-    /// Renders the configuration without patches, and then after each of them, with its name.
+    /// Renders the configuration without patches, and again after each patch. Each result comes
+    /// with the name of the last patch that was applied. Renders that fail are left out.
     pub(super) fn layers(
         &self,
         secrets: &Secrets,
@@ -425,7 +478,8 @@ impl Objects {
         Ok(self.render_with(current, secrets, &[])?)
     }
 
-    /// Refuses problems that `config` adds to what the machine runs [check-the-render]. Returns the addresses that it adds.
+    /// Fails if `config` has a problem that `current` does not have [check-the-render]. Returns the
+    /// addresses that `config` adds.
     fn check(
         &self,
         current: Option<&Config>,
@@ -440,7 +494,7 @@ impl Objects {
         )?;
         self.refuse_deleted_key(current, config, secrets)?;
         let known = current
-            .map(|it| claims(&self.machine, it))
+            .map(|current| claims(&self.machine, current))
             .unwrap_or_default();
         Ok(claims(&self.machine, config)
             .difference(&known)
@@ -448,8 +502,11 @@ impl Objects {
             .collect())
     }
 
-    /// Refuses a patch that deletes an encryption key of the machine, or for a new one, of the bundle. No sample has every key, so only the
-    /// real render shows this. If the bundle itself lacks a key, [`Risks`] says so.
+    /// Fails if a patch deletes an encryption key that the machine has. For a new machine, the keys
+    /// of the secrets bundle count instead.
+    ///
+    /// The tests of a patch cannot find this, because no sample configuration has every key. If the
+    /// bundle itself lacks a key, [`Risks`] reports that instead.
     fn refuse_deleted_key(
         &self,
         current: Option<&Config>,
@@ -465,18 +522,23 @@ impl Objects {
         Err(self.blame(problem, has_problem, current, secrets))
     }
 
+    /// Fails with the first finding in `config` that `is_refused` selects and that `current` does
+    /// not have. The error names the patch that causes the finding.
     fn refuse(
         &self,
-        counts: impl Fn(&Finding) -> bool,
+        is_refused: impl Fn(&Finding) -> bool,
         current: Option<&Config>,
         config: &Config,
         secrets: &Secrets,
     ) -> Result<(), ConfigurationError> {
-        let known = current.into_iter().flat_map(findings);
-        let known: HashSet<_> = known.map(|it| it.text).collect();
-        let mut found =
-            findings_allowing(config, &patch_text::allowed_by(&self.patches)).into_iter();
-        let new = found.find(|finding| counts(finding) && !known.contains(&finding.text));
+        let known: HashSet<_> = current
+            .into_iter()
+            .flat_map(findings)
+            .map(|finding| finding.text)
+            .collect();
+        let new = findings_allowing(config, &patch_text::allowed_by(&self.patches))
+            .into_iter()
+            .find(|finding| is_refused(finding) && !known.contains(&finding.text));
         let Some(new) = new else {
             return Ok(());
         };
@@ -486,7 +548,8 @@ impl Objects {
         Err(self.conceal(self.blame(&problem, has_problem, current, secrets)))
     }
 
-    /// Finds the patch with which a problem appears.
+    /// Returns an error that names the patch with which `problem` first appears. It names no patch
+    /// if the unpatched configuration already has the problem.
     fn blame(
         &self,
         problem: &str,
@@ -497,6 +560,7 @@ impl Objects {
         let patches = self
             .parse_patches(&TestedPatches::default())
             .unwrap_or_default();
+        // Bisect for the smallest number of patches that gives the problem.
         let counts: Vec<_> = (0..patches.len()).collect();
         let needed = counts.partition_point(|count| {
             let config = self.render_with(current, secrets, patches.split_at(*count).0);
@@ -542,17 +606,18 @@ impl Objects {
             name: stored.metadata.name.as_deref().unwrap_or_default(),
             patch,
         });
-        let volumes = self.storages.iter().flat_map(|it| &it.spec.volumes);
-        let volumes: Vec<_> = volumes.collect();
-        let status = self.machine.status.as_ref();
-        // Without any reading, an older image in a patch gets the version of the spec, like the other components.
+        let volumes: Vec<_> = self
+            .storages
+            .iter()
+            .flat_map(|storage| &storage.spec.volumes)
+            .collect();
+        // If nothing was read from the machine, assume that it runs the Kubernetes version of the
+        // spec. An older image in a patch then gets that version, like the other components.
         let assumed = current
             .is_none()
             .then_some(self.cluster.spec.kubernetes_version.as_str());
         let running = Running {
-            kubernetes: status
-                .and_then(|it| it.kubernetes_version.as_deref())
-                .or(assumed),
+            kubernetes: self.machine.kubernetes_version().or(assumed),
             config: current,
         };
         ichor_machineconfig::render(&Input {
@@ -585,20 +650,20 @@ pub(super) const INSTALL_IMAGE: [(&str, &str); 2] = [
 
 /// Returns the installer image in a configuration.
 pub fn install_image(config: &Config) -> Option<&str> {
-    let mut images = settings(config, &INSTALL_IMAGE).filter_map(|image| image?.as_str());
-    images.find(|image| !image.is_empty())
+    settings(config, &INSTALL_IMAGE)
+        .filter_map(|image| image?.as_str())
+        .find(|image| !image.is_empty())
 }
 
-/// Returns the values of settings.
+/// Returns the value of each setting in `fields`, which are pairs of a document kind and a JSON
+/// pointer.
 fn settings<'a>(
     config: &'a Config,
     fields: &'a [(&str, &str)],
 ) -> impl Iterator<Item = Option<&'a Value>> {
-    fields.iter().map(move |(kind, field)| {
-        let mut documents = config.documents().iter();
-        let document = documents.find(|it| it.kind() == *kind)?;
-        document.value().pointer(field)
-    })
+    fields
+        .iter()
+        .map(move |(kind, pointer)| find(config, kind, pointer))
 }
 
 #[cfg(test)]

@@ -1,4 +1,5 @@
-//! Says what a new endpoint or a new name of a Node breaks, before a person accepts it [accept-risky-changes].
+//! Warns about what a new cluster endpoint or a new Node name breaks, before a person accepts the
+//! change [accept-risky-changes].
 
 use super::lookup::{MAIN, find};
 use super::patch_text::SPLIT_CONTRACT;
@@ -8,24 +9,29 @@ use ichor_crds::{Acceptance, RiskyChange, is_object_name};
 use ichor_machineconfig::{Concealed, Config, network};
 use serde_json::{Value, json};
 
-/// The arguments of the API server that Talos sets to the endpoint, unless `extraArgs` has them (`control_plane_final.go`).
+/// The arguments of the API server that Talos sets to the cluster endpoint, unless `extraArgs` has
+/// them (`control_plane_final.go`).
 const TOKEN_ARGUMENTS: [&str; 2] = [ISSUER, AUDIENCES];
 const AUDIENCES: &str = "api-audiences";
 const ISSUER: &str = "service-account-issuer";
 const API_SERVER: &str = "KubeAPIServerConfig";
 const ACCOUNTS: &str = "KubeServiceAccountConfig";
-/// It names no value, because that may come from a Secret.
+/// The warning for a change that drops the issuer or all audiences of existing tokens. It quotes
+/// neither, because they may come from a Secret.
 const UNPINNED: &str = "The API server loses its issuer or audience, so every Pod's token becomes invalid, and Ichor's too if it runs in this \
     cluster. Keep the patch that pins service-account-issuer and api-audiences, or list the old value beside the new one";
 
 /// Where a configuration has the arguments of the API server.
 #[derive(Clone, Copy)]
 enum Format {
+    /// In `cluster.apiServer` of the main document.
     Legacy,
+    /// In a `KubeAPIServerConfig`.
     Document,
 }
 
-/// Returns the warning for a change in a status, which does not say whether issuer and audience are pinned.
+/// Returns the warning for a risky change that a status lists. The status does not show whether the
+/// issuer and the audience are pinned, so a new endpoint always gets the advice to pin them.
 pub fn warning(change: &RiskyChange, contract: &str) -> Option<String> {
     match change.setting.as_str() {
         Acceptance::ENDPOINT => {
@@ -48,7 +54,8 @@ pub fn old_node(change: &RiskyChange) -> Option<&str> {
     (change.setting == Acceptance::HOSTNAME && is_object_name(name)).then_some(name)
 }
 
-/// Ichor drains no Node while another Node has the same system UUID [never-by-name-alone].
+/// Returns the warning for a new Node name. The old Node fails the next upgrade, because Ichor does
+/// not drain a Node while another Node has the same system UUID [never-by-name-alone].
 pub(super) fn node_warning(name: Option<&str>) -> String {
     let name = name.unwrap_or("NAME");
     format!(
@@ -57,22 +64,27 @@ pub(super) fn node_warning(name: Option<&str>) -> String {
     )
 }
 
-/// Warns if a control plane would reject the tokens that it has issued. The patch for a new endpoint leaves out an argument that is pinned.
+/// Returns a warning if, after the change, a control plane would reject the service account tokens
+/// that it has issued. For a new endpoint, the warning suggests a patch that pins the arguments
+/// that are not pinned yet.
 pub(super) fn token_warning(current: &Config, rendered: &Config) -> Option<String> {
     let old = network::endpoint(current)?;
     if rendered.is_worker() {
         return None;
     }
-    let stays = |argument: &str, value: &str| values(rendered, argument).contains(&value);
+    let stays = |argument: &str, value: &str| argument_values(rendered, argument).contains(&value);
     let mut lost = TOKEN_ARGUMENTS.to_vec();
-    lost.retain(|argument| values(current, argument).contains(&old) && !stays(argument, old));
+    lost.retain(|argument| {
+        argument_values(current, argument).contains(&old) && !stays(argument, old)
+    });
     if network::endpoint(rendered)? != old && !lost.is_empty() {
         let format = find(rendered, API_SERVER, "").map_or(Format::Legacy, |_| Format::Document);
         return Some(pin_advice(old, &lost, format));
     }
-    // A token names the first issuer and all audiences, of which one must stay.
-    let issuer = values(current, ISSUER).first().copied()?;
-    let audiences = values(current, AUDIENCES);
+    // A token names the first issuer and all audiences. It stays valid if that issuer and at least
+    // one of the audiences remain.
+    let issuer = argument_values(current, ISSUER).first().copied()?;
+    let audiences = argument_values(current, AUDIENCES);
     let keeps_audience =
         audiences.is_empty() || audiences.iter().any(|audience| stays(AUDIENCES, audience));
     let stays_valid = keeps_audience && stays(ISSUER, issuer);
@@ -84,29 +96,33 @@ fn values<'a>(config: &'a Config, argument: &str) -> Vec<&'a str> {
     let extra = find(config, API_SERVER, "/extraArgs")
         .or_else(|| find(config, MAIN, "/cluster/apiServer/extraArgs"));
     if let Some(value) = extra.and_then(|arguments| arguments.get(argument)) {
-        return texts(value);
+        return list_items(value);
     }
     let Some(accounts) = find(config, ACCOUNTS, "") else {
         return network::endpoint(config).into_iter().collect();
     };
-    let issuer = texts(&accounts["issuer"]["issuerURL"]);
+    let issuer = list_items(&accounts["issuer"]["issuerURL"]);
     let accepted = &accounts["accepted"];
     if argument == ISSUER {
-        return [issuer, texts(&accepted["issuers"])].concat();
+        return [issuer, list_items(&accepted["issuers"])].concat();
     }
-    accepted.get("audiences").map_or(issuer, texts)
+    accepted.get("audiences").map_or(issuer, list_items)
 }
 
-fn texts(value: &Value) -> Vec<&str> {
+/// Returns the items of a setting that is a list or a comma-separated string.
+fn list_items(value: &Value) -> Vec<&str> {
     match value {
-        Value::Array(items) => items.iter().flat_map(texts).collect(),
+        Value::Array(items) => items.iter().flat_map(list_items).collect(),
         Value::String(text) => text.split(',').collect(),
         _ => Vec::new(),
     }
 }
 
-/// The patch sets arguments in both formats, because no patch may change a `KubeServiceAccountConfig` [patches-keep-trust]. It is in
-/// flow style, so it stays valid when a message is wrapped.
+/// Returns the advice to pin `arguments` to the `old` endpoint, with a patch that does so.
+///
+/// In either format the patch sets `extraArgs`, because no patch may change a
+/// `KubeServiceAccountConfig` [patches-keep-trust]. The patch is in YAML flow style, so it stays
+/// valid when the message is wrapped.
 fn pin_advice(old: &str, arguments: &[&str], format: Format) -> String {
     let shown = if Concealed::is_private(old) {
         "OLD_URL"

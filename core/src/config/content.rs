@@ -1,4 +1,7 @@
-//! The identity of a change: the settings and list items that it sets or removes, with their values [one-gate].
+//! Compares the content of a change with configurations, updates and other changes [one-gate].
+//!
+//! The content consists of parts: the settings and list items that the change sets or removes, with
+//! digests of their values. A change that is too large to list is recorded as whole sections.
 
 use super::configuration::{ConfigurationError, Objects, Rendered, Update, hash};
 use super::sections;
@@ -6,12 +9,15 @@ use crate::last_change::{Content, ID_LENGTH};
 use ichor_machineconfig::{Config, Part, Secrets, sample};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of entries in a record.
+/// Maximum number of parts or sections in the record of a change.
 const ENTRIES_MAX: usize = 128;
 
-/// Renders what the objects declare for a machine whose configuration cannot be read. A real render follows that configuration in the places of
-/// its keys and networks, and in the provider `identity`. In another form, an unchanged setting would look corrected, and would reach the other
-/// machines. So this returns the form that has most of the machine's last change.
+/// Renders what the objects declare for a machine whose configuration cannot be read.
+///
+/// A normal render follows the machine's configuration in where it puts keys and networks, and in
+/// whether it has the encryption provider `identity`. Here that form is unknown. In the wrong form,
+/// a failed setting would look corrected although nobody has edited it, and would then reach the
+/// other machines. So this function returns the form that has the most parts of `last_change`.
 pub fn declared(
     objects: &Objects,
     secrets: &Secrets,
@@ -29,19 +35,20 @@ pub fn declared(
         .map(|model| plain.clone().placed_like(&model))
         .collect();
     forms.push(objects.render(None, &secrets.with_identity())?);
-    // Whatever is removed from one place is absent there in the other form, too.
+    // Count only the parts that set a value. A removed part is absent from the other forms too, so
+    // it does not show which form the machine has.
     let values_in = |form: &Rendered| match change.rest_in(form) {
         Content::Parts(parts) => parts.iter().filter_map(|part| part.after).count(),
         Content::Sections { .. } => 1,
     };
-    let forms = forms.iter().map(|form| Rendered::of_text(form.to_yaml()));
-    Ok(forms.fold(usual, |best, form| {
-        if values_in(&form) > values_in(&best) {
-            form
-        } else {
-            best
+    let mut best = usual;
+    for form in &forms {
+        let candidate = Rendered::of_text(form.to_yaml());
+        if values_in(&candidate) > values_in(&best) {
+            best = candidate;
         }
-    }))
+    }
+    Ok(best)
 }
 
 /// Returns the names of the patches from which a machine has the parts of a change. A part belongs
@@ -73,16 +80,21 @@ pub fn patches_of_change(
 }
 
 impl Content {
-    /// Returns the sum of this change and an update. A part that returns to its first value is left out, so nothing remains after a revert.
+    /// Returns this change and a later update as one change. A part that returns to its original
+    /// value is left out, so nothing remains after a revert.
     #[must_use]
     pub fn followed_by(&self, update: &Update) -> Self {
         let is_listed = update.differences.is_empty() || !update.parts.is_empty();
         if let Self::Parts(earlier) = self
             && is_listed
         {
-            let all = update.parts.iter().chain(earlier);
-            let mut by_place: BTreeMap<u64, Part> =
-                all.map(|part| (part.place, part.clone())).collect();
+            // The earlier parts come last, so that the map keeps their `before` values.
+            let mut by_place: BTreeMap<u64, Part> = update
+                .parts
+                .iter()
+                .chain(earlier)
+                .map(|part| (part.place, part.clone()))
+                .collect();
             by_place.retain(|_, part| {
                 part.after = update.rendered.value(part);
                 part.before != part.after
@@ -98,7 +110,8 @@ impl Content {
         Self::Sections { names, hash }
     }
 
-    /// Keeps the parts in the sections of another change. Whole sections do not show whether they revert it, so none is kept.
+    /// Keeps only the parts that are in the sections of `other`. If this change consists of whole
+    /// sections, nothing is kept, because sections do not show whether they revert `other`.
     #[must_use]
     pub fn within(self, other: &Self) -> Self {
         let Self::Parts(mut parts) = self else {
@@ -109,12 +122,12 @@ impl Content {
         Self::Parts(parts)
     }
 
-    /// Whether a configuration has all of it.
+    /// Whether a configuration has all of this change.
     pub fn is_in(&self, rendered: &Rendered) -> bool {
         match self {
             Self::Parts(parts) => parts.iter().all(|part| rendered.value(part) == part.after),
             Self::Sections { names, hash } => {
-                // Releases up to 0.5.0 have not sorted the lists.
+                // Releases up to 0.5.0 stored the fingerprint without sorting the lists.
                 let unsorted = |config: Config| sections::fingerprint(&config, names);
                 *hash == fingerprint(rendered, names)
                     || *hash == Config::parse(rendered.text()).ok().map(unsorted)
@@ -122,7 +135,8 @@ impl Content {
         }
     }
 
-    /// Returns the parts that a configuration still has. Whole sections remain all or not at all.
+    /// Returns the parts of this change that a configuration still has. A change that consists of
+    /// whole sections remains either completely or not at all.
     #[must_use]
     pub fn rest_in(&self, rendered: &Rendered) -> Self {
         match self {
@@ -137,12 +151,14 @@ impl Content {
         }
     }
 
-    /// Whether a configuration has any of it. Nobody knows which part of a failed change is the bad one.
+    /// Whether a configuration has any part of this change. One part is enough, because Ichor does
+    /// not know which part made a change fail.
     pub fn remains_in(&self, rendered: &Rendered) -> bool {
         self.rest_in(rendered) != Self::Parts(Vec::new())
     }
 
-    /// Takes over each edited part that the machine of an update runs already. A part that is reverted there is left out.
+    /// Gives each part its edited value from `update`, if the machine already runs that value. A
+    /// part that is back at its original value is left out.
     #[must_use]
     pub fn with_running_edits(self, update: &Update) -> Self {
         self.with_edits(&update.rendered, |part| {
@@ -150,7 +166,8 @@ impl Content {
         })
     }
 
-    /// Does the same for the selected parts of a configuration.
+    /// Gives each part that `selects` picks the value that it has in `rendered`. Duplicates and
+    /// parts that are back at their original value are left out.
     #[must_use]
     pub fn with_edits(self, rendered: &Rendered, selects: impl Fn(&Part) -> bool) -> Self {
         let Self::Parts(mut parts) = self else {
@@ -166,27 +183,31 @@ impl Content {
         Self::Parts(parts)
     }
 
-    /// Adds the values, keys and list items that an update puts in the place of edited parts. They may be just as bad. The machine may still
-    /// run the old part, so a place can have two values.
+    /// Adds the values, keys and list items with which `update` replaces parts of this change,
+    /// because the replacements may be just as bad. The old parts stay, since the machine may still
+    /// run them. So one place can have two values.
     #[must_use]
     pub fn with_replacements(self, update: &Update) -> Self {
         let edited = self.edited_paths(&update.rendered);
         self.with_new_parts(update, |new| edited.contains(&new.path))
     }
 
-    /// Adds the selected parts of an update, unless they revert one of its own.
+    /// Adds the parts of `update` that `selects` picks, except those that this change already has
+    /// and those that revert a part of it.
     #[must_use]
     pub fn with_new_parts(self, update: &Update, selects: impl Fn(&Part) -> bool) -> Self {
         let Self::Parts(mut parts) = self else {
             return self;
         };
         for new in update.parts.iter().filter(|new| selects(new)) {
-            let mut in_place = parts.iter().filter(|part| part.place == new.place);
-            let before = in_place
-                .clone()
-                .next()
+            let before = parts
+                .iter()
+                .find(|part| part.place == new.place)
                 .map_or(new.before, |part| part.before);
-            let is_known = before == new.after || in_place.any(|part| part.after == new.after);
+            let is_known = before == new.after
+                || parts
+                    .iter()
+                    .any(|part| part.place == new.place && part.after == new.after);
             if parts.len() < ENTRIES_MAX && !is_known {
                 let mut added = new.clone();
                 added.before = before;
@@ -210,7 +231,7 @@ impl Content {
         }
     }
 
-    /// Returns the parts that the machine of an update does not run.
+    /// Returns the parts of this change that the machine does not run before it gets `update`.
     #[must_use]
     pub fn missing_before(&self, update: &Update) -> Self {
         let Self::Parts(parts) = self else {
@@ -222,7 +243,9 @@ impl Content {
         Self::Parts(missing.cloned().collect())
     }
 
-    /// Whether a first configuration has any of it. A machine of another role may always have lacked what the change removes.
+    /// Whether the first configuration of a new machine has any part of this change. A removal
+    /// counts only if the new machine has the same role as the changed one, because a machine of
+    /// another role may never have had the setting.
     pub fn reaches(&self, first: &Rendered, has_same_role: bool) -> bool {
         let is_there = |part: &Part| {
             first.value(part) == part.after && (part.after.is_some() || has_same_role)
@@ -233,20 +256,22 @@ impl Content {
         }
     }
 
-    /// Whether an update would newly give its machine any of it.
+    /// Whether `update` would give its machine a part of this change that the machine does not run
+    /// yet.
     pub fn comes_with(&self, update: &Update) -> bool {
         match self {
-            Self::Parts(parts) => share_one(parts, &update.parts),
+            Self::Parts(parts) => share_a_part(parts, &update.parts),
             Self::Sections { .. } => self.shares_section(update),
         }
     }
 
-    /// Whether an update gives any of its parts another value than its machine runs.
+    /// Whether `update` changes the value at any place that this change has set or removed.
     pub fn is_touched_by(&self, update: &Update) -> bool {
         match self {
-            Self::Parts(parts) => {
-                (update.parts.iter()).any(|new| parts.iter().any(|part| part.place == new.place))
-            }
+            Self::Parts(parts) => update
+                .parts
+                .iter()
+                .any(|new| parts.iter().any(|part| part.place == new.place)),
             Self::Sections { .. } => self.shares_section(update),
         }
     }
@@ -261,23 +286,24 @@ impl Content {
         }
     }
 
-    /// Whether an update changes anything in its sections.
+    /// Whether `update` changes anything in the sections of this change.
     pub fn shares_section(&self, update: &Update) -> bool {
         let own = self.sections();
         changed_sections(update).any(|name| own.contains(&name))
     }
 
-    /// Whether another change has any of it.
+    /// Whether the two changes have a part in common. If either consists of whole sections, a
+    /// common section is enough.
     pub fn overlaps(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Parts(own), Self::Parts(others)) => share_one(own, others),
+            (Self::Parts(own), Self::Parts(others)) => share_a_part(own, others),
             (Self::Sections { .. }, _) | (_, Self::Sections { .. }) => {
                 !self.sections().is_disjoint(&other.sections())
             }
         }
     }
 
-    /// Returns the fields or sections that it changes, for a message.
+    /// Returns the paths of the fields or sections that this change affects, for use in a message.
     pub fn paths(&self) -> BTreeSet<String> {
         match self {
             Self::Parts(parts) => parts.iter().map(|part| part.path.clone()).collect(),
@@ -297,12 +323,14 @@ impl Update {
         changed.map_or_else(|| self.rendered.value(part), |new| new.before)
     }
 
-    /// Returns one number for each part. It is the same on each machine that gets this part.
+    /// Returns a digest for each part of the update. A part has the same digest on every machine
+    /// that gets it.
     pub fn marks(&self) -> impl Iterator<Item = u64> {
-        self.parts.iter().map(mark)
+        self.parts.iter().map(part_digest)
     }
 
-    /// Returns a short name of the content. It is the same on each machine that gets exactly this change.
+    /// Returns a short ID of the change. Every machine that gets exactly this change has the same
+    /// ID.
     pub fn id(&self) -> String {
         let marks: Vec<String> = self.marks().map(|mark| mark.to_string()).collect();
         let long = if marks.is_empty() {
@@ -313,35 +341,42 @@ impl Update {
         format!("{long:.ID_LENGTH$}")
     }
 
-    /// Returns the ID that releases up to 0.4.0 have stored. `objects` identifies the state of the objects.
+    /// Returns the ID in the form that releases up to 0.4.0 stored. `objects` identifies the state
+    /// of the objects.
     pub fn old_id(&self, objects: &str) -> String {
         let differences: Vec<_> = self
             .differences
             .iter()
-            .map(|one| (&one.path, &one.rendered))
+            .map(|difference| (&difference.path, &difference.rendered))
             .collect();
         hash(&format!("{objects} {differences:?}"))
     }
 }
 
-/// The digest of a value covers its place.
-fn mark(part: &Part) -> u64 {
+/// Returns the digest that identifies a part on any machine. The digest of a new value already
+/// includes its place. A removal has no value, so its place identifies it.
+fn part_digest(part: &Part) -> u64 {
     part.after.unwrap_or(part.place)
 }
 
-fn share_one(some: &[Part], others: &[Part]) -> bool {
-    let marks: BTreeSet<u64> = some.iter().map(mark).collect();
-    others.iter().any(|part| marks.contains(&mark(part)))
+fn share_a_part(parts: &[Part], others: &[Part]) -> bool {
+    let digests: BTreeSet<u64> = parts.iter().map(part_digest).collect();
+    others
+        .iter()
+        .any(|part| digests.contains(&part_digest(part)))
 }
 
-/// The differences may be cut off, and the parts leave out the version of Kubernetes.
+/// Returns the sections that an update changes, possibly with repeats. Neither source is complete
+/// alone: the list of differences may be cut off, and the parts leave out the Kubernetes version.
 fn changed_sections(update: &Update) -> impl Iterator<Item = String> {
     let differences = update.differences.iter().map(|difference| &difference.path);
     let paths = differences.chain(update.parts.iter().map(|part| &part.path));
     paths.map(|path| sections::of(path))
 }
 
-/// A render without the machine has its lists in the declared order, which must not look like a correction.
+/// Returns the fingerprint of the named sections, with their lists sorted. A normal render keeps
+/// the machine's order of lists, but a render for an unread machine has the declared order. Without
+/// sorting, that difference would look like a correction of the change.
 fn fingerprint(rendered: &Rendered, names: &[String]) -> Option<String> {
     let config = Config::parse(rendered.text()).ok()?;
     Some(sections::fingerprint(&config.with_sorted_lists(), names))

@@ -1,5 +1,8 @@
-//! Keeps the Secrets of a cluster readable, and its tokens valid [keys-never-change]. A control plane reports digests of its encryption and of its
-//! issuers, so that a new one can be compared with it.
+//! Checks that a new control plane can read the Secrets of its cluster, and accepts the cluster's
+//! service account tokens [keys-never-change].
+//!
+//! The status of each control plane has digests of its encryption keys and token issuers. The
+//! configuration of a new control plane is compared with these digests.
 
 use ichor_crds::{Acceptance, TalosMachine};
 use ichor_machineconfig::{Config, Encryption, Issuers, Secrets};
@@ -9,16 +12,18 @@ use std::borrow::Cow;
 pub const COMPLETE_BUNDLE: &str =
     "ichor config bundle writes it from a control plane or its saved configuration";
 
-/// Entries of `status.clusterSettings`.
+/// The entry in `status.clusterSettings` with the digests of the encryption keys.
 pub(crate) const KEYS: &str = "encryptionKeys";
+/// The entry in `status.clusterSettings` with the encrypted resources.
 pub(crate) const RESOURCES: &str = "encryptedResources";
-/// The entry of a control plane that also reads unencrypted objects.
+/// The entry in `status.clusterSettings` of a control plane that also reads unencrypted objects.
 pub const IDENTITY: &str = "identityProvider";
+/// The entry in `status.clusterSettings` with a digest of the service account token issuers.
 const ISSUERS: &str = "serviceAccountIssuers";
 /// Maximum length of an entry.
 const VALUE_MAX: usize = 512;
 
-/// Returns the entries for the status of a control plane.
+/// Returns the entries for `status.clusterSettings` of a control plane with this configuration.
 pub fn report(config: &Config) -> Vec<Acceptance> {
     let encryption = Encryption::of(config);
     let mut entries = Vec::new();
@@ -44,17 +49,19 @@ pub fn report(config: &Config) -> Vec<Acceptance> {
     entries
 }
 
-/// Names what a new control plane with this configuration would lack, beside one that has made this [`report`].
+/// Names what a new control plane with the configuration `new` would lack, compared with the
+/// [`report`] of an existing control plane.
 pub fn lacking(new: &Config, reported: &[Acceptance]) -> Option<&'static str> {
     let encryption = Encryption::of(new);
     let mut keys = encryption.key_digests().into_iter();
     let resources = encryption.resources();
     let issuers = Issuers::of(new).map(|issuers| issuers.digest());
-    // The first key encrypts, so the other control planes could not read what is written with another one.
+    // The API server encrypts with its first key. If the new control plane had a different first
+    // key, the other control planes could not read what it writes.
     let writes_alike = words(reported, KEYS)
         .next()
         .is_none_or(|first| keys.as_slice().first().is_some_and(|own| own == first));
-    // Each search goes on after the last match, so the order counts.
+    // `keys.any` continues after the previous match, so the keys must also be in the same order.
     if !writes_alike || !words(reported, KEYS).all(|wanted| keys.any(|own| own == wanted)) {
         Some("the encryption keys, with their names and their order")
     } else if !words(reported, RESOURCES).all(|wanted| covers(&resources, wanted)) {
@@ -68,16 +75,18 @@ pub fn lacking(new: &Config, reported: &[Acceptance]) -> Option<&'static str> {
     }
 }
 
-/// Returns the secrets for a new machine beside these control planes. The old fields imply the provider `identity`, so no bundle records it.
+/// Returns the secrets for a new machine that joins these control planes. They include the
+/// encryption provider `identity` if a control plane reports it. No secrets bundle records that
+/// provider, because the old encryption fields only imply it.
 pub fn beside<'a, 'm>(
     secrets: &'a Secrets,
     control_planes: impl Iterator<Item = &'m TalosMachine>,
 ) -> Cow<'a, Secrets> {
-    let statuses = control_planes.flat_map(|machine| &machine.status);
-    if statuses
+    let has_identity = control_planes
+        .flat_map(|machine| &machine.status)
         .flat_map(|status| &status.cluster_settings)
-        .any(|entry| entry.setting == IDENTITY)
-    {
+        .any(|entry| entry.setting == IDENTITY);
+    if has_identity {
         Cow::Owned(secrets.with_identity())
     } else {
         Cow::Borrowed(secrets)
@@ -95,13 +104,14 @@ pub(crate) fn words<'a>(
     reported: &'a [Acceptance],
     setting: &'a str,
 ) -> impl Iterator<Item = &'a str> {
-    let entries = reported
+    reported
         .iter()
-        .filter(move |entry| entry.setting == setting);
-    entries.flat_map(|entry| entry.value.split(' '))
+        .filter(move |entry| entry.setting == setting)
+        .flat_map(|entry| entry.value.split(' '))
 }
 
-/// Whether a resource such as `widgets.example.com` is among these, which may be `*.*` or `*.GROUP`.
+/// Whether `resources` include a resource such as `widgets.example.com`, either by name or through
+/// the wildcards `*.*` and `*.GROUP`.
 pub(crate) fn covers(resources: &[String], wanted: &str) -> bool {
     let group = wanted.split_once('.').map_or("", |(_, group)| group);
     resources

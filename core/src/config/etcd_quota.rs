@@ -1,12 +1,15 @@
-//! Reads the quota of etcd from a configuration, and refuses one that the database has exceeded.
+//! Reads etcd's storage quota from a configuration, and refuses to lower the quota below the size
+//! of the database.
 
+use crate::MachineExt as _;
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::{Config, argument_number};
 
 /// The quota of an etcd without `quota-backend-bytes`.
 pub const DEFAULT_QUOTA: i64 = 2 << 30;
 
-/// Returns the quota in the configuration of a control plane; `None` if it is switched off. Talos does not report the quota that etcd runs with.
+/// Returns the quota in bytes from the configuration of a control plane, or `None` if the quota is
+/// disabled. The configuration is the only source, because Talos does not report the quota.
 pub fn quota(config: &Config) -> Option<i64> {
     let bytes = config.documents().iter().find_map(|document| {
         let arguments = match document.kind() {
@@ -22,9 +25,10 @@ pub fn quota(config: &Config) -> Option<i64> {
     }
 }
 
-/// Says why a machine must not get the quota of `after`: its database is larger already, so etcd would refuse all writes.
+/// Returns a refusal if `after` lowers the quota to the size of the machine's database or below.
+/// etcd would then refuse all writes.
 pub fn quota_below_size(machine: &TalosMachine, before: &Config, after: &Config) -> Option<String> {
-    let database = machine.status.as_ref()?.etcd.as_deref()?;
+    let database = machine.etcd_database()?;
     let new = quota(after)?;
     let is_lowered = quota(before).is_none_or(|old| new < old);
     (is_lowered && new <= database.size_bytes).then(|| {

@@ -1,7 +1,8 @@
-//! Finds values that pass Talos's validation, and then have no effect because they cannot be parsed.
+//! Finds values that pass Talos's validation, but have no effect because they cannot be parsed.
 //!
-//! Talos's sources are named from `internal/app/machined/pkg/controllers` or `pkg/machinery/config/types`.
-//! A newer document has no row if Talos rejects the same mistake there.
+//! The comments name Talos's source files relative to `internal/app/machined/pkg/controllers` or
+//! `pkg/machinery/config/types`. A setting of a newer document kind is not listed if Talos's
+//! validation already rejects the mistake there.
 
 use super::lookup::MAIN;
 use base64::Engine as _;
@@ -10,8 +11,8 @@ use ichor_machineconfig::Config;
 use serde_json::Value;
 use std::net::{IpAddr, Ipv6Addr};
 
-/// The kind of a document, the path of a setting in it, and the form of its values. A path passes
-/// through lists, and `*` is any key of a map.
+/// The settings to check: the kind of a document, the path of the setting in that document, and the
+/// form that its values must have. A path passes through lists, and `*` is any key of a map.
 #[rustfmt::skip]
 const SETTINGS: [(&str, &str, Form); 24] = [
     // v1alpha1/v1alpha1_network_bridge.go drops the entry.
@@ -50,18 +51,20 @@ const SETTINGS: [(&str, &str, Form); 24] = [
     ("TimeSyncConfig", "ptp.devices", Form::Device),
 ];
 
-/// A value without an effect. It does not have the value or a key of a map, which may be secret.
+/// Describes a value that has no effect. It quotes neither the value nor any map key, because they
+/// may be secret.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Ignored {
     /// The setting, such as `machine.network.nameservers`.
     pub setting: String,
-    /// Completes "each value must be …".
+    /// The required form. It completes the sentence "each value must be …".
     pub wanted: &'static str,
     /// Whether the value has a `${…}`, which a tool may still replace.
     pub has_variable: bool,
 }
 
-/// Whether the text of a patch may have one of the settings. This is much faster than parsing it.
+/// Whether the text of a patch may have one of the checked settings. This test is much faster than
+/// parsing the patch.
 pub fn may_be_in(patch: &str) -> bool {
     SETTINGS
         .iter()
@@ -94,7 +97,8 @@ pub fn values(config: &Config) -> Vec<Ignored> {
     ignored
 }
 
-/// An empty field is not set, unlike an empty item of a list.
+/// Returns the strings at the path `keys` below `value`. A field with an empty string counts as
+/// unset and is skipped, but an empty list item is returned.
 fn texts_at<'a>(value: &'a Value, keys: &[&str]) -> Vec<&'a str> {
     match (value, keys) {
         (Value::Array(items), []) => items.iter().filter_map(Value::as_str).collect(),
@@ -109,6 +113,7 @@ fn texts_at<'a>(value: &'a Value, keys: &[&str]) -> Vec<&'a str> {
     }
 }
 
+/// The form that a value must have to take effect.
 #[derive(Clone, Copy)]
 enum Form {
     Address,
@@ -129,9 +134,10 @@ impl Form {
     fn allows(self, text: &str) -> bool {
         match self {
             Self::Address => is_address(text),
-            // Talos's validation rejects all other mistakes.
+            // A missing prefix length is the only mistake that Talos's validation lets through.
             Self::Prefix => text.contains('/'),
-            // Both files separate names with spaces. A single dot is the root domain.
+            // /etc/hosts and /etc/resolv.conf separate names with spaces. A single dot is the root
+            // domain.
             Self::Names => text
                 .split_whitespace()
                 .all(|name| name == "." || is_name(name) || is_address(name)),
@@ -176,7 +182,7 @@ impl Form {
     }
 }
 
-/// As in Go's `netip.ParseAddr`, an IPv6 address may have a zone.
+/// Whether a text is an IP address. As in Go's `netip.ParseAddr`, an IPv6 address may have a zone.
 fn is_address(text: &str) -> bool {
     match text.split_once('%') {
         Some((address, zone)) => {
@@ -186,7 +192,8 @@ fn is_address(text: &str) -> bool {
     }
 }
 
-/// A text of only digits and dots is a mistyped address, which Go's resolver does not look up.
+/// Whether a text is a DNS name. A text of only digits and dots is a mistyped address, which Go's
+/// resolver does not look up.
 fn is_name(text: &str) -> bool {
     let name = text.strip_suffix('.').unwrap_or(text);
     let is_numeric = name
@@ -200,7 +207,8 @@ fn is_label(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(is_plain)
 }
 
-/// Ethernet addresses have six bytes, and those of other links up to twenty.
+/// Whether a text is a MAC address in lower case, or a pattern with `*`. A whole address has at
+/// least six bytes: Ethernet has six, and other link types have up to twenty.
 fn is_mac_pattern(text: &str) -> bool {
     let is_known = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f' | b':' | b'*');
     let is_whole = text.split(':').count() >= 6 && text.split(':').all(|part| part.len() == 2);

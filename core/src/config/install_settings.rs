@@ -1,4 +1,5 @@
-//! Reads what the configuration of a machine means for its next installer.
+//! Reads the installer image and the kernel arguments that a configuration sets for the next
+//! installation or upgrade.
 
 use super::configuration::INSTALL_IMAGE;
 use crate::common::text::hash;
@@ -6,7 +7,7 @@ use crate::common::version::Minor;
 use ichor_crds::BootImage;
 use serde_json::Value;
 
-/// What a configuration says about installations.
+/// The settings of a configuration that affect the installer.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InstallSettings {
     /// The installer image.
@@ -15,29 +16,36 @@ pub struct InstallSettings {
     pub has_kernel_args: bool,
     /// Whether the installer gives GRUB the kernel arguments of its image.
     pub has_image_args: bool,
-    /// The hashes of the arguments from the configuration, which may be secret.
+    /// The hashes of the kernel arguments from the configuration. The arguments may be secret.
     kernel_args: Vec<String>,
 }
 
 impl InstallSettings {
-    /// Reads them from the text of a configuration, which may have fields that Ichor does not know. `None` if it is not YAML.
+    /// Reads the settings from the text of a configuration, which may have fields that Ichor does
+    /// not know. Returns `None` if the text is not YAML.
     pub fn of(text: &str) -> Option<Self> {
         let documents: Vec<Value> = serde_saphyr::from_multiple(text).ok()?;
         let of_kind = |kind: &str| {
-            let mut all = documents.iter().filter(|document| document.is_object());
-            all.find(|document| document["kind"].as_str().unwrap_or("v1alpha1") == kind)
+            documents
+                .iter()
+                .filter(|document| document.is_object())
+                .find(|document| document["kind"].as_str().unwrap_or("v1alpha1") == kind)
         };
         let install = of_kind("v1alpha1").map_or(&Value::Null, |main| &main["machine"]["install"]);
         let uses_image = install["grubUseUKICmdline"] == true;
-        let images = INSTALL_IMAGE.iter();
-        let mut images = images.filter_map(|(kind, field)| of_kind(kind)?.pointer(field)?.as_str());
-        let arguments = install["extraKernelArgs"].as_array().into_iter().flatten();
-        let words = arguments
+        let image = INSTALL_IMAGE
+            .iter()
+            .filter_map(|(kind, field)| of_kind(kind)?.pointer(field)?.as_str())
+            .find(|image| !image.is_empty());
+        let arguments = install["extraKernelArgs"]
+            .as_array()
+            .into_iter()
+            .flatten()
             .filter_map(Value::as_str)
             .flat_map(str::split_whitespace);
         Some(Self {
-            kernel_args: words.map(hash).collect(),
-            image: images.find(|image| !image.is_empty()).map(str::to_owned),
+            kernel_args: arguments.map(hash).collect(),
+            image: image.map(str::to_owned),
             has_kernel_args: install["extraKernelArgs"].get(0).is_some() && !uses_image,
             has_image_args: uses_image || of_kind("UnattendedInstallConfig").is_some(),
         })
@@ -48,11 +56,15 @@ impl InstallSettings {
         self.has_kernel_args && self.kernel_args.contains(&hash(argument))
     }
 
-    /// Whether an upgrade of a machine with this version and image would ignore the kernel arguments of the new image. From v1.14, the newer
-    /// calls always take them (`lifecycle.go`).
+    /// Whether an upgrade would ignore the kernel arguments of the new image. `version` and `runs`
+    /// are the Talos version and the image that the machine runs now.
+    ///
+    /// From Talos 1.14 on, the newer upgrade calls always use the arguments of the image
+    /// (`lifecycle.go`). But if the configuration has kernel arguments of its own, Ichor upgrades
+    /// with the older call, because only that call passes them to the installer.
     pub fn ignores_image_args(&self, version: &str, runs: &BootImage) -> bool {
-        let is_forced =
-            !self.has_kernel_args && Minor::of(version).is_some_and(|own| own >= Minor::new(1, 14));
+        let is_forced = !self.has_kernel_args
+            && Minor::of(version).is_some_and(|minor| minor >= Minor::new(1, 14));
         runs.uki != Some(true) && !self.has_image_args && !is_forced
     }
 }

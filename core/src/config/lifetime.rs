@@ -1,27 +1,30 @@
-//! How long an entry in `spec.accept` of a cluster is needed [accept-risky-changes].
+//! Classifies the entries in `spec.accept` of a cluster: how long each is needed, and whether its
+//! setting is misspelt [accept-risky-changes].
 
 use ichor_crds::Acceptance;
 
-/// The time for which an acceptance has a purpose.
+/// How long an acceptance is needed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Lifetime {
-    /// It allows one change. Once the machines have that change, it would only let the same mistake through again.
+    /// The entry allows one change. Once the machines have that change, keeping the entry would
+    /// only let the same change through again by mistake.
     OneChange,
-    /// It allows a lasting state, or the later operations of a policy. No machine waits for it while it is listed, so only a person knows when
-    /// it can go.
+    /// The entry allows a lasting state, or the future operations of a policy. No status shows that
+    /// it is still needed, so only a person knows when to remove it.
     Standing,
 }
 
 impl Lifetime {
-    /// Returns the lifetime of an entry. A setting without a name of its own is the path of one change.
+    /// Returns the lifetime of an entry. An entry whose setting is a path in the configuration
+    /// allows one change.
     pub fn of(entry: &Acceptance) -> Self {
-        let states = [
+        let lasting_states = [
             Acceptance::CLOSED_PORT,
             Acceptance::SHARED_ADDRESS,
             Acceptance::UNTESTED_TALOS,
             Acceptance::WITHOUT_VIP,
         ];
-        if entry.is_for_operations() || states.contains(&entry.setting.as_str()) {
+        if entry.is_for_operations() || lasting_states.contains(&entry.setting.as_str()) {
             Self::Standing
         } else {
             Self::OneChange
@@ -29,43 +32,45 @@ impl Lifetime {
     }
 }
 
-/// Returns the setting that an entry probably means, if it has none that exists. A path has a dot or a space.
+/// Returns the most similar known setting if the setting of an entry is misspelt. Returns `None` if
+/// the setting is a known name or a path in the configuration.
 pub fn meant_setting(entry: &Acceptance) -> Option<&'static str> {
-    use Acceptance as Name;
     let known = [
-        Name::ENDPOINT,
-        Name::REMOVE_ADDRESS,
-        Name::SHARED_ADDRESS,
-        Name::CNI,
-        Name::KUBE_PRISM,
-        Name::DISK_ENCRYPTION,
-        Name::HOSTNAME,
-        Name::CLOSED_PORT,
-        Name::CLOSED_TO_PODS,
-        Name::OUTSIDE_SUBNETS,
-        Name::WITHOUT_VIP,
-        Name::WITHOUT_TRY,
-        Name::TRY_AGAIN,
-        Name::NEXT_BOOT,
-        Name::PRUNED,
-        Name::UNTESTED_TALOS,
-        Name::OTHER_SETTINGS,
-        Name::OVERLAY,
-        Name::REMOVE_FROM_IMAGE,
-        Name::LAST_HEALTHY_NODE,
-        Name::CLOSED_BUDGET,
-        Name::LAST_REPLICA,
-        Name::BLOCKING_POD,
-        Name::CEPH_WARNING,
-        Name::FAILING_CONTROLLER,
+        Acceptance::ENDPOINT,
+        Acceptance::REMOVE_ADDRESS,
+        Acceptance::SHARED_ADDRESS,
+        Acceptance::CNI,
+        Acceptance::KUBE_PRISM,
+        Acceptance::DISK_ENCRYPTION,
+        Acceptance::HOSTNAME,
+        Acceptance::CLOSED_PORT,
+        Acceptance::CLOSED_TO_PODS,
+        Acceptance::OUTSIDE_SUBNETS,
+        Acceptance::WITHOUT_VIP,
+        Acceptance::WITHOUT_TRY,
+        Acceptance::TRY_AGAIN,
+        Acceptance::NEXT_BOOT,
+        Acceptance::PRUNED,
+        Acceptance::UNTESTED_TALOS,
+        Acceptance::OTHER_SETTINGS,
+        Acceptance::OVERLAY,
+        Acceptance::REMOVE_FROM_IMAGE,
+        Acceptance::LAST_HEALTHY_NODE,
+        Acceptance::CLOSED_BUDGET,
+        Acceptance::LAST_REPLICA,
+        Acceptance::BLOCKING_POD,
+        Acceptance::CEPH_WARNING,
+        Acceptance::FAILING_CONTROLLER,
     ];
-    let exists = known.contains(&entry.setting.as_str())
-        || entry.setting.contains(['.', ' '])
-        || ["debug", "persist"].contains(&entry.setting.as_str());
+    let setting = entry.setting.as_str();
+    // A path has a dot or a space, except for two top-level fields of the main document.
+    let is_path = setting.contains(['.', ' ']) || ["debug", "persist"].contains(&setting);
+    if is_path || known.contains(&setting) {
+        return None;
+    }
     known
         .into_iter()
-        .filter(|_| !exists)
-        .min_by_key(|name| strsim::levenshtein(name, &entry.setting))
+        .min_by_key(|name| strsim::levenshtein(name, setting))
 }
 
 #[cfg(test)]

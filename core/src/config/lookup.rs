@@ -1,13 +1,16 @@
-//! Reads a setting of a configuration.
+//! Reads a single setting from a machine configuration.
 
 use ichor_machineconfig::Config;
 use serde_json::Value;
 
-/// The kind of the document with `machine` and `cluster`.
+/// The kind of the main document, which has the fields `machine` and `cluster`.
 pub(super) const MAIN: &str = "v1alpha1";
 
 /// Returns the value at a JSON pointer in the first document of a kind.
 pub(super) fn find<'a>(config: &'a Config, kind: &str, pointer: &str) -> Option<&'a Value> {
-    let document = config.documents().iter().find(|it| it.kind() == kind)?;
+    let document = config
+        .documents()
+        .iter()
+        .find(|document| document.kind() == kind)?;
     document.value().pointer(pointer)
 }

@@ -1,4 +1,5 @@
-//! The configuration of a machine: how it is rendered, which patches it gets, what a change risks, and its image.
+//! The configuration of a machine: how it is rendered, which patches it gets, what a change risks,
+//! and its image.
 
 pub mod assessment;
 pub mod breaking;

@@ -1,5 +1,9 @@
-//! The text of a patch. For one with `secretRef`, the reader of the Secret puts the text into `spec.patch` of its own copy, which is never stored
-//! or printed. Without this, the patch cannot be parsed, so an unread Secret never counts as "no patch".
+//! Parses the text of a TalosConfigPatch, checks its contract, and finds its typos and secret
+//! values.
+//!
+//! If a patch has a `secretRef`, the code that reads the Secret puts the text into `spec.patch` of
+//! its own copy of the object. That copy is never stored or printed. Until the text is filled in,
+//! parsing fails, so an unread Secret is never mistaken for an empty patch.
 
 pub use ichor_machineconfig::contract_of;
 
@@ -12,7 +16,7 @@ use kube::ResourceExt as _;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 
-/// The contract that splits the old configuration into documents.
+/// The contract from which the main document is split into many smaller documents.
 pub const SPLIT_CONTRACT: &str = "v1.14";
 
 /// Whether the text of the patch is in a Secret that was not read.
@@ -20,28 +24,24 @@ pub fn is_unread(spec: &TalosConfigPatchSpec) -> bool {
     spec.secret_ref.is_some() && spec.patch.is_empty()
 }
 
-/// Returns the unknown kinds and fields that a patch with these annotations may have [name-unknown-settings].
+/// Returns the unknown kinds and fields that a patch with these annotations may have
+/// [name-unknown-settings].
 pub fn allowed(annotations: &BTreeMap<String, String>) -> Allowed {
     let list = annotations.get(ALLOW_UNKNOWN);
     list.map(|list| Allowed::named(list)).unwrap_or_default()
 }
 
-/// Returns those that any of these patches may have.
+/// Returns the unknown kinds and fields that any of these patches may have.
 pub fn allowed_by<'a>(patches: impl IntoIterator<Item = &'a TalosConfigPatch>) -> Allowed {
-    let lists = patches.into_iter().filter_map(|patch| {
-        Some(
-            patch
-                .metadata
-                .annotations
-                .as_ref()?
-                .get(ALLOW_UNKNOWN)?
-                .as_str(),
-        )
-    });
-    Allowed::named(&lists.collect::<Vec<_>>().join(","))
+    let lists: Vec<&str> = patches
+        .into_iter()
+        .filter_map(|patch| patch.annotations().get(ALLOW_UNKNOWN))
+        .map(String::as_str)
+        .collect();
+    Allowed::named(&lists.join(","))
 }
 
-/// Parses a patch. The error repeats nothing from a Secret.
+/// Parses a patch. The error quotes nothing from a Secret.
 pub fn parse(spec: &TalosConfigPatchSpec, allowed: &Allowed) -> Result<Patch, String> {
     Patch::parse_allowing(&spec.patch, allowed).map_err(|error| match &spec.secret_ref {
         None => error.to_string(),
@@ -50,8 +50,11 @@ pub fn parse(spec: &TalosConfigPatchSpec, allowed: &Allowed) -> Result<Patch, St
     })
 }
 
-/// Returns the part of a patch that a machine gets. The main document may have settings for control planes on a worker, so a patch that names its
-/// contract may have their documents, too [contract-with-patches].
+/// Returns the part of a patch that a machine of this role gets [contract-with-patches].
+///
+/// Usually that is the whole patch. The main document of a worker may have settings for control
+/// planes, so a patch that names its contract may likewise have documents for control planes. A
+/// worker does not get those documents.
 pub fn for_role<'a>(
     spec: &TalosConfigPatchSpec,
     patch: &'a Patch,
@@ -63,28 +66,30 @@ pub fn for_role<'a>(
     Cow::Owned(patch.for_workers())
 }
 
-/// Describes that a patch names another contract than its cluster [contract-with-patches].
+/// Returns an error message if a patch names a different contract than its cluster has
+/// [contract-with-patches].
 pub fn other_contract(spec: &TalosConfigPatchSpec, cluster: &TalosClusterSpec) -> Option<String> {
-    let (own, clusters) = (spec.contract.as_ref()?, contract_of(cluster));
-    (own != clusters).then(|| {
+    let patch_contract = spec.contract.as_ref()?;
+    let cluster_contract = contract_of(cluster);
+    (patch_contract != cluster_contract).then(|| {
         format!(
-            "it is written for contract {own}, but the cluster has {clusters}. Its machines keep their configuration until spec.contract of the patch equals spec.versionContract of the cluster"
+            "it is written for contract {patch_contract}, but the cluster has {cluster_contract}. Its machines keep their configuration until spec.contract of the patch equals spec.versionContract of the cluster"
         )
     })
 }
 
-/// Describes that a machine would get the format of contract v1.14 before all patches for it exist. `patches` are those of the cluster
-/// [contract-with-patches].
+/// Returns a message if a machine must wait before it moves to contract v1.14, because fewer
+/// patches for that contract exist than `spec.contractPatches` announces [contract-with-patches].
+/// `patches` are all patches of the cluster.
 pub fn awaited<'a>(
     cluster: &TalosClusterSpec,
     patches: impl Iterator<Item = &'a TalosConfigPatchSpec>,
     current: &Config,
 ) -> Option<String> {
-    let (wanted, contract) = (
-        usize::try_from(cluster.contract_patches?).ok()?,
-        contract_of(cluster),
-    );
-    // A hand-written configuration may have one of these documents, and a migration brings all.
+    let wanted = usize::try_from(cluster.contract_patches?).ok()?;
+    let contract = contract_of(cluster);
+    // Require all three documents: a migration adds them all, whereas a hand-written configuration
+    // may have just one.
     let has = |kind: &str| {
         current
             .documents()
@@ -102,7 +107,7 @@ pub fn awaited<'a>(
         return None;
     }
     let found = patches
-        .filter(|it| it.contract.as_deref() == Some(contract))
+        .filter(|patch| patch.contract.as_deref() == Some(contract))
         .count();
     (found < wanted).then(|| {
         format!(
@@ -111,22 +116,25 @@ pub fn awaited<'a>(
     })
 }
 
-/// Describes the first typo of a patch that is in use. The patch keeps its meaning [refuse-likely-typos].
+/// Describes the first likely typo in a patch that is already in use. This is only a warning, so
+/// the patch keeps its meaning [refuse-likely-typos].
 pub fn typo_warning(spec: &TalosConfigPatchSpec) -> Option<String> {
     let typo = Typos::of(&spec.patch).first()?;
     Some(format!("probably has a typo: {typo}"))
 }
 
-/// Adds to a problem of containerd's customization the patches that have this file. No single one of them is at fault.
+/// Returns the text of a finding. If the finding is that several patches write containerd's
+/// customization file, the text names all these patches, because none of them is at fault alone.
 pub(crate) fn with_file_sources<'a>(
     finding: &Finding,
     config: &Config,
     patches: impl IntoIterator<Item = &'a TalosConfigPatch>,
 ) -> String {
-    let sources = patches
+    let mut names: Vec<String> = patches
         .into_iter()
-        .filter(|patch| patch.spec.patch.contains(CRI_FILE));
-    let mut names: Vec<String> = sources.map(TalosConfigPatch::name_any).collect();
+        .filter(|patch| patch.spec.patch.contains(CRI_FILE))
+        .map(TalosConfigPatch::name_any)
+        .collect();
     names.sort_unstable();
     let problem = &finding.text;
     if names.len() < 2 || repeated_customization(config).as_ref() != Some(finding) {
@@ -143,11 +151,14 @@ pub fn empty_item_warning(spec: &TalosConfigPatchSpec) -> Option<String> {
     ))
 }
 
-/// Returns the values of those patches that come from Secrets, and the keys that typos have split from values in any patch.
+/// Returns the texts that no message may contain: the values of patches that come from Secrets, and
+/// in any patch the keys that a typo has split off a value. Such a key may be the rest of a
+/// password.
 pub fn concealed<'a>(specs: impl IntoIterator<Item = &'a TalosConfigPatchSpec>) -> Concealed {
     let specs: Vec<_> = specs.into_iter().collect();
-    let secret = specs.iter().filter(|spec| spec.secret_ref.is_some());
-    let patches: Vec<_> = secret
+    let patches: Vec<_> = specs
+        .iter()
+        .filter(|spec| spec.secret_ref.is_some())
         .filter_map(|spec| parse(spec, &Allowed::all()).ok())
         .collect();
     let mut concealed = Concealed::of(&patches);
@@ -157,15 +168,17 @@ pub fn concealed<'a>(specs: impl IntoIterator<Item = &'a TalosConfigPatchSpec>) 
     concealed
 }
 
-/// Like [`concealed`], for the person who has just read or supplied these patches: a diff shows the values of the inline ones. Nothing that is
-/// stored or logged may use this [never-show-secrets].
+/// Like [`concealed`], but lets a diff show the values of inline patches, for a user who has just
+/// read or supplied these patches. Never use the result for anything that is stored or logged
+/// [never-show-secrets].
 pub fn concealed_from_reader<'a>(
     specs: impl IntoIterator<Item = &'a TalosConfigPatchSpec>,
 ) -> Concealed {
     let specs: Vec<_> = specs.into_iter().collect();
     let mut hidden = concealed(specs.iter().copied()).for_preview();
     for spec in specs {
-        // A typo can move a password out of its field.
+        // A patch with a typo stays hidden, because the typo may have moved a password into a field
+        // that would be shown.
         if spec.secret_ref.is_none()
             && Typos::of(&spec.patch).first().is_none()
             && let Ok(patch) = parse(spec, &Allowed::all())

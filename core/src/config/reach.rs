@@ -1,19 +1,21 @@
-//! Finds the changes of a network that a try would confirm, although they cut something off [accept-risky-changes].
+//! Finds network changes that would pass try mode, but cut off Pods, etcd or the kubelet
+//! [accept-risky-changes].
 
 use ichor_crds::{Acceptance, AccessMode, TalosCluster, subnets_select};
 use ichor_machineconfig::{Config, firewall, network};
 use ipnet::IpNet;
 use std::net::IpAddr;
 
-/// The kind of a document, and a pointer into it.
+/// The kind of a document, and a JSON pointer into that document.
 type Place = (&'static str, &'static str);
 
-pub(super) const POD_SUBNETS: [Place; 2] = [
+const POD_SUBNETS: [Place; 2] = [
     ("v1alpha1", "/cluster/network/podSubnets"),
     ("KubeNetworkConfig", "/podSubnets"),
 ];
-/// The subnets from which etcd and the kubelet take their addresses.
-pub(super) const SERVICES: [(&str, [Place; 2]); 3] = [
+/// The lists of subnets from which etcd and the kubelet take their addresses: the name of each
+/// field, and the places where a configuration may have it.
+pub(super) const SUBNET_FIELDS: [(&str, [Place; 2]); 3] = [
     (
         "advertisedSubnets",
         [
@@ -41,54 +43,58 @@ pub(super) const SERVICES: [(&str, [Place; 2]); 3] = [
 pub fn runs_ichor(cluster: &TalosCluster) -> bool {
     let status = cluster.status.as_ref();
     cluster.spec.kubernetes_access == AccessMode::OwnCluster
-        || status.is_some_and(|it| it.controller_node.is_some())
+        || status.is_some_and(|status| status.controller_node.is_some())
 }
 
-/// Returns the pod network if the firewall keeps it from the Talos API at this address.
+/// Returns the pod network if the firewall blocks it from the Talos API. Only pod networks of the
+/// same IP family as the `dialled` address count.
 ///
-/// A Pod reaches other machines with the address of its Node, and its own machine with its own address. So the try succeeds on each machine on
-/// which the leader does not run at that moment.
+/// Try mode does not catch this. A Pod reaches other machines from the address of its Node, and
+/// uses its own address only for its own machine. So the try succeeds on every machine except the
+/// one on which Ichor's leader runs at that moment.
 pub(super) fn closed_to_pods(config: &Config, dialled: Option<IpAddr>) -> Option<IpNet> {
-    let mut subnets = texts(config, POD_SUBNETS);
-    if subnets.is_empty() {
-        subnets.push("10.244.0.0/16");
-    }
     let is_used =
         |pods: &IpNet| dialled.is_none_or(|address| address.is_ipv4() == pods.addr().is_ipv4());
-    let subnets = subnets.into_iter().filter_map(|text| text.parse().ok());
-    subnets
+    pod_networks(config)
+        .into_iter()
         .filter(is_used)
         .find(|pods| !firewall::admits(config, *pods))
 }
 
-/// Returns an entry for each list of subnets in which the machine has an address now, and has none after the change. `dialled` has the address
-/// that Ichor dials before and after it, which may come from DHCP.
+/// Returns the required acceptance for each list of subnets that selects an address of the machine
+/// now, but none after the change. The dialled addresses are passed separately, because they may
+/// come from DHCP, and then no configuration shows them.
 pub(super) fn left_subnets(
     current: &Config,
     rendered: &Config,
-    dialled: [Option<IpAddr>; 2],
+    dialled_before: Option<IpAddr>,
+    dialled_after: Option<IpAddr>,
 ) -> Vec<Acceptance> {
     let has_address = |config: &Config, places, dialled: Option<IpAddr>| {
         let links = network::links(config);
-        let own = links
+        let static_addresses = links
             .iter()
             .flat_map(|link| &link.addresses)
             .map(IpNet::addr);
-        let subnets = texts(config, places);
-        own.chain(dialled)
+        let subnets = subnets_at(config, places);
+        static_addresses
+            .chain(dialled)
             .any(|address| subnets.is_empty() || subnets_select(subnets.iter().copied(), address))
     };
-    let left = SERVICES.into_iter().filter(|(_, places)| {
-        // A list that is new may mean another link with DHCP, whose address no configuration shows. The live addresses decide that.
-        let was_set = !texts(current, *places).is_empty();
+    let left = SUBNET_FIELDS.into_iter().filter(|(_, places)| {
+        // Skip a list that was not set before. It may refer to another link with DHCP, whose
+        // address no configuration shows. `subnets.rs` checks such a list against the live
+        // addresses.
+        let was_set = !subnets_at(current, *places).is_empty();
         was_set
-            && has_address(current, *places, dialled[0])
-            && !has_address(rendered, *places, dialled[1])
+            && has_address(current, *places, dialled_before)
+            && !has_address(rendered, *places, dialled_after)
     });
-    left.map(|(field, places)| outside_subnets(field, &texts(rendered, places)))
+    left.map(|(field, places)| outside_subnets(field, &subnets_at(rendered, places)))
         .collect()
 }
 
+/// Returns the acceptance that allows a list of subnets to select no address of a machine.
 pub(super) fn outside_subnets(field: &str, subnets: &[&str]) -> Acceptance {
     Acceptance::new(
         Acceptance::OUTSIDE_SUBNETS,
@@ -96,12 +102,36 @@ pub(super) fn outside_subnets(field: &str, subnets: &[&str]) -> Acceptance {
     )
 }
 
-pub(super) fn texts(config: &Config, places: [Place; 2]) -> Vec<&str> {
-    let lists = config.documents().iter().filter_map(|document| {
-        let (_, pointer) = places.iter().find(|(kind, _)| *kind == document.kind())?;
-        document.value().pointer(pointer)?.as_array()
-    });
-    lists
+/// Returns the pod networks of a configuration, or Talos's default.
+pub(super) fn pod_networks(config: &Config) -> Vec<IpNet> {
+    networks_or_default(config, POD_SUBNETS, "10.244.0.0/16")
+}
+
+/// Parses the subnets at `places`, or `default` if there are none. Invalid subnets are skipped.
+pub(super) fn networks_or_default(
+    config: &Config,
+    places: [Place; 2],
+    default: &'static str,
+) -> Vec<IpNet> {
+    let mut subnets = subnets_at(config, places);
+    if subnets.is_empty() {
+        subnets.push(default);
+    }
+    subnets
+        .into_iter()
+        .filter_map(|subnet| subnet.parse().ok())
+        .collect()
+}
+
+/// Returns the subnets that a configuration lists at `places`, as they are written.
+pub(super) fn subnets_at(config: &Config, places: [Place; 2]) -> Vec<&str> {
+    config
+        .documents()
+        .iter()
+        .filter_map(|document| {
+            let (_, pointer) = places.iter().find(|(kind, _)| *kind == document.kind())?;
+            document.value().pointer(pointer)?.as_array()
+        })
         .flatten()
         .filter_map(serde_json::Value::as_str)
         .collect()

@@ -1,4 +1,7 @@
-//! Says which patches cause a change, which of them needs a reboot, and what waits behind it. Talos takes a configuration only as a whole.
+//! Finds the patches that cause a change, and describes why the change needs a reboot.
+//!
+//! Talos takes a configuration only as a whole. So if one setting needs a reboot, all other
+//! settings of the change wait for that reboot too.
 
 use super::sections;
 use crate::common::text::{LINE_MAX, listed, shorten};
@@ -7,33 +10,27 @@ use ichor_machineconfig::{Config, Difference, Effect, Inventory, Part, effect};
 use kube::ResourceExt;
 use std::collections::BTreeSet;
 
-/// Describes a change if it needs a reboot. `without` renders all patches but one.
+/// Says which patches need a reboot, and which other sections wait for it. Returns `None` unless
+/// the change needs a reboot. `render_without` renders the configuration without the given patch.
 pub(super) fn describe(
-    all: &[TalosConfigPatch],
-    without: impl Fn(&TalosConfigPatch) -> Option<Config>,
+    patches: &[TalosConfigPatch],
+    render_without: impl Fn(&TalosConfigPatch) -> Option<Config>,
     differences: &[Difference],
     parts: &[Part],
 ) -> Option<String> {
     if effect(differences) != Effect::Reboot {
         return None;
     }
-    let [late, mut immediate] = [Effect::Reboot, Effect::Immediate].map(|effect| {
-        let own = differences
-            .iter()
-            .filter(|difference| difference.effect == effect);
-        Vec::from_iter(
-            own.map(|difference| sections::of(&difference.path))
-                .collect::<BTreeSet<_>>(),
-        )
-    });
-    immediate.retain(|section| !late.contains(section));
-    let patches = sources(all, without, &late, parts);
-    let subject = match patches.as_slice() {
+    let needing_reboot = sections_with_effect(differences, Effect::Reboot);
+    let mut immediate = sections_with_effect(differences, Effect::Immediate);
+    immediate.retain(|section| !needing_reboot.contains(section));
+    let names = causing_patches(patches, render_without, &needing_reboot, parts);
+    let subject = match names.as_slice() {
         [] => "a change needs".to_owned(),
-        [one] => format!("patch {one} needs"),
+        [name] => format!("patch {name} needs"),
         several => format!("patches {} need", listed(several)),
     };
-    let mut text = format!("{subject} a reboot for {}", listed(&late));
+    let mut text = format!("{subject} a reboot for {}", listed(&needing_reboot));
     if !immediate.is_empty() {
         text = format!(
             "{text}, and the change of {} waits behind it",
@@ -43,14 +40,26 @@ pub(super) fn describe(
     Some(shorten(&text, LINE_MAX / 2))
 }
 
-/// Returns the sorted names of the patches that cause the parts of a change in these sections.
-pub(super) fn sources(
-    all: &[TalosConfigPatch],
-    without: impl Fn(&TalosConfigPatch) -> Option<Config>,
+/// Returns the sorted sections that have a difference with the `wanted` effect.
+fn sections_with_effect(differences: &[Difference], wanted: Effect) -> Vec<String> {
+    let names: BTreeSet<String> = differences
+        .iter()
+        .filter(|difference| difference.effect == wanted)
+        .map(|difference| sections::of(&difference.path))
+        .collect();
+    names.into_iter().collect()
+}
+
+/// Returns the sorted names of the patches that cause any of `parts` in the `changed` sections. A
+/// patch causes a part if the part has a different value without that patch.
+pub(super) fn causing_patches(
+    patches: &[TalosConfigPatch],
+    render_without: impl Fn(&TalosConfigPatch) -> Option<Config>,
     changed: &[String],
     parts: &[Part],
 ) -> Vec<String> {
-    // Each patch that passes this costs a render.
+    // `is_source` renders the whole configuration, so first skip the patches whose text mentions
+    // none of the sections.
     let names_section = |patch: &&TalosConfigPatch| {
         changed
             .iter()
@@ -58,19 +67,19 @@ pub(super) fn sources(
             .any(|field| patch.spec.patch.contains(field))
     };
     let is_source = |patch: &&TalosConfigPatch| {
-        without(patch).is_some_and(|without| {
-            let without = Inventory::of(&without);
+        render_without(patch).is_some_and(|config| {
+            let inventory = Inventory::of(&config);
             parts.iter().any(|part| {
-                changed.contains(&sections::of(&part.path)) && without.value(part) != part.after
+                changed.contains(&sections::of(&part.path)) && inventory.value(part) != part.after
             })
         })
     };
-    let mut patches: Vec<_> = all
+    let mut names: Vec<_> = patches
         .iter()
         .filter(names_section)
         .filter(is_source)
         .map(ResourceExt::name_any)
         .collect();
-    patches.sort_unstable();
-    patches
+    names.sort_unstable();
+    names
 }

@@ -1,4 +1,5 @@
-//! Finds the patches with which `talosctl gen config` makes the configuration of a machine, for people who leave Ichor [a-way-out].
+//! Finds the patches with which `talosctl gen config` reproduces the configuration of a machine,
+//! for users who leave Ichor [a-way-out].
 
 use super::configuration::{ConfigurationError, Objects};
 use super::patch_text;
@@ -9,27 +10,32 @@ use ichor_machineconfig::{
 };
 use serde_json::json;
 
-/// The disk that Talos's generator gets. A patch replaces it.
+/// The placeholder disk that Talos's generator gets. A patch replaces it with the real disk.
 const DISK: &str = "/dev/sda";
-/// The document with the disk under contract v1.14. talosctl drops its disk with every patch of it that names none, and Ichor keeps it.
+/// The kind of the document that selects the installation disk under contract v1.14. If a patch of
+/// this document names no disk, talosctl drops the disk, whereas Ichor keeps it.
 const INSTALL: &str = "UnattendedInstallConfig";
 
-/// The inputs of Talos's generator, besides the name, the endpoint, the contract and the secrets of the cluster. There is no `Debug`.
+/// The inputs of Talos's generator, besides the name, the endpoint, the contract and the secrets of
+/// the cluster. It does not implement `Debug`, because the patches may contain secrets.
 pub struct Recipe<'a> {
     /// The version of Kubernetes.
     pub kubernetes_version: String,
-    /// The disk. It is empty if the first patch has the whole document with the disk.
+    /// The installation disk for the generator. It is empty if the first patch has the whole
+    /// `UnattendedInstallConfig`.
     pub disk: &'static str,
     /// The first patch, which may be empty. It has the settings of the specs and the storages.
     pub own: String,
-    /// The patches that follow, in order. If they do not lead to the configuration, there are none, and the first patch has everything.
+    /// The user's patches, in the order in which they follow the first patch. If they would not
+    /// reproduce the configuration, the list is empty and the first patch has everything.
     pub patches: Vec<&'a TalosConfigPatch>,
 }
 
-/// Returns the recipe for a configuration of the machine in `objects`; `None` if the generator cannot make it.
+/// Returns the recipe for a configuration of the machine in `objects`, or `None` if the generator
+/// cannot reproduce that configuration.
 pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Option<Recipe<'a>> {
-    // The generator omits an AES-CBC key or gives it another name, and then the API server cannot read the Secrets. It also ignores the
-    // optional entries of the bundle.
+    // The generator omits or renames an AES-CBC key, and then the API server cannot read the
+    // Secrets. The generator also ignores the optional entries of the secrets bundle.
     if !config.unknown_settings().is_empty()
         || (secrets.has_entries() && !config.is_worker())
         || config.to_yaml().contains("aescbc")
@@ -53,9 +59,11 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
         let deletion = Patch::parse(&format!(
             "{{apiVersion: v1alpha1, kind: {INSTALL}, $patch: delete}}"
         ));
-        (generated, disk) = (deletion.ok()?.apply(&generated).ok()?, "");
+        generated = deletion.ok()?.apply(&generated).ok()?;
+        disk = "";
     }
-    // A patch that moves a key would contain it.
+    // The keys must be where the generator puts them. A patch that moved a key would have to
+    // contain that secret.
     let has_generated_keys = |other: &Config| {
         !protected_changes(&generated, other)
             .iter()
@@ -67,26 +75,35 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
     let recipe = |first: &Config, patches| Recipe {
         kubernetes_version: version.to_owned(),
         disk,
-        own: ichor_machineconfig::patch_text(&derive(&replaced(&generated, first), first)),
+        own: ichor_machineconfig::patch_text(&derive(
+            &without_replaced_fields(&generated, first),
+            first,
+        )),
         patches,
     };
     let mut ordered: Vec<_> = objects.patches.iter().collect();
-    ordered.sort_by_key(|it| (it.spec.priority, &it.metadata.name));
+    ordered.sort_by_key(|patch| (patch.spec.priority, &patch.metadata.name));
     let unpatched = objects.render_unpatched(Some(config), secrets).ok();
-    let keeps_disk = !objects.patches.iter().any(drops_disk);
+    let keeps_disk = !objects.patches.iter().any(may_drop_disk);
     let with_patches = unpatched
         .filter(|first| keeps_disk && has_generated_keys(first))
         .map(|first| recipe(&first, ordered));
-    let mut recipes = with_patches.into_iter().chain([recipe(config, Vec::new())]);
-    recipes.find(|it| {
-        it.follow(&generated)
-            .is_some_and(|made| diff(&made, config).is_empty())
-    })
+    // Prefer the recipe that keeps the user's patches. Otherwise put everything into one patch.
+    with_patches
+        .into_iter()
+        .chain([recipe(config, Vec::new())])
+        .find(|candidate| {
+            candidate
+                .apply_to(&generated)
+                .is_some_and(|made| diff(&made, config).is_empty())
+        })
 }
 
-/// Returns `generated` without the fields that `wanted` changes and talosctl replaces, so that a patch from there has their whole values.
-fn replaced(generated: &Config, wanted: &Config) -> Config {
-    let (mut rest, kept) = (generated.clone(), wanted.merged_fields());
+/// Returns `generated` without the fields that `wanted` changes and that talosctl replaces instead
+/// of merging. A patch that is derived from the result then has the whole value of each such field.
+fn without_replaced_fields(generated: &Config, wanted: &Config) -> Config {
+    let mut rest = generated.clone();
+    let kept = wanted.merged_fields();
     for field in generated
         .merged_fields()
         .iter()
@@ -96,7 +113,8 @@ fn replaced(generated: &Config, wanted: &Config) -> Config {
             "{{apiVersion: v1alpha1, kind: {}, {}: {{$patch: delete}}}}",
             field.document, field.name
         );
-        // If this fails, the recipe does not pass its check.
+        // A failed deletion can be ignored here, because `of` checks each recipe before returning
+        // it.
         if let Ok(shorter) = Patch::parse(&text).and_then(|deletion| deletion.apply(&rest)) {
             rest = shorter;
         }
@@ -132,8 +150,9 @@ pub(crate) fn generated(
 }
 
 impl Recipe<'_> {
-    /// Applies the patches as talosctl does. That is stricter than Ichor, and replaces some fields that Ichor merges.
-    fn follow(&self, generated: &Config) -> Option<Config> {
+    /// Applies the patches to `generated` as talosctl does. talosctl is stricter than Ichor, and
+    /// replaces some fields that Ichor merges.
+    fn apply_to(&self, generated: &Config) -> Option<Config> {
         let own = (!self.own.is_empty()).then(|| Patch::parse(&self.own).ok());
         let others = self
             .patches
@@ -148,7 +167,8 @@ impl Recipe<'_> {
     }
 }
 
-/// Whether talosctl may lose the disk with this patch. If it does not, the first patch is merely longer than it has to be.
-fn drops_disk(patch: &TalosConfigPatch) -> bool {
+/// Whether talosctl may drop the installation disk when it applies this patch. A false positive is
+/// harmless: it only makes the first patch longer than necessary.
+fn may_drop_disk(patch: &TalosConfigPatch) -> bool {
     patch.spec.patch.contains(INSTALL)
 }

@@ -1,5 +1,8 @@
-//! Finds a patch that exists twice, as after a rename whose old object was not pruned. Talos appends the items of most lists, so the machine
-//! would get them twice. Admission cannot refuse this, because Flux creates the new object before it deletes the old one [whole-commits].
+//! Finds a patch that exists twice, for example after a rename whose old object was not pruned.
+//!
+//! Talos appends the items of most lists, so the machine would get those items twice. Admission
+//! cannot refuse the copy, because Flux creates the new object before it deletes the old one
+//! [whole-commits].
 
 use super::configuration::Objects;
 use ichor_machineconfig::{Config, Inventory, Secrets};
@@ -14,28 +17,31 @@ pub fn check(objects: &Objects, current: Option<&Config>, secrets: &Secrets) -> 
     };
     let mut seen = HashMap::new();
     for (index, patch) in objects.patches.iter().enumerate() {
-        let Some(twin) = seen.insert(significant(&patch.spec.patch), patch) else {
+        let Some(twin) = seen.insert(significant_lines(&patch.spec.patch), patch) else {
             continue;
         };
-        let mut once = objects.clone();
-        once.patches.remove(index);
-        // If a later patch needs the copy, it is no accident.
-        let Ok(without) = inventory(&once) else {
+        let mut deduplicated = objects.clone();
+        deduplicated.patches.remove(index);
+        // If the render fails without the copy, a later patch needs it, so the copy is intended.
+        let Ok(without_copy) = inventory(&deduplicated) else {
             continue;
         };
         let added = inventory(objects)
             .map_err(|error| error.to_string())?
-            .since(&without);
-        let runs = current.map(Inventory::of);
-        let mut items = added.iter().filter(|part| part.before.is_none());
-        if let Some(item) =
-            items.find(|part| runs.as_ref().is_none_or(|runs| runs.value(part).is_none()))
-        {
+            .since(&without_copy);
+        let running = current.map(Inventory::of);
+        let newly_repeated = added.iter().find(|part| {
+            part.before.is_none()
+                && running
+                    .as_ref()
+                    .is_none_or(|running| running.value(part).is_none())
+        });
+        if let Some(repeated) = newly_repeated {
             return Err(format!(
                 "the TalosConfigPatches {} and {} are equal, so the machine would get items of {} twice. Delete one of them",
                 twin.name_any(),
                 patch.name_any(),
-                item.path
+                repeated.path
             ));
         }
     }
@@ -43,12 +49,10 @@ pub fn check(objects: &Objects, current: Option<&Config>, secrets: &Secrets) -> 
 }
 
 /// Returns the lines of a patch without comments and separators.
-fn significant(text: &str) -> Vec<&str> {
-    let lines = text
-        .trim_start_matches('\u{feff}')
+fn significant_lines(text: &str) -> Vec<&str> {
+    text.trim_start_matches('\u{feff}')
         .lines()
-        .map(str::trim_end);
-    lines
+        .map(str::trim_end)
         .filter(|line| !["", "---"].contains(line) && !line.trim_start().starts_with('#'))
         .collect()
 }

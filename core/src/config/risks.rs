@@ -1,10 +1,12 @@
-//! Finds the parts of a change that could cut off a machine or its cluster [accept-risky-changes] [try-network-changes].
+//! Finds the parts of a change that could cut off a machine or its cluster [accept-risky-changes]
+//! [try-network-changes].
 
 use super::consequences::{node_warning, old_node, token_warning};
 use super::lookup::{MAIN, find};
 use super::reach::{closed_to_pods, left_subnets, runs_ichor};
 use super::subnets::SubnetList;
 use super::untried::Untried;
+use crate::MachineExt as _;
 use crate::common::text::hash;
 use crate::last_change::LastChange;
 use ichor_crds::text::bounded;
@@ -46,10 +48,11 @@ const NETWORK_KINDS: [&str; 25] = [
     "VethConfig",
     "WireguardConfig",
 ];
-/// The same settings in the main document.
+/// The fields of the main document for links and routes.
 const NETWORK_FIELDS: [&str; 2] = ["machine.network.interfaces", "machine.network.kubespan"];
 
-/// The starts of the paths of the API server's settings. Its CAs change only in a rotation.
+/// The path prefixes of the API server's settings. Its CAs are not listed, because they change only
+/// in a rotation.
 const API_SERVER_PATHS: [&str; 10] = [
     "cluster.apiServer",
     "cluster.controlPlane.localAPIServerPort",
@@ -74,25 +77,28 @@ pub struct Risks {
     pub keys: Vec<&'static str>,
     /// A hash of the new links, routes and firewall, if they change.
     pub network: Option<String>,
-    /// These changes, if they cannot be tried.
+    /// The changes of links, routes and the firewall, which need an acceptance if try mode cannot
+    /// be used.
     pub untried_network: Option<Untried>,
-    /// The same together with the changes of the API server.
+    /// Like `untried_network`, but including the changes of the API server's settings.
     pub untried_with_api_server: Option<Untried>,
     /// The changes of the API server's settings.
     pub api_server: Vec<RiskyChange>,
-    /// The settings that Ichor does not know, and that are set or lost.
+    /// The settings that Ichor does not know, and that the change sets or removes.
     pub unknown: Vec<RiskyChange>,
-    /// The address that replaces the one that Ichor dials.
+    /// The new address of the machine, if the change removes the address that Ichor dials.
     pub moves_to: Option<IpAddr>,
     /// Whether the firewall opens the Talos API to Pods again.
     pub opens_to_pods: bool,
-    /// What a new endpoint, a lost issuer or a new name of the Node breaks, with the remedy.
+    /// Warnings about what a new endpoint, a lost token issuer or a new Node name breaks, each with
+    /// its remedy.
     pub warnings: Vec<String>,
 }
 
 impl Risks {
-    /// Compares the configuration that a machine runs with the rendered one. Values from Secrets are hidden, as in the `differences`. The
-    /// endpoint stays, because the status of each control plane shows it.
+    /// Compares the configuration that a machine runs with the rendered one. Values from Secrets
+    /// are hidden, as in `differences`. The cluster endpoint is never hidden, because the status of
+    /// each control plane shows it anyway.
     pub fn of(
         cluster: &TalosCluster,
         machine: &TalosMachine,
@@ -104,55 +110,57 @@ impl Risks {
         if differences.is_empty() {
             return Self::default();
         }
-        let dialled = dialled(machine);
+        let dialled = dialled_address(machine);
         let moves_to = dialled.and_then(|dialled| successor(dialled, current, rendered));
-        let old = cluster_settings(current);
-        let replaced = cluster_settings(rendered).into_iter().filter_map(|new| {
-            let old = old.iter().find(|it| it.setting == new.setting)?;
-            (*old != new).then(|| change(&new.setting, &new.value, Some(&old.value)))
-        });
-        let removed = removed_addresses(current, rendered, dialled, moves_to);
-        let removed = removed.iter().map(|address| {
+
+        let mut guarded = replaced_cluster_settings(current, rendered);
+        for address in removed_addresses(current, rendered, dialled, moves_to) {
             let mut value = address.to_string();
             if concealed.contains(&value) {
                 value = concealed.mask(Acceptance::REMOVE_ADDRESS, &value);
             }
-            change(Acceptance::REMOVE_ADDRESS, &value, None)
-        });
-        let guarded = replaced.chain(removed);
-        let new_name = renaming(machine, current, rendered);
-        let mut warnings = Vec::from_iter(token_warning(current, rendered));
-        if let Some(new_name) = &new_name {
-            // If a forecast does not know the name of the Node, it assumes that of the object.
-            let assumed = machine.metadata.name.as_deref();
-            let known = old_node(new_name).filter(|name| Some(*name) != assumed);
-            warnings.push(node_warning(known));
+            guarded.push(change(Acceptance::REMOVE_ADDRESS, &value, None));
         }
-        let guarded = guarded.chain(new_name);
-        let guarded = guarded.chain(kube_prism(current, rendered, concealed));
-        let [was_closed, closed] =
-            [current, rendered].map(|config| closed_to_pods(config, dialled));
-        let locks_out = closed.filter(|_| was_closed.is_none() && runs_ichor(cluster));
-        let locks_out =
-            locks_out.map(|pods| Acceptance::new(Acceptance::CLOSED_TO_PODS, pods.to_string()));
-        let cut_off = left_subnets(current, rendered, [dialled, moves_to.or(dialled)]);
-        let masked = |entry: Acceptance| {
-            let mut value = entry.value;
-            if value.split(['=', ',']).any(|part| concealed.contains(part)) {
-                value = concealed.mask(&entry.setting, &value);
-            }
-            change(&entry.setting, &value, None)
-        };
+
+        let mut warnings = Vec::from_iter(token_warning(current, rendered));
+        if let Some(renaming) = node_renaming(machine, current, rendered) {
+            // A forecast that does not know the name of the Node assumes the name of the
+            // TalosMachine. The warning must not tell a person to delete a Node by that guess.
+            let assumed = machine.metadata.name.as_deref();
+            let known = old_node(&renaming).filter(|name| Some(*name) != assumed);
+            warnings.push(node_warning(known));
+            guarded.push(renaming);
+        }
+        guarded.extend(kube_prism_change(current, rendered, concealed));
+
+        let cut_off = left_subnets(current, rendered, dialled, moves_to.or(dialled));
         let mut subnets = Vec::new();
         for list in subnet_lists(machine, current, rendered) {
             let entry = list.acceptance();
             if list.is_new && !cut_off.contains(&entry) {
-                subnets.push((list, masked(entry)));
+                subnets.push((list, masked_change(entry, concealed)));
             }
         }
-        let guarded = guarded.chain(cut_off.into_iter().chain(locks_out).map(masked));
+        guarded.extend(
+            cut_off
+                .into_iter()
+                .map(|entry| masked_change(entry, concealed)),
+        );
+
+        let was_closed = closed_to_pods(current, dialled).is_some();
+        let closed = closed_to_pods(rendered, dialled);
+        if let Some(pods) = closed
+            && !was_closed
+            && runs_ichor(cluster)
+        {
+            let entry = Acceptance::new(Acceptance::CLOSED_TO_PODS, pods.to_string());
+            guarded.push(masked_change(entry, concealed));
+        }
+        guarded.extend(disk_encryption_changes(current, rendered));
+
         let network = network_hash(rendered);
         let mut network_changes = network_changes(rendered, differences, concealed);
+        // The list of differences is cut off, so it may lack some changes of the network.
         if differences.len() >= DIFFERENCES_MAX && network != network_hash(current) {
             network_changes.push(change(Acceptance::OTHER_SETTINGS, &network, None));
         }
@@ -167,7 +175,7 @@ impl Risks {
             .iter()
             .filter(|difference| !is_of_api_server(difference));
         Self {
-            guarded: guarded.chain(encryption(current, rendered)).collect(),
+            guarded,
             subnets,
             keys: replaced_keys(current, rendered),
             network: (!network_changes.is_empty()).then_some(network),
@@ -176,29 +184,36 @@ impl Risks {
             api_server,
             unknown: unknown_changes(Some(current), rendered, concealed),
             moves_to,
-            opens_to_pods: was_closed.is_some() && closed.is_none(),
+            opens_to_pods: was_closed && closed.is_none(),
             warnings,
         }
     }
 
-    /// Returns the changes that require an acceptance if the whole change has this effect, one by one. Talos cannot try one that needs a reboot.
+    /// Returns the individual changes that require an acceptance if the whole update has this
+    /// `effect`. Network changes are included unless the effect is immediate, because Talos cannot
+    /// try an update that needs a reboot.
     pub fn to_accept(&self, effect: Effect) -> impl Iterator<Item = &RiskyChange> {
-        let untried = self
-            .untried_network
-            .iter()
-            .flat_map(|untried| &untried.changes);
-        let untried = untried.filter(move |_| effect != Effect::Immediate);
+        let untried: &[RiskyChange] = match &self.untried_network {
+            Some(untried) if effect != Effect::Immediate => &untried.changes,
+            _ => &[],
+        };
         self.guarded.iter().chain(untried)
     }
 }
 
-/// Returns the lists of subnets that must select an address when a machine gets the `next` configuration.
+/// Returns the lists of subnets that must select an address when a machine gets the `next`
+/// configuration.
 fn subnet_lists(machine: &TalosMachine, running: &Config, next: &Config) -> Vec<SubnetList> {
-    let replaced = dialled(machine).filter(|address| successor(*address, running, next).is_some());
+    let replaced =
+        dialled_address(machine).filter(|address| successor(*address, running, next).is_some());
     SubnetList::all(running, next, replaced)
 }
 
-/// Does the same for its next boot. If Talos returns no `next` configuration, that is the running one, unless Ichor has staged another.
+/// Returns the lists of subnets that must select an address at the machine's next boot.
+///
+/// `next` is the configuration for that boot, if Talos returns one. Without it, the machine boots
+/// the `running` configuration, unless Ichor has staged another. In that case nothing can be
+/// checked, and the result is empty.
 pub fn subnet_lists_of_boot(
     machine: &TalosMachine,
     last: &LastChange,
@@ -211,10 +226,11 @@ pub fn subnet_lists_of_boot(
     subnet_lists(machine, running, next.unwrap_or(running))
 }
 
-fn dialled(machine: &TalosMachine) -> Option<IpAddr> {
+fn dialled_address(machine: &TalosMachine) -> Option<IpAddr> {
     machine.dial_endpoint()?.parse().ok().map(NodeAddress::ip)
 }
 
+/// Returns the fields of the secrets bundle whose values the change would replace.
 fn replaced_keys(current: &Config, rendered: &Config) -> Vec<&'static str> {
     let mut fields = Keys::of_config(current).replaced_in(&Keys::of_config(rendered));
     if let Some((old, new)) = Issuers::of(current).zip(Issuers::of(rendered)) {
@@ -223,17 +239,45 @@ fn replaced_keys(current: &Config, rendered: &Config) -> Vec<&'static str> {
     fields
 }
 
-/// Returns the settings in which the machines of a cluster must agree: the endpoint, and the pod network.
+/// Returns the settings on which all machines of a cluster must agree: the endpoint and the CNI.
 pub fn cluster_settings(config: &Config) -> Vec<Acceptance> {
-    let endpoint = network::endpoint(config).map(|it| (Acceptance::ENDPOINT, it.to_owned()));
-    let settings = endpoint
-        .into_iter()
-        .chain(cni(config).map(|it| (Acceptance::CNI, it)));
-    let settings = settings.map(|(setting, value)| Acceptance::new(setting, bounded(&value, 512)));
-    settings.collect()
+    let mut settings = Vec::new();
+    if let Some(endpoint) = network::endpoint(config) {
+        settings.push(Acceptance::new(
+            Acceptance::ENDPOINT,
+            bounded(endpoint, 512),
+        ));
+    }
+    if let Some(cni) = cni(config) {
+        settings.push(Acceptance::new(Acceptance::CNI, bounded(&cni, 512)));
+    }
+    settings
 }
 
-/// Returns the unknown settings that `rendered` sets or lacks. Ichor cannot tell what they do [name-unknown-settings].
+/// Returns a change for each of the [`cluster_settings`] that gets a different value.
+fn replaced_cluster_settings(current: &Config, rendered: &Config) -> Vec<RiskyChange> {
+    let old_settings = cluster_settings(current);
+    cluster_settings(rendered)
+        .into_iter()
+        .filter_map(|new| {
+            let old = old_settings.iter().find(|old| old.setting == new.setting)?;
+            (*old != new).then(|| change(&new.setting, &new.value, Some(&old.value)))
+        })
+        .collect()
+}
+
+/// Turns a required acceptance into a change. Its value is masked if any subnet in the value comes
+/// from a Secret.
+fn masked_change(entry: Acceptance, concealed: &Concealed) -> RiskyChange {
+    let mut value = entry.value;
+    if value.split(['=', ',']).any(|part| concealed.contains(part)) {
+        value = concealed.mask(&entry.setting, &value);
+    }
+    change(&entry.setting, &value, None)
+}
+
+/// Returns the unknown settings that `rendered` adds, changes or removes. Each is risky, because
+/// Ichor cannot tell what it does [name-unknown-settings].
 pub(crate) fn unknown_changes(
     current: Option<&Config>,
     rendered: &Config,
@@ -252,7 +296,7 @@ pub(crate) fn unknown_changes(
     for lost in old {
         match changes
             .iter_mut()
-            .find(|it| it.setting == lost.path && it.current.is_none())
+            .find(|added| added.setting == lost.path && added.current.is_none())
         {
             Some(replaced) => replaced.current = Some(Concealed::HIDDEN.to_owned()),
             None => changes.push(change(&lost.path, NONE, Some(Concealed::HIDDEN))),
@@ -261,12 +305,12 @@ pub(crate) fn unknown_changes(
     changes
 }
 
-/// Creates a change within the limits of the CRD.
+/// Creates a change, with its texts shortened to the limits of the CRD.
 pub(crate) fn change(setting: &str, value: &str, current: Option<&str>) -> RiskyChange {
     RiskyChange {
         setting: bounded(setting, 512),
         value: bounded(value, 512),
-        current: current.map(|it| bounded(it, 512)),
+        current: current.map(|current| bounded(current, 512)),
     }
 }
 
@@ -276,7 +320,8 @@ pub(crate) fn of_difference(difference: &Difference) -> RiskyChange {
     change(&difference.path, value, difference.current.as_deref())
 }
 
-/// Returns the differences in links, routes and the firewall. A new document is followed by its settings, so that a person sees them.
+/// Returns the differences in links, routes and the firewall. A diff lists a new document only by
+/// its name, so the settings of new documents are appended for a person to review.
 fn network_changes(
     rendered: &Config,
     differences: &[Difference],
@@ -286,39 +331,47 @@ fn network_changes(
         .iter()
         .filter(|difference| is_of_network(difference))
         .collect();
-    let added = changed.iter().filter(|it| it.current.is_none());
-    let added = added.filter_map(|it| it.path.strip_prefix("document "));
-    let empty = added.map(|id| match id.split_once(' ') {
-        Some((kind, name)) => json!({"apiVersion": "v1alpha1", "kind": kind, "name": name}),
-        None => json!({"apiVersion": "v1alpha1", "kind": id}),
-    });
-    let empty: Vec<String> = empty.map(|it| it.to_string()).collect();
-    let empty = Config::parse(&empty.join("\n---\n")).ok();
-    let mut settings = empty
-        .map(|it| concealed.diff(&it, rendered))
+    // Comparing an empty document of the same kind and name with the render lists the settings.
+    let empty_documents: Vec<String> = changed
+        .iter()
+        .filter(|difference| difference.current.is_none())
+        .filter_map(|difference| difference.path.strip_prefix("document "))
+        .map(|id| match id.split_once(' ') {
+            Some((kind, name)) => json!({"apiVersion": "v1alpha1", "kind": kind, "name": name}),
+            None => json!({"apiVersion": "v1alpha1", "kind": id}),
+        })
+        .map(|document| document.to_string())
+        .collect();
+    let mut settings = Config::parse(&empty_documents.join("\n---\n"))
+        .map(|empty| concealed.diff(&empty, rendered))
         .unwrap_or_default();
-    settings.retain(|it| !it.path.starts_with("document "));
-    let all = changed.into_iter().chain(&settings);
-    all.map(of_difference).collect()
+    settings.retain(|setting| !setting.path.starts_with("document "));
+    changed
+        .into_iter()
+        .chain(&settings)
+        .map(of_difference)
+        .collect()
 }
 
 fn api_server_changes(differences: &[Difference]) -> Vec<RiskyChange> {
-    let changed = differences
+    differences
         .iter()
-        .filter(|difference| is_of_api_server(difference));
-    changed.map(of_difference).collect()
+        .filter(|difference| is_of_api_server(difference))
+        .map(of_difference)
+        .collect()
 }
 
-/// Whether the path of a part is one of the network or of the API server.
+/// Whether the path of a part belongs to the settings of the network or of the API server.
 pub(crate) fn is_of_network_or_api_server(path: &str) -> bool {
-    let mut starts = NETWORK_KINDS
+    NETWORK_KINDS
         .iter()
         .chain(&NETWORK_FIELDS)
-        .chain(&API_SERVER_PATHS);
-    starts.any(|start| path.starts_with(start))
+        .chain(&API_SERVER_PATHS)
+        .any(|start| path.starts_with(start))
 }
 
-/// Returns the changes of the network and of the API server for a digest. If some may be unlisted, the whole configuration stands for them.
+/// Returns the changes of the network and of the API server with their full values, as input for a
+/// digest. If the list of differences is cut off, the whole configuration is the input instead.
 fn exact_changes(current: &Config, rendered: &Config, concealed: &Concealed) -> Vec<Difference> {
     let mut exact = concealed.clone().for_digest().diff(current, rendered);
     if exact.len() >= DIFFERENCES_MAX {
@@ -337,7 +390,7 @@ fn is_of_network(difference: &Difference) -> bool {
     is_network_path(difference.path.trim_start_matches("document "))
 }
 
-/// Whether a path is one of links, routes or the firewall.
+/// Whether a path belongs to the settings of links, routes or the firewall.
 pub(crate) fn is_network_path(path: &str) -> bool {
     let kind = path.split([' ', ':']).next().unwrap_or_default();
     NETWORK_KINDS.contains(&kind) || NETWORK_FIELDS.iter().any(|field| path.starts_with(field))
@@ -348,83 +401,116 @@ fn is_of_api_server(difference: &Difference) -> bool {
     API_SERVER_PATHS.iter().any(|start| path.starts_with(start))
 }
 
+/// Returns a hash of the links, routes and firewall in a configuration.
 fn network_hash(config: &Config) -> String {
     let pointers = NETWORK_FIELDS.map(|field| format!("/{}", field.replace('.', "/")));
-    let fields = pointers.iter().filter_map(|it| find(config, MAIN, it));
-    let documents = config.documents().iter();
-    let documents = documents.filter(|it| NETWORK_KINDS.contains(&it.kind()));
-    let all = fields.chain(documents.map(ichor_machineconfig::Document::value));
-    // The order of the documents does not matter.
-    let all: BTreeSet<String> = all.map(Value::to_string).collect();
-    hash(&all.into_iter().collect::<String>())
+    let fields = pointers
+        .iter()
+        .filter_map(|pointer| find(config, MAIN, pointer));
+    let documents = config
+        .documents()
+        .iter()
+        .filter(|document| NETWORK_KINDS.contains(&document.kind()))
+        .map(ichor_machineconfig::Document::value);
+    // Sort the texts, so that the order of the documents does not change the hash.
+    let texts: BTreeSet<String> = fields.chain(documents).map(Value::to_string).collect();
+    hash(&texts.into_iter().collect::<String>())
 }
 
-/// Returns the virtual addresses, and the static ones at which other machines can reach this one, with their links.
+/// Returns the virtual IPs, and the static addresses at which other machines can reach the machine.
+/// Each address comes with the name of its link.
 fn linked_addresses(config: &Config) -> BTreeSet<(IpAddr, String)> {
     let links = network::links(config);
-    let own = links.iter();
-    let own = own.flat_map(|link| reachable(link).map(|it| (it, link.name.clone())));
-    own.chain(network::virtual_links(config)).collect()
+    links
+        .iter()
+        .flat_map(|link| reachable(link).map(|address| (address, link.name.clone())))
+        .chain(network::virtual_links(config))
+        .collect()
 }
 
 fn addresses(config: &Config) -> BTreeSet<IpAddr> {
-    let linked = linked_addresses(config).into_iter();
-    linked.map(|(address, _)| address).collect()
+    linked_addresses(config)
+        .into_iter()
+        .map(|(address, _)| address)
+        .collect()
 }
 
+/// Returns the static addresses of a link that other machines can reach.
 fn reachable(link: &Link) -> impl Iterator<Item = IpAddr> {
-    let all = link.addresses.iter().filter(|_| !link.is_local());
-    let all = all.map(ipnet::IpNet::addr);
-    all.filter(|it| !network::is_link_local(*it))
+    let is_local = link.is_local();
+    link.addresses
+        .iter()
+        .map(ipnet::IpNet::addr)
+        .filter(move |address| !is_local && !network::is_link_local(*address))
 }
 
-/// Returns the addresses that leave their link, because the name of the other link may be a typo. A try shows whether the `dialled` one still
-/// works, so it may change its link.
+/// Returns the addresses that the change removes from their link. An address that moves to another
+/// link counts too, because the name of that link may be a typo.
+///
+/// Only the `dialled` address may move to another link, because try mode shows whether it still
+/// works. It counts as removed if the machine `moves_to` a new address.
 fn removed_addresses(
     current: &Config,
     rendered: &Config,
     dialled: Option<IpAddr>,
     moves_to: Option<IpAddr>,
 ) -> BTreeSet<IpAddr> {
-    let gone = &linked_addresses(current) - &linked_addresses(rendered);
-    let mut gone: BTreeSet<IpAddr> = gone.into_iter().map(|(address, _)| address).collect();
+    let unlinked = &linked_addresses(current) - &linked_addresses(rendered);
+    let mut gone: BTreeSet<IpAddr> = unlinked.into_iter().map(|(address, _)| address).collect();
     if let Some(dialled) = dialled {
         if addresses(rendered).contains(&dialled) {
             gone.remove(&dialled);
         }
-        gone.extend(moves_to.map(|_| dialled));
+        if moves_to.is_some() {
+            gone.insert(dialled);
+        }
     }
     gone
 }
 
-/// Returns the new static address of the link that has the `dialled` one, if it loses that. No configuration says which link has an address from
-/// DHCP: it is taken to be the one that gets an address in the same network, or else the link of `spec.network`.
+/// Returns the new static address that replaces the `dialled` address, if the change removes that
+/// address from its link.
+///
+/// If the dialled address comes from DHCP, no configuration says which link has it. The candidates
+/// are then the link of `spec.network`, and after it any link that gets an address in the same
+/// network.
 fn successor(dialled: IpAddr, current: &Config, rendered: &Config) -> Option<IpAddr> {
     if addresses(rendered).contains(&dialled) {
         return None;
     }
-    let (before, links) = (addresses(current), network::links(rendered));
-    let has_it = |link: &Link| reachable(link).any(|it| it == dialled);
-    let earlier = network::links(current);
-    let old = earlier.iter().find(|link| has_it(link));
-    let is_neighbour = |link: &&Link| link.addresses.iter().any(|it| it.contains(&dialled));
-    let is_same = |link: &&Link| match old {
+    let old_addresses = addresses(current);
+    let new_links = network::links(rendered);
+    let old_links = network::links(current);
+    let dialled_link = old_links
+        .iter()
+        .find(|link| reachable(link).any(|address| address == dialled));
+    let is_same_link = |link: &&Link| match dialled_link {
         Some(old) => old.name == link.name,
         None => link.is_from_spec(),
     };
-    // If the link was static before, Ichor dials an address that a router translates.
-    let was_static = |link: &Link| {
-        let mut same = earlier.iter().filter(|it| it.name == link.name);
-        same.any(|it| !it.dhcp && !it.addresses.is_empty())
+    let is_in_same_network = |link: &&Link| {
+        link.addresses
+            .iter()
+            .any(|prefix| prefix.contains(&dialled))
     };
-    let may_have_it = |link: &&Link| old.is_some() || !(link.dhcp || was_static(link));
-    let candidates = || links.iter().filter(may_have_it);
-    let candidates = (candidates().filter(is_same)).chain(candidates().filter(is_neighbour));
-    let mut candidates = candidates.flat_map(reachable);
-    candidates.find(|it| !before.contains(it) && it.is_ipv4() == dialled.is_ipv4())
+    // A link that had only static addresses cannot have got the dialled address from DHCP. Ichor
+    // then dials an address that a router translates.
+    let was_static = |link: &Link| {
+        old_links
+            .iter()
+            .any(|old| old.name == link.name && !old.dhcp && !old.addresses.is_empty())
+    };
+    let is_candidate = |link: &&Link| dialled_link.is_some() || !(link.dhcp || was_static(link));
+    let candidates = || new_links.iter().filter(is_candidate);
+    candidates()
+        .filter(is_same_link)
+        .chain(candidates().filter(is_in_same_network))
+        .flat_map(reachable)
+        .find(|address| !old_addresses.contains(address) && address.is_ipv4() == dialled.is_ipv4())
 }
 
-/// Returns the pod network that Talos installs. Since contract v1.14, only control planes say so.
+/// Returns the CNI that Talos installs. From contract v1.14 on, only the configuration of a control
+/// plane shows it, so the result for a worker is `None`.
 fn cni(config: &Config) -> Option<String> {
     if find(config, "KubeFlannelCNIConfig", "").is_some() {
         return Some("flannel".to_owned());
@@ -434,18 +520,25 @@ fn cni(config: &Config) -> Option<String> {
     };
     let cni = &network["cni"];
     Some(match cni["name"].as_str() {
-        // The URLs may contain a token.
+        // Show only a hash of the URLs, because they may contain a token.
         Some("custom") => format!("custom ({:.8})", hash(&cni["urls"].to_string())),
         name => name.unwrap_or("flannel").to_owned(),
     })
 }
 
-/// Cilium, Flannel and kube-proxy keep the port of KubePrism with which they were installed. Without it they cannot reach the Kubernetes API,
-/// but the Node stays ready, so no health check stops the rollout.
-fn kube_prism(current: &Config, rendered: &Config, concealed: &Concealed) -> Option<RiskyChange> {
+/// Returns the change of KubePrism's port, if the port changes or KubePrism is switched off.
+///
+/// Cilium, Flannel and kube-proxy keep using the port with which they were installed. Without that
+/// port they cannot reach the Kubernetes API. The Node stays ready, so no health check would stop
+/// the rollout.
+fn kube_prism_change(
+    current: &Config,
+    rendered: &Config,
+    concealed: &Concealed,
+) -> Option<RiskyChange> {
     let old = network::kube_prism_port(current)?.to_string();
-    let new = network::kube_prism_port(rendered);
-    let new = new.map_or_else(|| "off".to_owned(), |port| port.to_string());
+    let new = network::kube_prism_port(rendered)
+        .map_or_else(|| "off".to_owned(), |port| port.to_string());
     if new == old {
         return None;
     }
@@ -457,45 +550,61 @@ fn kube_prism(current: &Config, rendered: &Config, concealed: &Concealed) -> Opt
     Some(change(setting, &new, old))
 }
 
-/// A kubelet with another name registers another Node, and the Pods and volumes of the old one stay behind.
-fn renaming(machine: &TalosMachine, current: &Config, rendered: &Config) -> Option<RiskyChange> {
-    let registered = machine.status.as_ref().and_then(|it| it.node_name.as_ref());
-    let (old, new) = (node(current), node(rendered));
-    let is_renamed = old != new && registered != Some(&new);
-    is_renamed.then(|| change(Acceptance::HOSTNAME, &new, Some(registered.unwrap_or(&old))))
+/// Returns the change of the Node's name, if there is one. A kubelet with a new name registers a
+/// new Node, and the Pods and volumes of the old Node stay behind.
+fn node_renaming(
+    machine: &TalosMachine,
+    current: &Config,
+    rendered: &Config,
+) -> Option<RiskyChange> {
+    let registered = machine.node_name();
+    let old = describe_node_name(current);
+    let new = describe_node_name(rendered);
+    let is_renamed = old != new && registered != Some(new.as_str());
+    is_renamed.then(|| {
+        change(
+            Acceptance::HOSTNAME,
+            &new,
+            Some(registered.unwrap_or(old.as_str())),
+        )
+    })
 }
 
-/// Returns the name of the Node, or in parentheses how Talos chooses it.
-fn node(config: &Config) -> String {
-    let is_set = |kind, pointer| find(config, kind, pointer).is_some_and(|it| *it == true);
-    let is_full = is_set(MAIN, "/machine/kubelet/registerWithFQDN")
+/// Returns the name of the Node. If the configuration sets no hostname, returns in parentheses how
+/// Talos chooses the name.
+fn describe_node_name(config: &Config) -> String {
+    let is_set = |kind, pointer| find(config, kind, pointer).is_some_and(|value| *value == true);
+    let uses_fqdn = is_set(MAIN, "/machine/kubelet/registerWithFQDN")
         || is_set("KubeNodeConfig", "/registerWithFQDN");
     let is_stable = is_set(MAIN, "/machine/features/stableHostname")
-        || find(config, "HostnameConfig", "/auto").is_some_and(|it| *it == "stable");
+        || find(config, "HostnameConfig", "/auto").is_some_and(|auto| *auto == "stable");
     match network::hostname(config) {
-        Some(hostname) if is_full => hostname.to_ascii_lowercase(),
+        Some(hostname) if uses_fqdn => hostname.to_ascii_lowercase(),
         Some(hostname) => node_name(hostname).unwrap_or_default(),
         None => {
             let source = if is_stable { "stable" } else { "from address" };
-            format!("({source}{})", if is_full { ", with domain" } else { "" })
+            format!("({source}{})", if uses_fqdn { ", with domain" } else { "" })
         }
     }
 }
 
-/// With other keys, a volume may not open at the next boot. A user volume that is added or removed is not such a change.
-fn encryption(current: &Config, rendered: &Config) -> Vec<RiskyChange> {
+/// Returns a change for each volume whose encryption settings change, because such a volume may not
+/// open at the next boot. User volumes that are added or removed do not count.
+fn disk_encryption_changes(current: &Config, rendered: &Config) -> Vec<RiskyChange> {
     let user_volumes = |config: &Config| -> BTreeSet<String> {
-        let documents = config.documents().iter();
-        let volumes = documents.filter(|it| is_volume(it.kind()));
-        volumes
-            .filter_map(|it| Some(it.name()?.to_owned()))
+        config
+            .documents()
+            .iter()
+            .filter(|document| is_volume(document.kind()))
+            .filter_map(|document| Some(document.name()?.to_owned()))
             .collect()
     };
     let mut volumes = &user_volumes(current) & &user_volumes(rendered);
     volumes.extend(["EPHEMERAL", "STATE"].map(str::to_owned));
     let changes = volumes.iter().filter_map(|volume| {
         let [old, new] = [current, rendered].map(|config| encryption_of(config, volume));
-        let [before, after] = [old, new].map(|it| format!("{volume}={}", key_kinds(it)));
+        let [before, after] =
+            [old, new].map(|encryption| format!("{volume}={}", key_kinds(encryption)));
         (old != new).then(|| change(Acceptance::DISK_ENCRYPTION, &after, Some(&before)))
     });
     changes.collect()
@@ -505,22 +614,32 @@ fn is_volume(kind: &str) -> bool {
     kind.ends_with("VolumeConfig")
 }
 
+/// Returns the encryption settings of a volume from its own document. EPHEMERAL and STATE may have
+/// them in the main document instead.
 fn encryption_of<'a>(config: &'a Config, volume: &str) -> Option<&'a Value> {
-    let documents = config.documents().iter();
-    let mut documents = documents.filter(|it| is_volume(it.kind()) && it.name() == Some(volume));
-    let own = documents.find_map(|it| it.value().get("encryption"));
+    let in_document = config
+        .documents()
+        .iter()
+        .filter(|document| is_volume(document.kind()) && document.name() == Some(volume))
+        .find_map(|document| document.value().get("encryption"));
     let is_system = volume == "EPHEMERAL" || volume == "STATE";
+    if in_document.is_some() || !is_system {
+        return in_document;
+    }
     let pointer = format!("/machine/systemDiskEncryption/{}", volume.to_lowercase());
-    own.or_else(|| find(config, MAIN, &pointer).filter(|_| is_system))
+    find(config, MAIN, &pointer)
 }
 
 /// Lists the kinds of keys, without their secrets.
 fn key_kinds(encryption: Option<&Value>) -> String {
-    let keys = encryption.and_then(|it| it["keys"].as_array());
-    let kinds = ["kms", "nodeID", "static", "tpm"].into_iter();
-    let kinds = kinds.filter(|kind| keys.into_iter().flatten().any(|key| !key[kind].is_null()));
-    match kinds.collect::<Vec<_>>().join(",") {
-        kinds if kinds.is_empty() => "none".to_owned(),
-        kinds => kinds,
+    let keys = encryption.and_then(|settings| settings["keys"].as_array());
+    let kinds: Vec<&str> = ["kms", "nodeID", "static", "tpm"]
+        .into_iter()
+        .filter(|kind| keys.into_iter().flatten().any(|key| !key[kind].is_null()))
+        .collect();
+    if kinds.is_empty() {
+        "none".to_owned()
+    } else {
+        kinds.join(",")
     }
 }

@@ -1,4 +1,7 @@
-//! Decides what the status of a cluster records about the rotation of a CA, and what its machines run then [rotate-in-passes].
+//! Decides what the status of a cluster records about the rotation of a CA, and which CAs the
+//! machines get in each pass [rotate-in-passes].
+//!
+//! A rotation has three passes: accept the new CA, issue from the new CA, and drop the old CA.
 
 use ichor_crds::RotationPass::{Accept, Drop, Issue};
 use ichor_crds::{ClusterCa, RotatedCa, RotationPass, TalosCluster};
@@ -7,19 +10,20 @@ use ichor_machineconfig::{Config, Trust, is_same_pem};
 /// The rotation of one CA that an operation asks for.
 #[derive(Clone, Copy, Debug)]
 pub struct Wanted<'a> {
-    /// Which CA.
+    /// The CA to rotate.
     pub ca: ClusterCa,
     /// The certificate of the new CA.
     pub certificate: &'a str,
-    /// The Secret with its key.
+    /// The name of the Secret with the key of the new CA.
     pub secret: &'a str,
-    /// The certificate in the secrets bundle.
+    /// The certificate that the secrets bundle has for this CA.
     pub in_bundle: &'a str,
-    /// The last rotation.
+    /// The last rotation of this CA that the cluster's status records.
     pub last: Option<&'a RotatedCa>,
 }
 
-/// Returns the certificate of the issuing CA, and of the one that is also accepted.
+/// Returns the certificate of the issuing CA, and during a rotation the certificate of the other CA
+/// that machines also accept.
 pub fn in_use(rotation: &RotatedCa) -> (&str, Option<&str>) {
     match rotation.pass {
         Some(Accept) => (&rotation.previous, Some(&rotation.certificate)),
@@ -28,7 +32,8 @@ pub fn in_use(rotation: &RotatedCa) -> (&str, Option<&str>) {
     }
 }
 
-/// Returns the rotation in its next pass. A machine has finished a pass when it accepts the credentials of the next one.
+/// Returns the record of the rotation, advanced to its next pass. A machine has finished a pass
+/// when it accepts the credentials of the next pass.
 pub fn next_pass(rotation: &RotatedCa) -> RotatedCa {
     let pass = match rotation.pass {
         Some(Accept) => Some(Issue),
@@ -44,44 +49,62 @@ pub fn next_pass(rotation: &RotatedCa) -> RotatedCa {
 
 /// Whether a rotation of the cluster has begun, and is not finished.
 pub fn is_unfinished(cluster: &TalosCluster) -> bool {
-    cluster.rotated_cas().all().any(|(_, it)| it.pass.is_some())
+    cluster
+        .rotated_cas()
+        .all()
+        .any(|(_, rotation)| rotation.pass.is_some())
 }
 
-/// Whether the control planes are changing to a new issuing CA, so that all may still have the old key.
+/// Whether a rotation is in the pass `Issue`. The control planes are then switching to the new CA,
+/// and all of them may still have the old key.
 pub fn is_switching(cluster: &TalosCluster) -> bool {
     cluster
         .rotated_cas()
         .all()
-        .any(|(_, it)| it.pass == Some(Issue))
+        .any(|(_, rotation)| rotation.pass == Some(Issue))
 }
 
 /// Returns the names of the Secrets that have keys of rotated CAs.
 pub fn secret_names(cluster: &TalosCluster) -> Vec<&str> {
-    let rotations = cluster.rotated_cas().all();
-    let names = rotations.flat_map(|(_, it)| it.previous_secret.iter().chain([&it.secret]));
-    let mut names: Vec<_> = names.map(String::as_str).collect();
+    let mut names: Vec<_> = cluster
+        .rotated_cas()
+        .all()
+        .flat_map(|(_, rotation)| rotation.previous_secret.iter().chain([&rotation.secret]))
+        .map(String::as_str)
+        .collect();
     names.sort_unstable();
     names.dedup();
     names
 }
 
-/// Returns the fields of the bundle that may get other values on a machine: it still issues from a CA that the cluster has left
-/// [keys-never-change].
+/// Returns the fields of the secrets bundle whose values may change on a machine, as an exception
+/// to [keys-never-change]. They are the certificate and key of each CA that the cluster has
+/// replaced, but from which the machine still issues.
 pub fn replaceable(cluster: &TalosCluster, current: &Config) -> Vec<&'static str> {
     let is_behind = |(ca, rotation): &(ClusterCa, &RotatedCa)| {
-        let runs = current.trust(*ca).filter(|_| rotation.pass != Some(Accept));
-        runs.is_some_and(|it| is_same_pem(&it.issuing, &rotation.previous))
+        rotation.pass != Some(Accept)
+            && current
+                .trust(*ca)
+                .is_some_and(|trust| is_same_pem(&trust.issuing, &rotation.previous))
     };
     let fields = |(ca, _)| match ca {
         ClusterCa::Talos => ["certs.os.crt", "certs.os.key"],
         ClusterCa::Kubernetes => ["certs.k8s.crt", "certs.k8s.key"],
     };
-    let behind = cluster.rotated_cas().all().filter(is_behind);
-    behind.flat_map(fields).collect()
+    cluster
+        .rotated_cas()
+        .all()
+        .filter(is_behind)
+        .flat_map(fields)
+        .collect()
 }
 
-/// Leaves the CAs of a machine as they are if other machines must get the pass first, because only the operation keeps that order. A worker
-/// learns from a control plane which Talos CAs it accepts, and the API servers must accept the old Kubernetes CA while a kubelet uses it.
+/// Keeps the machine's current CAs in `rendered` if other machines must get the pass first. Only
+/// the operation keeps that order, so an ordinary update must not give the pass to this machine.
+///
+/// For the Talos CA, workers come last, because a worker learns from a control plane which Talos
+/// CAs to accept. When the old Kubernetes CA is dropped, control planes come last, because the API
+/// servers must accept that CA as long as a kubelet uses it.
 pub fn keep_order(
     cluster: &TalosCluster,
     is_control_plane: bool,
@@ -96,19 +119,20 @@ pub fn keep_order(
         if comes_last
             && current
                 .trust(ca)
-                .is_some_and(|it| it.has(in_use(rotation).0))
+                .is_some_and(|trust| trust.has(in_use(rotation).0))
         {
             rendered.copy_trust(ca, current);
         }
     }
 }
 
-/// Returns the certificates that a machine needs for the current pass. It keeps the CAs that are no part of the rotation.
+/// Returns the certificates that a machine needs for the current pass. `runs` is what the machine
+/// trusts now. Accepted CAs that are not part of the rotation are kept.
 pub fn needed(rotation: &RotatedCa, runs: &Trust) -> Trust {
     let (issuing, other) = in_use(rotation);
-    let is_own =
-        |it: &str| is_same_pem(it, &rotation.certificate) || is_same_pem(it, &rotation.previous);
-    let kept = runs.accepted.iter().filter(|it| !is_own(it)).cloned();
+    let is_rotated =
+        |pem: &str| is_same_pem(pem, &rotation.certificate) || is_same_pem(pem, &rotation.previous);
+    let kept = runs.accepted.iter().filter(|pem| !is_rotated(pem)).cloned();
     Trust {
         issuing: issuing.to_owned(),
         accepted: other.map(str::to_owned).into_iter().chain(kept).collect(),
@@ -116,28 +140,32 @@ pub fn needed(rotation: &RotatedCa, runs: &Trust) -> Trust {
 }
 
 impl Wanted<'_> {
-    /// Returns the record for the machines of a pass, or with `None` for the end. It never goes back, and never skips a pass. The error says
+    /// Returns the record that the status must have before machines get `pass`. `None` stands for
+    /// the end of the rotation. The record never goes back and never skips a pass. The error says
     /// why the request is refused.
     pub fn at(&self, pass: Option<RotationPass>) -> Result<RotatedCa, String> {
         let Some(last) = self.continued() else {
             return match pass {
-                Some(Accept) => self.begun(),
-                _ => Err(self.overtaken()),
+                Some(Accept) => self.begin(),
+                _ => Err(self.wrong_pass_message()),
             };
         };
         let last = RotatedCa {
             secret: self.secret.to_owned(),
             ..last.clone()
         };
-        let number = |pass: Option<RotationPass>| pass.map_or(3, |it| it as u8);
-        match number(pass).checked_sub(number(last.pass)) {
+        // The end of the rotation comes after the three passes.
+        let position = |pass: Option<RotationPass>| pass.map_or(3, |pass| pass as u8);
+        match position(pass).checked_sub(position(last.pass)) {
             None | Some(0) => Ok(last),
             Some(1) => Ok(next_pass(&last)),
-            Some(_) => Err(self.overtaken()),
+            Some(_) => Err(self.wrong_pass_message()),
         }
     }
 
-    /// Compares the request with what a control plane `runs`. Returns a record if that has the new CA already, as after talosctl rotate-ca.
+    /// Compares the request with the CAs that a control plane `runs`. Usually returns `None`.
+    /// Returns a record if the control plane already issues from the new CA, as after
+    /// `talosctl rotate-ca`.
     pub fn check(&self, runs: &Trust) -> Result<Option<RotatedCa>, String> {
         let both = self.both();
         if is_same_pem(&runs.issuing, self.certificate)
@@ -152,7 +180,7 @@ impl Wanted<'_> {
         }
         let rotation = self.at(Some(Accept))?;
         let known = [&rotation.previous, &rotation.certificate];
-        if known.iter().any(|it| is_same_pem(it, &runs.issuing)) {
+        if known.iter().any(|pem| is_same_pem(pem, &runs.issuing)) {
             return Ok(None);
         }
         Err(format!(
@@ -163,7 +191,8 @@ impl Wanted<'_> {
         ))
     }
 
-    /// Returns a record that issues from the new CA, and also trusts the one from which Ichor issues now.
+    /// Returns a record that issues from the new CA, and also trusts the CA from which Ichor issues
+    /// now.
     pub fn both(&self) -> RotatedCa {
         RotatedCa {
             pass: Some(Issue),
@@ -171,21 +200,23 @@ impl Wanted<'_> {
             secret: self.secret.to_owned(),
             previous: self
                 .last
-                .map_or(self.in_bundle, |it| in_use(it).0)
+                .map_or(self.in_bundle, |last| in_use(last).0)
                 .to_owned(),
             previous_secret: None,
         }
     }
 
-    /// Returns the last rotation if it is this one.
+    /// Returns the last rotation if it has the same new CA, so that this request continues it.
     fn continued(&self) -> Option<&RotatedCa> {
         self.last
-            .filter(|it| is_same_pem(&it.certificate, self.certificate))
+            .filter(|last| is_same_pem(&last.certificate, self.certificate))
     }
 
-    fn begun(&self) -> Result<RotatedCa, String> {
-        let (ca, secret) = (self.ca, self.secret);
-        let previous = self.last.map_or(self.in_bundle, |it| &it.certificate);
+    /// Returns the record of the first pass, or the reason why this rotation cannot begin.
+    fn begin(&self) -> Result<RotatedCa, String> {
+        let ca = self.ca;
+        let secret = self.secret;
+        let previous = self.last.map_or(self.in_bundle, |last| &last.certificate);
         match self.last {
             Some(last) if last.pass.is_some() => Err(format!(
                 "the rotation to the {ca} in Secret {} is not finished, and Secret {secret} has another one. Finish that rotation first",
@@ -202,12 +233,12 @@ impl Wanted<'_> {
                 certificate: self.certificate.to_owned(),
                 secret: secret.to_owned(),
                 previous: previous.to_owned(),
-                previous_secret: last.map(|it| it.secret.clone()),
+                previous_secret: last.map(|last| last.secret.clone()),
             }),
         }
     }
 
-    fn overtaken(&self) -> String {
+    fn wrong_pass_message(&self) -> String {
         format!(
             "the status of the TalosCluster is not at this pass for the {} in Secret {}. Restore that Secret if it was changed, or delete this \
              operation and rotate again",
@@ -216,16 +247,21 @@ impl Wanted<'_> {
     }
 }
 
-/// Returns the record that a restored cluster needs, whose objects are older than the CAs of its machines; `None` if they fit. `wanted` is
-/// the CA that the machines accept.
+/// Returns the record that a restored cluster needs if its objects are older than the CAs of its
+/// machines, or `None` if the objects are up to date. `wanted` is the CA that the machines accept.
 pub fn after_restore(wanted: &Wanted<'_>, runs: &Trust) -> Option<RotatedCa> {
-    let (known, accepted) = wanted.last.map_or((wanted.in_bundle, None), in_use);
-    let previous = if is_same_pem(known, wanted.certificate) {
-        let is_dropped =
-            |it: &&str| wanted.last.is_some_and(|it| it.pass == Some(Issue)) && !runs.has(it);
-        accepted.filter(is_dropped)?
+    let (issuing, also_accepted) = wanted.last.map_or((wanted.in_bundle, None), in_use);
+    let previous = if is_same_pem(issuing, wanted.certificate) {
+        // The objects already issue from the right CA. They are outdated only if they are still in
+        // the pass `Issue`, while the machines have dropped the old CA.
+        let old = also_accepted?;
+        let is_in_issue_pass = wanted.last.is_some_and(|last| last.pass == Some(Issue));
+        if !is_in_issue_pass || runs.has(old) {
+            return None;
+        }
+        old
     } else {
-        known
+        issuing
     };
     Some(RotatedCa {
         pass: runs.has(previous).then_some(Issue),

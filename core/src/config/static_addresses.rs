@@ -1,4 +1,5 @@
-//! Decides whether Talos would use a static address of the configuration that a machine gets next.
+//! Decides whether Talos would be able to use a static address in the configuration that a machine
+//! gets next.
 
 use super::links::{Network, may_exist};
 use super::lookup::{MAIN, find};
@@ -27,18 +28,20 @@ pub(super) struct StaticAddress {
     pub(super) ip: IpAddr,
     /// The name, the alias or the selector of its link.
     link: String,
-    /// Whether the running configuration has it on the same link.
+    /// Whether the running configuration has this address on the same link.
     is_kept: bool,
-    /// Whether the change creates its link, or builds it from other links than before.
+    /// Whether the change creates the address's link, or builds it from other links than before.
     is_link_new: bool,
-    /// The link below a new VLAN, unless the change may create that link or its alias, too.
+    /// The parent link that must already exist, if the address is on a new VLAN. It is `None` if
+    /// the change may also create the parent or its alias.
     required_parent: Option<String>,
-    /// Whether the change may give the name of its link to another link, as an alias.
+    /// Whether `link` may be an alias that the change adds or moves to another link.
     is_alias_new: bool,
 }
 
 impl StaticAddress {
-    /// Returns the addresses of `next`, without those that Talos drops or whose link it switches off.
+    /// Returns the static addresses of `next`, except those that Talos drops and those on links
+    /// that `next` switches off.
     pub(super) fn all(running: &Config, next: &Config) -> Vec<Self> {
         let old_links = network::links(running);
         let old_virtual = virtual_links(running);
@@ -75,7 +78,8 @@ impl StaticAddress {
         all
     }
 
-    /// Whether nothing shows that its link is missing or lacks a carrier.
+    /// Whether the address may work. It is false only if `live` shows that the link of the address
+    /// is missing or has no carrier.
     pub(super) fn may_be_usable(&self, live: &Network) -> bool {
         let Some(links) = &live.links else {
             return true;
@@ -83,19 +87,20 @@ impl StaticAddress {
         if let Some(parent) = &self.required_parent {
             return may_exist(parent, links);
         }
-        let is_name = links.iter().any(|link| link.name == self.link);
-        if self.is_link_new || (self.is_alias_new && !is_name) {
+        let is_real_name = links.iter().any(|link| link.name == self.link);
+        if self.is_link_new || (self.is_alias_new && !is_real_name) {
             return true;
         }
         let mut found = links.iter().find(|link| link.is_called(&self.link));
         if found.is_none() && self.is_kept {
-            // Talos has assigned the address already, which shows the link that a selector means.
+            // The link may be given by a selector. Talos has already assigned the address, so the
+            // link that has the address now is the selected one.
             let present = live.addresses.iter().find(|address| address.ip == self.ip);
             let name = present.and_then(|address| address.link.as_ref());
             found = links.iter().find(|link| Some(&link.name) == name);
         }
         match found {
-            // The change switches its links on, so one that is off now may get a carrier.
+            // A link that is switched off now may get a carrier when the change switches it on.
             Some(link) => link.has_carrier != Some(false),
             None => may_exist(&self.link, links),
         }
@@ -108,7 +113,8 @@ struct VirtualLink {
     name: String,
     /// The link below a VLAN.
     parent: Option<String>,
-    /// Its settings apart from addresses and routes. With other ones, it may get a carrier.
+    /// The settings of the link, apart from addresses and routes. If they change, a link without a
+    /// carrier may get one.
     settings: Value,
 }
 
@@ -160,8 +166,8 @@ fn aliases(config: &Config) -> Vec<&Value> {
         .collect()
 }
 
-/// Whether a link, or the link below a VLAN, may be named by an alias. One such as `net%d` names
-/// several links.
+/// Whether the name of a link, or of the parent of a VLAN, may be an alias. An alias such as
+/// `net%d` names several links.
 fn may_be_alias(config: &Config, link: &str) -> bool {
     aliases(config)
         .iter()
@@ -170,11 +176,14 @@ fn may_be_alias(config: &Config, link: &str) -> bool {
 }
 
 fn is_switched_off(config: &Config, link: &str) -> bool {
-    let mut documents = config.documents().iter();
-    documents.any(|document| document.name() == Some(link) && document.value()["up"] == false)
+    config
+        .documents()
+        .iter()
+        .any(|document| document.name() == Some(link) && document.value()["up"] == false)
 }
 
-/// Talos drops these, although it accepts the same form on other links (`network/address_config.go`).
+/// Returns the VLAN addresses that have no prefix length. Talos drops them, although it accepts the
+/// same form on other links (`network/address_config.go`).
 fn vlan_addresses_without_prefix(config: &Config) -> Vec<IpAddr> {
     interfaces(config)
         .iter()

@@ -1,11 +1,13 @@
-//! Judges the subnets of the kubelet and of etcd by the addresses that a machine has [accept-risky-changes].
+//! Checks that the subnet lists of the kubelet and of etcd select one of the machine's addresses
+//! [accept-risky-changes].
 //!
-//! If a list selects no address, no controller of Talos fails. The service keeps its old address, and does not start after the next boot
-//! (`k8s/nodeip.go` and `etcd/spec.go` in Talos's controllers).
+//! Talos reports no failure if a list selects no address. The service keeps its old address, and
+//! then does not start after the next boot (`k8s/nodeip.go` and `etcd/spec.go` in Talos's
+//! controllers).
 
 use super::links::{Address, Network};
 use super::lookup::{MAIN, find};
-use super::reach::{POD_SUBNETS, SERVICES, outside_subnets, texts};
+use super::reach::{SUBNET_FIELDS, networks_or_default, outside_subnets, pod_networks, subnets_at};
 use super::static_addresses::StaticAddress;
 use ichor_crds::{Acceptance, subnets_select};
 use ichor_machineconfig::Config;
@@ -21,22 +23,27 @@ const SERVICE_SUBNETS: [(&str, &str); 2] = [
 /// A list of subnets in the configuration that a machine is about to get.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SubnetList {
-    /// The name of its field.
+    /// The name of the field that has the list, such as `validSubnets`.
     pub field: &'static str,
-    /// Whether the running configuration has another list.
+    /// Whether the change adds or edits the list, or newly restricts it to routed addresses.
     pub(super) is_new: bool,
     subnets: Vec<String>,
-    /// The static addresses of that configuration.
+    /// The static addresses that the next configuration assigns.
     assigned: Vec<StaticAddress>,
-    /// Whether only routed addresses count, unlike a cloud's external ones and those of `SideroLink`.
+    /// Whether the list selects only routed addresses. A cloud's external addresses and the
+    /// addresses of `SideroLink` are not routed.
     needs_routed: bool,
-    /// The addresses that the machine loses, its VIPs, and the pod and service networks.
+    /// What the list never selects: the addresses that the machine loses, its VIPs, and the pod and
+    /// service networks.
     excluded: Vec<IpNet>,
 }
 
 impl SubnetList {
-    /// Returns the lists that Talos uses with `next`. `replaced` is an address from DHCP that a static one replaces. Nothing can be judged
-    /// if the machine gets addresses that are not known yet.
+    /// Returns the lists that Talos uses with the `next` configuration. `replaced` is an address
+    /// from DHCP that a static address replaces.
+    ///
+    /// The result is empty if the machine may get new addresses from DHCP or a router, because the
+    /// lists cannot be checked against unknown addresses.
     pub(super) fn all(running: &Config, next: &Config, replaced: Option<IpAddr>) -> Vec<Self> {
         let lists = used_lists(next);
         if lists.is_empty() {
@@ -74,7 +81,8 @@ impl SubnetList {
         judged.collect()
     }
 
-    /// Whether it will select an address of a machine that has this network now.
+    /// Whether the list will select an address after the change, on a machine whose network is
+    /// `live` now.
     pub fn selects_any(&self, live: &Network) -> bool {
         let has_present = live
             .addresses
@@ -87,7 +95,8 @@ impl SubnetList {
                 .any(|address| self.selects(address.ip) && address.may_be_usable(live))
     }
 
-    /// Talos leaves out the addresses of links without a carrier (`network/node_address.go`).
+    /// Whether Talos considers this address for the list. It ignores the addresses of links without
+    /// a carrier (`network/node_address.go`).
     fn is_usable(&self, address: &Address, live: &Network) -> bool {
         let Some(name) = &address.link else {
             return !self.needs_routed;
@@ -103,30 +112,35 @@ impl SubnetList {
         !is_excluded && subnets_select(self.subnets.iter().map(String::as_str), address)
     }
 
+    /// Returns the acceptance that allows this list to select no address.
     pub(super) fn acceptance(&self) -> Acceptance {
         let subnets: Vec<&str> = self.subnets.iter().map(String::as_str).collect();
         outside_subnets(self.field, &subnets)
     }
 }
 
-/// A worker has no etcd, and a kubelet with the flag `node-ip` needs no address from Talos (`k8s/kubelet_spec.go`).
+/// Returns the name and the subnets of each list that Talos uses. A worker does not use etcd's
+/// lists, and a kubelet with the flag `node-ip` does not use `validSubnets`
+/// (`k8s/kubelet_spec.go`).
 fn used_lists(config: &Config) -> Vec<(&'static str, Vec<&str>)> {
     let flag = find(config, MAIN, "/machine/kubelet/extraArgs/node-ip")
         .or_else(|| find(config, "KubeletConfig", "/extraArgs/node-ip"));
-    let lists = SERVICES.into_iter().filter_map(|(field, places)| {
+    let lists = SUBNET_FIELDS.into_iter().filter_map(|(field, places)| {
         let is_used = if field == "validSubnets" {
             flag.is_none()
         } else {
             !config.is_worker()
         };
-        let subnets = texts(config, places);
+        let subnets = subnets_at(config, places);
         (is_used && !subnets.is_empty()).then_some((field, subnets))
     });
     lists.collect()
 }
 
-/// etcd may advertise any address, but listens only on routed ones. Without `listenSubnets`, it takes
-/// those from `advertisedSubnets` too (`ListenSubnets` in `pkg/machinery/config/types/v1alpha1`).
+/// Whether the list in `field` selects only routed addresses. That is true for every list except
+/// `advertisedSubnets`, because etcd may advertise any address. But without `listenSubnets`, etcd
+/// also listens on the advertised addresses, so they must be routed too (`ListenSubnets` in
+/// `pkg/machinery/config/types/v1alpha1`).
 fn needs_routed(config: &Config, field: &str) -> bool {
     let has_listen_subnets = used_lists(config)
         .iter()
@@ -136,21 +150,13 @@ fn needs_routed(config: &Config, field: &str) -> bool {
 
 /// Returns the pod and service networks, with Talos's defaults (`k8s/address_filter.go`).
 fn kubernetes_networks(config: &Config) -> Vec<IpNet> {
-    let mut networks = Vec::new();
-    for (places, default) in [
-        (POD_SUBNETS, "10.244.0.0/16"),
-        (SERVICE_SUBNETS, "10.96.0.0/12"),
-    ] {
-        let mut subnets = texts(config, places);
-        if subnets.is_empty() {
-            subnets.push(default);
-        }
-        networks.extend(subnets.iter().filter_map(|text| text.parse::<IpNet>().ok()));
-    }
+    let mut networks = pod_networks(config);
+    networks.extend(networks_or_default(config, SERVICE_SUBNETS, "10.96.0.0/12"));
     networks
 }
 
-/// Talos marks these addresses with their eighth byte (`pkg/machinery/resources/network/ula.go`).
+/// Whether an address belongs to `SideroLink`. Talos marks such addresses in their eighth byte
+/// (`pkg/machinery/resources/network/ula.go`).
 fn is_of_siderolink(address: IpAddr) -> bool {
     match address {
         IpAddr::V4(_) => false,
@@ -158,7 +164,8 @@ fn is_of_siderolink(address: IpAddr) -> bool {
     }
 }
 
-/// Without any link in its configuration, Talos uses DHCP.
+/// Whether the change enables DHCP on a link. Removing all links counts too, because Talos then
+/// uses DHCP by default.
 fn adds_dhcp(old_links: &[Link], links: &[Link]) -> bool {
     let is_new = |link: &Link| {
         link.dhcp
@@ -169,7 +176,8 @@ fn adds_dhcp(old_links: &[Link], links: &[Link]) -> bool {
     links.iter().any(is_new) || (links.is_empty() && !old_links.is_empty())
 }
 
-/// A new link without an address may get an IPv6 address from a router.
+/// Whether the change adds a link without an address. Such a link may get an IPv6 address from a
+/// router.
 fn adds_bare_link(old_links: &[Link], links: &[Link]) -> bool {
     links
         .iter()

@@ -1,5 +1,7 @@
-//! Parses a patch, and tests it like admission does. A patch may be older than its cluster, and its Secret may have changed
-//! [declare-in-any-order] [patches-keep-trust] [patches-keep-specs].
+//! Parses a patch before a render, and repeats the tests that admission has run on it.
+//!
+//! Admission alone is not enough, because a patch may be older than its cluster, and its Secret may
+//! have changed since [declare-in-any-order] [patches-keep-trust] [patches-keep-specs].
 
 use super::patch_text;
 use ichor_crds::{
@@ -15,11 +17,12 @@ use std::rc::Rc;
 /// A stored patch, with the part of it that a machine gets.
 pub(super) type Tested<'a> = (&'a TalosConfigPatch, Rc<Patch>);
 
-/// Remembers the patches that pass on every machine of a role. The tests take several times as long as the render.
+/// A cache of the patches that pass their tests on every machine of a role. The tests take several
+/// times as long as a render.
 #[derive(Default)]
 pub(crate) struct TestedPatches(RefCell<HashMap<Inputs, Rc<Patch>>>);
 
-/// All that the test of such a patch depends on.
+/// The key of the cache: everything that the test of a cached patch depends on.
 #[derive(PartialEq, Eq, Hash)]
 struct Inputs {
     text: String,
@@ -39,7 +42,8 @@ pub(super) enum Refusal {
 }
 
 impl TestedPatches {
-    /// Tests a patch that a machine gets after the `earlier` ones.
+    /// Tests a patch that a machine gets after the `earlier` patches. Returns the part of the patch
+    /// that applies to the role of the machine.
     pub(super) fn test(
         &self,
         stored: &TalosConfigPatch,
@@ -74,13 +78,14 @@ impl TestedPatches {
             let earlier = earlier.iter().map(|(_, other)| &**other);
             trial = patch.try_after(earlier, contract, control_plane);
         }
-        let trial = trial.ok_or_else(|| Refusal::Contract(contract.to_owned()))?;
-        let trial = trial.map_err(|error| Refusal::Patch(error.to_string()))?;
+        let trial = trial
+            .ok_or_else(|| Refusal::Contract(contract.to_owned()))?
+            .map_err(|error| Refusal::Patch(error.to_string()))?;
         let forbidden = trial.forbidden(&Circumstances {
             patch: &stored.spec,
             cluster: Some(cluster),
             has_hostname: machine.hostname.is_some(),
-            // Admission has checked the author of a spec.patch.
+            // For an inline patch, admission has already checked the permissions of its author.
             may_read_bundle: true,
         });
         if let Some(change) = forbidden.first() {
@@ -90,13 +95,15 @@ impl TestedPatches {
                 change.field
             )));
         }
-        // Admission refuses these labels in a spec.patch, unless it had them before [old-defects-may-stay].
+        // Check the Node labels only for a patch from a Secret. Admission checks an inline patch,
+        // and lets it keep bad labels that it had before [old-defects-may-stay].
         if inputs.is_secret
             && let Some(problem) = trial.node.problems(control_plane).into_iter().next()
         {
             return Err(Refusal::Patch(problem));
         }
         let patch = Rc::new(patch);
+        // Cache the patch only if the result depends neither on earlier patches nor on the specs.
         if passes_alone && trial.protected.is_empty() {
             self.0.borrow_mut().insert(inputs, Rc::clone(&patch));
         }

@@ -1,4 +1,5 @@
-//! Asks one question for all changes that cannot use try mode because a reboot is needed, too [accept-risky-changes].
+//! Combines into one acceptance all risky changes that cannot use try mode, because they come
+//! together with a change that needs a reboot [accept-risky-changes].
 
 use crate::common::text::{hash, listed};
 use ichor_crds::text::bounded;
@@ -6,22 +7,28 @@ use ichor_crds::{Acceptance, RiskyChange};
 use ichor_machineconfig::{Concealed, Difference};
 use std::collections::BTreeSet;
 
-/// The reason for the question, and the way to avoid it.
+/// Explains why the acceptance is required, and how to avoid it.
 pub const ADVICE: &str = "Talos cannot try a change of the network or of the only API server together with one that needs a reboot, so it would \
     not undo a mistake. Make two commits: first the change without a reboot, and the other when the machines have it";
 
 /// Changes that would be tried if no reboot were needed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Untried {
-    /// Each by itself. Releases up to 0.5.0 have asked for these entries, which still work.
+    /// The individual changes. Releases up to 0.5.0 asked for one acceptance per change, and such
+    /// acceptances still work.
     pub changes: Vec<RiskyChange>,
-    /// The entry for all of them. Its `current` lists them for a person.
+    /// The single entry that accepts all the changes. Its value is a digest, and its `current`
+    /// field lists the changes for a person to read.
     pub entry: RiskyChange,
 }
 
 impl Untried {
-    /// `exact` has the same changes from [`Concealed::for_digest`]. Only a secret value there depends on the keys of the cluster, so a preview
-    /// can compute every other digest. Entries store it, so it never changes.
+    /// Combines `changes`, or returns `None` if there are none. `exact` has the same changes with
+    /// their full values, from [`Concealed::for_digest`].
+    ///
+    /// The digest depends on the keys of the cluster only if a value is secret, so a preview can
+    /// compute it in all other cases. Users store the digest in `spec.accept`, so its computation
+    /// must never change.
     pub(super) fn of<'a>(
         changes: Vec<RiskyChange>,
         exact: impl Iterator<Item = &'a Difference>,

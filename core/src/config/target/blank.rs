@@ -1,5 +1,7 @@
-//! Finds the fields of a spec that are written, but have no content. YAML gives this result if the items below a key are commented out, and
-//! Kubernetes then treats the field as absent [refuse-likely-typos].
+//! Finds the fields of a spec that are written but have no content [refuse-likely-typos].
+//!
+//! This happens in YAML when all items below a key are commented out. Kubernetes then treats the
+//! field as absent.
 
 use serde_json::Value;
 
@@ -12,14 +14,16 @@ pub const TARGETS: [&str; 3] = [
 
 /// Maximum number of fields that are listed.
 const FIELDS_MAX: usize = 64;
-/// Maximum length of a key that is followed. The key of a label is the longest valid one.
+/// Fields with a longer key than this are skipped. The longest valid key is that of a label.
 const KEY_MAX: usize = 317;
 
-/// Returns the paths of the fields that are null, an empty list or an empty map, such as `spec.target.machines`. An empty map as the whole
-/// target is not among them, because it is a way to name all machines.
+/// Returns the paths of the fields that are null, an empty list or an empty map, such as
+/// `spec.target.machines`. A whole target that is an empty map is not listed, because that is a
+/// valid way to select all machines.
 pub fn fields(spec: &Value) -> Vec<String> {
     let mut found = Vec::new();
-    // Targets come first, so that no number of other fields hides one.
+    // Search the targets first. Otherwise other blank fields could fill the list up to
+    // `FIELDS_MAX`, and hide a blank target.
     for target in TARGETS {
         let mut keys = target.split('.').skip(1);
         if let Some(value) = keys.try_fold(spec, |value, key| value.get(key)) {
@@ -30,6 +34,7 @@ pub fn fields(spec: &Value) -> Vec<String> {
     found
 }
 
+/// Adds the paths of the blank fields in `value` to `found`. `path` is the path of `value`.
 fn collect(value: &Value, path: &mut String, found: &mut Vec<String>) {
     if found.len() >= FIELDS_MAX {
         return;
@@ -58,11 +63,11 @@ fn collect(value: &Value, path: &mut String, found: &mut Vec<String>) {
     }
 }
 
-/// Whether a spec lacks the field at one of these paths.
+/// Whether a spec lacks the field at `path`, which has the form that [`fields`] returns.
 pub fn is_absent(spec: &Value, path: &str) -> bool {
     let mut keys = path
         .split(['.', '[', ']'])
-        .filter(|it| !it.is_empty())
+        .filter(|key| !key.is_empty())
         .skip(1);
     let found = keys.try_fold(spec, |value, key| match value {
         Value::Array(items) => items.get(key.parse::<usize>().ok()?),
@@ -71,10 +76,13 @@ pub fn is_absent(spec: &Value, path: &str) -> bool {
     found.is_none()
 }
 
-/// Whether a target selects more machines because this field is blank. The operator of a requirement decides whether it has `values`.
+/// Whether a target selects more machines because the field at `path` is blank. Fields inside list
+/// items do not count: in `matchExpressions`, the operator decides whether `values` is needed.
 pub fn widens_target(path: &str) -> bool {
-    let mut rests = TARGETS.iter().filter_map(|it| path.strip_prefix(it));
-    rests.any(|rest| !rest.contains('['))
+    TARGETS
+        .iter()
+        .filter_map(|target| path.strip_prefix(target))
+        .any(|rest| !rest.contains('['))
 }
 
 /// The problem of a field that [`widens_target`], and the remedy.
