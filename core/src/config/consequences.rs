@@ -92,7 +92,7 @@ pub(super) fn token_warning(current: &Config, rendered: &Config) -> Option<Strin
 }
 
 /// Returns what the API server gets in one of the [`TOKEN_ARGUMENTS`].
-fn values<'a>(config: &'a Config, argument: &str) -> Vec<&'a str> {
+fn argument_values<'a>(config: &'a Config, argument: &str) -> Vec<&'a str> {
     let extra = find(config, API_SERVER, "/extraArgs")
         .or_else(|| find(config, MAIN, "/cluster/apiServer/extraArgs"));
     if let Some(value) = extra.and_then(|arguments| arguments.get(argument)) {
