@@ -1,4 +1,8 @@
-//! The files of a snapshot: the snapshot itself, the objects of its cluster if it is encrypted, and its record, which is written last.
+//! Names the files of a snapshot, finds snapshots in a folder, and applies the retention.
+//!
+//! A snapshot has up to three files: the snapshot itself, the objects of its cluster (only if the
+//! backup is encrypted), and its record. The record is written last, so it shows that the snapshot
+//! is complete.
 
 use crate::common::text::listed;
 use crate::common::time::{elapsed, parse_duration};
@@ -7,21 +11,21 @@ use k8s_openapi::jiff::{Timestamp, civil::DateTime, tz::TimeZone};
 use kube::ResourceExt as _;
 use std::collections::HashSet;
 
-/// The time in the name of a snapshot, in UTC.
-const TIME: &str = "%Y%m%dT%H%M%SZ";
-/// Maximum length of the name of a backup in those of its files.
+/// The format of the time in the name of a snapshot. The time is in UTC.
+const TIME_FORMAT: &str = "%Y%m%dT%H%M%SZ";
+/// Maximum number of characters that a file name takes from the name of its backup.
 const NAME_MAX: usize = 200;
 
 /// A snapshot in a store.
 #[derive(Clone, Debug, PartialEq)]
 pub struct File {
-    /// Its name.
+    /// The name of the file.
     pub name: String,
-    /// Its size in the store, in bytes.
+    /// The size of the file in bytes.
     pub size: u64,
-    /// The time at which the store got it, by the clock of the store.
+    /// When the file was stored, by the clock of the store.
     pub stored_at: Timestamp,
-    /// Its record; `None` if another program has stored it.
+    /// The record of the snapshot; `None` if another program has stored it, or if it is unfinished.
     pub record: Option<Snapshot>,
 }
 
@@ -35,25 +39,29 @@ pub fn name(backup: &TalosEtcdBackup, now: Timestamp) -> String {
     format!(
         "{:.NAME_MAX$}-{}.snap.zst{encrypted}",
         backup.name_any(),
-        now.strftime(TIME)
+        now.strftime(TIME_FORMAT)
     )
 }
 
-/// Whether a file may be a snapshot, by the names that Ichor, talos-backup and the documentation of Talos use.
+/// Whether a file has one of the extensions that Ichor, talos-backup and the documentation of Talos
+/// use for snapshots.
 pub fn is_snapshot(name: &str) -> bool {
     let name = name.trim_end_matches(".age").trim_end_matches(".zst");
     name.rsplit_once('.')
-        .is_some_and(|it| ["snap", "snapshot", "db"].contains(&it.1))
+        .is_some_and(|(_, extension)| ["snap", "snapshot", "db"].contains(&extension))
 }
 
+/// Returns the name of a snapshot without `.snap` and the extensions after it.
 fn stem(snapshot: &str) -> &str {
-    snapshot.rsplit_once(".snap").map_or(snapshot, |it| it.0)
+    snapshot
+        .rsplit_once(".snap")
+        .map_or(snapshot, |(stem, _)| stem)
 }
 
-/// Returns the backup and the time in the name of a snapshot of Ichor.
+/// Parses a name that [`name`] has built into the name of the backup and the time of the snapshot.
 fn origin(name: &str) -> Option<(&str, Timestamp)> {
     let (backup, time) = stem(name).rsplit_once('-')?;
-    let time = DateTime::strptime(TIME, time)
+    let time = DateTime::strptime(TIME_FORMAT, time)
         .ok()?
         .to_zoned(TimeZone::UTC)
         .ok()?;
@@ -62,34 +70,42 @@ fn origin(name: &str) -> Option<(&str, Timestamp)> {
 
 /// Whether the backup with this name has taken a snapshot. Several backups may share a folder.
 pub fn is_taken_by(snapshot: &str, backup: &str) -> bool {
-    origin(snapshot).is_some_and(|it| it.0 == format!("{backup:.NAME_MAX$}"))
+    origin(snapshot).is_some_and(|(taken_by, _)| taken_by == format!("{backup:.NAME_MAX$}"))
 }
 
-/// Whether `given` names this snapshot, with or without its extension.
+/// Whether `given` is the name of this snapshot, with or without its extensions.
 pub fn is_named(snapshot: &str, given: &str) -> bool {
     snapshot == given || (is_snapshot(snapshot) && stem(snapshot) == given)
 }
 
-/// Returns the file that `given` names among those of a folder; `None` if there is none, or more than one.
+/// Returns the file among `names` that `given` refers to. If several match, only the exact name
+/// counts.
 pub fn find_file<'a>(names: &'a [String], given: &str) -> Option<&'a str> {
-    let found: Vec<_> = names.iter().filter(|it| is_named(it, given)).collect();
+    let found: Vec<_> = names.iter().filter(|name| is_named(name, given)).collect();
     match found.as_slice() {
-        [one] => Some(one.as_str()),
+        [only] => Some(only.as_str()),
         several => several
             .iter()
-            .find(|it| **it == given)
-            .map(|it| it.as_str()),
+            .find(|name| **name == given)
+            .map(|name| name.as_str()),
     }
 }
 
-/// Fails if the backup of `newest` has taken a later snapshot, of which only the record is left. `names` are all files of the folder.
+/// Fails if the backup that took `newest` has taken a later snapshot of which only the record is
+/// left. A restore must not fall back to older data unnoticed. `names` are all files of the folder.
 pub fn check_none_skipped(names: &[String], newest: &str) -> Result<(), String> {
     let Some((backup, time)) = origin(newest) else {
         return Ok(());
     };
-    let records = names.iter().filter_map(|it| it.strip_suffix(".json"));
-    let later = records.filter(|it| origin(it).is_some_and(|it| it.0 == backup && it.1 > time));
-    match later.max() {
+    let is_later = |stem: &&str| {
+        origin(stem).is_some_and(|(taken_by, taken_at)| taken_by == backup && taken_at > time)
+    };
+    let latest_record = names
+        .iter()
+        .filter_map(|name| name.strip_suffix(".json"))
+        .filter(is_later)
+        .max();
+    match latest_record {
         Some(missing) => Err(format!(
             "the newest snapshot, {missing}, is gone, and only its record is left. To use an older one: --snapshot {newest}"
         )),
@@ -98,37 +114,41 @@ pub fn check_none_skipped(names: &[String], newest: &str) -> Result<(), String> 
 }
 
 impl File {
-    /// Returns when it was taken. A copy of a store has other times, so they count last.
+    /// Returns when the snapshot was taken, according to its record or else its name. The time of
+    /// the file is the last resort, because it changes when the store is copied.
     pub fn taken_at(&self) -> Timestamp {
         let recorded = self
             .record
             .as_ref()
-            .and_then(|it| Some(it.taken_at.as_ref()?.0));
+            .and_then(|record| Some(record.taken_at.as_ref()?.0));
         recorded
             .or_else(|| Some(origin(&self.name)?.1))
             .unwrap_or(self.stored_at)
     }
 }
 
-/// Returns the name of the newest snapshot, if there is no doubt that it is the one to use. `files` has the newest first, and `backup` is the one
-/// that was named.
+/// Returns the name of the newest snapshot, or an error if a person has to choose one. `files` is
+/// sorted with the newest first. If `backup` is given, only its snapshots count.
 pub fn newest<'a>(files: &'a [File], backup: Option<&str>) -> Result<&'a str, String> {
     let is_own = |file: &&File| backup.is_none_or(|name| is_taken_by(&file.name, name));
-    let own = files.iter().filter(is_own);
-    let mut clusters = HashSet::new();
-    let recorded = own.clone().filter(|it| {
-        it.record
-            .as_ref()
-            .is_some_and(|it| clusters.insert(&it.cluster_id))
-    });
-    let recorded: Vec<_> = recorded.map(|it| it.name.clone()).collect();
-    match (own.clone().next(), recorded.as_slice()) {
+    let mut seen_clusters = HashSet::new();
+    let newest_of_each_cluster: Vec<_> = files
+        .iter()
+        .filter(is_own)
+        .filter(|file| {
+            file.record
+                .as_ref()
+                .is_some_and(|record| seen_clusters.insert(&record.cluster_id))
+        })
+        .map(|file| file.name.clone())
+        .collect();
+    match (files.iter().find(is_own), newest_of_each_cluster.as_slice()) {
         (None, _) => {
             Err("none of the snapshots is of this backup; choose one with --snapshot".to_owned())
         }
         (_, [_, _, ..]) => Err(format!(
             "the snapshots are of several clusters; choose one with --snapshot. The newest of each: {}",
-            listed(&recorded)
+            listed(&newest_of_each_cluster)
         )),
         (Some(first), [older]) if first.record.is_none() && origin(&first.name).is_some() => {
             Err(format!(
@@ -150,38 +170,40 @@ pub fn objects_of(snapshot: &str) -> String {
     format!("{}.objects.json.age", stem(snapshot))
 }
 
-/// Returns the snapshots that the retention of a backup deletes after it has stored `newest`. They have its name and the ID of its cluster. Only
-/// the clock of the store counts, because that of the controller may have been set back.
+/// Returns the snapshots that the retention of a backup deletes after it has stored `newest`.
+///
+/// Only snapshots of the same backup and the same cluster ID can expire. Their age is measured by
+/// the clock of the store, because the clock of the controller may have been set back.
 pub fn expired<'a>(
     backup: &TalosEtcdBackup,
     files: &'a [File],
     newest: &Snapshot,
 ) -> Vec<&'a File> {
-    let new = files.iter().find(|it| it.name == newest.name);
+    let new = files.iter().find(|file| file.name == newest.name);
     let Some((retention, new)) = backup.spec.retention.as_ref().zip(new) else {
         return Vec::new();
     };
     let name = backup.name_any();
     let is_own = |file: &&File| {
-        let cluster = file.record.as_ref().map(|it| &it.cluster_id);
+        let cluster = file.record.as_ref().map(|record| &record.cluster_id);
         is_taken_by(&file.name, &name) && cluster == Some(&newest.cluster_id)
     };
     let mut older: Vec<_> = files
         .iter()
         .filter(is_own)
-        .filter(|it| it.name != new.name)
+        .filter(|file| file.name != new.name)
         .collect();
-    older.sort_by_key(|it| std::cmp::Reverse((it.stored_at, &it.name)));
-    let count = retention.count.and_then(|it| usize::try_from(it).ok());
+    older.sort_by_key(|file| std::cmp::Reverse((file.stored_at, &file.name)));
+    let count = retention
+        .count
+        .and_then(|count| usize::try_from(count).ok());
     let is_old = |file: &&File| match &retention.max_age {
         Some(age) => {
             parse_duration(age).is_ok_and(|age| elapsed(file.stored_at, new.stored_at) > age)
         }
         None => count.is_some(),
     };
-    older
-        .into_iter()
-        .skip(count.unwrap_or(1).saturating_sub(1))
-        .filter(is_old)
-        .collect()
+    // The new snapshot is one of those that `count` keeps.
+    let always_kept = count.unwrap_or(1).saturating_sub(1);
+    older.into_iter().skip(always_kept).filter(is_old).collect()
 }

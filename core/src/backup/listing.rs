@@ -1,6 +1,8 @@
-//! Compares the listing of a store with the status of its backup, and notices a newest snapshot that has vanished [the-store-is-the-truth].
+//! Copies the listing of a store into the status of its backup, and notices when the newest
+//! snapshot has vanished [the-store-is-the-truth].
 //!
-//! Older snapshots may vanish without a warning, because a lifecycle rule of the bucket deletes those.
+//! Older snapshots may vanish without a warning, because a lifecycle rule of the bucket may delete
+//! them.
 
 use super::files::{File, is_named, is_taken_by};
 use super::schedule::is_suspended;
@@ -13,21 +15,24 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::time::Duration;
 
-/// Minimum time for which a vanished snapshot is reported. Its replacement takes seconds, and nobody would see the warning.
-const WARNING: Duration = Duration::from_hours(24);
+/// Minimum time for which a vanished snapshot is reported. The snapshot is replaced within seconds,
+/// so nobody would see a warning that ended with the replacement.
+const WARNING_TIME: Duration = Duration::from_hours(24);
 
 /// The content of a store.
 #[derive(Clone, Copy, Debug)]
 pub struct Listing<'a> {
-    /// Its URL or path.
+    /// The URL or the path of the store.
     pub location: &'a str,
-    /// Its snapshots, the newest first.
+    /// The snapshots in the store, with the newest first.
     pub files: &'a [File],
     /// The ID of the backup's cluster, if that is known.
     pub cluster_id: Option<&'a str>,
 }
 
-/// Puts the snapshots of a backup into its status: those with a record, its name, and the ID of its cluster.
+/// Writes the snapshots of a backup into its status, and updates the condition `SnapshotMissing`. A
+/// snapshot belongs to the backup if it has a record with the name of the backup and the ID of its
+/// cluster.
 pub fn note_listing(
     status: &mut TalosEtcdBackupStatus,
     backup: &TalosEtcdBackup,
@@ -40,35 +45,53 @@ pub fn note_listing(
         is_taken_by(&record.name, &name)
             && listing.cluster_id.is_none_or(|id| cluster_id == Some(id))
     };
-    let records = listing.files.iter().filter_map(|it| it.record.as_ref());
-    let listed = records.filter(is_own).take(SNAPSHOTS_MAX).cloned();
-    let before = std::mem::replace(&mut status.snapshots, listed.collect());
+    let listed = listing
+        .files
+        .iter()
+        .filter_map(|file| file.record.as_ref())
+        .filter(is_own)
+        .take(SNAPSHOTS_MAX)
+        .cloned()
+        .collect();
+    let before = std::mem::replace(&mut status.snapshots, listed);
     if before.first() != status.snapshots.first() {
         status.last_successful_time = None;
     }
 
     let last_location = status.location.replace(listing.location.to_owned());
-    let has_moved = last_location.is_some_and(|it| it != listing.location);
-    let newest = before.iter().find(is_own).filter(|_| !has_moved);
-    let vanished = newest.filter(|old| status.snapshots.iter().all(|it| it.name != old.name));
-    let is_old =
-        missing(status).is_some_and(|it| elapsed(it.last_transition_time.0, now) > WARNING);
-    if has_moved || vanished.is_some() || (is_old && !lacks_newest(status)) {
-        status.conditions.retain(|it| it.type_ != SNAPSHOT_MISSING);
+    let has_moved = last_location.is_some_and(|location| location != listing.location);
+    let vanished = if has_moved {
+        // A new destination is not expected to have the snapshots of the old destination.
+        None
+    } else {
+        let previous_newest = before.iter().find(is_own);
+        previous_newest.filter(|old| {
+            status
+                .snapshots
+                .iter()
+                .all(|snapshot| snapshot.name != old.name)
+        })
+    };
+    let is_warning_old = missing_condition(status)
+        .is_some_and(|missing| elapsed(missing.last_transition_time.0, now) > WARNING_TIME);
+    // A new loss also removes the old condition, so that it gets its own transition time.
+    if has_moved || vanished.is_some() || (is_warning_old && !lacks_newest(status)) {
+        status
+            .conditions
+            .retain(|condition| condition.type_ != SNAPSHOT_MISSING);
     }
     if let Some(snapshot) = vanished {
         let text = format!(
             "snapshot {} has vanished from the destination. Check who may delete its files, and its lifecycle rules",
             snapshot.name
         );
-        let (conditions, generation) = (&mut status.conditions, backup.metadata.generation);
         condition(
-            conditions,
+            &mut status.conditions,
             SNAPSHOT_MISSING,
             true,
             SNAPSHOT_MISSING,
             &text,
-            generation,
+            backup.metadata.generation,
             now,
         );
     }
@@ -79,8 +102,8 @@ pub fn needs_replacement(backup: &TalosEtcdBackup, status: &TalosEtcdBackupStatu
     lacks_newest(status) && !is_suspended(backup)
 }
 
-/// Returns the listed snapshot that a restore uses: the one that is `named`, or else the newest. Fails instead of skipping a newest one that has
-/// vanished.
+/// Returns the snapshot in the status that a restore uses: the `named` snapshot, or else the
+/// newest. If the newest has vanished, this fails instead of choosing an older snapshot.
 pub fn select_snapshot<'a>(
     backup: &'a TalosEtcdBackup,
     named: Option<&str>,
@@ -89,28 +112,37 @@ pub fn select_snapshot<'a>(
         return Ok(None);
     };
     if let Some(given) = named {
-        return Ok(status.snapshots.iter().find(|it| is_named(&it.name, given)));
+        return Ok(status
+            .snapshots
+            .iter()
+            .find(|snapshot| is_named(&snapshot.name, given)));
     }
-    match (missing(status), status.snapshots.first()) {
+    match (missing_condition(status), status.snapshots.first()) {
         (Some(missing), older) if lacks_newest(status) => {
-            let choice = older.map(|it| format!(". To use an older one: --snapshot {}", it.name));
+            let choice = older
+                .map(|snapshot| format!(". To use an older one: --snapshot {}", snapshot.name));
             Err(format!("{}{}", missing.message, choice.unwrap_or_default()))
         }
         (_, newest) => Ok(newest),
     }
 }
 
-fn missing(status: &TalosEtcdBackupStatus) -> Option<&Condition> {
-    let mut conditions = status.conditions.iter();
-    conditions.find(|it| it.type_ == SNAPSHOT_MISSING)
+fn missing_condition(status: &TalosEtcdBackupStatus) -> Option<&Condition> {
+    status
+        .conditions
+        .iter()
+        .find(|condition| condition.type_ == SNAPSHOT_MISSING)
 }
 
 /// Whether the newest snapshot has vanished, and none was taken since.
 fn lacks_newest(status: &TalosEtcdBackupStatus) -> bool {
-    let newest = status.snapshots.first().and_then(|it| it.taken_at.as_ref());
-    missing(status).is_some_and(|missing| {
+    let newest = status
+        .snapshots
+        .first()
+        .and_then(|snapshot| snapshot.taken_at.as_ref());
+    missing_condition(status).is_some_and(|missing| {
         let noticed = missing.last_transition_time.0;
-        // A stored time has whole seconds.
+        // The API server stores times in whole seconds, so compare them at that precision.
         newest.is_none_or(|taken| taken.0.as_second() < noticed.as_second())
     })
 }

@@ -1,5 +1,12 @@
-//! Decides about snapshots of etcd: when one is due (`schedule`), whether it is whole and of its cluster (`content`), what its files are called
-//! and when they are deleted (`files`), which ones a backup has (`listing`), and what its status says (`status`).
+//! The rules for snapshots of etcd.
+//!
+//! - `schedule` decides when a snapshot is due.
+//! - `content` checks that a snapshot is intact and belongs to its cluster.
+//! - `record` describes a snapshot in a file beside it.
+//! - `files` names the files of a snapshot, and applies the retention.
+//! - `place` says where a backup stores its files.
+//! - `listing` and `status` build the status of a TalosEtcdBackup.
+//! - [`wiped`] and [`restored`] build the statuses during and after a restore.
 
 mod content;
 mod files;

@@ -1,4 +1,4 @@
-//! Where a backup stores its snapshots.
+//! Determines where a backup stores its snapshots, and whether that is inside its own cluster.
 
 use crate::common::text::host_of;
 use crate::talos::address::addresses;
@@ -8,28 +8,34 @@ use kube::ResourceExt as _;
 /// Returns the folder of a backup in its bucket or volume, without a slash at the end.
 pub fn prefix(backup: &TalosEtcdBackup) -> String {
     let destination = &backup.spec.destination;
-    let prefix = destination.s3.as_ref().and_then(|it| it.prefix.clone());
-    let prefix = prefix.or_else(|| destination.volume.as_ref()?.path.clone());
-    prefix
+    destination
+        .s3
+        .as_ref()
+        .and_then(|s3| s3.prefix.clone())
+        .or_else(|| destination.volume.as_ref()?.path.clone())
         .unwrap_or_else(|| backup.name_any())
         .trim_end_matches('/')
         .to_owned()
 }
 
-/// Whether the destination of a backup is in its own cluster, as far as its address shows that. `is_own` says whether Ichor runs there.
+/// Whether a backup stores its snapshots in the cluster that it protects, as far as the address of
+/// the destination shows. `is_own_cluster` says whether Ichor runs in that cluster.
 pub fn is_inside<'a>(
     backup: &TalosEtcdBackup,
     cluster: &TalosCluster,
     machines: impl IntoIterator<Item = &'a TalosMachine>,
-    is_own: bool,
+    is_own_cluster: bool,
 ) -> bool {
     let Some(s3) = &backup.spec.destination.s3 else {
-        return is_own;
+        // A volume is always in the cluster in which Ichor runs.
+        return is_own_cluster;
     };
     let host = host_of(&s3.endpoint).trim_end_matches('.');
-    let is_service = !host.contains(['.', ':']) || host.split('.').skip(2).any(|it| it == "svc");
+    // A Service is reached by its bare name, or as `NAME.NAMESPACE.svc`.
+    let is_service =
+        !host.contains(['.', ':']) || host.split('.').skip(2).any(|label| label == "svc");
     let mut addresses = machines.into_iter().flat_map(addresses);
-    (is_own && is_service)
+    (is_own_cluster && is_service)
         || host == host_of(&cluster.spec.endpoint)
-        || addresses.any(|it| it.to_string() == host)
+        || addresses.any(|address| address.to_string() == host)
 }

@@ -1,4 +1,4 @@
-//! The file beside a snapshot that describes it.
+//! The record of a snapshot: a JSON file beside it that names its cluster and its encryption keys.
 
 use crate::config::encryption::{KEYS, RESOURCES, covers, words};
 use ichor_crds::{Snapshot, TalosMachine};
@@ -9,17 +9,18 @@ use serde::{Deserialize, Serialize};
 pub const KEYS_UNCHECKED: &str = "this snapshot does not record the names of its encryption keys, or further keys, so these are unchecked. If the \
                                   cluster has a hand-written KubeEtcdEncryptionConfig, the bundle must be from ichor config bundle";
 
-/// The refusal if [`RecordedKeys::are_missing_on`] the control planes.
+/// The reason why a restore is refused when [`RecordedKeys::are_missing_on`] returns true.
 pub const KEYS_NOT_RUNNING: &str = "the control planes lack an encryption key or an encrypted resource of this snapshot, so Kubernetes could not read \
                                     it. Add it to them with talosctl, or choose a newer snapshot";
 
-/// The content of the file.
+/// The content of the file that describes a snapshot.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Record {
-    /// What the status of a backup repeats.
+    /// The fields that also appear in the status of the backup.
     #[serde(flatten)]
     pub snapshot: Snapshot,
-    /// Releases before 0.6.0 have not written this, and ignore it.
+    /// The encryption keys of the snapshot. Releases before 0.6.0 neither write nor read this
+    /// field.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub encryption: Option<RecordedKeys>,
 }
@@ -31,14 +32,15 @@ pub struct RecordedKeys {
     pub keys: Vec<String>,
     /// The encrypted resources.
     pub resources: Vec<String>,
-    /// Whether it also read objects that are not encrypted.
+    /// Whether the API server had the provider `identity`, which reads unencrypted objects.
     pub identity: bool,
-    /// A digest of the issuers of its tokens, unless the endpoint was the only one.
+    /// A digest of the issuers of service account tokens; `None` if the endpoint of the cluster was
+    /// the only issuer.
     pub issuers: Option<String>,
 }
 
 impl RecordedKeys {
-    /// Describes a control plane; `None` if it encrypts nothing.
+    /// Reads the keys from the configuration of a control plane; `None` if it encrypts nothing.
     pub fn of(config: &Config) -> Option<Self> {
         let encryption = Encryption::of(config);
         let issuers = Issuers::of(config).filter(|issuers| !issuers.are_default());
@@ -50,7 +52,8 @@ impl RecordedKeys {
         })
     }
 
-    /// Whether the keys with these digests, for these resources, read the snapshot.
+    /// Whether `keys` has the digest of every recorded key, and `resources` covers every recorded
+    /// resource. An API server with these settings can read the snapshot.
     pub fn are_in(&self, keys: &[String], resources: &[String]) -> bool {
         self.keys.iter().all(|key| keys.contains(key))
             && self
@@ -59,13 +62,15 @@ impl RecordedKeys {
                 .all(|resource| covers(resources, resource))
     }
 
-    /// Whether these control planes could not read the snapshot. They keep their configuration in a restore, whatever the bundle says.
+    /// Whether these control planes lack a key or a resource of the snapshot. A restore does not
+    /// change their configuration, so a complete secrets bundle is not enough. Returns false if
+    /// they report no keys at all.
     pub fn are_missing_on<'a>(
         &self,
         control_planes: impl Iterator<Item = &'a TalosMachine>,
     ) -> bool {
-        let statuses = control_planes.flat_map(|machine| &machine.status);
-        let reported: Vec<_> = statuses
+        let reported: Vec<_> = control_planes
+            .flat_map(|machine| &machine.status)
             .flat_map(|status| status.cluster_settings.clone())
             .collect();
         let [keys, resources] = [KEYS, RESOURCES].map(|setting| {
@@ -76,9 +81,15 @@ impl RecordedKeys {
         !keys.is_empty() && !self.are_in(&keys, &resources)
     }
 
-    /// Whether a new control plane would return to the default issuer, as with a bundle that lacks the entries.
+    /// Whether a control plane with the configuration `new` would accept only the default issuer of
+    /// tokens, although the snapshot had other issuers. This happens if the secrets bundle lacks
+    /// them.
     pub fn loses_issuers(&self, new: &Config) -> bool {
-        let both = self.issuers.as_ref().zip(Issuers::of(new));
-        both.is_some_and(|(recorded, own)| own.are_default() && own.digest() != *recorded)
+        self.issuers
+            .as_ref()
+            .zip(Issuers::of(new))
+            .is_some_and(|(recorded, issuers)| {
+                issuers.are_default() && issuers.digest() != *recorded
+            })
     }
 }

@@ -1,7 +1,9 @@
-//! A restore of the cluster in which Ichor runs turns its objects back in time. These statuses keep them from acting [restores-start-nothing].
+//! Builds the statuses that Ichor's objects get after a restore of the cluster in which Ichor runs.
+//!
+//! Such a restore brings back old requests, patches and versions. These statuses keep Ichor from
+//! acting on them [restores-start-nothing].
 
-use crate::operations::is_over;
-use crate::operations::{interrupted, policy};
+use crate::operations::{interrupted, is_over, policy};
 use crate::reclaim::{Draft, Ending};
 use ichor_crds::conditions::reclaim::COPIED;
 use ichor_crds::{
@@ -11,18 +13,20 @@ use ichor_crds::{
 use k8s_openapi::jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 
-/// Name of the Lease that marks a restore while it has a holder. It is in each snapshot that Ichor takes of its own cluster, and is written
-/// again after each restore.
+/// Name of the Lease that tells a new leader that etcd was restored. The Lease has a holder in each
+/// snapshot that Ichor takes of its own cluster, and also gets a holder after each restore.
 pub const MARK: &str = "ichor-restored";
 
-/// Pauses an unfinished operation. It may have been completed or deleted after the snapshot.
+/// Returns a status that pauses an unfinished operation, which may have been completed or deleted
+/// after the snapshot. Returns `None` for a finished operation.
 pub fn operation(operation: &TalosOperation, now: Timestamp) -> Option<TalosOperationStatus> {
     let text = "etcd was restored from a snapshot in which this operation was not finished. It may have been finished since then. Delete it, or \
                 resume it if you still want it";
     (!is_over(operation)).then(|| interrupted(operation, text, now))
 }
 
-/// Ends an unfinished reclaim. Its machine may be in use again.
+/// Returns a status that fails an unfinished reclaim, because its machine may be in use again.
+/// Returns `None` for a finished reclaim.
 pub fn reclaim(request: &MachineReclaim, now: Timestamp) -> Option<MachineReclaimStatus> {
     let result = "etcd was restored from a snapshot in which this request was not finished, so Ichor sends nothing for it. If the machine must \
                   still be wiped, create another request";
@@ -34,13 +38,17 @@ pub fn reclaim(request: &MachineReclaim, now: Timestamp) -> Option<MachineReclai
     let is_final = request
         .status
         .as_ref()
-        .is_some_and(|it| it.phase.is_final());
+        .is_some_and(|status| status.phase.is_final());
     (!is_final).then(|| Draft::of(request, now).ended(&ending).finish())
 }
 
-/// Forgets what an approved machine ran, so that it gets nothing until it matches its objects, or a person accepts the difference.
+/// Returns a status without what an approved machine ran at the time of the snapshot. The machine
+/// then gets no change until it matches its objects, or a person accepts the difference.
 pub fn machine(machine: &TalosMachine) -> Option<TalosMachineStatus> {
-    let old = machine.status.clone().filter(|_| machine.is_approved())?;
+    if !machine.is_approved() {
+        return None;
+    }
+    let old = machine.status.clone()?;
     Some(TalosMachineStatus {
         observed_endpoint: old.observed_endpoint,
         observed_endpoint_for: old.observed_endpoint_for,
@@ -51,7 +59,8 @@ pub fn machine(machine: &TalosMachine) -> Option<TalosMachineStatus> {
     })
 }
 
-/// Notes the versions in the specs as handled, so that the upgrade policy waits for the next change.
+/// Returns a status that marks the versions in the restored specs as handled, so that the upgrade
+/// policy waits for the next edit. Returns `None` without that policy.
 pub fn cluster(cluster: &TalosCluster, machines: &[&TalosMachine]) -> Option<TalosClusterStatus> {
     Some(TalosClusterStatus {
         automatic_upgrades: policy::all_handled(cluster, machines)?,
@@ -62,29 +71,33 @@ pub fn cluster(cluster: &TalosCluster, machines: &[&TalosMachine]) -> Option<Tal
 /// Key of a [`NewerCas`] in the Secret that [`newer_cas_secret`] names.
 pub const NEWER_CAS_KEY: &str = "record";
 
-/// What a restore from the command line tells the controller about CAs that are newer than the snapshot. It is in a Secret with their keys,
-/// because only the controller writes a status, and only administrators write Secrets.
+/// Tells the controller that CAs were rotated after the restored snapshot was taken.
+///
+/// The command line cannot put this into the status of the cluster, because only the controller
+/// writes statuses. It stores the record in a Secret with the keys of the CAs, which only
+/// administrators can write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewerCas {
     /// The UID of the TalosCluster.
     pub uid: String,
-    /// What its restored status says. The Secret has no effect on any other status.
+    /// The CAs in the restored status. The record is ignored if the status has other CAs.
     pub restored: RotatedCas,
-    /// What the status must say.
+    /// The CAs to write into the status.
     pub current: RotatedCas,
 }
 
-/// Returns the name of that Secret.
+/// Returns the name of the Secret that holds the [`NewerCas`] of a cluster.
 pub fn newer_cas_secret(cluster: &str) -> String {
     format!("{cluster}-restored-cas")
 }
 
 impl NewerCas {
-    /// Returns the status of the restored cluster with these CAs; `None` if they are not for it.
+    /// Returns the status of the restored cluster with the current CAs; `None` if the record is for
+    /// another cluster, or for another status.
     pub fn status(self, cluster: &TalosCluster) -> Option<TalosClusterStatus> {
-        let is_own =
+        let applies =
             cluster.metadata.uid == Some(self.uid) && *cluster.rotated_cas() == self.restored;
-        is_own.then(|| TalosClusterStatus {
+        applies.then(|| TalosClusterStatus {
             rotated_cas: Some(Box::new(self.current)),
             ..cluster.status.clone().unwrap_or_default()
         })

@@ -14,7 +14,8 @@ use k8s_openapi::jiff::{Timestamp, tz::TimeZone};
 use kube::ResourceExt as _;
 use std::time::Duration;
 
-/// Maximum age of the snapshot before an upgrade.
+/// Maximum age of a snapshot that an upgrade relies on. It is also how far `lastScheduleTime` may
+/// be in the future.
 const RECENT: Duration = Duration::from_mins(10);
 
 /// Returns the first scheduled time after `time`; `None` if the schedule is not valid.
@@ -27,12 +28,13 @@ pub(super) fn after(backup: &TalosEtcdBackup, time: Timestamp) -> Option<Timesta
     Some(schedule.after(&time)?.timestamp())
 }
 
-/// Returns the time at which a backup is stale if its last snapshot is from `last`: after twice the interval, and not before two scheduled times.
+/// Returns when a backup becomes stale if its newest snapshot is from `last`. That is after twice
+/// the interval of the schedule, but not before two scheduled times have passed.
 pub(super) fn stale_at(backup: &TalosEtcdBackup, last: Timestamp) -> Option<Timestamp> {
     let first = after(backup, last)?;
     let second = after(backup, first)?;
-    let twice = last.checked_add(second.duration_since(first) * 2).ok()?;
-    Some(twice.max(second))
+    let after_two_intervals = last.checked_add(second.duration_since(first) * 2).ok()?;
+    Some(after_two_intervals.max(second))
 }
 
 /// Whether a person or an upgrade has requested a snapshot.
@@ -40,58 +42,67 @@ pub fn is_requested(backup: &TalosEtcdBackup) -> bool {
     backup
         .annotations()
         .get(BACKUP_NOW)
-        .is_some_and(|it| it == YES)
+        .is_some_and(|value| value == YES)
 }
 
 pub(super) fn is_suspended(backup: &TalosEtcdBackup) -> bool {
     backup.spec.suspend == Some(true)
 }
 
+/// Returns the condition `Ready` unless it is true.
 fn unready(backup: &TalosEtcdBackup) -> Option<&Condition> {
-    let mut conditions = backup.status.iter().flat_map(|it| &it.conditions);
-    conditions.find(|it| it.type_ == READY && it.status != "True")
+    backup
+        .status
+        .iter()
+        .flat_map(|status| &status.conditions)
+        .find(|condition| condition.type_ == READY && condition.status != "True")
 }
 
-/// Returns why a snapshot is due. One that has failed or was interrupted is taken again, and any number of missed times give one snapshot.
+/// Returns why a snapshot is due, if one is. A snapshot that has failed or was interrupted is taken
+/// again. Several missed times of the schedule result in a single snapshot.
 pub fn due(backup: &TalosEtcdBackup, now: Timestamp) -> Option<SnapshotCause> {
     if is_requested(backup) {
         return Some(SnapshotCause::Request);
     }
-    let status = backup.status.as_ref();
-    let last = status.and_then(|it| it.last_schedule_time.as_ref());
-    // A time in the future is from a clock that was wrong, and would stop all snapshots.
-    let last = last
+    let last = backup
+        .status
+        .as_ref()
+        .and_then(|status| status.last_schedule_time.as_ref())
         .or(backup.metadata.creation_timestamp.as_ref())
-        .map_or(now, |it| it.0);
-    let is_time =
-        elapsed(now, last) > RECENT || after(backup, last).is_some_and(|next| next <= now);
-    let has_failed = unready(backup).is_some_and(|it| it.reason == SNAPSHOT_FAILED);
+        .map_or(now, |time| time.0);
+    // A time in the future comes from a wrong clock. Waiting for it would stop all snapshots.
+    let is_in_future = elapsed(now, last) > RECENT;
+    let is_time = is_in_future || after(backup, last).is_some_and(|next| next <= now);
+    let has_failed = unready(backup).is_some_and(|ready| ready.reason == SNAPSHOT_FAILED);
     ((is_time || has_failed) && !is_suspended(backup)).then_some(SnapshotCause::Schedule)
 }
 
-/// What an upgrade does before it changes its first machine.
+/// What an operation does about a snapshot before it goes on.
 #[derive(Debug, PartialEq)]
 pub enum Before<'a> {
-    /// It needs no snapshot.
+    /// The operation needs no snapshot.
     Nothing,
-    /// It notes this snapshot in its status, if the store of the backup has it.
+    /// The backup has a suitable snapshot with this name. An upgrade records it in its status,
+    /// after checking that the store still has it.
     Taken(&'a TalosEtcdBackup, &'a str),
-    /// It requests a snapshot of these backups, and waits.
+    /// The operation requests a snapshot from each of these backups, and waits.
     Request(Vec<&'a TalosEtcdBackup>, Wait),
 }
 
-/// Decides whether an operation that is about to start machines needs a snapshot. One backup of its cluster that works is enough. `absent` are the
-/// snapshots that were not found in their stores.
+/// Decides whether an operation needs a snapshot before it changes its first machine. A recent
+/// snapshot from any backup of its cluster is enough. `absent` names the snapshots that were not
+/// found in their stores.
 pub fn before<'a>(
     operation: &TalosOperation,
     backups: &[&'a TalosEtcdBackup],
     absent: &[&str],
     now: Timestamp,
 ) -> Before<'a> {
-    let (spec, Some(status)) = (&operation.spec, &operation.status) else {
+    let spec = &operation.spec;
+    let Some(status) = &operation.status else {
         return Before::Nothing;
     };
-    let changes = match Kind::of(spec).snapshot {
+    let needs_snapshot = match Kind::of(spec).snapshot {
         SnapshotTime::Never => false,
         SnapshotTime::First => true,
         SnapshotTime::BeforeStage(stage) => status.stage.as_deref() == Some(stage),
@@ -102,64 +113,74 @@ pub fn before<'a>(
             MachineOperationPhase::Pending | MachineOperationPhase::Held
         )
     };
-    let own = active(&spec.cluster_ref.name, backups);
-    if !changes
-        || own.is_empty()
+    let active = active_backups(&spec.cluster_ref.name, backups);
+    if !needs_snapshot
+        || active.is_empty()
         || status.snapshot.is_some()
-        || !status.machines.iter().all(|it| is_untouched(it.phase))
+        || !status
+            .machines
+            .iter()
+            .all(|entry| is_untouched(entry.phase))
     {
         return Before::Nothing;
     }
-    let taken = own.iter().find_map(|backup| {
+    let taken = active.iter().find_map(|backup| {
         let status = backup.status.as_ref()?;
         let is_recent = elapsed(status.last_successful_time.as_ref()?.0, now) < RECENT;
         let name = status.snapshots.first()?.name.as_str();
         (is_recent && !absent.contains(&name)).then_some(Before::Taken(backup, name))
     });
-    taken.unwrap_or_else(|| requested(own))
+    taken.unwrap_or_else(|| request_snapshot(active))
 }
 
-/// Decides whether the end of an operation on a cluster needs a snapshot: one that was begun `since` then.
+/// Decides whether an operation must wait for a snapshot before it ends. Only a snapshot that was
+/// begun at `since` or later counts.
 pub fn afterwards<'a>(
     cluster: &str,
     backups: &[&'a TalosEtcdBackup],
     since: Timestamp,
 ) -> Before<'a> {
-    let own = active(cluster, backups);
-    let taken = own.iter().find_map(|backup| {
+    let active = active_backups(cluster, backups);
+    let taken = active.iter().find_map(|backup| {
         let newest = backup.status.as_ref()?.snapshots.first()?;
         (newest.taken_at.as_ref()?.0 >= since).then_some(Before::Taken(backup, &newest.name))
     });
     match taken {
         Some(taken) => taken,
-        None if own.is_empty() => Before::Nothing,
-        None => requested(own),
+        None if active.is_empty() => Before::Nothing,
+        None => request_snapshot(active),
     }
 }
 
 /// Returns the backups of a cluster that are not suspended.
-fn active<'a>(cluster: &str, backups: &[&'a TalosEtcdBackup]) -> Vec<&'a TalosEtcdBackup> {
-    let all = backups.iter().copied();
-    all.filter(|it| it.spec.cluster_ref.name == cluster && !is_suspended(it))
+fn active_backups<'a>(cluster: &str, backups: &[&'a TalosEtcdBackup]) -> Vec<&'a TalosEtcdBackup> {
+    backups
+        .iter()
+        .copied()
+        .filter(|backup| backup.spec.cluster_ref.name == cluster && !is_suspended(backup))
         .collect()
 }
 
-/// Requests a snapshot of the backups that are not taking one.
-fn requested(own: Vec<&TalosEtcdBackup>) -> Before<'_> {
-    let failure = own
+/// Waits for a snapshot, and requests one from each backup that has none requested or running.
+fn request_snapshot(active: Vec<&TalosEtcdBackup>) -> Before<'_> {
+    let failure = active
         .iter()
-        .find_map(|it| Some((it.name_any(), &unready(it)?.message)));
+        .find_map(|backup| Some((backup.name_any(), &unready(backup)?.message)));
     let message = match failure {
         Some((name, why)) => format!(
             "the operation waits for a snapshot of etcd. To continue without one, set spec.suspend of TalosEtcdBackup {name}, which fails: {why}"
         ),
         None => "the operation waits for a snapshot of etcd".to_owned(),
     };
-    let is_idle = |it: &&TalosEtcdBackup| {
-        !is_requested(it) && it.status.as_ref().is_none_or(|it| it.active.is_none())
+    let is_idle = |backup: &&TalosEtcdBackup| {
+        !is_requested(backup)
+            && backup
+                .status
+                .as_ref()
+                .is_none_or(|status| status.active.is_none())
     };
     Before::Request(
-        own.into_iter().filter(is_idle).collect(),
+        active.into_iter().filter(is_idle).collect(),
         Wait::new(AWAITING_SNAPSHOT, message),
     )
 }

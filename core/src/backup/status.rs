@@ -13,21 +13,21 @@ use std::time::Duration;
 /// Maximum number of snapshots in a status.
 pub const SNAPSHOTS_MAX: usize = 512;
 /// Maximum time between two listings of a store.
-const LISTING: Duration = Duration::from_hours(1);
+const LISTING_INTERVAL: Duration = Duration::from_hours(1);
 
 /// Why a backup does not work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Problem {
-    /// Reason of the condition.
+    /// The reason for the condition `Ready`.
     pub reason: &'static str,
     /// The cause and the remedy.
     pub message: String,
-    /// Whether the attempt has read all of etcd, so that the next one must wait longer.
+    /// Whether the failed attempt has read all of etcd. That is costly, so the retry waits longer.
     pub has_read_etcd: bool,
 }
 
 impl Problem {
-    /// Creates a problem.
+    /// Creates a problem that occurred before etcd was read.
     pub fn new(reason: &'static str, message: impl Into<String>) -> Self {
         Self {
             reason,
@@ -37,8 +37,12 @@ impl Problem {
     }
 }
 
-/// Completes a status whose snapshots are up to date, and returns when the backup is reconciled again. `is_inside` says whether the destination is
-/// in the cluster. A problem is tried again after `recheck`, unless the backup is suspended or its schedule is not valid (record 0060).
+/// Sets the times and the conditions in a status whose snapshots are up to date. Returns when the
+/// backup is reconciled again.
+///
+/// `is_inside` says whether the destination is in the cluster that the backup protects. After a
+/// problem, the backup is retried after `recheck`, unless it is suspended or its schedule is not
+/// valid (record 0060).
 pub fn report(
     status: &mut TalosEtcdBackupStatus,
     backup: &TalosEtcdBackup,
@@ -51,44 +55,39 @@ pub fn report(
     for older in status.snapshots.iter_mut().skip(1) {
         older.lost_in_restore = None;
     }
-    let newest = status.snapshots.first().and_then(|it| it.taken_at.clone());
-    // The time in the status is that of the end of the snapshot.
-    status.last_successful_time = newest.map(|it| {
-        status
-            .last_successful_time
-            .clone()
-            .map_or(it.clone(), |last| last.max(it))
-    });
-    let next = after(backup, now).filter(|_| !is_suspended(backup));
+    // After a snapshot, the controller stores when it ended. Keep that time, which is later than
+    // `taken_at`.
+    let taken_at = status
+        .snapshots
+        .first()
+        .and_then(|newest| newest.taken_at.clone());
+    status.last_successful_time = match (taken_at, status.last_successful_time.take()) {
+        (Some(taken_at), Some(ended_at)) => Some(ended_at.max(taken_at)),
+        (taken_at, _) => taken_at,
+    };
+    let next = if is_suspended(backup) {
+        None
+    } else {
+        after(backup, now)
+    };
     status.next_schedule_time = next.map(Time);
     let last = status
         .last_successful_time
         .as_ref()
         .or(backup.metadata.creation_timestamp.as_ref());
-    let stale_at = last
-        .and_then(|it| stale_at(backup, it.0))
-        .filter(|_| next.is_some());
+    let stale_at = match last {
+        Some(last) if next.is_some() => stale_at(backup, last.0),
+        Some(_) | None => None,
+    };
 
     let invalid = Problem::new(
         reason::INVALID_SCHEDULE,
         "spec.schedule or spec.timeZone is not valid, so no snapshot is scheduled",
     );
     let problem = problem.or((next.is_none() && !is_suspended(backup)).then_some(invalid));
-    let (works, text) = if is_suspended(backup) {
-        (
-            reason::SUSPENDED,
-            "the backup is suspended, so snapshots are taken only on request",
-        )
-    } else if status.snapshots.is_empty() {
-        (
-            reason::SCHEDULED,
-            "there is no snapshot yet; the schedule takes one, or ichor backup now",
-        )
-    } else {
-        (reason::SCHEDULED, "snapshots are taken on schedule")
-    };
+    let (normal_reason, text) = describe_normal_state(backup, status);
     let conditions = &mut status.conditions;
-    conditions.retain(|it| it.type_ != STORE_IN_CLUSTER || is_inside);
+    conditions.retain(|condition| condition.type_ != STORE_IN_CLUSTER || is_inside);
     let mut set = |kind, is_true, reason, text: &str| {
         condition(
             conditions,
@@ -101,13 +100,11 @@ pub fn report(
         );
     };
     match &problem {
-        Some(it) => set(READY, false, it.reason, &it.message),
-        None => set(READY, true, works, text),
+        Some(problem) => set(READY, false, problem.reason, &problem.message),
+        None => set(READY, true, normal_reason, text),
     }
-    match (
-        stale_at.is_some_and(|at| at <= now),
-        &status.last_successful_time,
-    ) {
+    let is_stale = stale_at.is_some_and(|at| at <= now);
+    match (is_stale, &status.last_successful_time) {
         (true, Some(last)) => set(
             STALE,
             true,
@@ -115,7 +112,7 @@ pub fn report(
             &format!("the newest snapshot is from {:.0}", last.0),
         ),
         (true, None) => set(STALE, true, STALE, "the destination has no snapshot"),
-        (false, _) => set(STALE, false, works, text),
+        (false, _) => set(STALE, false, normal_reason, text),
     }
     if is_inside {
         let text = "the destination is in the cluster that it protects, and may be lost with it. Store the snapshots elsewhere, or copy them";
@@ -124,43 +121,84 @@ pub fn report(
     let Some(next) = next else {
         return Next::OnEvent;
     };
-    let times = stale_at.filter(|at| *at > now).into_iter().chain([next]);
-    let soonest = times.map(|at| elapsed(now, at)).min().unwrap_or(LISTING);
-    Next::After(soonest.min(match problem {
+    let soonest = stale_at
+        .filter(|at| *at > now)
+        .into_iter()
+        .chain([next])
+        .map(|at| elapsed(now, at))
+        .min()
+        .unwrap_or(LISTING_INTERVAL);
+    let longest_wait = match problem {
         Some(problem) if problem.has_read_etcd => recheck * 10,
         Some(problem) if problem.reason != reason::RETENTION_FAILED => recheck,
-        Some(_) | None => LISTING,
-    }))
+        Some(_) | None => LISTING_INTERVAL,
+    };
+    Next::After(soonest.min(longest_wait))
+}
+
+/// Returns the reason and the message for the conditions of a backup that has no problem.
+fn describe_normal_state(
+    backup: &TalosEtcdBackup,
+    status: &TalosEtcdBackupStatus,
+) -> (&'static str, &'static str) {
+    if is_suspended(backup) {
+        (
+            reason::SUSPENDED,
+            "the backup is suspended, so snapshots are taken only on request",
+        )
+    } else if status.snapshots.is_empty() {
+        (
+            reason::SCHEDULED,
+            "there is no snapshot yet; the schedule takes one, or ichor backup now",
+        )
+    } else {
+        (reason::SCHEDULED, "snapshots are taken on schedule")
+    }
 }
 
 /// Returns the Events for a change of the status: a new snapshot, and each new problem.
 pub fn notices(old: Option<&TalosEtcdBackupStatus>, new: &TalosEtcdBackupStatus) -> Vec<Notice> {
-    let active = old
-        .and_then(|it| it.active.as_ref())
-        .filter(|_| new.active.is_none());
-    let taken = active.filter(|active| new.snapshots.iter().any(|it| it.name == active.name));
-    let taken = taken.map(|it| Notice {
+    let taken = finished_snapshot(old, new).map(|name| Notice {
         warning: false,
         reason: "SnapshotTaken".to_owned(),
-        note: format!("stored {}", it.name),
+        note: format!("stored {name}"),
     });
-    let is_bad = |it: &&Condition| match it.type_.as_str() {
-        READY => it.status != "True",
-        SNAPSHOT_MISSING | STALE | STORE_IN_CLUSTER => it.status == "True",
-        _ => false,
-    };
-    let is_new = |new: &&Condition| {
-        !old.iter()
-            .flat_map(|it| &it.conditions)
-            .filter(is_bad)
-            .filter(|it| it.type_ != SNAPSHOT_MISSING || it.message == new.message)
-            .any(|it| it.reason == new.reason)
-    };
-    let problems = new.conditions.iter().filter(is_bad).filter(is_new);
-    let problems = problems.map(|it| Notice {
-        warning: true,
-        reason: it.reason.clone(),
-        note: it.message.clone(),
-    });
+    let problems = new
+        .conditions
+        .iter()
+        .filter(|condition| is_problem(condition) && !was_reported(old, condition))
+        .map(|problem| Notice {
+            warning: true,
+            reason: problem.reason.clone(),
+            note: problem.message.clone(),
+        });
     taken.into_iter().chain(problems).collect()
+}
+
+/// Returns the name of the snapshot that was running in `old`, and is stored in `new`.
+fn finished_snapshot<'a>(
+    old: Option<&'a TalosEtcdBackupStatus>,
+    new: &TalosEtcdBackupStatus,
+) -> Option<&'a str> {
+    let name = old?.active.as_ref()?.name.as_str();
+    let is_stored = new.snapshots.iter().any(|snapshot| snapshot.name == name);
+    (new.active.is_none() && is_stored).then_some(name)
+}
+
+fn is_problem(condition: &Condition) -> bool {
+    match condition.type_.as_str() {
+        READY => condition.status != "True",
+        SNAPSHOT_MISSING | STALE | STORE_IN_CLUSTER => condition.status == "True",
+        _ => false,
+    }
+}
+
+/// Whether the old status has a problem with the same reason. For `SnapshotMissing` the message
+/// must match too, so that each vanished snapshot gets its own Event.
+fn was_reported(old: Option<&TalosEtcdBackupStatus>, problem: &Condition) -> bool {
+    old.iter()
+        .flat_map(|status| &status.conditions)
+        .filter(|earlier| is_problem(earlier))
+        .filter(|earlier| earlier.type_ != SNAPSHOT_MISSING || earlier.message == problem.message)
+        .any(|earlier| earlier.reason == problem.reason)
 }

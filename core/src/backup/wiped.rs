@@ -1,8 +1,11 @@
-//! Reports that a restore has left a cluster without etcd. The cluster keeps this in its own status, because the restore can be deleted
-//! [restore-outlives-deletion].
+//! Reports that a restore has wiped etcd, and has not started it again.
+//!
+//! The TalosCluster keeps this in its own status, because the operation of the restore can be
+//! deleted [restore-outlives-deletion].
 
 pub use crate::cluster::deleted_restore;
 
+use crate::HasConditions as _;
 use crate::common::text::namespace_flag;
 use crate::common::time::elapsed;
 use crate::operations::steps::Step;
@@ -19,12 +22,12 @@ use kube::ResourceExt as _;
 use std::time::Duration;
 
 /// Time after which the status of a machine is certainly newer than its wipe.
-const REFRESHED: Duration = Duration::from_mins(15);
+const STATUS_REFRESH_TIME: Duration = Duration::from_mins(15);
 
 /// What a restore has done to etcd so far.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EtcdState {
-    /// Nothing, or the operation is of another kind.
+    /// The restore has not touched etcd yet, or the operation is not a restore.
     Untouched,
     /// A wipe is recorded, and etcd does not run from the snapshot yet.
     Wiped,
@@ -33,32 +36,35 @@ pub enum EtcdState {
 }
 
 impl EtcdState {
-    /// Reads the status of an operation.
+    /// Returns the state in which an operation has left etcd, according to its status.
     pub fn after(operation: &TalosOperation) -> Self {
-        let is_restore = Kind::of(&operation.spec).class == Class::Restore;
-        let Some(status) = operation.status.as_ref().filter(|_| is_restore) else {
+        if Kind::of(&operation.spec).class != Class::Restore {
+            return Self::Untouched;
+        }
+        let Some(status) = &operation.status else {
             return Self::Untouched;
         };
-        let has_requested = status.machines.iter().any(|it| {
-            it.recorded_at.is_some()
-                || it.recorded_request.is_some()
-                || it.phase == MachineOperationPhase::Completed
+        let is_wipe_requested = status.machines.iter().any(|entry| {
+            entry.recorded_at.is_some()
+                || entry.recorded_request.is_some()
+                || entry.phase == MachineOperationPhase::Completed
         });
-        let has_started = status.machines.iter().any(|it| {
-            it.step.as_deref() == Some(Step::MarkRestore.id())
-                || it.phase == MachineOperationPhase::Completed
+        let has_etcd_started = status.machines.iter().any(|entry| {
+            entry.step.as_deref() == Some(Step::MarkRestore.id())
+                || entry.phase == MachineOperationPhase::Completed
         });
         match status.stage.as_deref() {
             None | Some("check") => Self::Untouched,
-            Some("wipe") if !has_requested => Self::Untouched,
+            Some("wipe") if !is_wipe_requested => Self::Untouched,
             Some("wipe" | "wipe again") => Self::Wiped,
-            Some("recover") if !has_started => Self::Wiped,
+            Some("recover") if !has_etcd_started => Self::Wiped,
             Some(_) => Self::Restored,
         }
     }
 }
 
-/// Sets or removes the condition `EtcdWiped`. `operations` and `control_planes` are those of the cluster.
+/// Sets or removes the condition `EtcdWiped`. `operations` and `control_planes` are those of the
+/// cluster.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
@@ -66,13 +72,17 @@ pub fn report(
     control_planes: &[&TalosMachine],
     now: Timestamp,
 ) {
-    let since = find(status).map(|it| it.last_transition_time.0);
+    let since = wiped_condition(status).map(|wiped| wiped.last_transition_time.0);
     let wiping = operations
         .iter()
-        .find(|it| EtcdState::after(it) == EtcdState::Wiped && !is_over(it));
+        .find(|operation| EtcdState::after(operation) == EtcdState::Wiped && !is_over(operation));
     let is_back = |since| {
-        operations.iter().any(|it| has_restored(it, since))
-            || control_planes.iter().any(|it| runs_again(it, since, now))
+        operations
+            .iter()
+            .any(|operation| has_restored(operation, since))
+            || control_planes
+                .iter()
+                .any(|machine| runs_again(machine, since, now))
     };
     let (reason, text) = match (wiping, since) {
         (Some(restore), _) => (
@@ -89,27 +99,54 @@ pub fn report(
                 namespace_flag(cluster.metadata.namespace.as_deref())
             ),
         ),
-        (None, _) => return status.conditions.retain(|it| it.type_ != ETCD_WIPED),
+        (None, _) => {
+            status
+                .conditions
+                .retain(|condition| condition.type_ != ETCD_WIPED);
+            return;
+        }
     };
-    let (conditions, generation) = (&mut status.conditions, cluster.metadata.generation);
-    condition(conditions, ETCD_WIPED, true, reason, &text, generation, now);
+    condition(
+        &mut status.conditions,
+        ETCD_WIPED,
+        true,
+        reason,
+        &text,
+        cluster.metadata.generation,
+        now,
+    );
 }
 
-fn find(status: &TalosClusterStatus) -> Option<&Condition> {
-    status.conditions.iter().find(|it| it.type_ == ETCD_WIPED)
+fn wiped_condition(status: &TalosClusterStatus) -> Option<&Condition> {
+    status
+        .conditions
+        .iter()
+        .find(|condition| condition.type_ == ETCD_WIPED)
 }
 
+/// Whether an operation has started etcd from a snapshot. A restore that was completed before the
+/// wipe at `since` does not count.
 fn has_restored(operation: &TalosOperation, since: Timestamp) -> bool {
-    let status = operation.status.as_ref();
-    let ended = status.and_then(|it| it.completed_at.as_ref());
-    EtcdState::after(operation) == EtcdState::Restored && ended.is_none_or(|it| it.0 >= since)
+    let completed_at = operation
+        .status
+        .as_ref()
+        .and_then(|status| status.completed_at.as_ref());
+    EtcdState::after(operation) == EtcdState::Restored
+        && completed_at.is_none_or(|time| time.0 >= since)
 }
 
-/// Whether a control plane runs after the wipe, for example because talosctl has restored etcd. Its status may still be from before.
+/// Whether a control plane runs again after the wipe at `since`, for example because somebody has
+/// restored etcd with talosctl.
+///
+/// The status of the machine may still be from before the wipe. So it counts only if `Ready` has
+/// changed since then, or if enough time has passed for a refresh.
 fn runs_again(machine: &TalosMachine, since: Timestamp, now: Timestamp) -> bool {
-    let mut conditions = machine.status.iter().flat_map(|it| &it.conditions);
-    let has_changed = conditions.any(|it| it.type_ == READY && it.last_transition_time.0 > since);
-    (is_ready(machine) && has_changed) || (is_running(machine) && elapsed(since, now) > REFRESHED)
+    let has_changed = machine
+        .conditions()
+        .iter()
+        .any(|condition| condition.type_ == READY && condition.last_transition_time.0 > since);
+    (is_ready(machine) && has_changed)
+        || (is_running(machine) && elapsed(since, now) > STATUS_REFRESH_TIME)
 }
 
 #[cfg(test)]
@@ -151,7 +188,7 @@ mod tests {
         let wiping = restore(json!({"stage": "wipe again"}));
         let mut wiped = TalosClusterStatus::default();
         report(&mut wiped, &cluster, &[], &[], at(100));
-        assert_eq!(find(&wiped), None);
+        assert_eq!(wiped_condition(&wiped), None);
         report(&mut wiped, &cluster, &[&wiping], &[], at(100));
 
         let completed = |second| Some(restore(json!({"stage": "network", "phase": "Completed", "completedAt": at(second)})));
@@ -172,9 +209,10 @@ mod tests {
                 conditions.clear();
                 condition(conditions, READY, true, "Converged", "", None, at(second));
             }
-            let (mut status, operations) = (wiped.clone(), Vec::from_iter(&operation));
+            let mut status = wiped.clone();
+            let operations = Vec::from_iter(&operation);
             report(&mut status, &cluster, &operations, &[&control_plane], at(now));
-            assert_eq!(find(&status).map(|it| it.reason.as_str()), want, "{what}");
+            assert_eq!(wiped_condition(&status).map(|condition| condition.reason.as_str()), want, "{what}");
         }
     }
 }
