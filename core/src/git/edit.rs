@@ -3,19 +3,26 @@
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// The fields with whole files, which may have passwords.
-const FILES: [&str; 3] = ["patch", "schematic", "values"];
-/// Maximum length of a value. The API server cuts off warnings if they have 4,096 characters together.
+/// The fields that contain whole files. Their values are never shown, because they may contain
+/// passwords.
+const FILE_FIELDS: [&str; 3] = ["patch", "schematic", "values"];
+/// Maximum length of a value that is shown. The API server truncates the warnings of a request if
+/// they have more than 4,096 characters in total.
 const VALUE_MAX: usize = 1024;
 
-/// Returns one line for each changed field. `show` is the command that prints the stored object.
+/// Returns one instruction for each field under `path` that differs between `old` and `new`. `show`
+/// is the command that prints the stored object, for values that cannot be shown.
 pub fn describe(path: &str, old: &Value, new: &Value, show: &str) -> Vec<String> {
     if old == new {
         return Vec::new();
     }
     if let Some(fields) = new.as_object().filter(|fields| !fields.is_empty()) {
-        let all = fields.iter().chain(old.as_object().into_iter().flatten());
-        let names: BTreeSet<&String> = all.map(|(name, _)| name).collect();
+        let old_fields = old.as_object().into_iter().flatten();
+        let names: BTreeSet<&String> = fields
+            .iter()
+            .chain(old_fields)
+            .map(|(name, _)| name)
+            .collect();
         return names
             .into_iter()
             .flat_map(|name| describe(&format!("{path}.{name}"), &old[name], &new[name], show))
@@ -24,7 +31,7 @@ pub fn describe(path: &str, old: &Value, new: &Value, show: &str) -> Vec<String>
     let text = new.to_string();
     let line = if new.is_null() {
         format!("in Git, remove {path}")
-    } else if path.split('.').any(|name| FILES.contains(&name))
+    } else if path.split('.').any(|name| FILE_FIELDS.contains(&name))
         || text.len() > VALUE_MAX
         || !text.is_ascii()
     {

@@ -1,13 +1,19 @@
-//! Reads who owns the fields of an object [git-wins]. Server-side apply removes a field that has left a file only if nobody else owns it.
+//! Reads and edits the `managedFields` of an object, so that Git wins over Ichor's own edits
+//! [git-wins].
 //!
-//! An entry of `managedFields` has a tree in `fieldsV1`. Its keys are `f:NAME` for a field, `v:VALUE` and `k:KEYS` for an item of a list, and
-//! `.` for the parent itself.
+//! When a field is removed from a file, server-side apply removes it from the object only if no
+//! other field manager owns it. So Ichor must give up its claims on the fields that come from Git.
+//!
+//! Each entry of `managedFields` has its claims as a tree in `fieldsV1`. The keys of the tree are
+//! `f:NAME` for a field, `v:VALUE` and `k:KEYS` for an item of a list, and `.` for the parent
+//! itself.
 
 use super::tools::{Tool, is_ichor};
 use crate::common::applied::LAST_APPLIED;
 use serde_json::{Map, Value};
 
-/// The field manager of `kubectl apply --server-side`. It is no [`Tool`], because it neither prunes nor reverts an edit by itself.
+/// The field manager of `kubectl apply --server-side`. kubectl is not a [`Tool`], because it
+/// neither prunes objects nor reverts an edit by itself.
 const KUBECTL: &str = "kubectl";
 
 /// Whether Ichor gives up the fields that this manager applies.
@@ -15,7 +21,8 @@ pub fn takes_over(manager: &str) -> bool {
     manager == KUBECTL || Tool::of_manager(manager).is_some()
 }
 
-/// Removes the claims of Ichor's programs on the fields that a tool or kubectl applies. Returns whether there were any.
+/// Removes the claims of Ichor's programs on the fields that a [`Tool`] or kubectl applies.
+/// `entries` are the `managedFields` of an object. Returns whether they have changed.
 pub fn hand_over(entries: &mut Vec<Value>) -> bool {
     let before = entries.clone();
     let applied = before
@@ -29,7 +36,8 @@ pub fn hand_over(entries: &mut Vec<Value>) -> bool {
     *entries != before
 }
 
-/// Returns whether a claim is left.
+/// Removes from the tree `own` the claims that the tree `other` has too. Returns whether `own` has
+/// a claim left.
 fn subtract(own: &mut Value, other: &Value) -> bool {
     let Some(claims) = own.as_object_mut() else {
         return false;
@@ -40,7 +48,8 @@ fn subtract(own: &mut Value, other: &Value) -> bool {
     !claims.is_empty()
 }
 
-/// Returns the JSON pointers of the settings that only Ichor's programs own, in an order in which they can be removed.
+/// Returns the JSON pointers of the spec fields and labels that only Ichor's programs own. Items of
+/// a list come last first, so that removing them in this order does not shift an index.
 pub fn outside_git(object: &Value) -> Vec<String> {
     let entries = object["metadata"]["managedFields"]
         .as_array()
@@ -50,16 +59,16 @@ pub fn outside_git(object: &Value) -> Vec<String> {
         .clone()
         .find_map(|entry| applied_by_client(object, entry))
         .unwrap_or_default();
-    let claims = entries.map(|entry| (is_own(entry), &entry["fieldsV1"]));
+    let claims: Vec<_> = entries
+        .map(|entry| Claim {
+            is_own: is_own(entry),
+            tree: &entry["fieldsV1"],
+        })
+        .collect();
     let mut found = Vec::new();
-    collect(
-        object,
-        &applied,
-        "",
-        &claims.collect::<Vec<_>>(),
-        &mut found,
-    );
-    // Admission keeps the identity of a machine as it is, and the file of a patch always has its text.
+    collect_own_paths(object, &applied, "", &claims, &mut found);
+    // Two fields are never overrides: admission keeps `spec.identity` of a machine as it is, and
+    // the file of a patch always has `spec.patch`.
     found.retain(|path| {
         (path.starts_with("/spec/") || path.starts_with("/metadata/labels"))
             && !path.starts_with("/spec/identity")
@@ -68,8 +77,9 @@ pub fn outside_git(object: &Value) -> Vec<String> {
     found
 }
 
-/// Returns the file that the tool of this entry has applied on the client side, as Argo CD does by default. Such a tool owns only the fields
-/// whose values it has changed.
+/// Returns the object from the last-applied annotation, if the manager of this entry is a tool that
+/// uses client-side apply, as Argo CD does by default. Such a tool owns only the fields whose
+/// values it has changed, so `managedFields` alone does not show what is in Git.
 fn applied_by_client(object: &Value, entry: &Value) -> Option<Value> {
     let annotations = &entry["fieldsV1"]["f:metadata"]["f:annotations"];
     if Tool::of_manager(manager(entry)).is_none()
@@ -80,54 +90,74 @@ fn applied_by_client(object: &Value, entry: &Value) -> Option<Value> {
     serde_json::from_str(object["metadata"]["annotations"][LAST_APPLIED].as_str()?).ok()
 }
 
-/// Each claim says whether it is Ichor's, and has its tree for this value. `applied` is the same place in the file of [`applied_by_client`].
-fn collect(
+/// The claim of one field manager on a value.
+struct Claim<'a> {
+    /// Whether the manager is one of Ichor's programs.
+    is_own: bool,
+    /// The part of the manager's `fieldsV1` that describes the value.
+    tree: &'a Value,
+}
+
+/// Adds to `found` the pointers of the parts of `value` that only Ichor's programs own.
+///
+/// `path` is the pointer of `value`, and `claims` are the claims on it. `applied` is the value at
+/// the same path in the result of [`applied_by_client`].
+fn collect_own_paths(
     value: &Value,
     applied: &Value,
     path: &str,
-    claims: &[(bool, &Value)],
+    claims: &[Claim<'_>],
     found: &mut Vec<String>,
 ) {
     // Client-side apply merges maps, and replaces whole lists.
     let is_replaced = !applied.is_null() && !applied.is_object();
-    if is_replaced || !claims.iter().any(|(is_own, _)| *is_own) {
+    if is_replaced || !claims.iter().any(|claim| claim.is_own) {
         return;
     }
-    if applied.is_null() && claims.iter().all(|(is_own, _)| *is_own) {
-        return found.push(path.to_owned());
+    if applied.is_null() && claims.iter().all(|claim| claim.is_own) {
+        found.push(path.to_owned());
+        return;
     }
-    let mut visit = |name: &str, child: &Value, names_it: &dyn Fn(&str) -> bool| {
-        let below = claims.iter().filter_map(|(is_own, tree)| {
-            Some((
-                *is_own,
-                tree.as_object()?.iter().find(|(key, _)| names_it(key))?.1,
-            ))
-        });
-        collect(
-            child,
-            &applied[name],
-            &format!("{path}/{}", name.replace('~', "~0").replace('/', "~1")),
-            &below.collect::<Vec<_>>(),
-            found,
-        );
+    let mut visit = |name: &str, child: &Value, is_key_of_child: &dyn Fn(&str) -> bool| {
+        let child_claims: Vec<_> = claims
+            .iter()
+            .filter_map(|claim| {
+                let (_, tree) = claim
+                    .tree
+                    .as_object()?
+                    .iter()
+                    .find(|(key, _)| is_key_of_child(key))?;
+                Some(Claim {
+                    is_own: claim.is_own,
+                    tree,
+                })
+            })
+            .collect();
+        let child_path = format!("{path}/{}", name.replace('~', "~0").replace('/', "~1"));
+        collect_own_paths(child, &applied[name], &child_path, &child_claims, found);
     };
     for (name, field) in value.as_object().into_iter().flatten() {
         visit(name, field, &|key| key.strip_prefix("f:") == Some(name));
     }
-    for (index, item) in value
+    for (index, element) in value
         .as_array()
         .into_iter()
-        .flat_map(|items| items.iter().enumerate().rev())
+        .flat_map(|elements| elements.iter().enumerate().rev())
     {
-        visit(&index.to_string(), item, &|key| names_item(key, item));
+        visit(&index.to_string(), element, &|key| {
+            is_key_of_element(key, element)
+        });
     }
 }
 
-fn names_item(key: &str, item: &Value) -> bool {
+/// Whether a key in `fieldsV1` refers to this element of a list.
+fn is_key_of_element(key: &str, element: &Value) -> bool {
     match key.split_once(':') {
-        Some(("v", text)) => serde_json::from_str::<Value>(text).is_ok_and(|value| value == *item),
+        Some(("v", text)) => {
+            serde_json::from_str::<Value>(text).is_ok_and(|value| value == *element)
+        }
         Some(("k", text)) => serde_json::from_str::<Map<String, Value>>(text)
-            .is_ok_and(|keys| keys.iter().all(|(name, value)| item[name] == *value)),
+            .is_ok_and(|keys| keys.iter().all(|(name, value)| element[name] == *value)),
         Some(_) | None => false,
     }
 }
@@ -136,6 +166,8 @@ fn manager(entry: &Value) -> &str {
     entry["manager"].as_str().unwrap_or_default()
 }
 
+/// Whether an entry is from one of Ichor's programs, and is not for a subresource such as the
+/// status.
 fn is_own(entry: &Value) -> bool {
     is_ichor(manager(entry)) && entry["subresource"].is_null()
 }

@@ -1,4 +1,7 @@
-//! The rules for objects that Flux or Argo CD applies from Git. People think in commits, and the API server delivers single objects.
+//! The rules for objects that Flux or Argo CD applies from Git.
+//!
+//! A person makes a commit as one change, but Ichor receives its objects from the API server one by
+//! one.
 
 pub mod edit;
 pub mod fields;

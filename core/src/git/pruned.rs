@@ -1,25 +1,28 @@
-//! Notices that the whole folder of a cluster was deleted, by a tool or with kubectl [pruning-changes-nothing].
+//! Notices that all patches and TalosStorages of a cluster were deleted together, as happens when
+//! its folder is removed from Git or deleted with kubectl [pruning-changes-nothing].
 //!
-//! The condition `Pruned` records that the cluster has had at least two patches and storages. Its reason says which of them count.
+//! The condition `Pruned` is false once the cluster has had at least two such objects, and becomes
+//! true when they are gone. Its reason records which objects count (see [`Scope`]).
 
+use crate::HasConditions as _;
 use crate::common::time::as_stored;
 use ichor_crds::conditions::{CHANGE_FAILED, PRUNED, READY, cluster as reason};
 use ichor_crds::{Acceptance, TalosCluster, TalosClusterStatus, TalosConfigPatch, condition};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 
-/// The number of patches and storages of a cluster.
+/// The number of patches and TalosStorages of a cluster, by origin.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Count {
-    /// Those that Flux or Argo CD owns.
+    /// The objects that Flux or Argo CD owns.
     pub from_git: usize,
-    /// All of them.
+    /// All objects, whatever their origin.
     pub all: usize,
-    /// Those for which [`is_new_and_failed`] holds.
+    /// The patches for which [`is_new_and_failed`] is true.
     pub failed: usize,
-    /// Those that come from an applied file.
+    /// The objects that come from an applied file.
     pub applied: usize,
-    /// Those that are both applied and failed.
+    /// The patches that count in both `applied` and `failed`.
     pub applied_and_failed: usize,
 }
 
@@ -36,11 +39,12 @@ impl Count {
 /// The patches and storages that count as the folder of a cluster.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Scope {
-    /// Those that Flux or Argo CD owns.
+    /// The objects that Flux or Argo CD owns.
     Git,
-    /// Those that come from an applied file. A patch from `ichor config patch` does not.
+    /// The objects that come from an applied file. A patch from `ichor config patch` is not among
+    /// them.
     Applied,
-    /// All of them.
+    /// All objects, whatever their origin.
     All,
 }
 
@@ -50,7 +54,7 @@ impl Scope {
         record(cluster).map_or(Self::All, Self::of_record)
     }
 
-    /// Says that the folder is gone.
+    /// Returns the message which says that the objects of this scope are gone.
     pub fn loss(self) -> &'static str {
         match self {
             Self::Git => "all patches and TalosStorages that Flux or Argo CD owned are gone",
@@ -69,10 +73,11 @@ impl Scope {
         }
     }
 
-    /// Returns the reason and the message of the condition.
+    /// Returns the reason and the message of the condition `Pruned`.
     fn describe(self, is_gone: bool) -> (&'static str, String) {
         let remedy = match self {
-            // An object from `kubectl create` does not count as applied.
+            // Name the way back, because an object from `kubectl create` would not count as
+            // applied.
             Self::Applied => "the files are applied again",
             Self::Git | Self::All => "the objects return",
         };
@@ -105,31 +110,34 @@ impl Scope {
 /// Whether the objects of a cluster may still be changing [whole-commits].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Edits {
-    /// More may follow.
+    /// The last edit was within the quiet time, so more edits may follow.
     Ongoing,
-    /// The quiet time has passed.
+    /// No object has changed for the quiet time.
     Stopped,
 }
 
 /// Whether the patches and storages are gone.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Folder {
-    /// Some are left, there never were two, or a person has accepted their loss.
+    /// Some objects are left, there never were two, or a person has accepted their loss.
     Intact,
-    /// They are gone, and the status of the cluster does not say so yet.
+    /// The objects are gone, but the status of the cluster does not say so yet.
     Unreported,
-    /// They are gone. Machines lose their settings only with this acceptance.
+    /// The objects are gone. Machines keep their settings until the TalosCluster has this
+    /// acceptance.
     Pruned(Acceptance),
 }
 
 impl Folder {
-    /// Judges a cluster that has so many patches and storages now.
+    /// Compares the condition `Pruned` of a cluster with the current `count` of its objects.
     pub fn of(cluster: &TalosCluster, count: Count) -> Self {
-        let left = count.of(Scope::of(cluster));
-        let (Some(record), 0) = (record(cluster), left) else {
+        let Some(record) = record(cluster) else {
             return Self::Intact;
         };
-        // The next accident has another time, and so needs another acceptance.
+        if count.of(Scope::of(cluster)) > 0 {
+            return Self::Intact;
+        }
+        // The acceptance contains the time of the loss, so that it does not cover a later loss.
         let consent = Acceptance::new(
             Acceptance::PRUNED,
             record.last_transition_time.0.to_string(),
@@ -144,16 +152,23 @@ impl Folder {
     }
 }
 
-/// Whether the deletion of a patch is the revert of a failed change. If a cluster has no other objects, it loses nothing that has ever worked.
+/// Whether a patch was never edited and its change has failed, so that deleting it is a revert. A
+/// cluster that has only such patches loses nothing that has ever worked when they are deleted.
 pub fn is_new_and_failed(patch: &TalosConfigPatch) -> bool {
-    let mut conditions = patch.status.iter().flat_map(|status| &status.conditions);
     patch.metadata.generation == Some(1)
         && patch.spec.secret_ref.is_none()
-        && conditions.any(|one| one.type_ == READY && one.reason == CHANGE_FAILED)
+        && patch
+            .status
+            .iter()
+            .flat_map(|status| &status.conditions)
+            .any(|condition| condition.type_ == READY && condition.reason == CHANGE_FAILED)
 }
 
-/// Updates the condition `Pruned`. It stays while one object is left, because the objects are deleted one by one. Without a tool, it stays so
-/// only until the edits stop: a person who deletes the last patch later means just that patch.
+/// Sets or removes the condition `Pruned`.
+///
+/// The objects of a folder are deleted one by one, so the condition stays while a single object is
+/// left. Without Flux or Argo CD, it stays only until the edits stop: a person who deletes the last
+/// patch some time later means to delete just that patch.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
@@ -162,22 +177,16 @@ pub fn report(
     now: Timestamp,
 ) {
     let is_gone = Folder::of(cluster, count) != Folder::Intact;
-    let recorded = record(cluster).map(Scope::of_record);
-    let is_edited = edits == Edits::Ongoing;
     let scope = if is_gone {
-        Scope::of(cluster)
-    } else if count.from_git >= 2 || (count.from_git == 1 && recorded == Some(Scope::Git)) {
-        Scope::Git
-    } else if (count.applied >= 2 && count.applied_and_failed < count.applied)
-        || (count.applied == 1 && is_edited && recorded == Some(Scope::Applied))
-    {
-        Scope::Applied
-    } else if (count.all >= 2 && count.failed < count.all)
-        || (count.all == 1 && is_edited && recorded.is_some())
-    {
-        Scope::All
+        Some(Scope::of(cluster))
     } else {
-        return status.conditions.retain(|one| one.type_ != PRUNED);
+        scope_to_watch(cluster, count, edits)
+    };
+    let Some(scope) = scope else {
+        status
+            .conditions
+            .retain(|condition| condition.type_ != PRUNED);
+        return;
     };
     let (reason, text) = scope.describe(is_gone);
     condition(
@@ -191,16 +200,37 @@ pub fn report(
     );
 }
 
-/// Whether the record in this status ends when the edits stop.
+/// Returns the scope whose loss would count as pruning; `None` if the cluster has too few objects.
+fn scope_to_watch(cluster: &TalosCluster, count: Count, edits: Edits) -> Option<Scope> {
+    let recorded = record(cluster).map(Scope::of_record);
+    let is_edited = edits == Edits::Ongoing;
+    if count.from_git >= 2 || (count.from_git == 1 && recorded == Some(Scope::Git)) {
+        Some(Scope::Git)
+    } else if (count.applied >= 2 && count.applied_and_failed < count.applied)
+        || (count.applied == 1 && is_edited && recorded == Some(Scope::Applied))
+    {
+        Some(Scope::Applied)
+    } else if (count.all >= 2 && count.failed < count.all)
+        || (count.all == 1 && is_edited && recorded.is_some())
+    {
+        Some(Scope::All)
+    } else {
+        None
+    }
+}
+
+/// Whether the condition `Pruned` is kept only because edits are ongoing. The cluster must then be
+/// reconciled again when they stop.
 pub fn ends_with_edits(status: &TalosClusterStatus, count: Count) -> bool {
-    let mut conditions = status.conditions.iter();
-    let record = conditions.find(|one| one.type_ == PRUNED);
-    record
+    status
+        .conditions
+        .iter()
+        .find(|condition| condition.type_ == PRUNED)
         .map(Scope::of_record)
         .is_some_and(|scope| scope != Scope::Git && count.of(scope) == 1)
 }
 
+/// Returns the stored condition `Pruned`.
 fn record(cluster: &TalosCluster) -> Option<&Condition> {
-    let mut conditions = cluster.status.as_ref()?.conditions.iter();
-    conditions.find(|one| one.type_ == PRUNED)
+    cluster.condition(PRUNED)
 }

@@ -1,16 +1,21 @@
-//! Decides when a commit has arrived whole [whole-commits]. Nothing marks its end, so a change waits until the edits have stopped.
+//! Decides when all objects of a commit have arrived [whole-commits].
+//!
+//! Nothing marks the end of a commit, so a change waits until no object of its cluster has been
+//! edited for the quiet time.
 
 use ichor_crds::conditions::{WAITING, machine::CHANGE_PENDING};
 use ichor_crds::{TalosCluster, TalosClusterStatus, condition};
 use k8s_openapi::jiff::Timestamp;
 use std::time::{Duration, Instant};
 
-/// Maximum time by which steady edits delay a change.
+/// Maximum time by which continuous edits delay a change.
 const DELAY_MAX: Duration = Duration::from_mins(5);
-/// Time for which changes then pass, before they wait again. It is longer than a visit to a dead machine.
-const OPEN: Duration = Duration::from_mins(2);
+/// Time after [`DELAY_MAX`] during which further edits delay nothing. It is longer than a visit to
+/// a dead machine takes, so that every machine gets a turn.
+const OPEN_TIME: Duration = Duration::from_mins(2);
 
-/// Edits of the objects of one cluster, with less than the quiet time between them.
+/// A series of edits to the objects of one cluster, each within the quiet time of the previous
+/// edit.
 #[derive(Clone, Copy, Debug)]
 pub struct Burst {
     first: Instant,
@@ -18,27 +23,34 @@ pub struct Burst {
 }
 
 impl Burst {
-    /// Returns the burst after another edit.
+    /// Adds an edit at `now` to the `earlier` burst, or starts a new burst if that has ended.
     pub fn after_edit(earlier: Option<Self>, now: Instant, quiet: Duration) -> Self {
-        let same = earlier.filter(|burst| {
-            now < burst.last + quiet && now < burst.first + DELAY_MAX.max(quiet) + OPEN
+        let continued = earlier.filter(|burst| {
+            now < burst.last + quiet && now < burst.first + DELAY_MAX.max(quiet) + OPEN_TIME
         });
         Self {
-            first: same.map_or(now, |burst| burst.first),
+            first: continued.map_or(now, |burst| burst.first),
             last: now,
         }
     }
 
-    /// Returns the time for which a decision must wait. It began to read the objects at `read_at`. If that was before the end of the burst,
-    /// it may have seen half of a commit, however long ago that is.
+    /// Returns how long a decision must wait before it reads the objects again; `None` if it may go
+    /// on.
+    ///
+    /// `read_at` is when the decision began to read the objects. If that was before the end of the
+    /// burst, it may have seen half of a commit. It must then read again even if the burst has
+    /// ended since, and the result is zero.
     pub fn wait(self, read_at: Instant, now: Instant, quiet: Duration) -> Option<Duration> {
         let end = (self.last + quiet).min(self.first + DELAY_MAX.max(quiet));
         (read_at < end && !quiet.is_zero()).then(|| end.saturating_duration_since(now))
     }
 }
 
-/// Gives a cluster with a new spec the condition `Waiting` until the edits end, and returns whether it has that. Its machines keep their
-/// generations, so a tool would otherwise find them healthy before they have seen the edit.
+/// Sets the condition `Waiting` on a cluster with a new spec while edits are ongoing, and removes
+/// it afterwards. Returns whether the condition is set.
+///
+/// An edit of the cluster does not change the generations of its machines. Without this condition,
+/// Flux or Argo CD would find everything healthy before the machines have seen the edit.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
@@ -46,11 +58,15 @@ pub fn report(
     now: Timestamp,
 ) -> bool {
     let generation = cluster.metadata.generation;
-    let is_new = cluster.status.as_ref().is_some_and(|stored| {
+    let has_new_spec = cluster.status.as_ref().is_some_and(|stored| {
         stored.observed_generation != generation
-            || stored.conditions.iter().any(|one| one.type_ == WAITING)
+            || stored
+                .conditions
+                .iter()
+                .any(|condition| condition.type_ == WAITING)
     });
-    if is_new && is_edited {
+    let is_waiting = has_new_spec && is_edited;
+    if is_waiting {
         let text =
             "the new spec takes effect when the objects of the cluster have stopped changing";
         condition(
@@ -63,7 +79,9 @@ pub fn report(
             now,
         );
     } else {
-        status.conditions.retain(|one| one.type_ != WAITING);
+        status
+            .conditions
+            .retain(|condition| condition.type_ != WAITING);
     }
-    is_new && is_edited
+    is_waiting
 }

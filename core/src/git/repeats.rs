@@ -1,7 +1,8 @@
 //! Keeps Flux and Argo CD from repeating a wipe or a shutdown [git-repeats-nothing].
 //!
-//! They create a deleted object again for as long as its file is in Git. So the controller records
-//! their requests in a Lease, and admission marks the next creation of a recorded one as a copy.
+//! These tools create a deleted object again for as long as its file is in Git. So the controller
+//! records their requests in a Lease. When a recorded request is created again, admission marks it
+//! as a copy, which starts nothing.
 
 use super::tools::Tool;
 use ichor_crds::{OperationKind, TalosOperation, TalosOperationSpec};
@@ -10,12 +11,13 @@ use kube::ResourceExt as _;
 use serde_json::json;
 use std::collections::BTreeMap;
 
-/// Name of the Lease with the record. It never has a holder.
+/// Name of the Lease that records the requests. It is only storage, and never has a holder.
 pub const LEASE: &str = "ichor-requests";
-/// The annotation of that Lease. Each line is `CREATED KIND CLUSTER NAME`, from old to new.
+/// The annotation of [`LEASE`] that lists the requests. Each line is `CREATED KIND CLUSTER NAME`,
+/// with the oldest first.
 const REQUESTS: &str = "ichor.maesh.dev/requests";
-/// Number of requests in the record.
-const KEPT: usize = 100;
+/// Maximum number of requests in the Lease.
+const REQUESTS_MAX: usize = 100;
 
 /// Whether a request of this kind wipes or stops machines again if it runs a second time. The
 /// policy `ichor-repeat-warning` lists the same kinds.
@@ -37,7 +39,7 @@ pub fn is_harmful(kind: OperationKind) -> bool {
     }
 }
 
-/// Whether the operation belongs in the record.
+/// Whether an operation comes from Flux or Argo CD, and would do harm if it ran again.
 pub fn needs_record(operation: &TalosOperation) -> bool {
     is_harmful(operation.spec.kind) && Tool::of(&operation.metadata).is_some()
 }
@@ -48,7 +50,7 @@ pub fn is_recorded(lease: &Lease, name: &str, spec: &TalosOperationSpec) -> bool
     entries(lease).any(|(_, request)| request == wanted)
 }
 
-/// Adds the operations that need a record to the Lease. Returns whether it has changed.
+/// Adds the operations that need a record to the Lease. Returns whether the Lease has changed.
 pub fn record<'a>(
     lease: &mut Lease,
     operations: impl IntoIterator<Item = &'a TalosOperation>,
@@ -63,14 +65,15 @@ pub fn record<'a>(
             created_at.insert(request, created.unwrap_or_default().to_string());
         }
     }
-    // The times of creation decide which requests stay. If the order of arrival did, a namespace
-    // with too many requests would push out the deleted ones at each start of the controller.
+    // Keep the most recently created requests, not the most recently seen. At each start, the
+    // controller sees all existing operations again, and these would push the deleted operations
+    // out of the Lease.
     let mut lines: Vec<String> = created_at
         .iter()
         .map(|(request, created)| format!("{created} {request}"))
         .collect();
     lines.sort();
-    let new = lines[lines.len().saturating_sub(KEPT)..].join("\n");
+    let new = lines[lines.len().saturating_sub(REQUESTS_MAX)..].join("\n");
     if new == text(lease) {
         return false;
     }
@@ -79,10 +82,10 @@ pub fn record<'a>(
     true
 }
 
-/// Returns `KIND CLUSTER NAME`.
+/// Returns `KIND CLUSTER NAME`, which identifies a request in the Lease.
 fn identity(name: &str, spec: &TalosOperationSpec) -> String {
-    let kind = json!(spec.kind);
-    let kind = kind.as_str().unwrap_or_default();
+    let serialized = json!(spec.kind);
+    let kind = serialized.as_str().unwrap_or_default();
     format!("{kind} {} {name}", spec.cluster_ref.name)
 }
 

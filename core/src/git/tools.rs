@@ -1,24 +1,24 @@
-//! Recognizes Flux and Argo CD.
+//! Recognizes the objects that Flux or Argo CD manages.
 
 use kube::core::ObjectMeta;
 
 /// A program that applies objects from Git.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Tool {
-    /// Its name.
+    /// The name of the tool in messages.
     pub name: &'static str,
-    /// The labels or annotations with which it marks its objects.
+    /// The keys of the labels or annotations that the tool puts on its objects.
     pub marks: [&'static str; 2],
-    /// Its field managers.
+    /// The field managers under which the tool writes.
     pub managers: [&'static str; 2],
-    /// The annotation that tells it never to delete an object.
+    /// The key and the value of the annotation that keeps the tool from deleting an object.
     pub keep: (&'static str, &'static str),
 }
 
 /// The field manager of a Kustomization of Flux.
 pub const KUSTOMIZE_CONTROLLER: &str = "kustomize-controller";
 
-/// All tools.
+/// The tools that Ichor recognizes.
 pub static TOOLS: [Tool; 2] = [
     Tool {
         name: "Flux",
@@ -44,7 +44,8 @@ pub static TOOLS: [Tool; 2] = [
 ];
 
 impl Tool {
-    /// Returns the tool that manages an object.
+    /// Returns the tool that manages an object, by its labels and annotations or else by its field
+    /// managers.
     pub fn of(meta: &ObjectMeta) -> Option<&'static Self> {
         let is_marked = |key: &&str| {
             meta.labels
@@ -52,9 +53,15 @@ impl Tool {
                 .chain(&meta.annotations)
                 .any(|marks| marks.contains_key(*key))
         };
-        let mut entries = meta.managed_fields.iter().flatten();
-        let by_mark = TOOLS.iter().find(|tool| tool.marks.iter().any(is_marked));
-        by_mark.or_else(|| entries.find_map(|entry| Self::of_manager(entry.manager.as_deref()?)))
+        TOOLS
+            .iter()
+            .find(|tool| tool.marks.iter().any(is_marked))
+            .or_else(|| {
+                meta.managed_fields
+                    .iter()
+                    .flatten()
+                    .find_map(|entry| Self::of_manager(entry.manager.as_deref()?))
+            })
     }
 
     /// Returns the tool that has this field manager.
@@ -62,7 +69,7 @@ impl Tool {
         TOOLS.iter().find(|tool| tool.managers.contains(&manager))
     }
 
-    /// Returns the warning for an edit of one of its objects.
+    /// Returns the warning for a direct edit of an object that this tool manages.
     pub fn warning(&self, kind: &str) -> String {
         format!(
             "{} manages this {kind}, and may revert the change. Make it in Git instead, or there too.",
