@@ -1,12 +1,14 @@
-//! Decides when `spec.powerCut` shuts a cluster down: once for each outage, and again if that leaves machines running [shutdown-fits-a-battery].
+//! Decides when `spec.powerCut` shuts a cluster down [shutdown-fits-a-battery].
 //!
-//! The policy acts only on what this process has read from the UPS, never on a stored status. After a boot, the status may still say "on battery",
-//! and the server of the UPS may still be starting.
+//! The policy creates one shutdown for each outage, and another if that leaves machines running. It
+//! acts only on what this process has read from the UPS, never on a stored status. After a boot,
+//! the status may still say "on battery" while the server of the UPS is still starting.
 
 mod warning;
 
 use super::shutdown::{AGAIN_PREFIX, Deadline, Need, is_for_power_cut};
 use super::{is_over, was_withdrawn};
+use crate::OperationExt as _;
 use crate::cluster::ups::{Supply, UpsError, UpsReading};
 use crate::cluster::ups_warning;
 use crate::common::automatic::automatic;
@@ -24,52 +26,56 @@ use std::time::{Duration, Instant};
 /// Time that the battery must have left beyond the deadline, for the machines to finish stopping.
 const MARGIN: Duration = Duration::from_mins(1);
 
-/// Time on battery before the runtime counts. After a flicker, the UPS never cuts its outlets, so nothing would power the machines on again.
+/// Time on battery before a short runtime starts the shutdown. If a brief flicker started it, the
+/// UPS would never cut its outlets, and nothing would power the machines on again.
 const FLICKER: Duration = Duration::from_secs(20);
 
-/// The settings of a cluster.
+/// The parsed `spec.powerCut` of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Policy {
-    /// The UPS.
+    /// The address of the UPS.
     pub ups: UpsAddress,
+    /// The time that a shutdown may take.
     within: Duration,
+    /// Whether the policy only reports an emergency, and shuts nothing down.
     warns_only: bool,
 }
 
 /// What this process has read from a UPS.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Watch {
-    /// The last answer.
+    /// The last successful reading.
     last: Option<UpsReading>,
-    /// The error of the last attempt, and the time since the last answer.
+    /// If the last attempt has failed: its error, and the time since the UPS last responded.
     silence: Option<(UpsError, Duration)>,
-    /// The times of the first and the last answer in the present outage.
+    /// The times of the first and the last reading in the current outage.
     outage: Option<(Instant, Instant)>,
-    /// Whether the runtime was 0 on mains. Such a UPS has no figure.
+    /// Whether the UPS reported a runtime of 0 on mains. Such a UPS cannot estimate its runtime.
     lacks_runtime: bool,
-    /// The last shutdown for the present outage.
+    /// The name of the last shutdown for the current outage.
     shutdown: Option<String>,
-    /// Whether the last answer may no longer start a shutdown. It has had its effect, or is too old, and the mains may be back.
+    /// Whether the last reading may no longer start a shutdown, because it has started one or is
+    /// too old. The mains may have returned since then.
     is_spent: bool,
 }
 
-/// What the policy knows.
+/// The input of the policy, apart from the readings in [`Watch`].
 #[derive(Clone, Copy, Debug)]
 pub struct Facts<'a> {
-    /// The cluster.
+    /// The cluster that the UPS supplies.
     pub cluster: &'a TalosCluster,
-    /// Its settings.
+    /// The parsed `spec.powerCut` of the cluster.
     pub policy: &'a Policy,
-    /// Its operations.
+    /// The operations of the cluster.
     pub operations: &'a [&'a TalosOperation],
-    /// Time without an answer after which a UPS on battery counts as empty.
+    /// Time without a response after which a UPS on battery counts as empty.
     pub patience: Duration,
     /// The current time.
     pub now: Timestamp,
 }
 
 impl Policy {
-    /// Reads the settings. The error names the field; admission refuses such a spec.
+    /// Parses `spec.powerCut`. The error names the invalid field. Admission rejects such a spec.
     pub fn of(spec: &PowerCut) -> Result<Self, String> {
         let ups = spec.ups.parse();
         let within = parse_duration(&spec.within);
@@ -80,7 +86,7 @@ impl Policy {
         })
     }
 
-    /// Says when the shutdown starts.
+    /// Describes when the shutdown starts, for the message of the condition `MainsPower`.
     fn rule(&self, reading: UpsReading) -> String {
         let subject = if self.warns_only {
             "Without warnOnly, Ichor would shut"
@@ -100,7 +106,10 @@ impl Policy {
 }
 
 impl Watch {
-    /// Begins to watch. Only the status says that the runtime is always 0 if this process starts in an outage.
+    /// Starts to watch the UPS of a cluster.
+    ///
+    /// A runtime that is always 0 can be recognized only on mains. This process may start during an
+    /// outage, so it takes that one fact from the stored status.
     pub fn new(cluster: &TalosCluster) -> Self {
         let warning = cluster.status.as_ref().and_then(ups_warning);
         Self {
@@ -109,7 +118,7 @@ impl Watch {
         }
     }
 
-    /// Notes an answer. The mains end an outage.
+    /// Records a reading. A reading on mains ends the outage.
     pub fn answered(&mut self, mut reading: UpsReading, at: Instant) {
         let is_zero = reading.runtime == Some(Duration::ZERO);
         if reading.supply == Supply::Mains {
@@ -117,27 +126,31 @@ impl Watch {
             self.outage = None;
             self.lacks_runtime = is_zero;
         } else {
-            self.outage = Some((self.outage.map_or(at, |(first, _)| first), at));
+            let began_at = self.outage.map_or(at, |(first, _)| first);
+            self.outage = Some((began_at, at));
             self.lacks_runtime &= is_zero;
         }
-        reading.runtime = reading.runtime.filter(|_| !self.lacks_runtime);
+        if self.lacks_runtime {
+            reading.runtime = None;
+        }
         self.last = Some(reading);
         self.silence = None;
         self.is_spent = false;
     }
 
-    /// Notes that the UPS could not be read. `silent_for` is the time since its last answer.
+    /// Records that the UPS could not be read. `silent_for` is the time since it last responded.
     pub fn failed(&mut self, error: UpsError, silent_for: Duration) {
         self.silence = Some((error, silent_for));
     }
 
-    /// Notes that the shutdown with this name exists.
+    /// Records the name of the shutdown for this outage, so that the same reading starts no other.
     pub fn started(&mut self, shutdown: String) {
         self.shutdown = Some(shutdown);
         self.is_spent = true;
     }
 
-    /// Returns what the UPS calls for, under the present spec of its cluster.
+    /// Returns whether a shutdown is still needed, by the last reading and the current spec of the
+    /// cluster.
     pub fn need(&self, cluster: Option<&TalosCluster>) -> Need {
         let spec = cluster.and_then(|cluster| cluster.spec.power_cut.as_ref());
         if spec.is_none_or(|spec| spec.warn_only == Some(true)) {
@@ -170,23 +183,29 @@ impl Watch {
         }
     }
 
-    /// Returns the name of the shutdown for the present outage, unless another must follow. An earlier leader may have created it.
+    /// Returns the name of the shutdown that handles the current outage; `None` if a new shutdown
+    /// is needed. An earlier leader may have created it.
     fn shutdown(&self, facts: &Facts<'_>) -> Option<String> {
         let own = self
             .shutdown
             .clone()
             .filter(|name| !has_fallen_short(name, facts));
-        let mut operations = facts.operations.iter();
-        let running = operations.find(|operation| takes_care(operation, facts.now));
+        let running = facts
+            .operations
+            .iter()
+            .find(|operation| handles_outage(operation, facts.now));
         own.or(running.map(|operation| operation.name_any()))
     }
 }
 
-/// Returns the shutdown to create, and notes when the last answer is spent.
+/// Returns the shutdown to create, if one is due. Marks the last reading in `watch` as spent if it
+/// may not start a shutdown.
 pub fn decide(facts: &Facts<'_>, watch: &mut Watch) -> Option<TalosOperation> {
     watch.emergency(facts)?;
-    let longest = facts.patience + facts.policy.within;
-    let is_old = watch.silence.is_some_and(|(_, time)| time >= longest);
+    let reading_age_max = facts.patience + facts.policy.within;
+    let is_old = watch
+        .silence
+        .is_some_and(|(_, time)| time >= reading_age_max);
     watch.is_spent |= is_old || facts.policy.warns_only;
     if let Some(name) = watch.shutdown(facts) {
         watch.started(name);
@@ -203,7 +222,8 @@ pub fn decide(facts: &Facts<'_>, watch: &mut Watch) -> Option<TalosOperation> {
     (!watch.is_spent).then(|| operation(facts, prefix))
 }
 
-/// Returns the status of the cluster with the state of its UPS. `refusal` says why the shutdown could not be created.
+/// Returns the status of the cluster with the conditions `MainsPower` and `UPSWarning`. `refusal`
+/// says why the shutdown could not be created.
 pub fn report(facts: &Facts<'_>, watch: &Watch, refusal: Option<&str>) -> TalosClusterStatus {
     let policy = facts.policy;
     let (reason, text) = match (watch.emergency(facts), watch.silence, watch.last) {
@@ -239,8 +259,9 @@ pub fn report(facts: &Facts<'_>, watch: &Watch, refusal: Option<&str>) -> TalosC
             format!("is on mains. {}", policy.rule(reading)),
         ),
         (None, None, Some(reading)) => {
-            let left = reading.runtime.map(in_words);
-            let left = left.map(|time| format!(", with about {time} left"));
+            let left = reading
+                .runtime
+                .map(|time| format!(", with about {} left", in_words(time)));
             let text = format!("is on battery{}", left.unwrap_or_default());
             (
                 reason::ON_BATTERY,
@@ -250,12 +271,13 @@ pub fn report(facts: &Facts<'_>, watch: &Watch, refusal: Option<&str>) -> TalosC
         (None, None, None) => (reason::UPS_SILENT, "was not read yet".to_owned()),
     };
     let message = format!("UPS {} {text}", policy.ups);
-    let mut status = with_condition(facts.cluster, reason, &message, facts.now);
+    let mut status = with_mains_power(facts.cluster, reason, &message, facts.now);
     warning::report(&mut status, facts, watch);
     status
 }
 
-/// Returns the status of a cluster whose settings are absent, or cannot be read for this reason.
+/// Returns the status of a cluster whose UPS is not watched. `defect` says why `spec.powerCut` is
+/// invalid. Without a defect the field is absent, and the conditions about the UPS are removed.
 pub fn report_unwatched(
     cluster: &TalosCluster,
     defect: Option<&str>,
@@ -263,16 +285,17 @@ pub fn report_unwatched(
 ) -> TalosClusterStatus {
     if let Some(defect) = defect {
         let message = format!("{defect}. Ichor would not notice a power cut");
-        return with_condition(cluster, reason::UPS_SILENT, &message, now);
+        return with_mains_power(cluster, reason::UPS_SILENT, &message, now);
     }
     let mut status = cluster.status.clone().unwrap_or_default();
     status
         .conditions
-        .retain(|one| one.type_ != MAINS_POWER && one.type_ != UPS_WARNING);
+        .retain(|condition| condition.type_ != MAINS_POWER && condition.type_ != UPS_WARNING);
     status
 }
 
-fn with_condition(
+/// Returns the status of the cluster with the condition `MainsPower`, which is true only on mains.
+fn with_mains_power(
     cluster: &TalosCluster,
     reason: &str,
     message: &str,
@@ -291,15 +314,19 @@ fn with_condition(
     status
 }
 
-/// Whether a shutdown of the policy is stopping the machines, or has stopped them all, and none is back. One whose machine still runs takes care
-/// of nothing after its deadline: its request may be lost.
-fn takes_care(operation: &TalosOperation, now: Timestamp) -> bool {
+/// Whether an operation is a shutdown of this policy that is stopping the machines, or has stopped
+/// them all and none is back.
+///
+/// After its deadline, a shutdown no longer counts if a machine still runs, because the request to
+/// that machine may have been lost.
+fn handles_outage(operation: &TalosOperation, now: Timestamp) -> bool {
     let Some(deadline) = Deadline::of(operation) else {
         return false;
     };
-    let status = operation.status.clone().unwrap_or_default();
-    let mut phases = status.machines.iter().map(|entry| entry.phase);
-    let is_any_back = phases.any(|phase| phase == MachineOperationPhase::Completed);
+    let is_any_back = operation
+        .entries()
+        .iter()
+        .any(|entry| entry.phase == MachineOperationPhase::Completed);
 
     is_for_power_cut(operation)
         && !is_over(operation)
@@ -307,33 +334,42 @@ fn takes_care(operation: &TalosOperation, now: Timestamp) -> bool {
         && (are_all_off(operation) || !deadline.has_passed(now))
 }
 
-/// Whether a shutdown of this outage has ended or passed its deadline, and machines may still run.
+/// Whether the shutdown with this name has ended or passed its deadline while machines may still
+/// run, so that another shutdown must follow.
 ///
-/// If it is missing, a person has cancelled it, or the watch has not delivered it yet. No other may follow in either case, nor after a pause.
+/// None follows if a person has paused or deleted the shutdown. A shutdown that is not among the
+/// operations was either deleted, or is too new for the cache, so none follows then either.
 fn has_fallen_short(name: &str, facts: &Facts<'_>) -> bool {
-    let mut operations = facts.operations.iter().copied();
-    let Some(own) = operations
-        .clone()
+    let Some(shutdown) = facts
+        .operations
+        .iter()
+        .copied()
         .find(|operation| operation.name_any() == name)
     else {
         return false;
     };
-    let is_cancelled = own.spec.paused == Some(true) || own.metadata.deletion_timestamp.is_some();
-    let is_late = Deadline::of(own).is_some_and(|deadline| deadline.has_passed(facts.now));
-    (is_over(own) || is_late) && !is_cancelled && !operations.any(are_all_off)
+    let is_cancelled =
+        shutdown.spec.paused == Some(true) || shutdown.metadata.deletion_timestamp.is_some();
+    let is_late = Deadline::of(shutdown).is_some_and(|deadline| deadline.has_passed(facts.now));
+    (is_over(shutdown) || is_late)
+        && !is_cancelled
+        && !facts.operations.iter().copied().any(are_all_off)
 }
 
+/// Whether a shutdown has asked every machine, and all of them have stopped.
 fn are_all_off(operation: &TalosOperation) -> bool {
-    operation.status.as_ref().is_some_and(|status| {
-        let mut entries = status.machines.iter();
-        status.phase == OperationPhase::ShutDown
-            && entries.all(|entry| entry.phase == MachineOperationPhase::Stopped)
-    })
+    operation.phase() == Some(OperationPhase::ShutDown)
+        && operation
+            .entries()
+            .iter()
+            .all(|entry| entry.phase == MachineOperationPhase::Stopped)
 }
 
-/// Returns the shutdown. Both webhooks skip its creation, because it has a deadline and the
-/// automatic label. It must get none of admission's annotations: the policy `ichor-copies` would
-/// take it for a copy from a backup, which starts nothing.
+/// Builds the shutdown operation.
+///
+/// Both webhooks skip its creation, because it has a deadline and the automatic label. It must not
+/// have any of the annotations that admission adds: the admission policy `ichor-copies` would take
+/// it for a copy from a backup, and a copy starts nothing.
 fn operation(facts: &Facts<'_>, prefix: &str) -> TalosOperation {
     let cluster = facts.cluster;
     let mut spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::Shutdown);

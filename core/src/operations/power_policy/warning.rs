@@ -1,6 +1,7 @@
-//! Finds out on mains that a setup would fail in an outage.
+//! Warns, while the mains are still there, about a UPS setup that would fail in an outage.
 //!
-//! No message has the present runtime, which differs in each reading [steady-state-writes-nothing].
+//! No message contains the current runtime. It differs in each reading, so the status would be
+//! written every time [steady-state-writes-nothing].
 
 use super::{Facts, MARGIN, Watch};
 use crate::cluster::ups::{Flags, Supply, UpsReading};
@@ -9,37 +10,47 @@ use crate::common::time::format_duration;
 use ichor_crds::conditions::{UPS_WARNING, cluster as reason};
 use ichor_crds::{TalosClusterStatus, condition};
 
-/// A reason, and a message with its remedy.
+/// The reason for the condition, and a message that includes the remedy.
 type Warning = (&'static str, String);
 
-/// Sets or removes the condition `UPSWarning`. A warning about the battery stays while that is in use or the UPS is silent, because nothing
-/// is learnt about the setup then.
+/// Sets or removes the condition `UPSWarning`.
+///
+/// The battery can be judged only on mains. So a warning about it stays as it is while the battery
+/// is in use, or while the UPS does not respond.
 pub(super) fn report(status: &mut TalosClusterStatus, facts: &Facts<'_>, watch: &Watch) {
     let Some(reading) = watch.last else { return };
-    let before = ups_warning(status).map(|warning| warning.reason.as_str());
+    let previous_reason = ups_warning(status).map(|warning| warning.reason.as_str());
     let was_about_flags = matches!(
-        before,
+        previous_reason,
         Some(reason::DISCHARGING_ON_MAINS | reason::CONTRADICTORY_FLAGS)
     );
     let has_answered = watch.silence.is_none();
-    let mut found = Vec::from_iter(flags(reading).filter(|_| has_answered));
+    let mut warnings: Vec<Warning> = Vec::new();
+    if has_answered {
+        warnings.extend(flags_warning(reading));
+    }
     if has_answered && reading.supply == Supply::Mains && reading.flags != Flags::Calibrating {
         if matches!(
             reading.flags,
             Flags::Plain | Flags::Bypassed | Flags::WornOut
         ) {
-            // The first warning gives the reason, from which the next reading and a new leader learn about the runtime.
-            let was_short = before == Some(reason::RUNTIME_TOO_SHORT);
-            found.splice(..0, runtime(reading, facts, watch, was_short));
+            // The warning about the runtime must come first, because the first warning sets the
+            // reason of the condition. The next reading and a new leader learn about the runtime
+            // from that reason.
+            let was_short = previous_reason == Some(reason::RUNTIME_TOO_SHORT);
+            warnings.splice(..0, runtime_warning(reading, facts, watch, was_short));
         }
-        found.extend(low_limit(reading));
-    } else if found.is_empty() && !was_about_flags {
+        warnings.extend(low_limit_warning(reading));
+    } else if warnings.is_empty() && !was_about_flags {
         return;
     }
-    let Some((reason, _)) = found.first() else {
-        return status.conditions.retain(|one| one.type_ != UPS_WARNING);
+    let Some((reason, _)) = warnings.first() else {
+        status
+            .conditions
+            .retain(|condition| condition.type_ != UPS_WARNING);
+        return;
     };
-    let texts: Vec<&str> = found.iter().map(|(_, text)| text.as_str()).collect();
+    let texts: Vec<&str> = warnings.iter().map(|(_, text)| text.as_str()).collect();
     let generation = facts.cluster.metadata.generation;
     condition(
         &mut status.conditions,
@@ -52,7 +63,8 @@ pub(super) fn report(status: &mut TalosClusterStatus, facts: &Facts<'_>, watch: 
     );
 }
 
-fn flags(reading: UpsReading) -> Option<Warning> {
+/// Warns about status flags that contradict each other, or that show an unreliable battery.
+fn flags_warning(reading: UpsReading) -> Option<Warning> {
     let (reason, text) = match reading.flags {
         Flags::Plain | Flags::Calibrating => return None,
         Flags::EmptyOnMains => (
@@ -81,7 +93,9 @@ fn flags(reading: UpsReading) -> Option<Warning> {
     Some((reason, text.to_owned()))
 }
 
-fn runtime(
+/// Warns if the runtime on mains is 0, or too short for a shutdown. `was_short` says whether the
+/// condition already reports a short runtime.
+fn runtime_warning(
     reading: UpsReading,
     facts: &Facts<'_>,
     watch: &Watch,
@@ -93,7 +107,8 @@ fn runtime(
         return Some((reason::RUNTIME_UNKNOWN, text.to_owned()));
     }
     let least = facts.policy.within + MARGIN;
-    // The estimate moves with the load. Near the limit, the warning would come and go all day.
+    // The estimate changes with the load. An existing warning ends only well above the limit,
+    // because it would otherwise come and go all day.
     let enough = if was_short { least + least / 4 } else { least };
     let text = format!(
         "the battery lasts only about {} or less, so even a short outage shuts the cluster down. Let it charge, replace it, or shorten \
@@ -103,8 +118,9 @@ fn runtime(
     (reading.runtime? < enough).then_some((reason::RUNTIME_TOO_SHORT, text))
 }
 
-/// At the deadline, the battery has [`MARGIN`] left.
-fn low_limit(reading: UpsReading) -> Option<Warning> {
+/// Warns if NUT counts the battery as low too early. At the deadline of a shutdown, the battery has
+/// [`MARGIN`] left. With a higher `battery.runtime.low`, NUT may cut the outlets before that.
+fn low_limit_warning(reading: UpsReading) -> Option<Warning> {
     let limit = reading
         .runtime
         .and(reading.low_runtime)
