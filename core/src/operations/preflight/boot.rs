@@ -1,8 +1,8 @@
 //! Checks that each machine would come back from its reboot [ask-talos-about-use].
 
 use super::{Facts, Finding, Hold, Reading, Readings};
-use crate::last_change::LastChange;
-use crate::last_change::{ChangeState, Release};
+use crate::MachineExt as _;
+use crate::last_change::{ChangeState, LastChange, Release};
 use crate::machines::is_known_not_to_boot;
 use crate::talos::controllers::{self, NextBoot, Subnets};
 use ichor_crds::{Acceptance, TalosMachine};
@@ -12,16 +12,20 @@ use std::collections::BTreeMap;
 const QUESTION: &str = "whether Talos can use the configuration of each machine after its boot";
 const REMEDY: &str = "Correct the configuration before the reboot";
 
-/// Finds a failing controller or subnets without an address, whoever has caused that. An unread log holds only a machine that is known to have such a problem.
+/// Holds the reboot of a machine that has a failing Talos controller, or subnets that select none
+/// of its addresses. It does not matter whether Ichor has caused the problem.
+///
+/// If the log of a machine could not be read, the machine is held only if it is already known to
+/// have such a problem.
 pub(super) fn failing_controllers(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let mut findings = Vec::new();
     let mut unread = None;
     for machine in facts.rebooted() {
         let problem = match next_boot(&readings.next_boots, machine) {
-            Ok(boot) => problem(machine, boot).or_else(|| subnet_problem(machine, boot)),
+            Ok(boot) => controller_problem(machine, boot).or_else(|| subnet_problem(machine, boot)),
             Err(why) => {
                 unread.get_or_insert(why);
-                let is_known = is_known_not_to_boot(machine) || was_found(facts, machine);
+                let is_known = is_known_not_to_boot(machine) || has_stored_finding(facts, machine);
                 (is_known && !has_staged_correction(machine)).then(|| {
                     "Talos could not use one of its settings at the last reading, so it may not work after a boot".to_owned()
                 })
@@ -38,25 +42,33 @@ pub(super) fn failing_controllers(facts: &Facts<'_>, readings: &Readings) -> Vec
     findings
 }
 
-/// A machine at rest reads no log, so only the operation may know of its failure.
-fn was_found(facts: &Facts<'_>, machine: &TalosMachine) -> bool {
+/// Whether an earlier check of this operation has found a problem on the machine. The reconciler
+/// does not read the log of a settled machine, so the status of the machine may not show the
+/// problem.
+fn has_stored_finding(facts: &Facts<'_>, machine: &TalosMachine) -> bool {
     let entry = Acceptance::new(Acceptance::FAILING_CONTROLLER, machine.label());
-    let statuses = facts.operation.status.iter();
-    let mut stored = statuses.flat_map(|status| &status.findings);
-    stored.any(|finding| finding.acceptance() == entry)
+    facts
+        .operation
+        .status
+        .iter()
+        .flat_map(|status| &status.findings)
+        .any(|finding| finding.acceptance() == entry)
 }
 
 fn next_boot<'a>(
-    all: &'a Reading<BTreeMap<String, Reading<NextBoot>>>,
+    next_boots: &'a Reading<BTreeMap<String, Reading<NextBoot>>>,
     machine: &TalosMachine,
 ) -> Reading<&'a NextBoot> {
-    let read = all.as_ref().map_err(String::clone)?;
-    let own = read.get(&machine.name_any());
-    let own = own.ok_or("the controller checks the other machines before their turn")?;
-    own.as_ref().map_err(String::clone)
+    let by_machine = next_boots.as_ref().map_err(String::clone)?;
+    let reading = by_machine
+        .get(&machine.name_any())
+        .ok_or("the controller checks the other machines before their turn")?;
+    reading.as_ref().map_err(String::clone)
 }
 
-fn problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
+/// Describes the failing controllers that would break the next boot, unless a staged configuration
+/// may correct them.
+fn controller_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
     let mut failed = boot.failed.clone();
     failed.retain(|controller| {
         let is_corrected = match &boot.staged {
@@ -68,8 +80,10 @@ fn problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
     (!failed.is_empty()).then(|| controllers::describe(&failed, machine))
 }
 
+/// Describes the subnets of the kubelet or etcd that select no address of the machine.
 fn subnet_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
-    // A broken machine may lack an address only until it has booted its revert, such as one from an extension.
+    // A failed change may have removed the address, for example if it comes from an extension. The
+    // address returns only when the machine boots the revert, so that reboot must not be held.
     if has_staged_correction(machine) {
         return None;
     }
@@ -80,19 +94,17 @@ fn subnet_problem(machine: &TalosMachine, boot: &NextBoot) -> Option<String> {
     }
 }
 
-/// Whether the status shows that the machine has staged what its objects declare, and that these no longer have its failed change.
+/// Whether the machine has staged the correction of a failed change: its objects no longer contain
+/// the change, and the staged configuration is the current render.
 fn has_staged_correction(machine: &TalosMachine) -> bool {
     let last = LastChange::of(machine);
     let is_corrected = matches!(
         last.state(),
         ChangeState::Released(Release::Corrected) | ChangeState::Staged
     ) && last.has_verdict();
-    let declared = machine
-        .status
-        .as_ref()
-        .and_then(|status| status.config_hash.as_ref());
+    let declared = machine.config_hash();
     is_corrected
         && last
             .reboot
-            .is_some_and(|staged| staged.config_hash.as_ref() == declared)
+            .is_some_and(|staged| staged.config_hash.as_deref() == declared)
 }

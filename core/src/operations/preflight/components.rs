@@ -1,4 +1,5 @@
-//! Finds the images of the components of Kubernetes after an upgrade, and the settings that would stop them.
+//! Finds the images that the Kubernetes components would have after an upgrade, and the settings
+//! that would keep them from starting.
 
 use crate::common::version::Minor;
 use crate::operations::steps::removed;
@@ -9,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// The components of Kubernetes after an upgrade.
 #[derive(Clone, Debug, Default)]
 pub struct Components {
-    /// Their images, each with the names of its machines.
+    /// The new images, each with the names of the machines that would run it.
     pub images: BTreeMap<String, Vec<String>>,
     /// Why the upgrade would pause.
     pub blockers: BTreeSet<String>,
@@ -18,7 +19,8 @@ pub struct Components {
 }
 
 impl Components {
-    /// Adds those of a machine with this configuration, for an upgrade to `version` of the release `target`.
+    /// Adds the components that a machine runs with `config`. `version` is the new version of
+    /// Kubernetes, and `target` is its minor release.
     pub fn add(&mut self, machine: &TalosMachine, config: &Config, version: &str, target: Minor) {
         let is_worker = machine.spec.role == Some(MachineRole::Worker);
         let runs = |component: &Component| {
@@ -29,15 +31,17 @@ impl Components {
             if let Some(image) = component.image(config) {
                 match at_version(image, version) {
                     Some(new) => self.images.entry(new).or_default().push(machine.label()),
-                    None => drop(self.blockers.insert(format!(
+                    None => {
+                        self.blockers.insert(format!(
                         "the image of {name}, {image}, has a digest, or a tag that is no version"
-                    ))),
+                    ));
+                    }
                 }
             }
-            let removed = removed::settings(component, config, target).into_iter();
-            self.blockers.extend(
-                removed.map(|setting| format!("{name} {target} would not start with {setting}")),
-            );
+            for setting in removed::settings(component, config, target) {
+                self.blockers
+                    .insert(format!("{name} {target} would not start with {setting}"));
+            }
         }
     }
 }

@@ -1,16 +1,19 @@
-//! Checks what a wipe does to the claims of the cluster [name-lost-claims].
+//! Checks which PVCs lose their data in a wipe [name-lost-claims].
 //!
-//! The controller makes this check in the first step of the wipe, because only the machine can say which of its volumes are kept.
+//! The controller makes this check in the first step of the wipe, because only the machine can say
+//! which of its volumes are kept.
 
 use super::{Facts, Finding, Hold, Readings};
 use crate::cluster::volumes::{Fate, Impact, UNKNOWN, by_certainty};
 use ichor_crds::Snapshot;
 
-/// Maximum number of lost claims that are shown.
-const SHOWN: usize = 200;
+/// Maximum number of PVCs that a message names.
+const SHOWN_MAX: usize = 200;
 const MAY_BE_LOST: &str = "these PVCs MAY LOSE THEIR DATA";
 const NOT_KNOWN: &str = "it is NOT KNOWN whether PVCs lose their last copy";
 
+/// Requires a confirmation for each PVC whose last copy the plan wipes. If the PVCs could not be
+/// read, a restore falls back on the record of its snapshot.
 pub(super) fn lost_claims(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let Some(wipe) = facts.wipe() else {
         return Vec::new();
@@ -24,26 +27,28 @@ pub(super) fn lost_claims(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding
     }
     let hold = match wipe.fate {
         Fate::Reset | Fate::Removed => Hold::UntilConfirmed(vec![UNKNOWN.to_owned()]),
-        // A cluster whose API is down must stay repairable.
+        // Only warn, because a cluster whose Kubernetes API is down must stay repairable.
         Fate::Abrupt => Hold::Warning,
     };
     vec![Finding::unknown(format!("{NOT_KNOWN}: {why}")).holding(hold)]
 }
 
-/// Describes an impact.
+/// Returns the findings for the impact of a wipe. Both certain and possible losses need a
+/// confirmation.
 pub fn of_impact(impact: &Impact) -> Vec<Finding> {
     let confirmation = Hold::UntilConfirmed(impact.confirmation());
-    let (lost, uncertain) = named_losses(&impact.lost, &impact.uncertain);
-    let losses = [lost.map(Finding::warning), uncertain.map(Finding::unknown)];
-    let losses = losses.into_iter().flatten();
-    losses
+    let (lost, uncertain) = describe_losses(&impact.lost, &impact.uncertain);
+    lost.map(Finding::warning)
+        .into_iter()
+        .chain(uncertain.map(Finding::unknown))
         .map(|finding| finding.holding(confirmation.clone()))
         .chain(impact.notes().into_iter().map(Finding::warning))
         .collect()
 }
 
-/// Describes a restore by the newest record of these snapshots. The controller looks again if Kubernetes answers by then.
-/// `why_unread` says why the claims were not read from Kubernetes.
+/// Returns the findings for a restore whose PVCs were not read from Kubernetes, for the reason
+/// `why_unread`. They come from the newest snapshot that has recorded its PVCs. The controller
+/// checks again before the wipe, if Kubernetes responds by then.
 pub fn as_recorded(snapshots: &[Snapshot], why_unread: &str) -> Vec<Finding> {
     let newest = snapshots
         .iter()
@@ -53,34 +58,43 @@ pub fn as_recorded(snapshots: &[Snapshot], why_unread: &str) -> Vec<Finding> {
             "{NOT_KNOWN}: no snapshot has a record of them, and Kubernetes was not read ({why_unread})"
         ))];
     };
-    let loss = named(MAY_BE_LOST, claims);
-    let loss = loss.as_deref().unwrap_or("no PVC loses its last copy");
+    let loss =
+        list_claims(MAY_BE_LOST, claims).unwrap_or_else(|| "no PVC loses its last copy".to_owned());
     let text = format!("newer PVCs are not known. As recorded with the snapshot {name}, {loss}");
     vec![Finding::unknown(text).holding(Hold::UntilConfirmed(impact.confirmation()))]
 }
 
-/// Names the entries of a status that a person confirms. Ichor does not know what happens to the `uncertain` ones among them.
+/// Returns the messages for the PVCs whose loss a person has to confirm. `uncertain` are those
+/// among `claims` for which Ichor does not know whether they lose their data.
 pub fn losses(claims: &[String], uncertain: &[String]) -> Vec<String> {
     if claims == [UNKNOWN] {
         return vec![format!("{NOT_KNOWN}: the volumes cannot be listed")];
     }
-    let (lost, uncertain) = named_losses(claims, uncertain);
+    let (lost, uncertain) = describe_losses(claims, uncertain);
     lost.into_iter().chain(uncertain).collect()
 }
 
-fn named_losses(claims: &[String], uncertain: &[String]) -> (Option<String>, Option<String>) {
+/// Returns one message for the certain losses, and one for the possible losses.
+fn describe_losses(claims: &[String], uncertain: &[String]) -> (Option<String>, Option<String>) {
     let (lost, uncertain) = by_certainty(claims, uncertain);
     (
-        named("these PVCs LOSE THEIR LAST COPY", &lost),
-        named(MAY_BE_LOST, &uncertain),
+        list_claims("these PVCs LOSE THEIR LAST COPY", &lost),
+        list_claims(MAY_BE_LOST, &uncertain),
     )
 }
 
-fn named(fate: &str, claims: &[String]) -> Option<String> {
-    let (shown, rest) = claims.split_at(claims.len().min(SHOWN));
-    let more = (!rest.is_empty()).then(|| format!(" and {} more", rest.len()));
-    (!claims.is_empty())
-        .then(|| format!("{fate}: {}{}", shown.join(", "), more.unwrap_or_default()))
+/// Lists the PVCs after the heading `fate`; `None` if there are none.
+fn list_claims(fate: &str, claims: &[String]) -> Option<String> {
+    if claims.is_empty() {
+        return None;
+    }
+    let (shown, rest) = claims.split_at(claims.len().min(SHOWN_MAX));
+    let more = if rest.is_empty() {
+        String::new()
+    } else {
+        format!(" and {} more", rest.len())
+    };
+    Some(format!("{fate}: {}{more}", shown.join(", ")))
 }
 
 #[cfg(test)]

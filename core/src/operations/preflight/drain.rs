@@ -1,6 +1,7 @@
-//! Checks whether the drains of a plan can end, and where their Pods go.
+//! Checks that the drains of a plan can finish, and that the evicted Pods can run elsewhere.
 
 use super::{Facts, Finding, Hold, Readings, Verdict, by_machine, judge};
+use crate::MachineExt as _;
 use crate::cluster::drain::{self, DrainSettings, Obstacle};
 use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::{Database, Guard, Guarded};
@@ -13,16 +14,20 @@ use crate::talos::membership::is_running;
 use ichor_crds::{Acceptance, OperationKind};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Pods that the drain settings protect stop the drain, which then names them. Nobody would resume the operation of a policy, so it is held.
+/// Finds the Pods that the drain settings do not allow to evict.
+///
+/// Usually this is a warning, because the drain stops and names these Pods. Nobody would resume an
+/// operation that a policy has started, so such an operation is held before the drain.
 pub(super) fn forbidden_pods(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let emptied = emptied_nodes(facts, readings);
     if emptied.is_empty() {
         return Vec::new();
     }
     let question = "which Pods would block a drain";
-    let found = judge(&readings.obstacles, question, |obstacles| {
-        let pods = obstacles.iter().map(|obstacle| &obstacle.pod);
-        let pods: Vec<_> = pods
+    let findings = judge(&readings.obstacles, question, |obstacles| {
+        let pods: Vec<_> = obstacles
+            .iter()
+            .map(|obstacle| &obstacle.pod)
             .filter(|pod| emptied.contains(&pod.node))
             .cloned()
             .collect();
@@ -31,7 +36,7 @@ pub(super) fn forbidden_pods(facts: &Facts<'_>, readings: &Readings) -> Vec<Find
         let entries = plan
             .forbidden()
             .map(|pod| Acceptance::new(Acceptance::BLOCKING_POD, pod.to_string()));
-        let (hold, limit) = if is_automatic(facts.operation) {
+        let (hold, caveat) = if is_automatic(facts.operation) {
             (
                 Hold::UntilAccepted(entries.collect()),
                 ". Going on evicts none of them, so the drain fails while they exist",
@@ -40,66 +45,70 @@ pub(super) fn forbidden_pods(facts: &Facts<'_>, readings: &Readings) -> Vec<Find
             (Hold::Warning, "")
         };
         Vec::from_iter(plan.missing_settings().map(|why| {
-            Finding::warning(format!("a drain would be blocked: {why}{limit}")).holding(hold)
+            Finding::warning(format!("a drain would be blocked: {why}{caveat}")).holding(hold)
         }))
     });
     if is_automatic(facts.operation) {
-        required(facts, found)
+        hold_if_unread(facts, findings)
     } else {
-        found
+        findings
     }
 }
 
-/// Ichor leaves Pods on their Node, but the older Upgrade call evicts them.
+/// Warns where Ichor would leave the Pods on their Node, but the older Upgrade call of Talos drains
+/// the Node anyway.
 pub(super) fn without_evictions(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     if !matches!(facts.request(), Request::TalosUpgrade(_)) {
         return Vec::new();
     }
     let drains = facts.drains();
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     for batch in &facts.plan.batches {
-        let mut drained = drains.iter();
-        let nodes = drained.find(|(other, _)| std::ptr::eq(*other, batch));
-        let case = match (nodes, &readings.capacity) {
+        let drained = drains.iter().find(|(other, _)| std::ptr::eq(*other, batch));
+        let case = match (drained, &readings.capacity) {
             (None, _) if batch.drains() => continue,
             (None, _) => "even with --no-drain or spec.drain.enabled: false",
             (Some((_, nodes)), Ok(capacity)) if capacity.has_any_beside(nodes) => continue,
             (Some(_), Ok(_) | Err(_)) => "even if no other Node can take its Pods",
         };
-        let older = batch.machines.iter().filter(|machine| {
-            let status = machine.status.as_ref();
-            let version = status.and_then(|status| status.talos_version.as_deref());
-            let record = status.and_then(|status| status.image_record.as_ref());
-            version.is_some_and(always_drains)
+        let drained_by_talos = batch.machines.iter().filter(|machine| {
+            let record = machine
+                .status
+                .as_ref()
+                .and_then(|status| status.image_record.as_ref());
+            machine.talos_version().is_some_and(always_drains)
                 || record.is_some_and(|record| record.extra_kernel_arguments.is_some())
         });
         let text = format!(
             "before v1.13, or with machine.install.extraKernelArgs, Talos drains the Node itself, {case}"
         );
-        found.extend(older.map(|machine| (machine.label(), Finding::warning(&text))));
+        findings.extend(drained_by_talos.map(|machine| (machine.label(), Finding::warning(&text))));
     }
-    by_machine(found)
+    by_machine(findings)
 }
 
-/// If the other Nodes are sick or full, the evicted Pods run nowhere.
+/// Holds a drain if all other Nodes are unhealthy or have `DiskPressure`, because the evicted Pods
+/// could run nowhere.
 pub(super) fn last_healthy_node(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let drains = facts.drains();
     if drains.is_empty() {
         return Vec::new();
     }
     let question = "whether a healthy Node is left";
-    let found = judge(&readings.capacity, question, |capacity| {
-        let last = drains.iter().filter_map(|(_, nodes)| {
-            let sick = capacity.sick_beside(nodes);
-            let is_last = !capacity.healthy.is_empty() && !capacity.has_healthy_beside(nodes);
-            if is_last && !sick.is_empty() {
-                return Some(without_healthy(&capacity.healthy, &sick));
-            }
-            without_room(facts, nodes, capacity)
-        });
-        last.collect()
+    let findings = judge(&readings.capacity, question, |capacity| {
+        drains
+            .iter()
+            .filter_map(|(_, nodes)| {
+                let sick = capacity.sick_beside(nodes);
+                let is_last = !capacity.healthy.is_empty() && !capacity.has_healthy_beside(nodes);
+                if is_last && !sick.is_empty() {
+                    return Some(without_healthy(&capacity.healthy, &sick));
+                }
+                without_room(facts, nodes, capacity)
+            })
+            .collect()
     });
-    required(facts, found)
+    hold_if_unread(facts, findings)
 }
 
 fn without_healthy(healthy: &[String], sick: &[String]) -> Finding {
@@ -114,8 +123,8 @@ fn without_healthy(healthy: &[String], sick: &[String]) -> Finding {
     Finding::warning(text).holding(Hold::UntilAccepted(entries.collect()))
 }
 
-/// Finds a drain beside Nodes that are ready, but all have `DiskPressure`. A staged change may give them more space, or be a revert, so its
-/// reboot only gets a warning.
+/// Finds a drain after which all ready Nodes have `DiskPressure`. The reboot into a staged change
+/// only gets a warning, because that change may be a revert, or may give the Nodes more space.
 fn without_room(facts: &Facts<'_>, nodes: &[String], capacity: &Capacity) -> Option<Finding> {
     let (drained, full): (Vec<String>, Vec<String>) = capacity
         .healthy
@@ -143,28 +152,32 @@ fn without_room(facts: &Facts<'_>, nodes: &[String], capacity: &Capacity) -> Opt
     Some(finding.holding(Hold::UntilAccepted(entries.collect())))
 }
 
-/// Such a budget never lets the drain end, which has evicted all other Pods by then.
+/// Holds a drain that a PodDisruptionBudget would block even when all its Pods are ready. Such a
+/// drain evicts all other Pods, and then fails.
 pub(super) fn closed_budgets(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let emptied = emptied_nodes(facts, readings);
     if emptied.is_empty() {
         return Vec::new();
     }
     let question = "whether a PodDisruptionBudget never allows an eviction";
-    let found = judge(&readings.obstacles, question, |obstacles| {
+    let findings = judge(&readings.obstacles, question, |obstacles| {
         let mut pods: BTreeMap<&String, Vec<String>> = BTreeMap::new();
         for Obstacle { pod, budgets } in obstacles {
-            for budget in budgets.iter().filter(|_| emptied.contains(&pod.node)) {
+            if !emptied.contains(&pod.node) {
+                continue;
+            }
+            for budget in budgets {
                 pods.entry(budget).or_default().push(pod.to_string());
             }
         }
         pods.into_iter()
-            .map(|(budget, pods)| closed(budget, &pods))
+            .map(|(budget, pods)| closed_budget(budget, &pods))
             .collect()
     });
-    required(facts, found)
+    hold_if_unread(facts, findings)
 }
 
-fn closed(budget: &str, pods: &[String]) -> Finding {
+fn closed_budget(budget: &str, pods: &[String]) -> Finding {
     let text = format!(
         "PodDisruptionBudget {budget} allows no eviction even when all its Pods are ready, so the drain waits for {} until it fails. \
          Add a replica, relax the PodDisruptionBudget, or delete these Pods during the drain",
@@ -174,36 +187,49 @@ fn closed(budget: &str, pods: &[String]) -> Finding {
     Finding::warning(text).holding(Hold::UntilAccepted(vec![entry]))
 }
 
-/// The same for the budgets of operators. A failed read only warns, because a drain may work without the certificate that it needs.
+/// Holds a drain that Longhorn or CloudNativePG would block. A failed read is only a warning,
+/// because the read needs a certificate that the drain may not need.
 pub(super) fn guarded(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let emptied = emptied_nodes(facts, readings);
     if emptied.is_empty() {
         return Vec::new();
     }
-    let mut found = judge(
+    let mut findings = judge(
         &readings.guards,
         "whether Longhorn or CloudNativePG would block a drain",
         |guards| {
-            let guards = guards.iter().filter(|guard| emptied.contains(&guard.node));
-            guards.filter_map(|guard| of_guard(facts, guard)).collect()
+            guards
+                .iter()
+                .filter(|guard| emptied.contains(&guard.node))
+                .filter_map(|guard| of_guard(facts, guard))
+                .collect()
         },
     );
-    // A held operation reads again for days, and one timeout must not start its drain.
-    let stored = facts
+    // A held operation repeats this read for days. Keep its earlier findings when a read fails,
+    // because a single timeout would otherwise start the drain.
+    if readings.guards.is_err() {
+        findings.extend(stored_guard_findings(facts));
+    }
+    findings
+}
+
+/// Returns the findings about Longhorn and CloudNativePG from the status of the operation.
+fn stored_guard_findings(facts: &Facts<'_>) -> Vec<Finding> {
+    facts
         .operation
         .status
         .iter()
-        .filter(|_| readings.guards.is_err())
-        .flat_map(|status| &status.findings);
-    let own = stored.filter(|finding| {
-        finding.setting == Acceptance::LAST_REPLICA
-            || (finding.setting == Acceptance::CLOSED_BUDGET
-                && finding.value.ends_with(&Database::budget("")))
-    });
-    found.extend(own.map(|finding| {
-        Finding::warning(&finding.message).holding(Hold::UntilAccepted(vec![finding.acceptance()]))
-    }));
-    found
+        .flat_map(|status| &status.findings)
+        .filter(|finding| {
+            finding.setting == Acceptance::LAST_REPLICA
+                || (finding.setting == Acceptance::CLOSED_BUDGET
+                    && finding.value.ends_with(&Database::budget("")))
+        })
+        .map(|finding| {
+            Finding::warning(&finding.message)
+                .holding(Hold::UntilAccepted(vec![finding.acceptance()]))
+        })
+        .collect()
 }
 
 fn of_guard(facts: &Facts<'_>, guard: &Guard) -> Option<Finding> {
@@ -215,7 +241,7 @@ fn of_guard(facts: &Facts<'_>, guard: &Guard) -> Option<Finding> {
                 "database {name} of CloudNativePG has its only instance on {node}, and never allows its eviction. Add an instance, or set enablePDB: false in its spec"
             ),
         ),
-        // A wipe moves the replica, or asks about its data.
+        // A wipe has its own step, which moves the replica or asks to confirm its loss.
         Guarded::LastReplica(_) if facts.kind().wipes() => return None,
         Guarded::LastReplica(claim) => (
             Acceptance::new(Acceptance::LAST_REPLICA, claim),
@@ -227,28 +253,34 @@ fn of_guard(facts: &Facts<'_>, guard: &Guard) -> Option<Finding> {
     Some(Finding::warning(text).holding(Hold::UntilAccepted(vec![entry])))
 }
 
-/// Returns the Nodes from which all Pods are evicted. If the other Nodes are not known, these are all that are drained.
+/// Returns the Nodes from which all Pods are evicted. A reboot evicts nothing if the cluster has no
+/// other Node. If the Nodes could not be read, every drained Node counts.
 fn emptied_nodes(facts: &Facts<'_>, readings: &Readings) -> BTreeSet<String> {
     let keeps_pods = |batch: &Batch<'_>, nodes: &[String]| {
         let capacity = readings.capacity.as_ref();
         batch.reboots() && capacity.is_ok_and(|capacity| !capacity.has_any_beside(nodes))
     };
-    let drains = facts.drains().into_iter();
-    drains
+    facts
+        .drains()
+        .into_iter()
         .filter(|(batch, nodes)| !keeps_pods(batch, nodes))
         .flat_map(|(_, nodes)| nodes)
         .collect()
 }
 
-/// Lets a failed read hold the drain of a machine that runs. For another one, the operation may be what repairs the Kubernetes API.
-fn required(facts: &Facts<'_>, mut found: Vec<Finding>) -> Vec<Finding> {
-    let drains = facts.drains();
-    let mut machines = drains.iter().flat_map(|(batch, _)| &batch.machines);
-    let is_needed = machines.any(|machine| is_running(machine));
-    for finding in &mut found {
-        if is_needed && matches!(finding.verdict, Verdict::Unread(_)) {
+/// Makes each failed read hold the operation, if it drains a machine that is running. If none of
+/// these machines runs, the read stays a warning, because the operation may be what repairs the
+/// Kubernetes API.
+fn hold_if_unread(facts: &Facts<'_>, mut findings: Vec<Finding>) -> Vec<Finding> {
+    let drains_running_machine = facts
+        .drains()
+        .iter()
+        .flat_map(|(batch, _)| &batch.machines)
+        .any(|machine| is_running(machine));
+    for finding in &mut findings {
+        if drains_running_machine && matches!(finding.verdict, Verdict::Unread(_)) {
             finding.hold = Hold::UntilRead;
         }
     }
-    found
+    findings
 }

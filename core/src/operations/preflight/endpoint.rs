@@ -1,4 +1,5 @@
-//! Checks that neither the spec nor another machine needs a departing machine as the endpoint [endpoint-survives].
+//! Checks that the Kubernetes endpoint survives when an operation wipes, removes or powers off a
+//! machine [endpoint-survives].
 
 use super::{Facts, Finding, Hold, Readings, RunningEndpoint, judge};
 use crate::cluster::vip::can_hold;
@@ -6,55 +7,64 @@ use crate::common::text::listed;
 use crate::operations::endpoint::{
     self, Departure, Manner, has_failed_endpoint, is_down, may_go_back,
 };
-use crate::operations::kinds::{is_control_plane, is_member};
+use crate::operations::kinds::is_member;
 use crate::talos::address::{dns_name, has_host, is_host_of};
 use crate::talos::membership::{has_joined, is_in_maintenance, is_ready};
+use crate::{MachineExt as _, OperationExt as _};
 use ichor_crds::{DriftPolicy, MachineOperationPhase, TalosMachine};
 use kube::ResourceExt as _;
 use std::collections::BTreeMap;
 
 impl<'a> Facts<'a> {
-    /// Returns the machines whose endpoint must be read. Once the entry of the departing machine has begun, no other control plane gets a
-    /// change [one-control-plane-at-a-time], so a wait for them would never end.
+    /// Returns the machines that may use the departing machine as their endpoint, and must
+    /// therefore be read.
+    ///
+    /// There are none once the steps of the departing machine have begun. From then on no other
+    /// control plane gets a change [one-control-plane-at-a-time], so a wait for their new endpoint
+    /// would never end.
     pub fn endpoint_users(&self) -> Vec<&'a TalosMachine> {
         let Some(departure) = self.departure() else {
             return Vec::new();
         };
         let name = departure.machine.name_any();
-        let mut entries = self
+        let has_begun = self
             .operation
-            .status
+            .entries()
             .iter()
-            .flat_map(|status| &status.machines);
-        let has_begun = entries
             .any(|entry| entry.name == name && entry.phase != MachineOperationPhase::Pending);
         if has_begun
-            || !is_control_plane(departure.machine)
+            || !departure.machine.is_control_plane()
             || departure.manner == Manner::PoweredOff
             || endpoint::loss(self.cluster, departure).is_some()
         {
             return Vec::new();
         }
-        let others = self.machines.iter().filter(|other| {
-            other.name_any() != name
-                && is_member(&self.operation.spec, other)
-                && has_joined(other)
-                && !is_in_maintenance(other)
-        });
-        others.collect()
+        self.machines
+            .iter()
+            .filter(|other| {
+                other.name_any() != name
+                    && is_member(&self.operation.spec, other)
+                    && has_joined(other)
+                    && !is_in_maintenance(other)
+            })
+            .collect()
     }
 
-    /// The join of a replacement takes no machine away.
+    /// Returns the machine that leaves the cluster in this plan. The batch in which a replacement
+    /// joins has none.
     fn departure(&self) -> Option<Departure<'a>> {
         let departure = self.request().departure(self.machines)?;
-        let mut planned = self.plan.batches.iter().flat_map(|batch| &batch.machines);
-        planned
+        self.plan
+            .batches
+            .iter()
+            .flat_map(|batch| &batch.machines)
             .any(|machine| machine.metadata.name == departure.machine.metadata.name)
             .then_some(departure)
     }
 }
 
-/// The planner refuses the same, but the objects may have changed while the operation was held.
+/// Finds a departure after which `spec.endpoint` leads to no machine. The planner refuses this too,
+/// but the objects may have changed while the operation was held.
 pub(super) fn in_spec(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let finding = facts.departure().and_then(|departure| {
         let finding = Finding::warning(endpoint::loss(facts.cluster, departure)?);
@@ -67,13 +77,14 @@ pub(super) fn in_spec(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     Vec::from_iter(finding)
 }
 
-/// Ichor cannot see where a DNS name leads, unless it is the machine's own name.
+/// Warns if a control plane departs while the endpoint is a DNS name, because Ichor cannot see
+/// where the name points. If it is the name of the machine itself, [`in_spec`] covers the case.
 pub(super) fn behind_name(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let endpoint = &facts.cluster.spec.endpoint;
     let (Some(departure), Some(record)) = (facts.departure(), dns_name(endpoint)) else {
         return Vec::new();
     };
-    if !is_control_plane(departure.machine) || is_host_of(departure.machine, endpoint) {
+    if !departure.machine.is_control_plane() || is_host_of(departure.machine, endpoint) {
         return Vec::new();
     }
     vec![Finding::unknown(format!(
@@ -82,44 +93,48 @@ pub(super) fn behind_name(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     ))]
 }
 
+/// Holds a departure while other machines still use the departing machine as their endpoint.
 pub(super) fn on_machines(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let users = facts.endpoint_users();
     match facts.departure() {
         Some(departure) if !users.is_empty() => judge(
             &readings.endpoints,
             "which endpoint the other machines use",
-            |read| of_users(facts, departure, &users, read),
+            |endpoints| of_users(facts, departure, &users, endpoints),
         ),
         Some(_) | None => Vec::new(),
     }
 }
 
+/// Sorts the `users` by what was read from them: machines that the operation waits for, machines
+/// that it only warns about, and machines that do not respond.
 fn of_users(
     facts: &Facts<'_>,
     departure: Departure<'_>,
     users: &[&TalosMachine],
-    read: &BTreeMap<String, RunningEndpoint>,
+    endpoints: &BTreeMap<String, RunningEndpoint>,
 ) -> Vec<Finding> {
     let endpoint = &facts.cluster.spec.endpoint;
     let mut awaited = Vec::new();
-    let mut left = Vec::new();
+    let mut not_awaited = Vec::new();
     let mut silent = Vec::new();
     for user in users {
-        let may_need_it = match read.get(&user.name_any()) {
+        let may_use_departing = match endpoints.get(&user.name_any()) {
             Some(RunningEndpoint::Url(url)) => {
-                (url != endpoint && ends_with(departure.machine, users, url)) || may_go_back(user)
+                (url != endpoint && depends_on(departure.machine, users, url)) || may_go_back(user)
             }
             Some(RunningEndpoint::Silent) if is_down(user) || is_ready(user) => {
                 silent.push(user.label());
                 continue;
             }
-            // The wait ends for good, so one failed dial must not end it for a machine that has a change to get.
+            // The wait never resumes once it has ended. So a single failed connection must not end
+            // it for a machine that still has a change to get.
             Some(RunningEndpoint::Silent | RunningEndpoint::Unread) | None => true,
         };
-        if may_need_it && departure.is_guarded() && !is_left_alone(facts, user) {
+        if may_use_departing && departure.is_guarded() && !is_left_alone(facts, user) {
             awaited.push(user.label());
-        } else if may_need_it {
-            left.push(user.label());
+        } else if may_use_departing {
+            not_awaited.push(user.label());
         }
     }
     let name = departure.machine.label();
@@ -138,10 +153,10 @@ fn of_users(
         );
         findings.push(Finding::warning(text).holding(Hold::UntilChanged));
     }
-    if !left.is_empty() {
+    if !not_awaited.is_empty() {
         findings.push(Finding::warning(format!(
             "these machines may still use {name} as their endpoint, and the operation does not wait for them: {}",
-            listed(&left)
+            listed(&not_awaited)
         )));
     }
     if !silent.is_empty() {
@@ -153,8 +168,9 @@ fn of_users(
     findings
 }
 
-/// Whether a URL ends with a machine: it has its own address, or a VIP that none of the `others` can hold.
-fn ends_with(machine: &TalosMachine, others: &[&TalosMachine], url: &str) -> bool {
+/// Whether a URL stops working without `machine`: its host is an address of the machine, or a VIP
+/// that none of the `others` can hold.
+fn depends_on(machine: &TalosMachine, others: &[&TalosMachine], url: &str) -> bool {
     let mut vips = machine
         .status
         .iter()

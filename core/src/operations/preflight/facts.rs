@@ -1,6 +1,8 @@
-//! What the checks are given, and which readings a plan needs.
+//! The input of the preflight checks: an operation with its plan, and what was read from the
+//! cluster.
 
 use super::Components;
+use crate::MachineExt as _;
 use crate::cluster::drain::Obstacle;
 use crate::cluster::nodes::Capacity;
 use crate::cluster::volumes::guards::Guard;
@@ -14,50 +16,53 @@ use ichor_crds::{Snapshot, TalosCluster, TalosMachine, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeMap;
 
-/// What was read, or why it was not.
+/// A value that was read, or the reason why it was not.
 pub type Reading<T> = Result<T, String>;
 
 /// An operation with its plan.
 #[derive(Clone, Copy, Debug)]
 pub struct Facts<'a> {
-    /// The operation.
+    /// The operation that is checked.
     pub operation: &'a TalosOperation,
-    /// Its cluster.
+    /// The cluster of the operation.
     pub cluster: &'a TalosCluster,
     /// The machines of the cluster, as far as they were read.
     pub machines: &'a [TalosMachine],
     /// The whole plan, or the batch that starts now.
     pub plan: &'a Procedure<'a>,
-    /// The time.
+    /// The current time.
     pub now: Timestamp,
 }
 
-/// What was read for the checks. Each reading fails until it is made.
+/// What was read for the checks. Each reading starts as an error, so that a reading that was never
+/// made cannot pass a check.
 #[derive(Clone, Debug)]
 pub struct Readings {
-    /// The Nodes that take Pods.
+    /// The Nodes that can take evicted Pods.
     pub capacity: Reading<Capacity>,
     /// The Pods that would block a drain.
     pub obstacles: Reading<Vec<Obstacle>>,
-    /// What operators guard against a drain.
+    /// The replicas and databases for which Longhorn or CloudNativePG would block a drain.
     pub guards: Reading<Vec<Guard>>,
     /// What the new release of Talos breaks: the name of a machine, and a warning.
     pub breaks: Reading<Vec<(String, String)>>,
     /// What the wipe does to the volumes.
     pub impact: Reading<Impact>,
-    /// The snapshots of the backup that is restored. Their records replace a missing impact.
+    /// The snapshots of the backup that is restored. Their records are used if `impact` could not
+    /// be read.
     pub snapshots: Vec<Snapshot>,
     /// The problems of Longhorn and Rook; `None` if the cluster has neither.
     pub storage: Reading<Option<Vec<String>>>,
-    /// Why the first failing health check of the cluster fails.
+    /// The message of the first failing health check of the cluster; `None` if all pass.
     pub failed_check: Reading<Option<String>>,
     /// The APIs in use that the new Kubernetes removes.
     pub removed_apis: Reading<Vec<String>>,
     /// The components of Kubernetes in the rendered configurations.
     pub components: Reading<Components>,
-    /// What the Image Factory lacks.
+    /// One message for each image that the Image Factory cannot provide.
     pub factory: Reading<Vec<String>>,
-    /// What the next boot would bring, by the name of the machine. A plan reads only its first machines.
+    /// What Talos reports about the next boot, by the name of the machine. For a whole plan, only
+    /// the first machines are read.
     pub next_boots: Reading<BTreeMap<String, Reading<NextBoot>>>,
     /// The endpoints of [`Facts::endpoint_users`], by the name of the machine.
     pub endpoints: Reading<BTreeMap<String, RunningEndpoint>>,
@@ -66,11 +71,11 @@ pub struct Readings {
 /// What a machine says about the endpoint in its configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum RunningEndpoint {
-    /// It runs this URL.
+    /// The running configuration has this URL.
     Url(String),
-    /// It responds, but its configuration was not read.
+    /// The machine responds, but its configuration was not read.
     Unread,
-    /// It does not respond.
+    /// The machine does not respond.
     Silent,
 }
 
@@ -110,28 +115,37 @@ impl<'a> Facts<'a> {
 
     /// Returns each batch that is drained, with the names of its Nodes.
     pub fn drains(&self) -> Vec<(&'a Batch<'a>, Vec<String>)> {
-        let nodes = |batch: &'a Batch<'a>| {
-            let machines = batch.machines.iter().filter(|machine| has_run(machine));
-            let nodes: Vec<_> = machines.filter_map(|machine| node_of(machine)).collect();
+        let with_nodes = |batch: &'a Batch<'a>| {
+            let nodes: Vec<_> = batch
+                .machines
+                .iter()
+                .filter(|machine| has_run(machine))
+                .filter_map(|machine| node_of(machine))
+                .collect();
             (batch.drains() && !nodes.is_empty()).then_some((batch, nodes))
         };
-        self.plan.batches.iter().filter_map(nodes).collect()
+        self.plan.batches.iter().filter_map(with_nodes).collect()
     }
 
     /// Returns the machines that get a newer minor release of Talos, each with this release.
     pub fn new_releases(&self) -> Vec<(&'a TalosMachine, Minor)> {
-        let upgrades = self.plan.upgrades.iter();
-        upgrades
+        self.plan
+            .upgrades
+            .iter()
             .filter_map(|(machine, upgrade)| {
                 Some((*machine, breaking::new_release(machine, &upgrade.version)?))
             })
             .collect()
     }
 
-    /// Returns the machines that must come back from a reboot. A shutdown, a wipe and a restore have none.
+    /// Returns the machines that must come back from a reboot. A shutdown, a wipe and a restore
+    /// have no such machines.
     pub fn rebooted(&self) -> impl Iterator<Item = &'a TalosMachine> {
-        let batches = self.plan.batches.iter().filter(|batch| batch.reboots());
-        batches.flat_map(|batch| batch.machines.iter().copied())
+        self.plan
+            .batches
+            .iter()
+            .filter(|batch| batch.reboots())
+            .flat_map(|batch| batch.machines.iter().copied())
     }
 
     /// Whether the plan reboots, powers off or wipes a machine.
@@ -139,19 +153,22 @@ impl<'a> Facts<'a> {
         self.plan.batches.iter().any(Batch::stops_machines)
     }
 
-    /// Whether the health checks of the cluster matter.
+    /// Whether the cluster has health checks, and the operation is a rollout or stops machines.
     pub fn needs_health_checks(&self) -> bool {
         !self.cluster.spec.health_checks.is_empty()
             && (self.kind().is_rollout() || self.stops_machines())
     }
 
-    /// Returns what the plan wipes, if that has a Node.
+    /// Returns the Nodes that the plan wipes; `None` if it wipes no machine that has a Node.
     pub fn wipe(&self) -> Option<Wipe> {
         let wipe = if self.request().restore().is_some() {
             Wipe::of_restore(self.machines)
         } else {
-            let mut batches = self.plan.batches.iter();
-            let (batch, fate) = batches.find_map(|batch| Some((batch, batch.fate()?)))?;
+            let (batch, fate) = self
+                .plan
+                .batches
+                .iter()
+                .find_map(|batch| Some((batch, batch.fate()?)))?;
             Wipe::of(&node_of(batch.machines.first()?)?, fate)
         };
         (!wipe.nodes.is_empty()).then_some(wipe)
@@ -160,8 +177,5 @@ impl<'a> Facts<'a> {
 
 /// Whether Ichor has seen the machine run, so that it may have Pods.
 pub(super) fn has_run(machine: &TalosMachine) -> bool {
-    let status = machine.status.as_ref();
-    status.is_some_and(|status| {
-        status.node_name.is_some() || status.stage.as_deref() == Some("running")
-    })
+    machine.node_name().is_some() || machine.stage() == Some("running")
 }

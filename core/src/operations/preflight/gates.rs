@@ -1,10 +1,12 @@
-//! Checks what the operation would wait for: a maintenance window, the health checks of its cluster, and storage.
+//! Warns about what an operation would wait for: a maintenance window, the health checks of its
+//! cluster, and storage.
 
 use super::{Facts, Finding, Readings, judge};
 use crate::common::text::listed;
 use crate::operations::kinds::Start;
 use crate::operations::steps::window::closed;
 
+/// Warns if the operation has to wait for a maintenance window.
 pub(super) fn window(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let wait = match facts.kind().start {
         Start::Gated => closed(&facts.cluster.spec.maintenance_windows, facts.now),
@@ -13,6 +15,7 @@ pub(super) fn window(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     Vec::from_iter(wait.map(|wait| Finding::warning(wait.message)))
 }
 
+/// Warns if a health check of the cluster fails.
 pub(super) fn health_checks(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     if !facts.needs_health_checks() {
         return Vec::new();
@@ -23,25 +26,27 @@ pub(super) fn health_checks(facts: &Facts<'_>, readings: &Readings) -> Vec<Findi
     })
 }
 
+/// Warns if Longhorn or Rook already has problems, or if a rollout would not wait for them to
+/// recover.
 pub(super) fn storage(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     if !facts.stops_machines() {
         return Vec::new();
     }
     let question = "whether Longhorn or Rook has problems";
     judge(&readings.storage, question, |problems| {
-        let mut found = Vec::new();
         let Some(problems) = problems else {
-            return found;
+            return Vec::new();
         };
+        let mut findings = Vec::new();
         if !problems.is_empty() {
             let text = format!("storage has problems already: {}", listed(problems));
-            found.push(Finding::warning(text));
+            findings.push(Finding::warning(text));
         }
         if facts.kind().is_rollout() && facts.cluster.spec.wait_for_storage.is_none() {
-            found.push(Finding::warning(
+            findings.push(Finding::warning(
                 "the cluster has Longhorn or Rook, but the rollout does not wait for them. Set spec.waitForStorage of the TalosCluster",
             ));
         }
-        found
+        findings
     })
 }

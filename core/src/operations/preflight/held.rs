@@ -1,12 +1,13 @@
-//! Holds an operation while a finding is neither confirmed nor gone. The status keeps the findings, so that a person can confirm them.
+//! Holds an operation until each of its findings is accepted or gone. The status lists the
+//! findings, so that a person can accept them.
 
 use super::{Finding, Hold, texts};
-use crate::Next;
 use crate::cluster::volumes::unconfirmed;
 use crate::common::text::{LINE_MAX, shorten};
 use crate::operations::steps::{Step, Task, volumes};
 use crate::operations::withdrawal::is_automatic;
 use crate::operations::{Halt, Kind, OperationFacts, Report, Settings, halted};
+use crate::{MachineExt as _, Next, OperationExt as _};
 use ichor_crds::conditions::machine::CHANGE_PENDING;
 use ichor_crds::conditions::operation::{FINDING_UNCONFIRMED, IN_PROGRESS};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
@@ -19,36 +20,53 @@ use std::time::Duration;
 /// Maximum number of findings in a spec or a status.
 pub(super) const FINDINGS_MAX: usize = 256;
 
-/// Whether a task is about to touch its machine. One whose steps have begun is finished, unless an edit has given it another image. A wipe that has
-/// only checked its volumes may have waited for days.
+/// Whether the checks must run before a task goes on.
+///
+/// They run before the first step of a machine. After that, the machine is finished without further
+/// checks, with two exceptions. An edit may change the image while it is being pulled. And a wipe
+/// that has only checked its volumes may have waited for days.
 pub fn needs_preflight(task: &Task) -> bool {
     let entry = &task.entry;
-    let chosen = || {
-        let runs = task.machine.status.as_ref()?.running_image.as_deref()?;
-        let choice = task.terms.upgrade.as_ref()?.upgrade.choose(runs);
+    let chosen_image = || {
+        let running = task.machine.running_image()?;
+        let choice = task.terms.upgrade.as_ref()?.upgrade.choose(running);
         Some(choice.ok()?.image)
     };
     let has_new_image = entry.step.as_deref() == Some(Step::PullImage.id())
-        && (entry.image.is_none() || entry.image != chosen());
+        && (entry.image.is_none() || entry.image != chosen_image());
     entry.phase == MachineOperationPhase::Pending || has_new_image || is_at_first_check(entry)
 }
 
+/// Whether a wipe is still checking its volumes, and has not asked Longhorn to move replicas.
 fn is_at_first_check(entry: &MachineOperationStatus) -> bool {
     entry.step.as_deref() == Some(Step::Evacuate.id()) && volumes::evacuation(entry).is_none()
 }
 
-/// Returns what the operation does instead of starting the machines with these findings.
+/// Returns the report of an operation that may not start its next machines because of these
+/// findings; `None` if it may start them.
+///
+/// When the last finding of a held operation is gone, one more report clears the findings from its
+/// status.
 pub fn hold(facts: &OperationFacts, findings: &[Finding], settings: &Settings) -> Option<Report> {
-    if let Some(refusal) = findings.iter().find(|one| one.hold == Hold::Refused) {
+    if let Some(refusal) = findings
+        .iter()
+        .find(|finding| finding.hold == Hold::Refused)
+    {
         let halt = Halt::Fail(shorten(&refusal.text, LINE_MAX));
         return Some(halted(facts, halt, settings));
     }
-    if let Some(awaited) = findings.iter().find(|one| one.hold == Hold::UntilChanged) {
+    if let Some(awaited) = findings
+        .iter()
+        .find(|finding| finding.hold == Hold::UntilChanged)
+    {
         let halt = Halt::wait(CHANGE_PENDING, shorten(&awaited.text, LINE_MAX));
         return Some(halted(facts, halt, settings));
     }
-    let unread = findings.iter().filter(|one| one.hold == Hold::UntilRead);
-    let unread: Vec<Finding> = unread.cloned().collect();
+    let unread: Vec<Finding> = findings
+        .iter()
+        .filter(|finding| finding.hold == Hold::UntilRead)
+        .cloned()
+        .collect();
     if let Some(text) = texts(&unread).first() {
         let remedy = if is_automatic(&facts.operation) || Kind::of(&facts.operation.spec).wipes() {
             ""
@@ -62,8 +80,7 @@ pub fn hold(facts: &OperationFacts, findings: &[Finding], settings: &Settings) -
     let open = open_findings(facts, findings);
     let Some(first) = open.first() else {
         let was_held = !facts.status().findings.is_empty();
-        let draft = facts.draft().with_findings(Vec::new());
-        let draft = draft.running(
+        let draft = facts.draft().with_findings(Vec::new()).running(
             IN_PROGRESS,
             "no failed preflight check holds the operation any more",
         );
@@ -88,15 +105,22 @@ pub fn hold(facts: &OperationFacts, findings: &[Finding], settings: &Settings) -
     Some(draft.report_halt(halt, settings))
 }
 
-/// Returns what is accepted for an operation. An entry in the TalosCluster speaks only for its policies. Any other operation has somebody who has
-/// asked for it.
+/// Returns the acceptances that apply to an operation. Those in the TalosCluster apply only to
+/// operations that a policy has started. The person who requests any other operation has to accept
+/// its findings in the operation itself.
 pub fn accepted(facts: &OperationFacts) -> BTreeSet<&Acceptance> {
-    let cluster = facts.cluster.iter();
-    let for_policies = cluster.filter(|_| is_automatic(&facts.operation));
-    let for_policies = for_policies.flat_map(|cluster| &cluster.spec.accept);
-    for_policies.chain(&facts.operation.spec.accept).collect()
+    let mut accepted: BTreeSet<&Acceptance> = BTreeSet::new();
+    if is_automatic(&facts.operation)
+        && let Some(cluster) = &facts.cluster
+    {
+        accepted.extend(&cluster.spec.accept);
+    }
+    accepted.extend(&facts.operation.spec.accept);
+    accepted
 }
 
+/// Returns one entry for the status for each acceptance that the findings need, and that is still
+/// missing.
 fn open_findings(facts: &OperationFacts, findings: &[Finding]) -> Vec<PreflightFinding> {
     let mut known = accepted(facts);
     let mut open = Vec::new();
@@ -104,8 +128,8 @@ fn open_findings(facts: &OperationFacts, findings: &[Finding]) -> Vec<PreflightF
         let Hold::UntilAccepted(entries) = &finding.hold else {
             continue;
         };
-        let entries = entries.iter().filter(|entry| known.insert(entry));
-        open.extend(entries.map(|entry| PreflightFinding {
+        let missing = entries.iter().filter(|entry| known.insert(entry));
+        open.extend(missing.map(|entry| PreflightFinding {
             setting: entry.setting.clone(),
             value: entry.value.clone(),
             message: shorten(&finding.text, LINE_MAX),
@@ -115,25 +139,30 @@ fn open_findings(facts: &OperationFacts, findings: &[Finding]) -> Vec<PreflightF
     open
 }
 
-/// Returns the findings for whose acceptance an operation waits.
+/// Returns the findings in the status of an operation that its `spec.accept` lacks.
 pub fn unaccepted(operation: &TalosOperation) -> Vec<&PreflightFinding> {
-    let stored = operation.status.iter().flat_map(|status| &status.findings);
-    stored
+    operation
+        .status
+        .iter()
+        .flat_map(|status| &status.findings)
         .filter(|finding| !operation.spec.accept.contains(&finding.acceptance()))
         .collect()
 }
 
-/// Returns the claims for whose confirmation an operation waits.
+/// Returns the PVCs that an operation would lose, and that its `spec.confirmDataLoss` lacks.
 pub fn unconfirmed_claims(operation: &TalosOperation) -> Vec<String> {
-    let entries = operation.status.iter().flat_map(|status| &status.machines);
-    let checks = entries.flat_map(|entry| &entry.volumes);
-    let lost: BTreeSet<_> = checks.flat_map(|check| check.lost.clone()).collect();
+    let lost: BTreeSet<_> = operation
+        .entries()
+        .iter()
+        .flat_map(|entry| &entry.volumes)
+        .flat_map(|check| check.lost.clone())
+        .collect();
     unconfirmed(&Vec::from_iter(lost), &operation.spec.confirm_data_loss)
 }
 
 /// Whether an operation waits for a person, and has not touched its next machine.
 pub fn is_held(operation: &TalosOperation) -> bool {
-    let mut entries = operation.status.iter().flat_map(|status| &status.machines);
     !unaccepted(operation).is_empty()
-        || (entries.any(is_at_first_check) && !unconfirmed_claims(operation).is_empty())
+        || (operation.entries().iter().any(is_at_first_check)
+            && !unconfirmed_claims(operation).is_empty())
 }

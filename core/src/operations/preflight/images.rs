@@ -1,6 +1,8 @@
-//! Checks what machines lose with the image of an upgrade [keep-what-runs].
+//! Checks what machines would lose with the image of an upgrade: extensions, an overlay, or kernel
+//! arguments [keep-what-runs].
 
 use super::{Facts, Finding, Hold, Readings, by_machine, judge};
+use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::common::version::is_older;
 use crate::config::image::{Exchange, Installer, Schematic, Upgrade, running_arguments};
@@ -8,58 +10,68 @@ use crate::operations::withdrawal::is_automatic;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, BootImage, TalosMachine};
 
+/// Warns about downgrades, about images that are kept or replaced, and about images that the Image
+/// Factory lacks.
 pub(super) fn warnings(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     if facts.plan.upgrades.is_empty() {
         return Vec::new();
     }
-    let all = facts.plan.upgrades.iter().flat_map(|(machine, upgrade)| {
-        let texts = warnings_for(machine, upgrade).into_iter();
-        texts.map(|text| (machine.label(), Finding::warning(text)))
+    let warnings = facts.plan.upgrades.iter().flat_map(|(machine, upgrade)| {
+        warnings_for(machine, upgrade)
+            .into_iter()
+            .map(|text| (machine.label(), Finding::warning(text)))
     });
-    let mut found = by_machine(all);
+    let mut findings = by_machine(warnings);
     let question = "whether the Image Factory has the image";
-    found.extend(judge(&readings.factory, question, |missing| {
+    findings.extend(judge(&readings.factory, question, |missing| {
         let paused = |why| Finding::warning(format!("the upgrade would pause: {why}"));
         missing.iter().map(paused).collect()
     }));
-    found
+    findings
 }
 
 fn warnings_for(machine: &TalosMachine, upgrade: &Upgrade) -> Vec<String> {
     let mut texts = Vec::new();
-    let Some(status) = &machine.status else {
+    if let Some(version) = machine.talos_version()
+        && is_older(&upgrade.version, version)
+    {
+        texts.push(format!("this is a downgrade from {version}"));
+    }
+    let Some(running) = machine.running_image() else {
         return texts;
     };
-    let version = status.talos_version.iter();
-    let newer = version.filter(|version| is_older(&upgrade.version, version));
-    texts.extend(newer.map(|version| format!("this is a downgrade from {version}")));
-    let Some(runs) = running_image(machine) else {
-        return texts;
-    };
-    let choice = match upgrade.choose(runs) {
+    let choice = match upgrade.choose(running) {
         Ok(choice) => choice,
         Err(why) => return vec![format!("the upgrade would pause: {why}")],
     };
-    let kept = choice.kept.iter();
-    texts.extend(kept.map(|why| format!("the running image is kept, because {why}")));
-    let changes = upgrade.changes(&choice.image, runs);
+    texts.extend(
+        choice
+            .kept
+            .iter()
+            .map(|why| format!("the running image is kept, because {why}")),
+    );
+    let changes = upgrade.changes(&choice.image, running);
     if changes.iter().any(|change| !change.starts_with('+')) {
         texts.push("another image can remove extensions, an overlay or kernel arguments".into());
     }
     texts
 }
 
-/// The machine may have these arguments from its disk image, and may need them for its network.
+/// Warns about kernel arguments of the new image that the installer ignores on a machine with GRUB.
+///
+/// The machine may have these arguments from its disk image, and may need them for its network. So
+/// the upgrade of a policy is held if the machine currently runs with one of them.
 pub(super) fn ignored_arguments(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let ignored = |machine: &TalosMachine, upgrade: &Upgrade| {
         let record = machine.status.as_ref()?.image_record.as_ref()?;
-        let runs = running_image(machine)?;
-        let image = upgrade.choose(runs).ok()?.image;
-        let mut arguments = upgrade.kernel_arguments(&image, runs);
+        let running = machine.running_image()?;
+        let image = upgrade.choose(running).ok()?.image;
+        let mut arguments = upgrade.kernel_arguments(&image, running);
         let repeated = record.extra_kernel_arguments.as_deref().unwrap_or_default();
         arguments.retain(|argument| !repeated.contains(argument));
-        let version = machine.status.as_ref()?.talos_version.as_deref();
-        let is_installed = version.is_some_and(|version| upgrade.is_reached(version, runs));
+        let is_installed = machine
+            .talos_version()
+            .is_some_and(|version| upgrade.is_reached(version, running));
         if record.ignores_kernel_arguments != Some(true) || arguments.is_empty() || is_installed {
             return None;
         }
@@ -68,8 +80,8 @@ pub(super) fn ignored_arguments(facts: &Facts<'_>, _: &Readings) -> Vec<Finding>
             listed(&arguments),
             Upgrade::FOR_GRUB
         ));
-        let own = running_arguments(runs);
-        arguments.retain(|argument| is_automatic(facts.operation) && own.contains(argument));
+        let in_use = running_arguments(running);
+        arguments.retain(|argument| is_automatic(facts.operation) && in_use.contains(argument));
         let entries = arguments
             .iter()
             .map(|argument| removal(&format!("kernel argument {argument}")));
@@ -79,66 +91,80 @@ pub(super) fn ignored_arguments(facts: &Facts<'_>, _: &Readings) -> Vec<Finding>
         };
         Some((machine.label(), finding.holding(hold)))
     };
-    let upgrades = facts.plan.upgrades.iter();
-    by_machine(upgrades.filter_map(|(machine, upgrade)| ignored(machine, upgrade)))
+    by_machine(
+        facts
+            .plan
+            .upgrades
+            .iter()
+            .filter_map(|(machine, upgrade)| ignored(machine, upgrade)),
+    )
 }
 
-/// A board does not start with the wrong overlay, and its loader cannot fall back. Nobody sees what a policy drops.
+/// Holds an upgrade that changes the overlay, because a board does not boot with the wrong overlay,
+/// and its boot loader cannot fall back. The upgrade of a policy is also held if the new image
+/// lacks any other part, because nobody reads its plan.
 pub(super) fn lost_parts(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let is_by_policy = is_automatic(facts.operation);
-    let mut found = Vec::new();
+    let mut findings = Vec::new();
     for (machine, upgrade) in &facts.plan.upgrades {
-        let Some(runs) = running_image(machine) else {
-            // Without a request, an upgrade keeps whatever runs.
+        let Some(running) = machine.running_image() else {
+            // Unless a person has asked for another image, the upgrade keeps what the machine runs,
+            // so nothing can be lost.
             if upgrade.is_requested() {
                 let why = "the machine has not reported its image yet";
                 let question = "what the new image lacks";
                 let finding = Finding::unread(question, why).holding(Hold::UntilRead);
-                found.push((machine.label(), finding));
+                findings.push((machine.label(), finding));
             }
             continue;
         };
-        // Without an installer, the first step fails.
-        let Ok(choice) = upgrade.choose(runs) else {
+        // If no installer can be chosen, the first step of the upgrade fails anyway.
+        let Ok(choice) = upgrade.choose(running) else {
             continue;
         };
-        let Some(exchange) = upgrade.exchange(&choice.image, runs) else {
+        let Some(exchange) = upgrade.exchange(&choice.image, running) else {
             continue;
         };
-        let findings = of_exchange(&exchange, &choice.image, runs, is_by_policy).into_iter();
-        found.extend(findings.map(|finding| (machine.label(), finding)));
+        for finding in of_exchange(&exchange, &choice.image, running, is_by_policy) {
+            findings.push((machine.label(), finding));
+        }
     }
-    by_machine(found)
+    by_machine(findings)
 }
 
 /// Returns the findings for one machine that gets another image.
 pub(crate) fn of_exchange(
     exchange: &Exchange,
     image: &str,
-    runs: &BootImage,
+    running: &BootImage,
     is_by_policy: bool,
 ) -> Vec<Finding> {
-    let dropped = dropped(exchange, image, runs).filter(|_| is_by_policy);
-    overlay(exchange).into_iter().chain(dropped).collect()
+    let mut findings = Vec::from_iter(overlay(exchange));
+    if is_by_policy {
+        findings.extend(dropped(exchange, image, running));
+    }
+    findings
 }
 
 /// Says how an upgrade to the image in the specs changes the overlay of a machine.
 pub fn overlay_change(machine: &TalosMachine, upgrade: &Upgrade) -> Option<String> {
-    let runs = running_image(machine)?;
-    let exchange = upgrade.exchange(&upgrade.choose(runs).ok()?.image, runs)?;
+    let running = machine.running_image()?;
+    let exchange = upgrade.exchange(&upgrade.choose(running).ok()?.image, running)?;
     Some(overlay(&exchange)?.text)
 }
 
+/// Finds a change of the overlay. There is no finding unless one of the two images is known to have
+/// an overlay.
 fn overlay(exchange: &Exchange) -> Option<Finding> {
     let [old, new] = [&exchange.old, &exchange.new].map(|content| match content {
         Some(schematic) => schematic.overlay().unwrap_or("none"),
         None => "unknown",
     });
-    let has_one = [&exchange.old, &exchange.new]
+    let has_overlay = [&exchange.old, &exchange.new]
         .into_iter()
         .flatten()
         .any(|schematic| schematic.overlay().is_some());
-    if !has_one || old == new {
+    if !has_overlay || old == new {
         return None;
     }
     let text = format!(
@@ -156,7 +182,9 @@ fn overlay(exchange: &Exchange) -> Option<Finding> {
     Some(finding.holding(Hold::UntilAccepted(vec![entry])))
 }
 
-fn dropped(exchange: &Exchange, image: &str, runs: &BootImage) -> Option<Finding> {
+/// Finds the parts of the running image that the new image lacks. If the schematic of either image
+/// is unknown, all parts may be missing.
+fn dropped(exchange: &Exchange, image: &str, running: &BootImage) -> Option<Finding> {
     if let (Some(old), Some(new)) = (&exchange.old, &exchange.new) {
         let parts = old.dropped_by(new);
         let text = format!(
@@ -166,11 +194,14 @@ fn dropped(exchange: &Exchange, image: &str, runs: &BootImage) -> Option<Finding
         let hold = Hold::UntilAccepted(parts.iter().map(|part| removal(part)).collect());
         return (!parts.is_empty()).then(|| Finding::warning(text).holding(hold));
     }
-    let parts = exchange.old.as_ref().map(Schematic::parts);
-    if parts.as_ref().is_some_and(Vec::is_empty) {
+    let old_parts = exchange.old.as_ref().map(Schematic::parts);
+    if old_parts.as_ref().is_some_and(Vec::is_empty) {
         return None;
     }
-    let parts = match parts.unwrap_or_else(|| runs.extensions.clone()).as_slice() {
+    let parts = match old_parts
+        .unwrap_or_else(|| running.extensions.clone())
+        .as_slice()
+    {
         [] => "parts of the running one".to_owned(),
         parts => listed(parts),
     };
@@ -179,10 +210,7 @@ fn dropped(exchange: &Exchange, image: &str, runs: &BootImage) -> Option<Finding
     Some(Finding::unknown(text).holding(Hold::UntilAccepted(vec![removal(name)])))
 }
 
+/// Returns the acceptance that allows an upgrade to remove this part from the image.
 fn removal(part: &str) -> Acceptance {
     Acceptance::new(Acceptance::REMOVE_FROM_IMAGE, bounded(part, 512))
-}
-
-fn running_image(machine: &TalosMachine) -> Option<&BootImage> {
-    machine.status.as_ref()?.running_image.as_deref()
 }

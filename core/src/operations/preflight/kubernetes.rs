@@ -1,4 +1,5 @@
-//! Checks what a new version of Kubernetes removes. The first stages of the upgrade check it again.
+//! Checks for APIs and settings that a new version of Kubernetes removes. These are only warnings,
+//! because the first stages of the upgrade check them again.
 
 use super::{Facts, Finding, Readings, judge};
 use crate::common::text::listed;
@@ -6,7 +7,8 @@ use crate::common::version::Minor;
 use crate::operations::kinds::Request;
 
 impl<'a> Facts<'a> {
-    /// Returns the version and the release to which Kubernetes is upgraded.
+    /// Returns the version to which Kubernetes is upgraded, and its minor release; `None` for any
+    /// other operation.
     pub fn new_kubernetes(&self) -> Option<(&'a str, Minor)> {
         let Request::KubernetesUpgrade(block) = self.request() else {
             return None;
@@ -15,6 +17,7 @@ impl<'a> Facts<'a> {
     }
 }
 
+/// Warns about APIs that are in use, and that the new release removes.
 pub(super) fn removed_apis(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let Some((_, target)) = facts.new_kubernetes() else {
         return Vec::new();
@@ -29,6 +32,7 @@ pub(super) fn removed_apis(facts: &Facts<'_>, readings: &Readings) -> Vec<Findin
     })
 }
 
+/// Warns about images and settings of the Kubernetes components that would pause the upgrade.
 pub(super) fn components(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     if facts.new_kubernetes().is_none() || !facts.cluster.is_managed() {
         return Vec::new();
@@ -42,8 +46,9 @@ pub(super) fn components(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding>
                 &format!("the configuration of {machines} cannot be rendered"),
             )
         });
-        let blockers = components.blockers.iter();
-        blockers
+        components
+            .blockers
+            .iter()
             .map(|why| Finding::warning(format!("the upgrade would pause: {why}")))
             .chain(unrendered)
             .collect()

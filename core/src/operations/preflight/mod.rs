@@ -1,8 +1,9 @@
 //! The checks before an operation touches a machine [unknown-is-not-safe].
 //!
-//! Each check is a pure function of the plan and of what was read from the cluster. It says "safe" by returning no [`Finding`]. The command
-//! line and the page show the findings of the whole plan. The controller runs the same list for each batch, and [`hold`] stops the batch until
-//! a person has confirmed the findings that need it.
+//! Each check is a pure function of the plan and of what was read from the cluster. It passes by
+//! returning no [`Finding`]. The command line and the web UI show the findings of the whole plan.
+//! The controller runs the same checks for each batch, and [`hold`] stops the batch until a person
+//! has accepted the findings that require it.
 
 mod boot;
 mod components;
@@ -31,7 +32,8 @@ use ichor_crds::Acceptance;
 
 type Check = fn(&Facts<'_>, &Readings) -> Vec<Finding>;
 
-/// The checks, in the order of a plan. The data comes last, next to the question.
+/// The checks, in the order in which a plan shows their findings. Data loss comes last, so that it
+/// appears right above the prompt for confirmation.
 const CHECKS: [Check; 27] = [
     request::downgrade,
     kubernetes::removed_apis,
@@ -62,23 +64,24 @@ const CHECKS: [Check; 27] = [
     data::lost_claims,
 ];
 
-/// What a check has found.
+/// A problem that a check has found, or a question that it could not answer.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finding {
-    /// What the check knows.
+    /// How certain the problem is.
     pub verdict: Verdict,
-    /// The objects and the remedy. For [`Verdict::Unread`], it is the question that is open. Hidden characters are not escaped.
+    /// The affected objects and the remedy. For [`Verdict::Unread`], this is the question that
+    /// could not be answered. Invisible characters are not escaped yet.
     pub text: String,
     /// What the operation needs before it goes on.
     pub hold: Hold,
 }
 
-/// What a check knows, if that is not "safe".
+/// The result of a check that has not passed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The operation does harm, or is delayed.
     Harmful,
-    /// The facts do not show that it is safe.
+    /// The facts do not show that the operation is safe.
     Unknown,
     /// The facts could not be read, for this reason.
     Unread(String),
@@ -87,47 +90,55 @@ pub enum Verdict {
 /// What an operation needs before it goes on in spite of a finding.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Hold {
-    /// Nothing. The finding is a warning.
+    /// The operation goes on, and the finding is only a warning.
     Warning,
-    /// Another request, or another cluster. The operation pauses.
+    /// The operation pauses. The finding cannot be accepted, so the request or the cluster has to
+    /// change.
     Refused,
-    /// A successful read.
+    /// The operation waits until the facts can be read.
     UntilRead,
-    /// A change that is on its way to other machines.
+    /// The operation waits until other machines have got a pending change.
     UntilChanged,
-    /// These entries in `spec.accept`.
+    /// The operation waits for these entries in `spec.accept`.
     UntilAccepted(Vec<Acceptance>),
-    /// These entries in `spec.confirmDataLoss`.
+    /// The operation waits for these entries in `spec.confirmDataLoss`.
     UntilConfirmed(Vec<String>),
 }
 
 /// Runs all checks.
 pub fn findings(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
-    let results = CHECKS.iter().map(|check| check(facts, readings));
-    results.flatten().collect()
+    CHECKS
+        .iter()
+        .flat_map(|check| check(facts, readings))
+        .collect()
 }
 
-/// Returns one text for each finding. Questions that are open for the same reason share the first one.
+/// Returns the messages for these findings. The questions that could not be answered come first,
+/// joined into one message for each reason.
 pub fn texts(findings: &[Finding]) -> Vec<String> {
-    let mut open: Vec<(&String, Vec<String>)> = Vec::new();
+    let mut questions_by_reason: Vec<(&String, Vec<String>)> = Vec::new();
     let mut texts = Vec::new();
     for finding in findings {
         let text = finding.text.clone();
         match &finding.verdict {
             Verdict::Harmful | Verdict::Unknown => texts.push(text),
-            Verdict::Unread(why) => match open.iter_mut().find(|(known, _)| *known == why) {
+            Verdict::Unread(why) => match questions_by_reason
+                .iter_mut()
+                .find(|(known, _)| *known == why)
+            {
                 Some((_, questions)) => questions.push(text),
-                None => open.push((why, vec![text])),
+                None => questions_by_reason.push((why, vec![text])),
             },
         }
     }
-    let open = open
+    let not_checked = questions_by_reason
         .iter()
         .map(|(why, questions)| format!("not checked ({why}): {}", questions.join("; ")));
-    open.chain(texts).collect()
+    not_checked.chain(texts).collect()
 }
 
-/// Returns the values of `spec.accept` and `spec.confirmDataLoss` with which a person agrees to these findings.
+/// Returns the values of `spec.accept` and `spec.confirmDataLoss` with which a person agrees to
+/// these findings.
 pub fn consent(findings: &[Finding]) -> (Vec<Acceptance>, Vec<String>) {
     let mut accepted = Vec::new();
     let mut claims = Vec::new();
@@ -174,7 +185,8 @@ impl Finding {
     }
 }
 
-/// Judges what was read. Checks reach their readings only through this, so that a failed read is always a finding.
+/// Runs `check` on a successful reading. A failed reading becomes a finding that names the open
+/// `question`, so that it never counts as a passed check.
 fn judge<T>(
     reading: &Reading<T>,
     question: &str,
@@ -186,10 +198,10 @@ fn judge<T>(
     }
 }
 
-/// Joins the findings that differ only in their machine.
-fn by_machine(all: impl IntoIterator<Item = (String, Finding)>) -> Vec<Finding> {
+/// Merges equal findings of several machines into one finding that begins with their names.
+fn by_machine(findings: impl IntoIterator<Item = (String, Finding)>) -> Vec<Finding> {
     let mut groups: Vec<(Finding, Vec<String>)> = Vec::new();
-    for (machine, finding) in all {
+    for (machine, finding) in findings {
         match groups.iter_mut().find(|(known, _)| *known == finding) {
             Some((_, machines)) => machines.push(machine),
             None => groups.push((finding, vec![machine])),

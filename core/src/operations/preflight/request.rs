@@ -7,15 +7,16 @@ use crate::cluster::versions;
 use crate::common::text::listed;
 use crate::common::version::is_older;
 use crate::config::breaking;
-use crate::operations::kinds::{Request, Scope, is_control_plane};
+use crate::operations::kinds::{Request, Scope};
 use crate::talos::membership::{health, is_running};
+use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
-use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 
-/// The machines may have changed since admission has asked the same [go-back-one-minor].
+/// Refuses a downgrade of Talos that is not safe [go-back-one-minor]. Admission has made the same
+/// check, but the machines may have changed since then.
 pub(super) fn downgrade(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let Request::TalosUpgrade(block) = facts.request() else {
         return Vec::new();
@@ -28,15 +29,22 @@ pub(super) fn downgrade(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         cluster: &facts.cluster.spec,
         machines: &Vec::from_iter(facts.machines),
     };
-    let selected: Vec<&TalosMachine> = facts.plan.upgrades.iter().map(|it| it.0).collect();
-    let refusals = request.refusals(&selected).into_iter();
+    let selected: Vec<&TalosMachine> = facts
+        .plan
+        .upgrades
+        .iter()
+        .map(|(machine, _)| *machine)
+        .collect();
     let refused = |why| Finding::warning(format!("the downgrade is refused: {why}"));
-    refusals
+    request
+        .refusals(&selected)
+        .into_iter()
         .map(|why| refused(why).holding(Hold::Refused))
         .collect()
 }
 
-/// These are only warnings, because a release may differ from its notes.
+/// Warns about settings that the new release of Talos breaks. This holds nothing, because a release
+/// may differ from its release notes.
 pub(super) fn breaking_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     if !facts
         .new_releases()
@@ -58,10 +66,12 @@ pub(super) fn breaking_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Fi
     )
 }
 
+/// Passes on the planner's warning about etcd, if it has one.
 pub(super) fn etcd(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     Vec::from_iter(facts.plan.etcd.map(Finding::warning))
 }
 
+/// Warns where the operation would do less than a person expects, or something else.
 pub(super) fn surprises(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let cluster = facts.cluster;
     let differs = cluster
@@ -82,41 +92,58 @@ pub(super) fn surprises(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     texts.into_iter().flatten().map(Finding::warning).collect()
 }
 
-/// Names the machines that an upgrade skips, and those that did not answer at their last check.
+/// Names the machines that an upgrade skips, and those that it would wait for because they did not
+/// respond at their last check.
 pub(super) fn machines_left_out(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
-    let held = facts.plan.held.iter();
-    let skipped = held.map(|(machine, why)| format!("{} is skipped: {why}", machine.label()));
-    let machines = facts.plan.batches.iter().flat_map(|batch| &batch.machines);
-    let away: BTreeSet<_> = machines
+    let skipped = facts
+        .plan
+        .held
+        .iter()
+        .map(|(machine, why)| format!("{} is skipped: {why}", machine.label()));
+    let unreachable: BTreeSet<_> = facts
+        .plan
+        .batches
+        .iter()
+        .flat_map(|batch| &batch.machines)
         .filter(|machine| {
-            ready(machine).is_some_and(|ready| ready.reason == CURRENT_CONFIG_UNAVAILABLE)
+            machine
+                .condition(READY)
+                .is_some_and(|ready| ready.reason == CURRENT_CONFIG_UNAVAILABLE)
         })
         .map(|machine| machine.label())
         .collect();
-    let awaited = (facts.kind().skips_held && !away.is_empty()).then(|| {
+    let awaited = (facts.kind().skips_held && !unreachable.is_empty()).then(|| {
         format!(
             "the upgrade would wait for unreachable machines: {}. To skip one, set spec.upgradeHold of its TalosMachine",
-            listed(&Vec::from_iter(away))
+            listed(&Vec::from_iter(unreachable))
         )
     });
     skipped.chain(awaited).map(Finding::warning).collect()
 }
 
-/// A machine that was not healthy before its reboot does not have to be healthy after it.
+/// Names the machines that are unhealthy before a rollout. The rollout does not require them to be
+/// healthy after their reboot.
 fn already_sick(facts: &Facts<'_>) -> Option<String> {
-    let sick = facts.machines.iter().filter(|machine| {
-        has_run(machine) && health(machine).is_some_and(|health| health.status == "False")
-    });
-    let names: Vec<_> = sick.map(TalosMachine::label).collect();
+    let names: Vec<_> = facts
+        .machines
+        .iter()
+        .filter(|machine| {
+            has_run(machine) && health(machine).is_some_and(|health| health.status == "False")
+        })
+        .map(TalosMachine::label)
+        .collect();
     (facts.kind().is_rollout() && !names.is_empty())
         .then(|| format!("already not healthy: {}", listed(&names)))
 }
 
+/// Warns if the replacement of a control plane has already joined, so that the cluster only
+/// shrinks.
 fn joined_replacement(facts: &Facts<'_>) -> Option<String> {
-    let new = named(facts, &facts.kind().replacement()?.replacement)?;
-    let members = facts.machines.iter();
-    let members = members
-        .filter(|machine| is_control_plane(machine) && has_run(machine))
+    let new = find_machine(facts, &facts.kind().replacement()?.replacement)?;
+    let members = facts
+        .machines
+        .iter()
+        .filter(|machine| machine.is_control_plane() && has_run(machine))
         .count();
     has_run(new).then(|| {
         format!(
@@ -127,13 +154,15 @@ fn joined_replacement(facts: &Facts<'_>) -> Option<String> {
     })
 }
 
+/// Warns if the request says that its machine is unreachable, but the machine was running at its
+/// last check.
 fn not_gone(facts: &Facts<'_>) -> Option<String> {
     let unreachable = match facts.kind().scope {
         Scope::Node(node) => node.unreachable,
         Scope::Replacement(block) => block.unreachable,
         Scope::Cluster(_) => None,
     };
-    let machine = named(facts, facts.kind().machine()?)?;
+    let machine = find_machine(facts, facts.kind().machine()?)?;
     (unreachable == Some(true) && is_running(machine)).then(|| {
         format!(
             "{} was running at its last check; the operation pauses unless it is gone",
@@ -142,25 +171,27 @@ fn not_gone(facts: &Facts<'_>) -> Option<String> {
     })
 }
 
+/// Warns if a Kubernetes upgrade is a downgrade, or if all kubelets already run its version.
 fn kubelet_versions(facts: &Facts<'_>) -> Option<String> {
     let (version, _) = facts.new_kubernetes()?;
-    let machines = facts.machines.iter();
-    let running: Vec<_> = machines
-        .filter_map(|machine| versions(machine)[1])
+    let running: Vec<_> = facts
+        .machines
+        .iter()
+        .filter_map(|machine| {
+            let [_, kubernetes, _] = versions(machine);
+            kubernetes
+        })
         .collect();
-    if let Some(newer) = running.iter().find(|own| is_older(version, own)) {
+    if let Some(newer) = running.iter().find(|kubelet| is_older(version, kubelet)) {
         return Some(format!("this is a downgrade from {newer}"));
     }
-    let is_reached = !running.is_empty() && running.iter().all(|own| *own == version);
+    let is_reached = !running.is_empty() && running.iter().all(|kubelet| *kubelet == version);
     is_reached.then(|| format!("all kubelets already run {version}"))
 }
 
-fn named<'a>(facts: &Facts<'a>, name: &str) -> Option<&'a TalosMachine> {
-    let mut machines = facts.machines.iter();
-    machines.find(|machine| machine.name_any() == name)
-}
-
-fn ready(machine: &TalosMachine) -> Option<&Condition> {
-    let mut conditions = machine.status.as_ref()?.conditions.iter();
-    conditions.find(|condition| condition.type_ == READY)
+fn find_machine<'a>(facts: &Facts<'a>, name: &str) -> Option<&'a TalosMachine> {
+    facts
+        .machines
+        .iter()
+        .find(|machine| machine.name_any() == name)
 }
