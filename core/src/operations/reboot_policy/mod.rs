@@ -1,8 +1,13 @@
-//! `rebootPolicy: rolling`: a rolling reboot that Ichor starts by itself, and that follows its machines.
+//! Implements `rebootPolicy: rolling`, under which Ichor reboots machines into their staged
+//! configurations by itself.
 //!
-//! The reconciler of a machine stages its configuration, and sets `status.reboot.automatic` for as long as nothing speaks against a reboot. So a
-//! revert, a pause, a dead machine and a missing quorum all look the same here: the machine is not due. [`decide`] starts an operation when one
-//! is due, `revise` keeps the entries of that operation in line with the machines, and [`progress`] tells a machine what it waits for.
+//! The reconciler of a machine stages its configuration, and sets `status.reboot.automatic` for as
+//! long as the machine may reboot. Such a machine is "due". A revert, a pause, a dead machine and a
+//! missing quorum all look the same here: the machine is not due.
+//!
+//! - [`decide`] starts an operation when a machine is due.
+//! - `revise` updates the entries of that operation when the machines change.
+//! - [`progress`] tells a machine what its reboot waits for.
 
 mod progress;
 mod revise;
@@ -21,7 +26,7 @@ use crate::talos::membership::{is_ready, is_running};
 use ichor_crds::{AUTOMATIC, RebootRecord, TalosCluster, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 
-/// Begins the names of the operations.
+/// The prefix of the names of the operations that the policy creates.
 const PREFIX: &str = "reboot-policy-";
 
 /// Whether the reboot policy has started an operation.
@@ -32,31 +37,34 @@ pub fn is_policy_reboot(operation: &TalosOperation) -> bool {
         && matches!(Request::of(&operation.spec), Request::RollingReboot(_))
 }
 
-/// Whether a change of a machine may start an operation.
+/// Whether an update of a TalosMachine, from `before` to `now`, may make the policy start an
+/// operation.
 pub fn affects_policy(before: &TalosMachine, now: &TalosMachine) -> bool {
     reboot_record(before) != reboot_record(now) || before.spec.paused != now.spec.paused
 }
 
-/// Whether a change of a machine may let the operation go on.
+/// Whether an update of a TalosMachine, from `before` to `now`, may let the policy's operation go
+/// on.
 pub fn affects_operation(before: &TalosMachine, now: &TalosMachine) -> bool {
-    let health = |it| (is_running(it), is_ready(it));
+    let health = |machine| (is_running(machine), is_ready(machine));
     affects_policy(before, now) || health(before) != health(now)
 }
 
 /// Whether a machine may reboot now, and has staged the configuration with this hash.
 pub fn is_wanted(cluster: &TalosCluster, machine: &TalosMachine, hash: &str) -> bool {
-    due(cluster, machine).is_some_and(|it| it.config_hash.as_deref() == Some(hash))
+    due(cluster, machine).is_some_and(|record| record.config_hash.as_deref() == Some(hash))
 }
 
-/// Returns the record of a machine that may reboot now. The specs are newer than the status.
+/// Returns the reboot record of a machine that may reboot now. The specs are checked too, because
+/// the status may not show a recent pause or change of the policy yet.
 fn due<'a>(cluster: &TalosCluster, machine: &'a TalosMachine) -> Option<&'a RebootRecord> {
     let is_paused = cluster.spec.paused == Some(true) || machine.spec.paused == Some(true);
     let may_reboot = is_rolling(cluster) && !is_paused && machine.is_approved();
-    reboot_record(machine).filter(|it| may_reboot && it.automatic == Some(true))
+    reboot_record(machine).filter(|record| may_reboot && record.automatic == Some(true))
 }
 
 /// Returns the ID of the change that a machine has staged, whether it is due or not.
 fn staged_change(machine: &TalosMachine) -> Option<&String> {
-    let staged = reboot_record(machine).filter(|it| it.config_hash.is_some())?;
+    let staged = reboot_record(machine).filter(|record| record.config_hash.is_some())?;
     staged.change.as_ref()
 }

@@ -1,15 +1,17 @@
-//! Tells a machine where the reboot policy stands, for its own status.
+//! Determines what a machine reports in its own status while it waits for the reboot policy.
 
 use super::is_policy_reboot;
 use super::start::{is_open, unconfirmed};
 use crate::machines::RebootProgress;
 use crate::talos::halt::Wait;
+use crate::{HasConditions as _, OperationExt as _};
 use ichor_crds::conditions::{WAITING, machine as reason, operation, reclaim};
 use ichor_crds::{MachineOperationPhase, TalosCluster, TalosOperation};
 use kube::ResourceExt as _;
 
-/// The waits of an operation that its machines report with the same reason.
-const SHARED: [&str; 8] = [
+/// The reasons for a wait that a machine copies from the operation. It reports any other reason as
+/// `ClusterTransitioning`.
+const SHARED_REASONS: [&str; 8] = [
     operation::FINDING_UNCONFIRMED,
     reason::CLUSTER_LOCK_HELD,
     reason::CLUSTER_SHUTTING_DOWN,
@@ -20,7 +22,8 @@ const SHARED: [&str; 8] = [
     reclaim::KUBERNETES_UNAVAILABLE,
 ];
 
-/// Determines the progress for the machine of this name, from the operations of its cluster.
+/// Returns the progress of the reboot policy for the machine with this name. `operations` are those
+/// of its cluster.
 pub fn progress(
     cluster: &TalosCluster,
     machine: &str,
@@ -28,7 +31,7 @@ pub fn progress(
 ) -> RebootProgress {
     let open = operations
         .iter()
-        .find(|it| is_policy_reboot(it) && is_open(it));
+        .find(|operation| is_policy_reboot(operation) && is_open(operation));
     let Some(open) = open else {
         return without_operation(cluster, operations);
     };
@@ -37,35 +40,34 @@ pub fn progress(
         let text = format!("talosoperation/{operation} {text}");
         RebootProgress::Queued(Wait::new(reason::CLUSTER_TRANSITIONING, text))
     };
-    if let Some(why) = open
-        .status
-        .as_ref()
-        .and_then(|it| it.failure_reason.as_ref())
-    {
+    if let Some(why) = open.failure_reason() {
         return queued(&format!("has failed: {why}"));
     }
-    let mut entries = open.status.iter().flat_map(|it| &it.machines);
-    match (
-        entries.find(|it| it.phase == MachineOperationPhase::InProgress),
-        wait(open),
-    ) {
+    let in_progress = open
+        .entries()
+        .iter()
+        .find(|entry| entry.phase == MachineOperationPhase::InProgress);
+    match (in_progress, wait_of(open)) {
         (Some(entry), wait) if entry.name == machine => RebootProgress::Current {
             operation,
             entry: Box::new(entry.clone()),
             wait,
         },
         (None, Some(wait)) => RebootProgress::Queued(wait),
-        // The other machine is not named, because the message would change too often.
+        // The message does not name the machine in progress. Otherwise the status of every waiting
+        // machine would change with each reboot.
         _ => queued("reboots one machine at a time"),
     }
 }
 
+/// Returns the progress while the policy has no open operation. The API server may have refused the
+/// operation, or a person may have deleted it.
 fn without_operation(cluster: &TalosCluster, operations: &[&TalosOperation]) -> RebootProgress {
     let record = cluster
         .status
         .as_ref()
-        .and_then(|it| it.automatic_reboot.clone());
-    let record = record.unwrap_or_default();
+        .and_then(|status| status.automatic_reboot.clone())
+        .unwrap_or_default();
     if let Some(why) = record.refusal {
         let text = format!("the reboot policy could not start its operation ({why})");
         return RebootProgress::Queued(Wait::new(reclaim::KUBERNETES_UNAVAILABLE, text));
@@ -76,10 +78,12 @@ fn without_operation(cluster: &TalosCluster, operations: &[&TalosOperation]) -> 
     }
 }
 
-fn wait(operation: &TalosOperation) -> Option<Wait> {
-    let mut conditions = operation.status.as_ref()?.conditions.iter();
-    let waiting = conditions.find(|it| it.type_ == WAITING)?;
-    let shared = SHARED.into_iter().find(|it| *it == waiting.reason);
+/// Translates the condition `Waiting` of an operation into a wait of its machines.
+fn wait_of(operation: &TalosOperation) -> Option<Wait> {
+    let waiting = operation.condition(WAITING)?;
+    let shared = SHARED_REASONS
+        .into_iter()
+        .find(|known| *known == waiting.reason);
     let text = format!(
         "talosoperation/{} waits: {}",
         operation.name_any(),

@@ -1,14 +1,17 @@
-//! Keeps the entries of the policy's operation in line with its machines. Nobody has asked for it, so it must not wait for a resume where the
-//! machines show how to go on.
+//! Updates the entries of the reboot policy's operation when its machines change.
+//!
+//! The policy has started this operation, so nobody is watching it. If the state of the machines
+//! shows how to continue, the operation does so instead of waiting for a resume.
 
 use super::{due, is_rolling, staged_change};
 use crate::common::time::elapsed;
 use crate::last_change::{ChangeState, Release, reboot_record};
 use crate::machines::change::gate;
-use crate::operations::kinds::{MACHINES_MAX, canary, is_control_plane, one_at_a_time};
+use crate::operations::kinds::{MACHINES_MAX, canary, one_at_a_time};
 use crate::operations::steps::{StagedConfiguration, Step, window};
 use crate::operations::{CONSENT, OperationFacts, worker_first};
 use crate::talos::membership::{health, is_ready, is_running, is_silent};
+use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
 use ichor_crds::conditions::{WAITING, machine::CLUSTER_TRANSITIONING};
 use ichor_crds::{MachineOperationStatus, OperationPhase, TalosCluster, TalosMachine};
@@ -16,21 +19,23 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::ResourceExt as _;
 use std::collections::HashMap;
 
-/// Returns the new entries; `None` if they stay. Unless a machine is in progress and has not failed, the snapshot has all machines.
+/// Returns the new entries of the operation; `None` if they do not change. `facts` has all machines
+/// of the cluster, except while a machine is in progress and has not failed.
 pub(in crate::operations) fn revised(
-    snapshot: &OperationFacts,
+    facts: &OperationFacts,
 ) -> Option<Vec<MachineOperationStatus>> {
-    let cluster = snapshot.cluster.as_ref()?;
-    let stored = snapshot.status().machines;
+    let cluster = facts.cluster.as_ref()?;
+    let stored = facts.status().machines;
     let mut entries = stored.clone();
-    match entries.iter_mut().find(|it| it.phase == InProgress) {
-        Some(entry) => revise(entry, cluster, snapshot),
-        None => replan(&mut entries, cluster, snapshot),
+    match entries.iter_mut().find(|entry| entry.phase == InProgress) {
+        Some(entry) => revise(entry, cluster, facts),
+        None => replan(&mut entries, cluster, facts),
     }
     (entries != stored).then_some(entries)
 }
 
-/// Returns the configuration into which a machine reboots, and notes in its entry for which change it reboots.
+/// Returns the staged configuration into which a machine reboots. Until the entry has a boot ID,
+/// this also writes the ID of the staged change into the entry.
 pub(in crate::operations) fn staged(
     entry: &mut MachineOperationStatus,
     machine: &TalosMachine,
@@ -38,54 +43,61 @@ pub(in crate::operations) fn staged(
     if entry.boot_id.is_none() {
         entry.change = staged_change(machine).cloned();
     }
-    let boot_id = reboot_record(machine).and_then(|it| it.boot_id.clone());
+    let boot_id = reboot_record(machine).and_then(|reboot| reboot.boot_id.clone());
     StagedConfiguration { boot_id }
 }
 
 /// Revises the entry of the machine in progress.
-fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: &OperationFacts) {
-    let status = snapshot.status();
+fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &OperationFacts) {
+    let status = facts.status();
     let has_failed = entry.failed == Some(true) || status.failure_reason.is_some();
-    let mut machines = snapshot.machines.iter();
-    let Some(machine) = machines.find(|it| it.name_any() == entry.name) else {
-        return give_up(entry, "it has left the cluster", snapshot);
+    let Some(machine) = facts
+        .machines
+        .iter()
+        .find(|machine| machine.name_any() == entry.name)
+    else {
+        give_up(entry, "it has left the cluster", facts);
+        return;
     };
     if entry.step.as_deref() == Some(Step::Uncordon.id()) {
         return;
     }
     let due = due(cluster, machine);
     if entry.recorded_request.is_none() {
-        // A drain that is blocked may go on days later, and so may one whose controller has stopped.
+        // A machine whose steps have just begun may finish after the window has closed. That does
+        // not hold for a drain that goes on days later, because it was blocked or the controller
+        // was down.
         let started = entry.started_at.as_ref();
         let is_under_way = status.phase != OperationPhase::Paused
-            && started.is_some_and(|it| elapsed(it.0, snapshot.now) < CONSENT);
-        let windows = window::binding(cluster, &snapshot.operation.spec);
-        let is_closed = window::closed(windows, snapshot.now).is_some();
+            && started.is_some_and(|time| elapsed(time.0, facts.now) < CONSENT);
+        let windows = window::binding(cluster, &facts.operation.spec);
+        let is_closed = window::closed(windows, facts.now).is_some();
         if due.is_none() {
             skip(entry, "it needs no reboot any more, or is left alone");
         } else if is_closed && !is_under_way {
             skip(entry, "the maintenance window has closed");
-        } else if is_needed_by_etcd(entry, machine, snapshot) {
+        } else if is_needed_by_etcd(entry, machine, facts) {
             skip(entry, "etcd cannot spare it at the moment");
         }
         return;
     }
-    if due.is_some_and(|it| it.boot_id != entry.boot_id) {
-        // The change was reverted or corrected while it rebooted. It gets that first, because it may be broken.
+    if due.is_some_and(|reboot| reboot.boot_id != entry.boot_id) {
+        // The machine has rebooted, and is due again: the change was reverted or corrected in the
+        // meantime. It reboots again before any other machine, because the change may have broken
+        // it.
         *entry = MachineOperationStatus {
             phase: InProgress,
             step: Some(Step::Drain.id().to_owned()),
             cordoned: entry.cordoned,
             was_healthy: entry.was_healthy,
-            ..pending(machine, entry.batch)
+            ..pending_entry(machine, entry.batch)
         };
         return;
     }
     if !has_failed {
         return;
     }
-    let boot = machine.status.as_ref().and_then(|it| it.boot_id.as_ref());
-    let has_rebooted = boot != entry.boot_id.as_ref();
+    let has_rebooted = machine.boot_id() != entry.boot_id.as_deref();
     if has_rebooted && is_ready(machine) {
         entry.failed = None;
         entry.step = Some(Step::Uncordon.id().to_owned());
@@ -95,47 +107,48 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, snapshot: 
             entry,
             "it kept running after the request, which is sent only once. Reboot it",
         );
-    } else if !is_rolling(cluster) || is_superseded(entry, machine, cluster, snapshot) {
-        give_up(entry, "it has not come back healthy", snapshot);
+    } else if !is_rolling(cluster) || is_superseded(entry, machine, cluster, facts) {
+        give_up(entry, "it has not come back healthy", facts);
     }
 }
 
-/// Whether the entry has just waited for etcd, which may last. No other machine has to wait with it.
+/// Whether the entry is a control plane that waits because etcd cannot spare it. Such a wait may
+/// last long, so the other machines go first.
 fn is_needed_by_etcd(
     entry: &MachineOperationStatus,
     machine: &TalosMachine,
-    snapshot: &OperationFacts,
+    facts: &OperationFacts,
 ) -> bool {
-    // One machine works at a time, so a wait of the operation is that of its first open entry. A wait of a step leaves a message there.
-    let mut entries = snapshot
+    // The condition `Waiting` does not name a machine. Only one machine is rebooted at a time, so
+    // the wait belongs to the first open entry, if a step has left its message there.
+    let first = facts
         .operation
-        .status
+        .entries()
         .iter()
-        .flat_map(|status| &status.machines);
-    let first = entries.find(|open| matches!(open.phase, Pending | InProgress));
+        .find(|open| matches!(open.phase, Pending | InProgress));
     let is_own = first.is_some_and(|first| first.name == entry.name) && entry.message.is_some();
-    let mut conditions = snapshot
-        .operation
-        .status
-        .iter()
-        .flat_map(|it| &it.conditions);
-    let waits = conditions.any(|it| it.type_ == WAITING && it.reason == CLUSTER_TRANSITIONING);
-    is_own && waits && is_control_plane(machine)
+    let waits =
+        facts.operation.conditions().iter().any(|condition| {
+            condition.type_ == WAITING && condition.reason == CLUSTER_TRANSITIONING
+        });
+    is_own && waits && machine.is_control_plane()
 }
 
-/// Whether the operation goes on without a machine that has not come back [dead-machines-do-not-block] [one-gate].
+/// Whether the operation may go on without a machine that has not come back healthy
+/// [dead-machines-do-not-block]. The other machines must not boot the change that may have broken
+/// it [one-gate].
 fn is_superseded(
     entry: &MachineOperationStatus,
     machine: &TalosMachine,
     cluster: &TalosCluster,
-    snapshot: &OperationFacts,
+    facts: &OperationFacts,
 ) -> bool {
-    let mut others = snapshot
+    let mut others = facts
         .machines
         .iter()
         .filter(|other| other.name_any() != entry.name);
     match ChangeState::of(machine) {
-        // A machine that answers is about to stage its correction, and then gets it first.
+        // If the machine responds, it is about to stage its correction, and should reboot first.
         ChangeState::Released(Release::Corrected) => {
             is_silent(machine) || others.any(|other| due(cluster, other).is_some())
         }
@@ -143,26 +156,29 @@ fn is_superseded(
         ChangeState::Failed(_) => others.any(|other| {
             due(cluster, other).is_some() && gate::of_boot(other, [machine]).is_none()
         }),
-        // Its reconciler has yet to judge the change, so the gate would let every machine pass.
+        // The reconciler of the machine has not marked the change as failed yet, so the gate would
+        // let every other machine boot it.
         ChangeState::Unanswered
         | ChangeState::Trying
         | ChangeState::Staged
         | ChangeState::Settling => false,
-        // Release 0.4.0 has ended the record at the first healthy reading. The machine may have failed after that.
+        // Release 0.4.0 counted a change as settled at the first healthy reading. The machine may
+        // have failed after that, so check its health here.
         ChangeState::Settled => {
             let is_healthy = health(machine).is_some_and(|healthy| healthy.status == "True");
-            is_healthy || have_other_changes(entry, cluster, snapshot)
+            is_healthy || have_other_changes(entry, cluster, facts)
         }
     }
 }
 
-/// Whether the machines that were to follow a failed one no longer have the changes for which they were planned.
+/// Whether the machines that are planned after the failed `entry` have staged other changes since
+/// then, such as a revert.
 fn have_other_changes(
     entry: &MachineOperationStatus,
     cluster: &TalosCluster,
-    snapshot: &OperationFacts,
+    facts: &OperationFacts,
 ) -> bool {
-    let entries = snapshot.status().machines;
+    let entries = facts.status().machines;
     let followers: HashMap<_, _> = entries
         .iter()
         .filter(|follower| follower.phase == Pending)
@@ -173,25 +189,28 @@ fn have_other_changes(
         staged_change(machine)
             .is_some_and(|staged| [entry.change.as_ref(), before].contains(&Some(staged)))
     };
-    let others = snapshot
+    let others = facts
         .machines
         .iter()
         .filter(|other| other.name_any() != entry.name);
-    // A machine that is not due may be unable to stage the correction.
-    let (ready, waiting): (Vec<_>, Vec<_>) =
+    // If any machines are due, only they count. A machine that is not due may be unable to stage
+    // the correction.
+    let (due_now, not_due): (Vec<_>, Vec<_>) =
         others.partition(|other| due(cluster, other).is_some());
-    if ready.is_empty() {
-        return !followers.is_empty() && !waiting.iter().any(is_unchanged);
+    if due_now.is_empty() {
+        return !followers.is_empty() && !not_due.iter().any(is_unchanged);
     }
-    !ready.iter().any(is_unchanged)
+    !due_now.iter().any(is_unchanged)
 }
 
-/// Whether only the uncordon of a skipped machine is left. A pause does not keep that back.
+/// Whether only the uncordon of a skipped machine is left. That step runs even while the operation
+/// is paused.
 pub(in crate::operations) fn is_uncordoning(entry: &MachineOperationStatus) -> bool {
     entry.step.as_deref() == Some(Step::Uncordon.id()) && entry.recorded_request.is_none()
 }
 
-/// Leaves only the uncordon of a machine. The entry keeps the boot of a request.
+/// Skips the remaining steps of a machine, except the uncordon. The entry keeps its boot ID, so
+/// that a reboot is not requested twice in the same boot.
 fn skip(entry: &mut MachineOperationStatus, why: &str) {
     entry.step = Some(Step::Uncordon.id().to_owned());
     entry.message = Some(why.to_owned());
@@ -200,65 +219,72 @@ fn skip(entry: &mut MachineOperationStatus, why: &str) {
     entry.recorded_at = None;
 }
 
-/// Ends an entry. The reconciler of the machine uncordons its Node when it runs again.
-fn give_up(entry: &mut MachineOperationStatus, why: &str, snapshot: &OperationFacts) {
+/// Ends an entry without the uncordon. The reconciler of the machine uncordons the Node when the
+/// machine runs again.
+fn give_up(entry: &mut MachineOperationStatus, why: &str, facts: &OperationFacts) {
     skip(entry, why);
     entry.phase = Held;
     entry.step = None;
-    entry.completed_at = Some(Time(snapshot.now));
+    entry.completed_at = Some(Time(facts.now));
 }
 
 /// Replaces the pending entries with the machines that are due now.
 fn replan(
     entries: &mut Vec<MachineOperationStatus>,
     cluster: &TalosCluster,
-    snapshot: &OperationFacts,
+    facts: &OperationFacts,
 ) {
-    let planned = entries.extract_if(.., |it| it.phase == Pending);
-    let planned: HashMap<_, _> = planned.map(|it| (it.name.clone(), it)).collect();
+    let planned: HashMap<_, _> = entries
+        .extract_if(.., |entry| entry.phase == Pending)
+        .map(|entry| (entry.name.clone(), entry))
+        .collect();
     let requested: HashMap<_, _> = entries
         .iter()
-        .map(|it| (it.name.clone(), it.boot_id.clone()))
+        .map(|entry| (entry.name.clone(), entry.boot_id.clone()))
         .collect();
     let is_owed = |machine: &&TalosMachine| {
         due(cluster, machine)
-            .is_some_and(|it| requested.get(&machine.name_any()) != Some(&it.boot_id))
+            .is_some_and(|reboot| requested.get(&machine.name_any()) != Some(&reboot.boot_id))
     };
-    let owed = snapshot.machines.iter().filter(is_owed).collect();
-    let own_node = worker_first::own_node(snapshot);
+    let owed = facts.machines.iter().filter(is_owed).collect();
+    let own_node = worker_first::own_node(facts);
     let mut owed = one_at_a_time(cluster, owed, own_node);
-    if worker_first::guarded_control_plane(snapshot).is_some()
+    // If the cluster has only one control plane, a worker tries the change first.
+    if worker_first::guarded_control_plane(facts).is_some()
         && let Some(worker) = canary::select(&owed, own_node)
     {
         owed.sort_by_key(|machine| machine.metadata.name != worker.metadata.name);
     }
-    // Workers go before a control plane that waits for etcd. It stays behind them while they wait themselves.
-    let old = |machine: &TalosMachine| planned.get(&machine.name_any());
+    // A control plane that has waited for etcd moves to the end. `warned` remembers this, so that
+    // the control plane stays there while the workers wait for something else.
+    let old_entry = |machine: &TalosMachine| planned.get(&machine.name_any());
     let has_waited = |machine: &TalosMachine| {
-        old(machine)
-            .is_some_and(|it| it.warned == Some(true) || is_needed_by_etcd(it, machine, snapshot))
+        old_entry(machine).is_some_and(|entry| {
+            entry.warned == Some(true) || is_needed_by_etcd(entry, machine, facts)
+        })
     };
-    owed.sort_by_key(|it| has_waited(it));
-    // The next operation gets the rest.
+    owed.sort_by_key(|machine| has_waited(machine));
+    // The status has room for a limited number of entries. The next operation reboots the rest.
     owed.truncate(MACHINES_MAX.saturating_sub(entries.len()));
+    // A machine that is due again gets a new entry in place of its finished entry.
     entries.retain(|entry| {
         owed.iter()
-            .all(|it| it.metadata.name.as_ref() != Some(&entry.name))
+            .all(|machine| machine.metadata.name.as_ref() != Some(&entry.name))
     });
-    let last = entries
+    let last_batch = entries
         .iter()
-        .filter_map(|it| it.batch)
+        .filter_map(|entry| entry.batch)
         .max()
         .unwrap_or_default();
-    let numbered = owed.into_iter().zip(last + 1..);
+    let numbered = owed.into_iter().zip(last_batch + 1..);
     entries.extend(numbered.map(|(machine, batch)| MachineOperationStatus {
-        message: old(machine).and_then(|it| it.message.clone()),
+        message: old_entry(machine).and_then(|entry| entry.message.clone()),
         warned: has_waited(machine).then_some(true),
-        ..pending(machine, Some(batch))
+        ..pending_entry(machine, Some(batch))
     }));
 }
 
-fn pending(machine: &TalosMachine, batch: Option<i32>) -> MachineOperationStatus {
+fn pending_entry(machine: &TalosMachine, batch: Option<i32>) -> MachineOperationStatus {
     MachineOperationStatus {
         name: machine.name_any(),
         hostname: machine.hostname().map(str::to_owned),

@@ -1,6 +1,7 @@
 //! Decides when the reboot policy starts an operation.
 
 use super::{PREFIX, due, is_policy_reboot, is_rolling, staged_change};
+use crate::OperationExt as _;
 use crate::common::automatic::automatic;
 use ichor_crds::{
     AutomaticReboot, OperationKind, OperationPhase, RollingReboot, TalosCluster, TalosMachine,
@@ -9,19 +10,22 @@ use ichor_crds::{
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 
-/// Maximum number of changes in the record.
+/// Maximum number of changes in `status.automaticReboot` of a cluster.
 const CHANGES_MAX: usize = 64;
 
 /// What the policy does now.
 #[derive(Debug, Default)]
 pub struct Decision {
-    /// The operation to create. If it exists already, a process was killed before it wrote the status.
+    /// The operation to create. It may exist already, if a process was killed between creating it
+    /// and writing the status of the cluster.
     pub start: Option<TalosOperation>,
-    /// The record for the status of the cluster, once the operation exists.
+    /// The new `status.automaticReboot` of the cluster. Write it only once the operation exists.
     pub record: Option<AutomaticReboot>,
 }
 
-/// Returns the name of the recorded operation if it was deleted, or is too new to be among `operations`. The API server knows which.
+/// Returns the name of the unfinished operation in the status of the cluster, if it is not among
+/// `operations`. It was either deleted or is too new for the cache, so the caller must ask the API
+/// server.
 pub fn unconfirmed<'a>(
     cluster: &'a TalosCluster,
     operations: &[&TalosOperation],
@@ -29,15 +33,18 @@ pub fn unconfirmed<'a>(
     let record = cluster.status.as_ref()?.automatic_reboot.as_ref()?;
     let is_missing = operations
         .iter()
-        .all(|it| it.metadata.name != record.operation);
+        .all(|operation| operation.metadata.name != record.operation);
     let is_unfinished = !record.changes.is_empty();
-    record
-        .operation
-        .as_deref()
-        .filter(|_| is_missing && is_unfinished)
+    if is_missing && is_unfinished {
+        record.operation.as_deref()
+    } else {
+        None
+    }
 }
 
-/// Decides for a cluster with these machines and operations. Other operations do not delay this one, except through the disruption lock.
+/// Decides whether to start an operation for a cluster with these machines and operations.
+/// Operations of other kinds do not delay its creation. It waits for them later, at the disruption
+/// lock.
 pub fn decide(
     cluster: &TalosCluster,
     machines: &[&TalosMachine],
@@ -46,40 +53,49 @@ pub fn decide(
     if !is_rolling(cluster) {
         return Decision::default();
     }
-    let staged: BTreeSet<_> = machines.iter().filter_map(|it| staged_change(it)).collect();
-    let covering = |operation: &TalosOperation| AutomaticReboot {
+    let staged: BTreeSet<_> = machines
+        .iter()
+        .filter_map(|machine| staged_change(machine))
+        .collect();
+    let record_for = |operation: &TalosOperation| AutomaticReboot {
         operation: operation.metadata.name.clone(),
         changes: staged.iter().take(CHANGES_MAX).copied().cloned().collect(),
         refusal: None,
     };
-    let own: Vec<_> = operations
+    let policy_reboots: Vec<_> = operations
         .iter()
         .copied()
-        .filter(|it| is_policy_reboot(it))
+        .filter(|operation| is_policy_reboot(operation))
         .collect();
-    if let Some(open) = own.iter().find(|it| is_open(it)) {
+    if let Some(open) = policy_reboots.iter().find(|operation| is_open(operation)) {
         return Decision {
             start: None,
-            record: Some(covering(open)),
+            record: Some(record_for(open)),
         };
     }
     let was_deleted = unconfirmed(cluster, operations).is_some();
     let mut record = cluster
         .status
         .as_ref()
-        .and_then(|it| it.automatic_reboot.clone());
+        .and_then(|status| status.automatic_reboot.clone());
+    // A person who deletes the operation declines its reboots. Its changes stay in the record for
+    // as long as they are staged, and start no other operation.
     if let Some(record) = &mut record {
         record
             .changes
-            .retain(|it| was_deleted && staged.contains(it));
+            .retain(|change| was_deleted && staged.contains(change));
         record.refusal = None;
     }
-    let is_dismissed = |change: &String| record.iter().any(|it| it.changes.contains(change));
-    let requested = requested_boots(&own);
+    let is_dismissed =
+        |change: &String| record.iter().any(|record| record.changes.contains(change));
+    let requested = requested_boots(&policy_reboots);
     let is_owed = |machine: &&TalosMachine| {
-        due(cluster, machine).is_some_and(|it| {
-            let was_requested = it.boot_id.as_ref().is_some_and(|id| requested.contains(id));
-            !was_requested && !it.change.as_ref().is_some_and(is_dismissed)
+        due(cluster, machine).is_some_and(|reboot| {
+            let was_requested = reboot
+                .boot_id
+                .as_ref()
+                .is_some_and(|id| requested.contains(id));
+            !was_requested && !reboot.change.as_ref().is_some_and(is_dismissed)
         })
     };
     if !machines.iter().any(is_owed) {
@@ -88,28 +104,39 @@ pub fn decide(
             record,
         };
     }
-    let last = record.and_then(|it| it.operation).unwrap_or_default();
-    let operation = operation(cluster, last, operations);
+    let last = record
+        .and_then(|record| record.operation)
+        .unwrap_or_default();
+    let operation = new_operation(cluster, last, operations);
     Decision {
-        record: Some(covering(&operation)),
+        record: Some(record_for(&operation)),
         start: Some(operation),
     }
 }
 
+/// Whether an operation is neither completed nor a copy from a backup.
 pub(super) fn is_open(operation: &TalosOperation) -> bool {
-    let phase = operation.status.as_ref().map(|it| it.phase);
-    phase != Some(OperationPhase::Completed) && !is_copied(operation)
+    operation.phase() != Some(OperationPhase::Completed) && !is_copied(operation)
 }
 
-/// Returns the boots on which these operations have requested a reboot. The status of a machine may not show that yet [at-most-once].
+/// Returns the IDs of the boots in which these operations have requested a reboot. The status of a
+/// machine may still show such a boot as due, and it must not be rebooted twice [at-most-once].
 fn requested_boots<'a>(operations: &[&'a TalosOperation]) -> BTreeSet<&'a String> {
-    let statuses = operations.iter().filter_map(|it| it.status.as_ref());
-    let entries = statuses.flat_map(|it| &it.machines);
-    entries.filter_map(|it| it.boot_id.as_ref()).collect()
+    operations
+        .iter()
+        .copied()
+        .flat_map(TalosOperation::entries)
+        .filter_map(|entry| entry.boot_id.as_ref())
+        .collect()
 }
 
-/// Its name follows from that of the `last` one, so that two processes cannot create two.
-fn operation(cluster: &TalosCluster, last: String, existing: &[&TalosOperation]) -> TalosOperation {
+/// Builds the next operation. Its name is derived from the name of the `last` operation, so two
+/// processes choose the same name, and only one of them can create it.
+fn new_operation(
+    cluster: &TalosCluster,
+    last: String,
+    existing: &[&TalosOperation],
+) -> TalosOperation {
     let spec = TalosOperationSpec {
         rolling_reboot: Some(RollingReboot {
             only_required: Some(true),
