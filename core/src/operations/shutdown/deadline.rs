@@ -1,7 +1,9 @@
-//! The times of a shutdown with a deadline, and what decides about its end [shutdown-fits-a-battery].
+//! The deadline of a shutdown, and the questions that decide whether such a shutdown goes on
+//! [shutdown-fits-a-battery].
 
 use crate::common::time::{elapsed, parse_duration};
 use crate::operations::Request;
+use crate::{HasConditions as _, OperationExt as _};
 use ichor_crds::conditions::{COMPLETE, operation as reason};
 use ichor_crds::{AUTOMATIC, OperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
@@ -9,11 +11,11 @@ use kube::ResourceExt as _;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// The times that a shutdown may be given, as in the rule of the CRDs.
+/// The range of `spec.shutdown.within`. The validation rule of the CRDs has the same limits.
 pub const SHORTEST_AND_LONGEST: RangeInclusive<Duration> =
     Duration::from_secs(30)..=Duration::from_mins(15);
 
-/// The start of the name of a shutdown that follows another one in the same outage.
+/// The prefix of the name of a shutdown that follows an earlier shutdown in the same outage.
 pub(in crate::operations) const AGAIN_PREFIX: &str = "power-cut-again-";
 
 /// The deadline of a shutdown. It counts from the creation of the operation.
@@ -21,23 +23,26 @@ pub(in crate::operations) const AGAIN_PREFIX: &str = "power-cut-again-";
 pub struct Deadline {
     created: Timestamp,
     within: Duration,
-    /// An earlier shutdown has used the time for the workers.
+    /// Whether an earlier shutdown in the same outage has used up the time for the workers. The
+    /// last stage then begins at once.
     is_again: bool,
 }
 
-/// What the UPS calls for, as far as a shutdown that has sent nothing yet is concerned.
+/// Whether the UPS still calls for a shutdown. This matters only until the shutdown has sent its
+/// first request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Need {
-    /// It has not answered this process yet.
+    /// This process has not read the UPS yet.
     Unknown,
-    /// Nothing: it is on mains, or the policy is off.
+    /// No shutdown is needed: the UPS is on mains, or the policy is off.
     Nothing,
-    /// The shutdown: it was last seen on battery.
+    /// The shutdown is needed, because the UPS was last seen on battery.
     Shutdown,
 }
 
 impl Deadline {
-    /// Returns the deadline of an operation that has one. A time that cannot be read has passed, so nothing is sent.
+    /// Returns the deadline of an operation, if it has one. If the creation time is missing or
+    /// `within` cannot be parsed, the deadline counts as passed, so that nothing is sent.
     pub fn of(operation: &TalosOperation) -> Option<Self> {
         let Request::Shutdown(Some(block)) = Request::of(&operation.spec) else {
             return None;
@@ -53,25 +58,29 @@ impl Deadline {
 
     /// Returns the deadline of a shutdown that has machines left to ask.
     pub fn of_unfinished(operation: &TalosOperation) -> Option<Self> {
-        let phase = operation.status.as_ref().map(|status| status.phase);
-        let is_unfinished = match phase.unwrap_or_default() {
+        let is_unfinished = match operation.phase().unwrap_or_default() {
             OperationPhase::Pending | OperationPhase::InProgress | OperationPhase::Paused => true,
             OperationPhase::ShutDown | OperationPhase::Completed => false,
         };
-        Self::of(operation).filter(|_| is_unfinished)
+        if is_unfinished {
+            Self::of(operation)
+        } else {
+            None
+        }
     }
 
-    /// Whether nothing may be sent any more.
+    /// Whether the deadline has passed. No request may be sent after it.
     pub fn has_passed(self, now: Timestamp) -> bool {
         self.age(now) >= self.within
     }
 
-    /// Whether the last stage is due, whoever still answers and whoever holds the disruption lock.
+    /// Whether the last stage is due, which is usually at half of the time. It then begins even if
+    /// workers still run, or another operation holds the disruption lock.
     pub fn is_last_stage_due(self, now: Timestamp) -> bool {
         self.is_again || self.age(now) >= self.within / 2
     }
 
-    /// Returns the time since the creation.
+    /// Returns the time since the operation was created.
     pub(super) fn age(self, now: Timestamp) -> Duration {
         elapsed(self.created, now)
     }
@@ -82,21 +91,26 @@ pub(in crate::operations) fn is_for_power_cut(operation: &TalosOperation) -> boo
     Request::of(&operation.spec).has_deadline() && operation.labels().contains_key(AUTOMATIC)
 }
 
-/// Whether a shutdown has ended before every machine was asked. Its phase is `Completed`.
+/// Whether a shutdown has ended before every machine was asked to stop. Its phase is `Completed`
+/// all the same, so only the reason of its condition shows this.
 pub fn is_incomplete(operation: &TalosOperation) -> bool {
-    let statuses = operation.status.iter();
-    let mut conditions = statuses.flat_map(|status| &status.conditions);
-    conditions.any(|one| one.type_ == COMPLETE && one.reason == reason::SHUTDOWN_INCOMPLETE)
+    operation.conditions().iter().any(|condition| {
+        condition.type_ == COMPLETE && condition.reason == reason::SHUTDOWN_INCOMPLETE
+    })
 }
 
-/// Whether a shutdown has reached its last stage, and not before this time.
+/// Whether a shutdown has asked all machines to stop, and has recorded a request at `time` or
+/// later.
 pub(super) fn has_stopped_all_since(operation: &TalosOperation, time: Timestamp) -> bool {
     let Some(status) = &operation.status else {
         return false;
     };
     let has_asked_all = status.phase == OperationPhase::ShutDown
         || (status.phase == OperationPhase::Completed && !is_incomplete(operation));
-    let records = status.machines.iter();
-    let mut records = records.filter_map(|entry| entry.recorded_at.as_ref());
-    has_asked_all && records.any(|recorded| recorded.0 >= time)
+    has_asked_all
+        && status
+            .machines
+            .iter()
+            .filter_map(|entry| entry.recorded_at.as_ref())
+            .any(|recorded| recorded.0 >= time)
 }

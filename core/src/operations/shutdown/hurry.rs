@@ -1,16 +1,20 @@
-//! Decides about a shutdown with a deadline, until every machine is asked [shutdown-fits-a-battery]. Each round looks at all machines. Nothing is
-//! drained, nothing waits for a person, and no machine waits for another one that cannot be read.
+//! Runs a shutdown with a deadline until every machine has been asked to stop
+//! [shutdown-fits-a-battery].
+//!
+//! The shutdown works in rounds, and each round reads all machines. The workers are asked first,
+//! and all remaining machines in the last stage. Nothing is drained, nothing waits for a person,
+//! and an unreadable machine does not delay the others.
 
 use super::ask::{Burst, BurstPlan, unmanaged};
 use super::deadline::{Deadline, Need, is_for_power_cut};
 use super::plan::Plan;
 use super::stage::{entry, is_last, is_own, recorded};
-use crate::Next;
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::operations::status::Draft;
 use crate::operations::steps::record;
 use crate::operations::{Halt, OperationFacts, Settings};
 use crate::talos::calls::{Order, Power, ReadFailure, Stage};
+use crate::{Next, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{InProgress, Pending, Stopped};
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::{operation as reason, reclaim::NOT_READY};
@@ -20,23 +24,27 @@ use std::time::Duration;
 
 /// Time between two rounds.
 pub const TICK: Duration = Duration::from_secs(1);
-/// Time for a look at a machine that will be looked at again. Healthy machines answer within a second.
+/// Time limit for reading a machine that a later round reads again. Healthy machines respond within
+/// a second.
 const GLANCE: Duration = Duration::from_secs(2);
-/// Time for the look at a machine in the last stage, after which there may be no API server to record another request.
+/// Time limit for reading a machine in the last stage. It is longer because there may be no second
+/// chance: afterwards, no API server may be left to record a request.
 const LAST_LOOK: Duration = Duration::from_secs(6);
-/// Time without an answer after which a worker no longer holds the last stage back. Talos stops its API after the Pods.
+/// Time without a response after which a worker counts as stopped, and no longer delays the last
+/// stage. Talos stops its API only after the Pods.
 const SILENCE: Duration = Duration::from_secs(5);
-/// Time after which a shutdown that a person has requested no longer begins. The machines may have booted since then, and no record shows it.
+/// Time within which a shutdown that a person has requested must begin. After a longer delay, the
+/// machines may have lost power and booted again, and no record would show that.
 const LATEST_START: Duration = Duration::from_mins(1);
 
 /// What a round may do.
 #[derive(Debug)]
 pub enum Round {
-    /// It asks no machine, for this reason.
+    /// The round asks no machine to stop, for this reason.
     Waiting(Halt),
-    /// It asks the workers, under the disruption lock.
+    /// The round asks the workers to stop, under the disruption lock.
     Workers,
-    /// It asks all machines that are left.
+    /// The round asks all remaining machines to stop.
     Last,
 }
 
@@ -45,47 +53,49 @@ pub enum Round {
 pub struct Survey<F> {
     /// What the round may do.
     pub round: Round,
-    /// What the UPS of the cluster calls for.
+    /// Whether the UPS of the cluster still calls for a shutdown.
     pub need: Need,
-    /// The approved machines; none if the secrets of the cluster cannot be read.
+    /// One look for each approved machine. Empty if the secrets of the cluster cannot be read.
     pub looks: Vec<Look<F>>,
     /// The names of the cluster's Nodes, if they were read.
     pub nodes: Vec<String>,
 }
 
-/// The effort for the look at a machine.
+/// How long to try to read a machine.
 #[derive(Clone, Copy, Debug)]
 pub struct Patience {
-    /// The time limit.
+    /// The time limit for all attempts.
     pub limit: Duration,
-    /// Whether a look that fails is repeated within that limit.
+    /// Whether a failed read is repeated within the limit.
     pub tries_again: bool,
 }
 
-/// A look at a machine.
+/// The result of reading one machine in a round.
 #[derive(Debug)]
 pub struct Look<F> {
-    /// The machine.
+    /// The machine that was read.
     pub machine: TalosMachine,
-    /// Its answer, or why it has given none.
+    /// The response of the machine, or why there is none.
     pub result: Result<Answering<F>, ReadFailure>,
-    /// For how long it could not be read.
+    /// For how long the machine has been unreadable.
     pub silent_for: Duration,
 }
 
-/// A machine that answers.
+/// What a responding machine has reported.
 #[derive(Debug)]
 pub struct Answering<F> {
-    /// Its boot ID.
+    /// The ID of the current boot.
     pub boot_id: String,
-    /// Its stage.
+    /// The stage that Talos reports.
     pub stage: Stage,
-    /// The proof, which holds the connection.
+    /// The proof that the machine was just read. It holds the connection on which the request is
+    /// sent.
     pub fresh: F,
 }
 
 impl Round {
-    /// Selects the round. `locked` is the result of the attempt to acquire the disruption lock.
+    /// Decides what the next round may do. `locked` is the result of the attempt to acquire the
+    /// disruption lock.
     pub fn of(
         facts: &OperationFacts,
         deadline: Deadline,
@@ -111,7 +121,8 @@ impl Round {
             return Self::after(ReadFailure::new(failure.cause, text));
         }
         let mut workers = approved(facts).filter(|machine| !is_last(facts, machine));
-        let is_off = |machine| entry(operation, machine).is_some_and(|own| own.phase == Stopped);
+        let is_off =
+            |machine| entry(operation, machine).is_some_and(|entry| entry.phase == Stopped);
         if workers.all(is_off) {
             Self::Last
         } else {
@@ -119,7 +130,8 @@ impl Round {
         }
     }
 
-    /// Waits after a failure. There is no time for a person, so the next round tries again.
+    /// Returns a round that waits because of a failure. Even a failure that would pause another
+    /// operation is retried in the next round, because there is no time to wait for a person.
     pub fn after(failure: ReadFailure) -> Self {
         Self::Waiting(match Halt::from(failure) {
             wait @ Halt::Wait(_) => wait,
@@ -127,7 +139,7 @@ impl Round {
         })
     }
 
-    /// Returns how much effort the look at a machine gets.
+    /// Returns how long this round tries to read a machine.
     pub fn patience(&self, facts: &OperationFacts, machine: &TalosMachine) -> Patience {
         let is_last_chance = match self {
             Self::Last => recorded(&facts.operation, machine).is_none(),
@@ -140,18 +152,19 @@ impl Round {
     }
 }
 
-/// Decides about one round.
+/// Decides from what a round has read which machines are asked to stop, and what the status says.
 pub fn hurry<F>(
     facts: &OperationFacts,
     deadline: Deadline,
     survey: Survey<F>,
     settings: &Settings,
 ) -> Plan<F> {
-    if let Some(mut ended) = end(facts, deadline, &survey) {
-        // Only the machines that were asked remain, and nobody watches them any more.
-        ended.machines().retain(|own| own.recorded_at.is_some());
-        for own in ended.machines() {
-            own.completed_at = Some(Time(facts.now));
+    if let Some(mut ended) = final_status(facts, deadline, &survey) {
+        // Keep only the entries of machines that were asked to stop. Mark them as completed,
+        // because the operation no longer watches them.
+        ended.machines().retain(|entry| entry.recorded_at.is_some());
+        for entry in ended.machines() {
+            entry.completed_at = Some(Time(facts.now));
         }
         return ended.report(Next::OnEvent).into();
     }
@@ -161,7 +174,8 @@ pub fn hurry<F>(
         first: Vec::new(),
         last: Vec::new(),
     };
-    // While no control plane is asked, the API server stays, and another round can try again.
+    // The last stage ends only once it has reached a control plane or the machine of this process.
+    // Until then the API server keeps running, so another round can try again.
     let is_reached = |look: &Look<F>| {
         is_last(facts, &look.machine)
             && (look.result.is_ok() || recorded(&facts.operation, &look.machine).is_some())
@@ -176,7 +190,8 @@ pub fn hurry<F>(
         } else {
             &mut burst.first
         };
-        if let Some(fresh) = note(facts, &mut draft, &survey.round, is_final, look, settings) {
+        if let Some(fresh) = record_look(facts, &mut draft, &survey.round, is_final, look, settings)
+        {
             orders.push((name, Order::Power(fresh, Power::Shutdown { force: true })));
         }
     }
@@ -198,8 +213,13 @@ pub fn hurry<F>(
     Plan::Burst(Box::new(BurstPlan::new(burst, draft.finish())))
 }
 
-/// Returns the last status if the shutdown must send nothing more.
-fn end<F>(facts: &OperationFacts, deadline: Deadline, survey: &Survey<F>) -> Option<Draft> {
+/// Returns the final status if the shutdown must send nothing more: another shutdown has superseded
+/// it, it is no longer needed, machines have booted again, or it is too late.
+fn final_status<F>(
+    facts: &OperationFacts,
+    deadline: Deadline,
+    survey: &Survey<F>,
+) -> Option<Draft> {
     if let Some(other) = &facts.superseded_by {
         let result = format!(
             "{other} has already asked the machines to shut down, so this operation has ended"
@@ -248,34 +268,38 @@ fn end<F>(facts: &OperationFacts, deadline: Deadline, survey: &Survey<F>) -> Opt
     Some(facts.draft().ended(reason::SHUTDOWN_INCOMPLETE, &result))
 }
 
-/// Returns the machines that show that the cluster has recovered: those that were asked and run on a new boot, or else all that answer if each
-/// has a new boot. One other machine may reboot for another reason, such as its upgrade.
+/// Returns the machines with a new boot ID, if they show that the cluster has recovered.
+///
+/// That is the case if a machine that was asked to stop has a new boot ID, or if every responding
+/// machine has one. Any other new boot proves nothing, because a single machine may reboot for
+/// another reason, such as an upgrade.
 fn booted_again<F>(facts: &OperationFacts, looks: &[Look<F>]) -> Vec<String> {
     let mut rebooted = Vec::new();
-    let mut is_certain = false;
+    let mut is_asked_machine_back = false;
     let mut is_any_on_old_boot = false;
     for look in looks {
-        let Some(own) = entry(&facts.operation, &look.machine) else {
+        let Some(stored) = entry(&facts.operation, &look.machine) else {
             continue;
         };
-        let Some((before, answer)) = own.boot_id.as_ref().zip(look.result.as_ref().ok()) else {
+        let Some((before, answer)) = stored.boot_id.as_ref().zip(look.result.as_ref().ok()) else {
             continue;
         };
         if *before == answer.boot_id {
             is_any_on_old_boot = true;
         } else {
-            is_certain |= own.recorded_at.is_some();
+            is_asked_machine_back |= stored.recorded_at.is_some();
             rebooted.push(look.machine.label());
         }
     }
-    if is_any_on_old_boot && !is_certain {
+    if is_any_on_old_boot && !is_asked_machine_back {
         rebooted.clear();
     }
     rebooted
 }
 
-/// Stores a look in the entry of its machine. Returns the proof if the machine is asked now. No round follows a final one.
-fn note<F>(
+/// Writes the result of a look into the entry of its machine. Returns the proof if the machine is
+/// asked to stop in this round. `is_final` says that no other round follows.
+fn record_look<F>(
     facts: &OperationFacts,
     draft: &mut Draft,
     round: &Round,
@@ -285,12 +309,12 @@ fn note<F>(
 ) -> Option<F> {
     let machine = &look.machine;
     let is_silent = look.result.is_err() && look.silent_for >= SILENCE.min(settings.silence);
-    let own = draft.machine(&machine.name_any());
-    own.hostname = machine.hostname().map(str::to_owned);
-    if own.recorded_at.is_some() {
+    let entry = draft.machine(&machine.name_any());
+    entry.hostname = machine.hostname().map(str::to_owned);
+    if entry.recorded_at.is_some() {
         if is_silent {
-            own.phase = Stopped;
-            own.stopped_at.get_or_insert(Time(facts.now));
+            entry.phase = Stopped;
+            entry.stopped_at.get_or_insert(Time(facts.now));
         }
         return None;
     }
@@ -298,15 +322,16 @@ fn note<F>(
         Ok(answer) => answer,
         Err(failure) => {
             if is_final {
-                // As in record 0067, it is recorded as down, and is back when it answers at all.
-                record(own, "Shutdown", Time(facts.now));
-                own.boot_id = None;
-                own.phase = Stopped;
+                // No round follows, so record the machine as stopped (record 0067). Without a boot
+                // ID, it counts as back as soon as it responds.
+                record(entry, "Shutdown", Time(facts.now));
+                entry.boot_id = None;
+                entry.phase = Stopped;
             } else if is_silent {
-                own.phase = Stopped;
+                entry.phase = Stopped;
             }
             let text = format!("it was not asked: {}", failure.message);
-            own.message = Some(shorten(&text, LINE_MAX));
+            entry.message = Some(shorten(&text, LINE_MAX));
             return None;
         }
     };
@@ -316,19 +341,20 @@ fn note<F>(
         Round::Workers => !is_last(facts, machine) && !is_writing,
         Round::Last => true,
     };
-    own.boot_id = Some(answer.boot_id);
+    entry.boot_id = Some(answer.boot_id);
     if !is_due {
         let text = "it is installing or wiping, so it is asked in the last stage";
-        own.phase = Pending;
-        own.message = is_writing.then(|| text.to_owned());
+        entry.phase = Pending;
+        entry.message = is_writing.then(|| text.to_owned());
         return None;
     }
-    record(own, "Shutdown", Time(facts.now));
-    own.phase = InProgress;
+    record(entry, "Shutdown", Time(facts.now));
+    entry.phase = InProgress;
     Some(answer.fresh)
 }
 
-/// Whether a shutdown would interrupt an installation or a wipe. From Talos 1.13 on, the stage does not show the installation of an upgrade.
+/// Whether a shutdown would interrupt an installation or a wipe. From Talos 1.13 on, the stage does
+/// not show that an upgrade is being installed, so the status of the machine is checked too.
 fn writes_its_disk<F>(machine: &TalosMachine, answer: &Answering<F>) -> bool {
     let is_installing = crate::talos::calls::is_installing(machine, Some(&answer.boot_id));
     match answer.stage {
@@ -337,16 +363,22 @@ fn writes_its_disk<F>(machine: &TalosMachine, answer: &Answering<F>) -> bool {
     }
 }
 
-/// Whether the policy has created the shutdown, and no request is recorded yet. After the first one, the shutdown is finished.
+/// Whether the shutdown still depends on the UPS: the policy has created it, and it has recorded no
+/// request yet. After its first request, it goes on even if the mains return.
 fn follows_ups(facts: &OperationFacts) -> bool {
-    let statuses = facts.operation.status.iter();
-    let mut entries = statuses.flat_map(|status| &status.machines);
-    is_for_power_cut(&facts.operation) && entries.all(|own| own.recorded_at.is_none())
+    is_for_power_cut(&facts.operation)
+        && facts
+            .operation
+            .entries()
+            .iter()
+            .all(|entry| entry.recorded_at.is_none())
 }
 
 fn approved(facts: &OperationFacts) -> impl Iterator<Item = &TalosMachine> {
-    let machines = facts.machines.iter();
-    machines.filter(|machine| machine.is_approved())
+    facts
+        .machines
+        .iter()
+        .filter(|machine| machine.is_approved())
 }
 
 #[cfg(test)]
