@@ -1,52 +1,60 @@
-//! Tells the reconciler of a machine what requests do to it.
+//! Tells the reconciler of a machine which operations and reclaims affect that machine.
 
 use super::conflicts::{awaits_endpoint, holds_configurations, is_over, may_act_on};
 use super::kinds::{Kind, NodeAction, Request};
 use super::reboot_policy::is_policy_reboot;
-use crate::Parsed;
 use crate::machines::Actor;
 use crate::reclaim::CompetingReclaim;
+use crate::{MachineExt as _, OperationExt as _, Parsed};
 use ichor_crds::{MachineOperationPhase, MachineReclaim, TalosMachine, TalosOperation};
 use kube::ResourceExt;
 
-/// Whether a machine replaces another control plane of its cluster, and joins before that one leaves.
+/// Whether the machine is the new control plane in an unfinished replacement, and joins etcd before
+/// the old control plane leaves.
 pub fn replaces<'a>(
     machine: &TalosMachine,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
 ) -> bool {
     let name = machine.name_any();
     operations.into_iter().any(|operation| {
-        let block = Kind::of(&operation.spec).replacement();
-        let is_for_it =
-            block.is_some_and(|it| it.replacement == name && it.unreachable != Some(true));
-        is_for_it && !is_over(operation)
+        let replacement = Kind::of(&operation.spec).replacement();
+        let joins_first = replacement
+            .is_some_and(|block| block.replacement == name && block.unreachable != Some(true));
+        joins_first && !is_over(operation)
     })
 }
 
-/// Finds the request that acts on a machine [one-actor-per-machine]. The caller passes the reclaims for its UUID and addresses.
+/// Returns the reclaim or the operation that acts on a machine [one-actor-per-machine]. An active
+/// reclaim takes precedence.
+///
+/// `reclaims` must contain only the reclaims for the UUID and the addresses of the machine.
 pub fn actor<'a>(
     machine: &TalosMachine,
     reclaims: impl IntoIterator<Item = &'a Parsed<MachineReclaim>>,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
 ) -> Option<Actor> {
     let name = machine.name_any();
-    let mut reclaims = reclaims.into_iter();
-    let reclaim = reclaims.find(|one| CompetingReclaim::of(one).active);
-    let reclaim = reclaim.map(|one| Actor::Reclaim(one.name_any()));
+    let active_reclaim = reclaims
+        .into_iter()
+        .find(|reclaim| CompetingReclaim::of(reclaim).active);
+    if let Some(reclaim) = active_reclaim {
+        return Some(Actor::Reclaim(reclaim.name_any()));
+    }
     let cluster = machine.spec.cluster_ref.as_ref();
-    let acting = operations.into_iter().filter(|one| {
-        cluster == Some(&one.spec.cluster_ref)
-            && match awaits_endpoint(one) {
+    let acting = operations.into_iter().filter(|operation| {
+        cluster == Some(&operation.spec.cluster_ref)
+            && match awaits_endpoint(operation) {
                 Some(restored) => restored != name,
-                None => may_act_on(one, &name) || holds_configurations(one),
+                None => may_act_on(operation, &name) || holds_configurations(operation),
             }
     });
-    // The reboot policy gives way to every other request.
-    let operation = acting.min_by_key(|one| is_policy_reboot(one));
-    reclaim.or_else(|| operation.map(|one| Actor::Operation(one.name_any())))
+    // Every other operation takes precedence over a reboot by the reboot policy.
+    let first = acting.min_by_key(|operation| is_policy_reboot(operation))?;
+    Some(Actor::Operation(first.name_any()))
 }
 
-/// Returns the boot on which `actor` has recorded the reboot of a machine.
+/// Returns the boot ID that the machine had when `actor` recorded its reboot, or `None` if no
+/// reboot is recorded.
 pub fn rebooted_on<'a>(
     machine: &TalosMachine,
     actor: &Actor,
@@ -55,14 +63,22 @@ pub fn rebooted_on<'a>(
     let Actor::Operation(name) = actor else {
         return None;
     };
-    let operation = operations.into_iter().find(|it| it.name_any() == *name)?;
-    let mut entries = operation.status.as_ref()?.machines.iter();
-    let entry = entries.find(|it| it.name == machine.name_any())?;
-    let is_reboot = entry.recorded_request.as_deref() == Some("Reboot");
-    entry.boot_id.clone().filter(|_| is_reboot)
+    let operation = operations
+        .into_iter()
+        .find(|operation| operation.name_any() == *name)?;
+    let entry = operation
+        .entries()
+        .iter()
+        .find(|entry| entry.name == machine.name_any())?;
+    if entry.recorded_request.as_deref() == Some("Reboot") {
+        entry.boot_id.clone()
+    } else {
+        None
+    }
 }
 
-/// Whether `actor` still expects its machine to return. Until it fails, a silent machine may only be rebooting.
+/// Whether `actor` still expects its machine to return. Until the operation has failed, a machine
+/// that does not respond may just be rebooting.
 pub fn awaits<'a>(
     actor: &Actor,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
@@ -73,35 +89,30 @@ pub fn awaits<'a>(
     let operation = operations
         .into_iter()
         .find(|operation| operation.metadata.name.as_ref() == Some(name));
-    operation
-        .and_then(|operation| operation.status.as_ref()?.failure_reason.as_ref())
-        .is_none()
+    operation.is_none_or(|operation| operation.failure_reason().is_none())
 }
 
-/// Whether a completed power-off has ended the boot on which a machine was seen last [off-on-purpose]. One of a release up to 0.5.0 lacks
-/// `warned`, and does not count: an upgrade that waits for that machine would start with the upgrade of Ichor.
+/// Whether a completed power-off has ended the last known boot of a machine [off-on-purpose].
+///
+/// Power-offs by Ichor 0.5.0 or older lack `warned`, and are ignored. Otherwise, upgrading Ichor
+/// would start a rollout that has been waiting for the machine.
 pub fn has_powered_off<'a>(
     machine: &TalosMachine,
     operations: impl IntoIterator<Item = &'a TalosOperation>,
 ) -> bool {
-    let boot = machine
-        .status
-        .as_ref()
-        .and_then(|status| status.boot_id.as_ref());
+    let boot = machine.boot_id();
     let power_offs = operations.into_iter().filter(|operation| {
         matches!(
             Request::of(&operation.spec),
             Request::Node(NodeAction::PowerOff, _)
         )
     });
-    let mut entries = power_offs
-        .flat_map(|operation| &operation.status)
-        .flat_map(|status| &status.machines);
+    let mut entries = power_offs.flat_map(TalosOperation::entries);
     boot.is_some()
         && entries.any(|entry| {
             entry.phase == MachineOperationPhase::Stopped
                 && entry.warned == Some(true)
-                && entry.boot_id.as_ref() == boot
+                && entry.boot_id.as_deref() == boot
                 && entry.name == machine.name_any()
         })
 }

@@ -1,16 +1,16 @@
 //! Selects the machines on which an operation works next.
 
-use super::conclude::{halted, reported, said};
+use super::conclude::{halted, message_with_name, report_progress};
 use super::kinds::{Kind, Planner, Procedure, Request, Scope, is_member, next_stage, planner};
 use super::reboot_policy::{self, is_policy_reboot};
 use super::rules::{missing_cluster, obstacle};
 use super::withdrawal::{WITHDRAWN, is_automatic, is_unwanted, is_withdrawn};
 use super::{Halt, OperationFacts, Report, Settings, worker_first};
-use crate::Next;
 use crate::cluster::drain;
 use crate::common::text::{hash, listed};
 use crate::config::image::Registration;
 use crate::operations::steps::{Step, Task, Terms, UpgradeGoal};
+use crate::{MachineExt as _, Next, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Completed, Held, InProgress, Pending};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{MachineOperationStatus, TalosCluster, TalosOperation};
@@ -22,12 +22,13 @@ use std::time::Duration;
 /// What an operation does next.
 #[derive(Debug)]
 pub enum Turn {
-    /// It only writes its status.
+    /// The operation only writes its status.
     Report(Box<Report>),
-    /// A rollout starts these machines, if the maintenance windows and health checks of its cluster allow it. After its last batch, there are
-    /// none, and it only waits for storage.
+    /// A rollout starts these machines, if the maintenance windows and health checks of its cluster
+    /// allow it. After the last batch, the list is empty, and the rollout only waits for storage to
+    /// recover.
     Start(Vec<Task>),
-    /// It makes one step for each of these machines.
+    /// The operation makes one step for each of these machines.
     Continue(Vec<Task>),
 }
 
@@ -37,7 +38,8 @@ impl From<Report> for Turn {
     }
 }
 
-/// Returns the names of the machines that the next step must read; `None` for all machines of the cluster.
+/// Returns the names of the machines that the next step must read, or `None` if it must read all
+/// machines of the cluster.
 pub fn needed(operation: &TalosOperation) -> Option<Vec<String>> {
     if looks_ahead(operation) || replans(operation) || worker_first::is_only_planned(operation) {
         return None;
@@ -45,27 +47,34 @@ pub fn needed(operation: &TalosOperation) -> Option<Vec<String>> {
     worked_on(operation)
 }
 
-/// Whether the reboot policy selects the next machines of its operation, or looks whether they still depend on one that has failed.
+/// Whether the reboot policy plans its operation again, which requires all machines of the cluster.
+/// The policy does so when no machine is in progress, or after a failure.
 pub fn replans(operation: &TalosOperation) -> bool {
-    let status = operation.status.iter();
-    let mut working = status
-        .filter(|it| it.failure_reason.is_none())
-        .flat_map(super::in_progress);
-    is_policy_reboot(operation) && !working.any(|it| it.failed.is_none())
+    let is_working = operation.failure_reason().is_none()
+        && operation
+            .entries()
+            .iter()
+            .any(|entry| entry.phase == InProgress && entry.failed.is_none());
+    is_policy_reboot(operation) && !is_working
 }
 
-/// Returns whether this is an upgrade of Talos in which no machine is past its pull. It then checks the schematics of all its machines.
+/// Whether this is a Talos upgrade in which no machine has got beyond pulling its image. At that
+/// point, the upgrade checks the schematics of all its machines.
 fn looks_ahead(operation: &TalosOperation) -> bool {
-    let mut entries = operation.status.iter().flat_map(|it| &it.machines);
-    let is_early = |it: &MachineOperationStatus| match it.phase {
+    let is_early = |entry: &MachineOperationStatus| match entry.phase {
         Pending | Held => true,
-        InProgress => (it.step.as_deref()).is_none_or(|step| step == Step::PullImage.id()),
+        InProgress => entry
+            .step
+            .as_deref()
+            .is_none_or(|step| step == Step::PullImage.id()),
         _ => false,
     };
-    matches!(Request::of(&operation.spec), Request::TalosUpgrade(_)) && entries.all(is_early)
+    matches!(Request::of(&operation.spec), Request::TalosUpgrade(_))
+        && operation.entries().iter().all(is_early)
 }
 
-/// Returns the names of the machines that the next step works on; `None` for all machines of the cluster.
+/// Returns the names of the machines that the next step works on, or `None` for all machines of the
+/// cluster.
 pub fn worked_on(operation: &TalosOperation) -> Option<Vec<String>> {
     let request = Request::of(&operation.spec);
     match request.kind().scope {
@@ -75,20 +84,25 @@ pub fn worked_on(operation: &TalosOperation) -> Option<Vec<String>> {
         }
         Scope::Cluster(_) => {}
     }
-    let entries = current(&operation.status.as_ref()?.machines);
+    let entries = current(operation.entries());
     let is_planned = !request.is_shutdown() && !entries.is_empty();
-    is_planned.then(|| entries.iter().map(|it| it.name.clone()).collect())
+    is_planned.then(|| entries.iter().map(|entry| entry.name.clone()).collect())
 }
 
 /// Returns the machines that are in progress, or else those of the next batch.
 fn current(entries: &[MachineOperationStatus]) -> Vec<&MachineOperationStatus> {
-    let begun: Vec<_> = entries.iter().filter(|it| it.phase == InProgress).collect();
+    let begun: Vec<_> = entries
+        .iter()
+        .filter(|entry| entry.phase == InProgress)
+        .collect();
     if !begun.is_empty() {
         return begun;
     }
-    let pending = || entries.iter().filter(|it| it.phase == Pending);
-    let batch = pending().next().map(|it| it.batch);
-    pending().filter(|it| Some(it.batch) == batch).collect()
+    let pending = || entries.iter().filter(|entry| entry.phase == Pending);
+    let next_batch = pending().next().map(|entry| entry.batch);
+    pending()
+        .filter(|entry| Some(entry.batch) == next_batch)
+        .collect()
 }
 
 /// Decides what an operation does next.
@@ -96,91 +110,133 @@ pub fn next(facts: &OperationFacts, settings: &Settings) -> Turn {
     turn(facts, settings).unwrap_or_else(|halt| halted(facts, halt, settings).into())
 }
 
+/// Brings the plan up to date, and then selects the tasks. The error says why the operation cannot
+/// continue.
 fn turn(facts: &OperationFacts, settings: &Settings) -> Result<Turn, Halt> {
-    let (spec, status) = (&facts.operation.spec, facts.status());
+    let spec = &facts.operation.spec;
     let is_rollout = Kind::of(spec).is_rollout();
-    let (stage, mut entries) = (status.stage.as_deref(), status.machines);
+    let status = facts.status();
+    let stage = status.stage.as_deref();
+    let awaits_storage = status.storage_baseline.is_some();
+    let mut entries = status.machines;
+
     if is_withdrawn(facts, &entries) {
-        return Ok(withdrawn(facts).into());
+        return Ok(report_withdrawal(facts).into());
     }
     if let Some(draft) = worker_first::give_up(facts, settings) {
-        return Ok(reported(facts, draft, Next::After(Duration::ZERO)).into());
+        return Ok(report_progress(facts, draft, Next::After(Duration::ZERO)).into());
     }
     if is_policy_reboot(&facts.operation) {
         let revised = reboot_policy::revised(facts);
-        if revised.is_some() || (entries.is_empty() && status.storage_baseline.is_none()) {
-            return Ok(stored(facts, None, revised.unwrap_or_default()));
+        if revised.is_some() || (entries.is_empty() && !awaits_storage) {
+            return Ok(store_plan(facts, None, revised.unwrap_or_default()));
         }
-        worker_first::await_workers(facts, settings).map_or(Ok(()), Err)?;
+        if let Some(halt) = worker_first::await_workers(facts, settings) {
+            return Err(halt);
+        }
     } else if let Some(draft) = worker_first::requeue(facts) {
-        return Ok(reported(facts, draft, Next::After(Duration::ZERO)).into());
+        return Ok(report_progress(facts, draft, Next::After(Duration::ZERO)).into());
     }
+
     if current(&entries).is_empty() && add_latecomers(facts, stage, &mut entries)? {
-        return Ok(stored(facts, stage, entries));
+        return Ok(store_plan(facts, stage, entries));
     }
-    if let Some(next) = next_stage(spec, stage).filter(|_| current(&entries).is_empty()) {
-        obstacle(facts)
-            .filter(|_| !is_rollout)
-            .map_or(Ok(()), Err)?;
-        let mut new = planned(facts, &*next)?;
-        // The result names the claims that were lost, and the machines that were skipped.
-        for entry in &mut new {
-            let earlier = entries.iter().find(|it| it.name == entry.name);
-            entry.volumes = earlier.and_then(|it| it.volumes.clone());
-        }
-        entries.retain(|it| {
-            (it.phase == Held || !is_rollout) && new.iter().all(|new| new.name != it.name)
-        });
-        entries.append(&mut new);
-        return Ok(stored(facts, next.stage(), entries));
+    let is_stage_done = current(&entries).is_empty();
+    if is_stage_done && let Some(following) = next_stage(spec, stage) {
+        return begin_stage(facts, &*following, entries);
     }
+
     let planner = planner(spec, stage)
         .ok_or_else(|| Halt::Fail("the operation has no such steps".to_owned()))?;
-    if is_rollout && entries.is_empty() && status.storage_baseline.is_none() {
-        return Ok(stored(facts, stage, planned(facts, &*planner)?));
+    if is_rollout && entries.is_empty() && !awaits_storage {
+        return Ok(store_plan(facts, stage, plan_entries(facts, &*planner)?));
     }
     if end_departed(facts, &mut entries) {
-        // Another control plane must get the snapshot.
+        // If a restore loses the control plane that was to start etcd from the snapshot, it goes
+        // back to the wipe. Another control plane then gets the snapshot.
         let stage = if stage == Some("recover") {
             Some("wipe")
         } else {
             stage
         };
-        return Ok(stored(facts, stage, entries));
+        return Ok(store_plan(facts, stage, entries));
     }
     if let Some(halt) = obstacle(facts) {
         return Err(halt);
     }
     if entries.is_empty() && !is_rollout {
-        entries = planned(facts, &*planner)?;
+        entries = plan_entries(facts, &*planner)?;
     }
-    let (failed, mut working): (Vec<_>, Vec<_>) = current(&entries)
+    if awaits_storage && current(&entries).is_empty() {
+        return Ok(Turn::Start(Vec::new()));
+    }
+    select_tasks(facts, &*planner, &entries, settings)
+}
+
+/// Plans the stage of `planner`, and merges its entries with those of the earlier stages.
+fn begin_stage(
+    facts: &OperationFacts,
+    planner: &dyn Planner,
+    mut entries: Vec<MachineOperationStatus>,
+) -> Result<Turn, Halt> {
+    let is_rollout = Kind::of(&facts.operation.spec).is_rollout();
+    if !is_rollout && let Some(halt) = obstacle(facts) {
+        return Err(halt);
+    }
+    let mut new_entries = plan_entries(facts, planner)?;
+    // The result of the operation names the lost PVCs and the skipped machines, so both are carried
+    // over from the earlier stages.
+    for entry in &mut new_entries {
+        entry.volumes = entries
+            .iter()
+            .find(|earlier| earlier.name == entry.name)
+            .and_then(|earlier| earlier.volumes.clone());
+    }
+    entries.retain(|earlier| {
+        let is_planned_again = new_entries.iter().any(|entry| entry.name == earlier.name);
+        (earlier.phase == Held || !is_rollout) && !is_planned_again
+    });
+    entries.append(&mut new_entries);
+    Ok(store_plan(facts, planner.stage(), entries))
+}
+
+/// Returns the tasks for the current batch. If a machine has failed, the operation fails only when
+/// no other machine of the batch has work left.
+fn select_tasks(
+    facts: &OperationFacts,
+    planner: &dyn Planner,
+    entries: &[MachineOperationStatus],
+    settings: &Settings,
+) -> Result<Turn, Halt> {
+    let operation = &facts.operation;
+    let (failed, mut working): (Vec<_>, Vec<_>) = current(entries)
         .into_iter()
-        .partition(|it| it.failed == Some(true));
-    // A pause or a deletion stops every machine before its request.
-    if spec.paused == Some(true) || facts.operation.metadata.deletion_timestamp.is_some() {
-        working.retain(|it| it.recorded_at.is_some() || only_uncordons(facts, it));
+        .partition(|entry| entry.failed == Some(true));
+    // If the operation is paused or deleted, a machine continues only if its request is already
+    // recorded, or if it just needs to be uncordoned.
+    if operation.spec.paused == Some(true) || operation.metadata.deletion_timestamp.is_some() {
+        working.retain(|entry| entry.recorded_at.is_some() || only_uncordons(facts, entry));
     }
     if working.is_empty() && !failed.is_empty() {
-        return Err(Halt::Fail(listed(
-            &failed.into_iter().map(said).collect::<Vec<_>>(),
-        )));
+        let failures: Vec<_> = failed.into_iter().map(message_with_name).collect();
+        return Err(Halt::Fail(listed(&failures)));
     }
-    let starts = is_rollout && working.iter().all(|it| it.phase == Pending);
-    let tasks = working
-        .into_iter()
-        .filter_map(|it| task(facts, &*planner, it, settings).transpose());
-    let only_storage_is_left = status.storage_baseline.is_some() && current(&entries).is_empty();
-    Ok(match tasks.collect::<Result<Vec<_>, _>>()? {
-        tasks if only_storage_is_left => Turn::Start(tasks),
-        tasks if tasks.is_empty() => {
-            reported(facts, facts.draft(), Next::After(settings.watch)).into()
-        }
-        tasks if starts => Turn::Start(tasks),
-        tasks => Turn::Continue(tasks),
+    let starts_batch = Kind::of(&operation.spec).is_rollout()
+        && working.iter().all(|entry| entry.phase == Pending);
+    let mut tasks = Vec::new();
+    for entry in working {
+        tasks.extend(task(facts, planner, entry, settings)?);
+    }
+    Ok(if tasks.is_empty() {
+        report_progress(facts, facts.draft(), Next::After(settings.watch)).into()
+    } else if starts_batch {
+        Turn::Start(tasks)
+    } else {
+        Turn::Continue(tasks)
     })
 }
 
+/// Whether a rolling reboot has skipped this machine, and still has to uncordon it.
 fn only_uncordons(facts: &OperationFacts, entry: &MachineOperationStatus) -> bool {
     let skips_machines =
         is_policy_reboot(&facts.operation) || worker_first::is_given_up(&facts.operation);
@@ -188,17 +244,18 @@ fn only_uncordons(facts: &OperationFacts, entry: &MachineOperationStatus) -> boo
 }
 
 /// Ends an automatic upgrade to a version that the spec of its cluster no longer has.
-fn withdrawn(facts: &OperationFacts) -> Report {
+fn report_withdrawal(facts: &OperationFacts) -> Report {
     let mut draft = facts.draft();
     draft
         .machines()
-        .retain(|it| !matches!(it.phase, Pending | InProgress));
+        .retain(|entry| !matches!(entry.phase, Pending | InProgress));
     draft
         .ended(reason::WITHDRAWN, WITHDRAWN)
         .report(Next::OnEvent)
 }
 
-fn stored(
+/// Writes the stage and the entries to the status, and asks for the next reconcile at once.
+fn store_plan(
     facts: &OperationFacts,
     stage: Option<&str>,
     entries: Vec<MachineOperationStatus>,
@@ -208,22 +265,22 @@ fn stored(
     if needed(&facts.operation).is_none() {
         worker_first::record_order(&mut draft, facts);
     }
-    reported(facts, draft, Next::After(Duration::ZERO)).into()
+    report_progress(facts, draft, Next::After(Duration::ZERO)).into()
 }
 
 /// Returns the entries of a new operation or stage.
-fn planned(
+fn plan_entries(
     facts: &OperationFacts,
     planner: &dyn Planner,
 ) -> Result<Vec<MachineOperationStatus>, Halt> {
     let spec = &facts.operation.spec;
-    let own = facts.own_node.as_deref().filter(|_| facts.is_own_cluster);
+    let own_node = worker_first::own_node(facts);
     let cluster = facts
         .cluster
         .as_ref()
         .ok_or_else(|| missing_cluster(facts))?;
-    let plan =
-        Procedure::of_stage(planner, spec, cluster, &facts.machines, own).map_err(Halt::Fail)?;
+    let plan = Procedure::of_stage(planner, spec, cluster, &facts.machines, own_node)
+        .map_err(Halt::Fail)?;
     let entries = plan.batches.iter().zip(1..).flat_map(|(batch, number)| {
         batch
             .machines
@@ -248,87 +305,114 @@ fn planned(
     Ok(entries.chain(held).collect())
 }
 
-/// Adds the machines that were approved during a stage that must not end without them. Returns whether there was one.
+/// Adds the machines that were approved during the stage, if the stage must not end without them.
+/// Returns whether any machine was added.
 fn add_latecomers(
     facts: &OperationFacts,
     stage: Option<&str>,
     entries: &mut Vec<MachineOperationStatus>,
 ) -> Result<bool, Halt> {
-    let Some(planner) = planner(&facts.operation.spec, stage).filter(|it| it.includes_latecomers())
+    let Some(planner) =
+        planner(&facts.operation.spec, stage).filter(|planner| planner.includes_latecomers())
     else {
         return Ok(false);
     };
     let done: BTreeSet<_> = entries
         .iter()
-        .filter(|it| it.phase == Completed)
-        .map(|it| &it.name)
+        .filter(|entry| entry.phase == Completed)
+        .map(|entry| &entry.name)
         .collect();
-    let mut late = planned(facts, &*planner)?;
-    late.retain(|it| !done.contains(&it.name));
-    entries.retain(|it| late.iter().all(|late| late.name != it.name));
-    let has_any = !late.is_empty();
-    entries.append(&mut late);
-    Ok(has_any)
+    let mut latecomers = plan_entries(facts, &*planner)?;
+    latecomers.retain(|latecomer| !done.contains(&latecomer.name));
+    entries.retain(|entry| {
+        latecomers
+            .iter()
+            .all(|latecomer| latecomer.name != entry.name)
+    });
+    let has_added = !latecomers.is_empty();
+    entries.append(&mut latecomers);
+    Ok(has_added)
 }
 
-/// Ends the current entries whose machines have left the cluster, and returns whether there was one. For a removal, this is its last step, and
-/// discovery may have registered the machine again. A rollout or a restore skips a machine that a person has removed.
+/// Ends the current entries whose machines have left the cluster. Returns whether any entry ended.
+///
+/// For a removal, leaving the cluster is the last step, so the entry is completed, even if
+/// discovery has registered the machine again. A rollout or a restore skips a machine that a person
+/// has removed.
 fn end_departed(facts: &OperationFacts, entries: &mut [MachineOperationStatus]) -> bool {
     let spec = &facts.operation.spec;
-    let members = facts.machines.iter().filter(|it| is_member(spec, it));
-    let members: Vec<String> = members.map(ResourceExt::name_any).collect();
-    let mut names = worked_on(&facts.operation).unwrap_or_default();
-    names.retain(|name| !members.contains(name));
+    let members: Vec<String> = facts
+        .machines
+        .iter()
+        .filter(|machine| is_member(spec, machine))
+        .map(ResourceExt::name_any)
+        .collect();
+    let mut departed = worked_on(&facts.operation).unwrap_or_default();
+    departed.retain(|name| !members.contains(name));
     let mut has_ended = false;
-    for entry in entries.iter_mut().filter(|it| names.contains(&it.name)) {
+    for entry in entries
+        .iter_mut()
+        .filter(|entry| departed.contains(&entry.name))
+    {
         if entry.step.as_deref() == Some(Step::DeleteMachine.id()) {
             entry.phase = Completed;
         } else if Kind::of(spec).has_batches() {
-            (entry.phase, entry.message) = (Held, Some("it has left the cluster".to_owned()));
+            entry.phase = Held;
+            entry.message = Some("it has left the cluster".to_owned());
         } else {
             continue;
         }
-        (entry.step, entry.failed, entry.completed_at) = (None, None, Some(Time(facts.now)));
+        entry.step = None;
+        entry.failed = None;
+        entry.completed_at = Some(Time(facts.now));
         has_ended = true;
     }
     has_ended
 }
 
+/// Builds the task for an entry. Returns `None` if its machine or the cluster was not found.
 fn task(
     facts: &OperationFacts,
     planner: &dyn Planner,
     entry: &MachineOperationStatus,
     settings: &Settings,
 ) -> Result<Option<Task>, Halt> {
-    let machine = facts.machines.iter().find(|it| it.name_any() == entry.name);
+    let machine = facts
+        .machines
+        .iter()
+        .find(|machine| machine.name_any() == entry.name);
     let Some((cluster, machine)) = facts.cluster.as_ref().zip(machine) else {
         return Ok(None);
     };
     let request = Request::of(&facts.operation.spec);
     let since = entry.recorded_at.as_ref().or(entry.started_at.as_ref());
-    let (mut entry, mut steps) = (entry.clone(), planner.steps());
-    // A person has put the machine on hold since the start, or has changed the version. Unless it has got a request, it is only uncordoned.
+    let mut entry = entry.clone();
+    let mut steps = planner.steps();
+    // Since the rollout began, a person may have put the machine on hold or changed the version.
+    // The machine is then only uncordoned, unless a request is already recorded for it.
     let is_reverted = matches!(request, Request::TalosUpgrade(_)) && is_unwanted(facts);
     let reverted =
         is_reverted.then(|| "the TalosCluster no longer asks for this version".to_owned());
-    if let Some(why) = planner
-        .hold(machine)
-        .or(reverted)
-        .filter(|_| entry.recorded_request.is_none())
+    if entry.recorded_request.is_none()
+        && let Some(why) = planner.hold(machine).or(reverted)
     {
-        (entry.step, entry.message, steps) = (None, Some(why), vec![Step::Uncordon]);
+        entry.step = None;
+        entry.message = Some(why);
+        steps = vec![Step::Uncordon];
     }
     if only_uncordons(facts, &entry) {
         steps = vec![Step::Uncordon];
     }
-    let upgrade = planner.upgrade(cluster, machine).map_err(Halt::Fail)?;
-    let upgrade = upgrade.map(|upgrade| {
-        let schematics = schematics(facts, planner, cluster);
-        Box::new(UpgradeGoal {
-            upgrade,
-            schematics,
-        })
-    });
+    let upgrade = planner
+        .upgrade(cluster, machine)
+        .map_err(Halt::Fail)?
+        .map(|upgrade| {
+            let schematics = schematics(facts, planner, cluster);
+            Box::new(UpgradeGoal {
+                upgrade,
+                schematics,
+            })
+        });
     let staged =
         is_policy_reboot(&facts.operation).then(|| reboot_policy::staged(&mut entry, machine));
     let must_settle = worker_first::must_settle(&facts.operation, &entry, machine);
@@ -356,7 +440,9 @@ fn task(
     }))
 }
 
-/// The names of Cilium's Jobs contain this, so its form can never change.
+/// Identifies the current attempt of an operation. The ID changes with each resume.
+///
+/// The names of the Jobs that install Cilium contain the ID, so its format must never change.
 fn attempt_id(operation: &TalosOperation) -> String {
     let uid = operation.metadata.uid.as_deref().unwrap_or_default();
     let retry = operation
@@ -370,7 +456,8 @@ fn attempt_id(operation: &TalosOperation) -> String {
     )
 }
 
-/// Returns the schematics that the machines of an upgrade get from the specs, while it looks ahead.
+/// Returns the distinct schematics that the specs give to the machines of an upgrade. The list is
+/// empty unless [`looks_ahead`] is true.
 fn schematics(
     facts: &OperationFacts,
     planner: &dyn Planner,
@@ -379,31 +466,32 @@ fn schematics(
     if !looks_ahead(&facts.operation) {
         return Vec::new();
     }
-    let entries = facts.operation.status.iter().flat_map(|it| &it.machines);
-    let names: BTreeSet<_> = entries
-        .filter(|it| it.phase != Held)
-        .map(|it| &it.name)
-        .collect();
-    let mut all = Vec::new();
-    for machine in facts
-        .machines
+    let names: BTreeSet<_> = facts
+        .operation
+        .entries()
         .iter()
-        .filter(|it| names.contains(&it.name_any()))
-    {
-        let upgrade = planner.upgrade(cluster, machine).ok().flatten();
-        let runs = machine
-            .status
-            .as_ref()
-            .and_then(|it| it.running_image.as_deref());
-        let own = upgrade
-            .zip(runs)
-            .and_then(|(it, runs)| it.schematic_for(runs).cloned());
-        all.extend(own.filter(|it| !all.contains(it)));
+        .filter(|entry| entry.phase != Held)
+        .map(|entry| &entry.name)
+        .collect();
+    let mut distinct = Vec::new();
+    for machine in &facts.machines {
+        if names.contains(&machine.name_any())
+            && let Ok(Some(upgrade)) = planner.upgrade(cluster, machine)
+            && let Some(running) = machine.running_image()
+            && let Some(schematic) = upgrade.schematic_for(running)
+            && !distinct.contains(schematic)
+        {
+            distinct.push(schematic.clone());
+        }
     }
-    all
+    distinct
 }
 
+/// Whether the spec asks Ichor to bootstrap etcd, and the bootstrap has not completed yet.
 fn awaits_bootstrap(cluster: &TalosCluster) -> bool {
-    let record = cluster.status.as_ref().and_then(|it| it.bootstrap.as_ref());
-    cluster.spec.bootstrap && record.is_none_or(|it| it.completed_at.is_none())
+    let record = cluster
+        .status
+        .as_ref()
+        .and_then(|status| status.bootstrap.as_ref());
+    cluster.spec.bootstrap && record.is_none_or(|record| record.completed_at.is_none())
 }

@@ -1,7 +1,9 @@
-//! Keeps an operation and a change of the configuration off two control planes at the same time [one-control-plane-at-a-time].
+//! Prevents an operation and a configuration change from working on two control planes at the same
+//! time [one-control-plane-at-a-time].
 //!
-//! Each side stores its record, and then reads that of the other side from the API server. So at least one of them sees the other. If both
-//! do, the change takes its record back. If its process is killed before that, its trial ends by itself.
+//! Each side first stores its own record, and then reads the other side's record from the API
+//! server. So at least one side sees the other. If both do, the configuration change removes its
+//! record. If the process is killed before it can do so, the trial of the change ends by itself.
 
 use super::conflicts::is_over;
 use super::kinds::Request;
@@ -14,10 +16,9 @@ use crate::last_change::trial_record;
 use crate::machines::Stored;
 use crate::talos::calls::Method;
 use crate::talos::membership::health;
+use crate::{MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
-use ichor_crds::{
-    MachineOperationPhase, MachineOperationStatus, MachineRole, TalosMachine, TalosOperation,
-};
+use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 
 /// Returns the name of the operation that has one of these control planes in progress.
@@ -36,29 +37,36 @@ pub fn operation_on<'a>(
     working.map(TalosOperation::name_any).min()
 }
 
-/// An operation that waits for a person holds nothing. The person's write precedes its next reading of the machines.
+/// Returns the entries in progress for which a change of another control plane has to wait.
 ///
-/// Nor does a blocked drain, whose Pod may need the change. The end of the drain is stored before the reconcile that makes the call reads
-/// the other control planes.
+/// An operation that waits for a person blocks no change. That is safe, because the person's edit
+/// is stored before the operation reads the machines again.
+///
+/// A blocked drain blocks no change either, because the blocking Pod may need that change. That is
+/// safe, too: the end of the drain is stored first, and a later reconcile reads the other control
+/// planes before it makes the call.
 fn in_progress(operation: &TalosOperation) -> impl Iterator<Item = &MachineOperationStatus> {
-    let is_stopped = is_over(operation) || is_held(operation) || has_blocked_drain(operation);
+    let is_stopped = is_over(operation)
+        || is_held(operation)
+        || has_blocked_drain(operation)
+        || operation.failure_reason().is_some();
     let is_paused = operation.spec.paused == Some(true);
-    let statuses = operation.status.iter();
-    let working = statuses.filter(move |status| !is_stopped && status.failure_reason.is_none());
-    working
-        .flat_map(|status| &status.machines)
-        .filter(move |entry| {
-            entry.phase == MachineOperationPhase::InProgress
-                && (!is_paused || entry.recorded_at.is_some())
-        })
+    operation.entries().iter().filter(move |entry| {
+        !is_stopped
+            && entry.phase == MachineOperationPhase::InProgress
+            && (!is_paused || entry.recorded_at.is_some())
+    })
 }
 
-/// Returns the task that has yet to reboot or upgrade a control plane. It is alone in its batch.
+/// Returns the task that has yet to reboot or upgrade a control plane. A control plane is always
+/// alone in its batch.
 ///
-/// Its first step stores the result of the health check, so the entry is in progress before the reconcile that makes the call reads the
-/// other control planes.
+/// The entry in progress is the operation's record. The first step stores it together with the
+/// result of the health check. A later reconcile then reads the other control planes before it
+/// makes the call.
 pub fn contender<'a>(operation: &TalosOperation, tasks: &'a [Task]) -> Option<&'a Task> {
-    // A wait for a change would give the drain its time again, and it would hold the next control plane for that long.
+    // A blocked drain does not wait for a change. The wait would restart the time limit of the
+    // drain, and the operation would block the change of the next control plane for that long.
     if has_blocked_drain(operation) {
         return None;
     }
@@ -66,13 +74,14 @@ pub fn contender<'a>(operation: &TalosOperation, tasks: &'a [Task]) -> Option<&'
     tasks.iter().find(|task| {
         let call = task.entry.recorded_request.as_deref();
         let is_before_call = call.is_none_or(|call| call == Method::Install.name());
-        task.machine.spec.role == Some(MachineRole::ControlPlane)
-            && (task.reboots() || upgrades_kubernetes)
-            && is_before_call
+        task.machine.is_control_plane() && (task.reboots() || upgrades_kubernetes) && is_before_call
     })
 }
 
-/// Returns what that task waits for. `control_planes` were read from the API server after the operation.
+/// Returns a wait if another control plane must first stay healthy with its last change.
+///
+/// `task` comes from [`contender`]. The caller must read `control_planes` from the API server after
+/// it has read the operation.
 pub fn awaited_change<'a>(
     task: &Task,
     control_planes: impl IntoIterator<Item = &'a TalosMachine>,
@@ -80,7 +89,7 @@ pub fn awaited_change<'a>(
     let changing = control_planes.into_iter().filter(|other| {
         other.metadata.name != task.machine.metadata.name
             && other.is_approved()
-            && other.spec.role == Some(MachineRole::ControlPlane)
+            && other.is_control_plane()
             && awaits_verdict(other, task)
     });
     let name = changing.map(TalosMachine::label).min()?;
@@ -90,7 +99,10 @@ pub fn awaited_change<'a>(
     ))
 }
 
-/// A change of a machine that was sick before it never gets a verdict, so the wait for it ends with the time of a trial.
+/// Whether the last change of a machine may still turn out to have failed.
+///
+/// If the machine was already unhealthy before the change, the change never gets a verdict. The
+/// wait then ends after three settle times, the duration of a trial.
 fn awaits_verdict(machine: &TalosMachine, task: &Task) -> bool {
     let Some(status) = &machine.status else {
         return false;

@@ -40,7 +40,8 @@ impl<F> RequestPlan<F> {
         &self.status
     }
 
-    /// Returns the orders, by machine, if the operation, as stored by the API server, has all records.
+    /// Returns the orders with the names of their machines, or `None` if a record is missing in
+    /// `written`, the operation as the API server has stored it.
     pub fn recorded(self, written: &TalosOperation) -> Option<Vec<(String, Recorded<Order<F>>)>> {
         recorded(self.orders, &self.status, written)
     }
@@ -51,36 +52,45 @@ pub fn halted(facts: &OperationFacts, halt: Halt, settings: &Settings) -> Report
     facts.draft().report_halt(facts.limited(halt), settings)
 }
 
-/// Combines the progress of machines. The operation halts only if all of them do, so that a machine in progress is finished.
-pub fn conclude<F>(facts: &OperationFacts, all: Vec<Progress<F>>, settings: &Settings) -> Plan<F> {
+/// Combines the progress of all machines. The operation halts only when no machine can continue, so
+/// that one machine's problem does not interrupt the others.
+pub fn conclude<F>(
+    facts: &OperationFacts,
+    outcomes: Vec<Progress<F>>,
+    settings: &Settings,
+) -> Plan<F> {
     let is_rollout = Kind::of(&facts.operation.spec).is_rollout();
     let mut draft = facts.draft();
-    let (mut orders, mut halts, mut again) = (Vec::new(), Vec::new(), Vec::new());
     let mut clean_ups = all_steps(&facts.operation.spec);
-    // The policies leave only the uncordon of a machine that they skip.
+    // A policy that skips a machine still uncordons it, even if the request has no such step.
     clean_ups.push(Step::Uncordon);
     clean_ups.retain(|step| step.purpose() == Purpose::CleanUp);
-    let mut is_cleaning = false;
-    let has_finished_one = all
+    let has_finished_one = outcomes
         .iter()
         .any(|progress| matches!(progress.state, State::Done));
-    for Progress { mut entry, state } in all {
-        // A machine that was already stopped needs no more consent, and its clean-up has its own limit.
+
+    let mut orders = Vec::new();
+    let mut halts = Vec::new();
+    let mut delays = Vec::new();
+    let mut is_cleaning = false;
+    for Progress { mut entry, state } in outcomes {
         is_cleaning |= clean_ups
             .iter()
-            .any(|it| entry.step.as_deref() == Some(it.id()));
+            .any(|step| entry.step.as_deref() == Some(step.id()));
         match state {
             State::Halted(halt) if is_rollout => {
                 let halt = with_remedy(&facts.operation, &entry, halt);
-                halts.push(noted(&mut entry, halt));
+                halts.push(note_halt(&mut entry, halt));
             }
             State::Halted(halt) => halts.push(with_remedy(&facts.operation, &entry, halt)),
             State::Requests(order, _) => orders.push((entry.name.clone(), order)),
-            State::Watching | State::Moved(_) => again.push(settings.watch),
-            State::Advanced => again.push(Duration::ZERO),
+            State::Watching | State::Moved(_) => delays.push(settings.watch),
+            State::Advanced => delays.push(Duration::ZERO),
             State::Done => {
-                again.push(Duration::ZERO);
-                entry = if is_rollout { brief(entry) } else { entry };
+                delays.push(Duration::ZERO);
+                if is_rollout {
+                    entry = without_records(entry);
+                }
             }
         }
         if is_rollout || entry.phase != Pending {
@@ -88,25 +98,31 @@ pub fn conclude<F>(facts: &OperationFacts, all: Vec<Progress<F>>, settings: &Set
             *draft.machine(&name) = entry;
         }
     }
-    // A machine whose pull has failed gets no attempt while others of its batch are in progress.
+    // A failed pull is not retried while other machines of the batch are in progress. Its checks
+    // may be stale by the time that one of them finishes, so the machine starts over.
     if has_finished_one {
         draft.machines().iter_mut().for_each(pull::forget);
     }
     if !orders.is_empty() {
-        let status = progress(facts, draft).finish();
+        let status = set_progress(facts, draft).finish();
         return Plan::Request(Box::new(RequestPlan { orders, status }));
     }
-    let halt = halts
+    // A failure takes precedence over a wait.
+    let first_halt = halts
         .into_iter()
-        .min_by_key(|it| matches!(it, Halt::Wait(_)));
-    Plan::Report(Box::new(match (again.into_iter().min(), halt) {
+        .min_by_key(|halt| matches!(halt, Halt::Wait(_)));
+    let report = match (delays.into_iter().min(), first_halt) {
+        // The consent cannot expire during a clean-up: the machine was already stopped, and the
+        // clean-up has its own time limit.
         (None, Some(halt)) if is_cleaning => draft.report_halt(halt, settings),
         (None, Some(halt)) => draft.report_halt(facts.limited(halt), settings),
-        (again, _) => reported(facts, draft, Next::After(again.unwrap_or(settings.watch))),
-    }))
+        (delay, _) => report_progress(facts, draft, Next::After(delay.unwrap_or(settings.watch))),
+    };
+    Plan::Report(Box::new(report))
 }
 
-/// Says how an upgrade or a removal goes on without an unreachable machine. After a request, the machine is expected to be away.
+/// Adds advice on how an upgrade or a removal can continue without an unreachable machine. There is
+/// no advice once a request is recorded, because the machine is then expected to be unreachable.
 fn with_remedy(operation: &TalosOperation, entry: &MachineOperationStatus, halt: Halt) -> Halt {
     let remedy = match Request::of(&operation.spec) {
         Request::Node(NodeAction::Remove, node) if node.unreachable != Some(true) => REMOVE_IF_GONE,
@@ -123,15 +139,17 @@ fn with_remedy(operation: &TalosOperation, entry: &MachineOperationStatus, halt:
     }
 }
 
-/// Notes a halt in the entry of its machine, and returns it with the name of the machine.
-fn noted(entry: &mut MachineOperationStatus, halt: Halt) -> Halt {
+/// Writes a halt into the entry of its machine. Returns the halt with the name of the machine added
+/// to its text.
+fn note_halt(entry: &mut MachineOperationStatus, halt: Halt) -> Halt {
     let before = entry.message.replace(shorten(halt.text(), LINE_MAX));
-    let text = said(entry);
+    let text = message_with_name(entry);
     let Halt::Wait(wait) = halt else {
         entry.failed = (entry.phase == InProgress).then_some(true);
         return Halt::Fail(text);
     };
-    // After its request, the message of a machine is a part of the result.
+    // Once a request is recorded, the message of the entry becomes part of the operation's result.
+    // A passing wait must not overwrite it.
     if entry.recorded_at.is_some() {
         entry.message = before;
     }
@@ -141,16 +159,19 @@ fn noted(entry: &mut MachineOperationStatus, halt: Halt) -> Halt {
     })
 }
 
-/// Returns the message of a machine with its name.
-pub(super) fn said(entry: &MachineOperationStatus) -> String {
+/// Returns the message of an entry, prefixed with the name of its machine.
+pub(super) fn message_with_name(entry: &MachineOperationStatus) -> String {
     let name = entry.hostname.as_ref().unwrap_or(&entry.name);
     format!("{name}: {}", entry.message.as_deref().unwrap_or_default())
 }
 
-/// Drops the records of a machine that is done, because the status of a rollout may have thousands.
-fn brief(entry: MachineOperationStatus) -> MachineOperationStatus {
+/// Drops the records of a machine that is done. This keeps the status small, which may list
+/// thousands of machines.
+fn without_records(entry: MachineOperationStatus) -> MachineOperationStatus {
     MachineOperationStatus {
-        // The status of the machine may still be from this boot. Then neither the reboot policy nor the overview may ask for a reboot again.
+        // The status of the TalosMachine may still describe the boot before the reboot. The old
+        // boot ID lets the reboot policy and the overview see that, so they do not ask for another
+        // reboot.
         boot_id: entry.boot_id,
         name: entry.name,
         hostname: entry.hostname,
@@ -164,64 +185,63 @@ fn brief(entry: MachineOperationStatus) -> MachineOperationStatus {
 }
 
 /// Reports the progress, or the end if no machine is left.
-pub(super) fn reported(facts: &OperationFacts, mut draft: Draft, next: Next) -> Report {
+pub(super) fn report_progress(facts: &OperationFacts, mut draft: Draft, next: Next) -> Report {
     let operation = &facts.operation;
-    let is_open = |it: &MachineOperationStatus| matches!(it.phase, Pending | InProgress);
+    let is_open = |entry: &MachineOperationStatus| matches!(entry.phase, Pending | InProgress);
     let has_begun = Kind::of(&operation.spec).is_rollout() || !draft.machines().is_empty();
     let is_last = next_stage(&operation.spec, draft.stage()).is_none();
     if !has_begun || !is_last || draft.awaits_storage() || draft.machines().iter().any(is_open) {
-        return progress(facts, draft).report(next);
+        return set_progress(facts, draft).report(next);
     }
     let namespace = operation.metadata.namespace.as_deref();
-    let result =
-        planner(&operation.spec, draft.stage()).map(|it| it.result(draft.machines(), namespace));
-    let mut result = shorten(&result.unwrap_or_default(), 2 * LINE_MAX);
+    let full_result = planner(&operation.spec, draft.stage())
+        .map(|planner| planner.result(draft.machines(), namespace))
+        .unwrap_or_default();
+    let mut result = shorten(&full_result, 2 * LINE_MAX);
     if is_policy_reboot(operation) && !facts.cluster.iter().all(is_rolling) {
         result.push_str(". It has ended because rebootPolicy is no longer rolling, so other machines may still need a reboot");
     }
     draft.completed(&result).report(Next::OnEvent)
 }
 
-/// Reports the current step. A rollout has only one reason, because each change of it is an Event.
-fn progress(facts: &OperationFacts, mut draft: Draft) -> Draft {
+/// Writes the current step into the status. A rollout only reports how many machines are left, with
+/// a fixed reason, because each change of the reason causes an Event.
+fn set_progress(facts: &OperationFacts, mut draft: Draft) -> Draft {
     let spec = &facts.operation.spec;
     let kind = Kind::of(spec);
     let steps = planner(spec, draft.stage())
-        .map(|it| it.steps())
+        .map(|planner| planner.steps())
         .unwrap_or_default();
-    let stage = draft
+    let prefix = draft
         .stage()
-        .map(|it| format!("{it}: "))
+        .map(|stage| format!("{stage}: "))
         .unwrap_or_default();
     let entries = draft.machines();
-    let one = entries
-        .iter()
-        .filter(|_| !kind.is_rollout())
-        .find_map(|entry| {
-            let step = steps
-                .iter()
-                .find(|it| entry.step.as_deref() == Some(it.id()))?;
-            let typed = kind.node().map_or(&entry.name, |node| &node.name);
-            let name = entry.hostname.as_ref().unwrap_or(typed);
-            Some((
-                step.declaration().reason,
-                format!("{name}: {}", step.label()),
-            ))
-        });
-    let (reason, text) = one.unwrap_or_else(|| {
-        let left = entries
+    let describe_step = |entry: &MachineOperationStatus| {
+        let step = steps
             .iter()
-            .filter(|it| matches!(it.phase, Pending | InProgress));
-        (
-            IN_PROGRESS,
-            format!(
-                "{stage}{} of {} machines are left",
-                left.count(),
-                entries.len()
-            ),
-        )
-    });
-    draft.running(reason, &text)
+            .find(|step| entry.step.as_deref() == Some(step.id()))?;
+        let requested_name = kind.node().map_or(&entry.name, |node| &node.name);
+        let name = entry.hostname.as_ref().unwrap_or(requested_name);
+        Some((
+            step.declaration().reason,
+            format!("{name}: {}", step.label()),
+        ))
+    };
+    let current_step = if kind.is_rollout() {
+        None
+    } else {
+        entries.iter().find_map(describe_step)
+    };
+    if let Some((reason, text)) = current_step {
+        return draft.running(reason, &text);
+    }
+    let left = entries
+        .iter()
+        .filter(|entry| matches!(entry.phase, Pending | InProgress))
+        .count();
+    let text = format!("{prefix}{left} of {} machines are left", entries.len());
+    draft.running(IN_PROGRESS, &text)
 }
 
 #[cfg(test)]
@@ -230,7 +250,7 @@ mod tests {
 
     #[test]
     fn a_machine_that_is_done_keeps_its_old_boot_and_loses_its_record() {
-        let done = brief(MachineOperationStatus {
+        let done = without_records(MachineOperationStatus {
             boot_id: Some("boot-1".to_owned()),
             recorded_request: Some("Reboot".to_owned()),
             ..MachineOperationStatus::default()

@@ -1,47 +1,51 @@
-//! Determines what waits for an operation: its machines [one-actor-per-machine], the configurations of its cluster, and other operations.
+//! Determines what has to wait for an operation: its machines [one-actor-per-machine],
+//! configuration changes in its cluster, and other operations.
 
 use super::kinds::{Class, Holds, Kind, Request, Scope};
 use super::preflight::is_held;
 use super::reboot_policy::is_policy_reboot;
-use crate::Parsed;
 use crate::operations::steps::{Step, pull};
+use crate::{OperationExt as _, Parsed};
 use ichor_crds::{
     MachineOperationPhase, OperationPhase, TalosOperation, TalosOperationSpec, is_copied,
 };
 
-/// Whether the operation may affect the machine `name` of its cluster. If it cannot be read completely, it may affect any machine, unless it
-/// is known to be finished or for another one [isolate-undecodable-objects].
+/// Whether the operation may affect the machine `name` of its cluster.
+///
+/// An operation that cannot be decoded completely may affect any machine, unless it is known to be
+/// finished or to name another machine [isolate-undecodable-objects].
 pub fn may_act_on(operation: &Parsed<TalosOperation>, name: &str) -> bool {
-    let is_for_one = Kind::of(&operation.spec).machine().is_some();
-    acts_on(operation, name) || (!operation.is_complete() && !is_for_one && !is_over(operation))
+    let names_machine = Kind::of(&operation.spec).machine().is_some();
+    acts_on(operation, name) || (!operation.is_complete() && !names_machine && !is_over(operation))
 }
 
 /// Whether an unfinished operation is for the machine `name`, or in progress on it.
 fn acts_on(operation: &TalosOperation, name: &str) -> bool {
-    let (kind, status) = (Kind::of(&operation.spec), operation.status.as_ref());
-    // A rollout or a restore that has failed lets a person repair its machine, also by a new installation. So does any operation that is held.
-    let has_failed = status.is_some_and(|it| it.failure_reason.is_some());
-    // The corrected manifests come from the configuration of the control plane.
+    let kind = Kind::of(&operation.spec);
+    let has_failed = operation.failure_reason().is_some();
+    // A held operation releases its machines, so that a person can repair or reinstall them. So
+    // does a failed rollout or restore. A failed update of the manifests releases its control
+    // plane, because the corrected manifests come from the configuration of that machine.
     let allows_repair =
         kind.has_batches() || matches!(Request::of(&operation.spec), Request::ApplyManifests(_));
     if is_over(operation) || is_held(operation) || (has_failed && allows_repair) {
         return false;
     }
-    let mut entries = status.into_iter().flat_map(|it| &it.machines);
-    let entry = entries.find(|it| it.name == name);
+    let entry = operation.entries().iter().find(|entry| entry.name == name);
     let is_named = kind.machine() == Some(name);
     match kind.scope {
-        // The new machine needs its configuration, and the old one may need a repair until it leaves.
+        // A replacement never blocks the new machine, which needs its configuration. After a
+        // failure, it also releases the old machine for a repair, unless its removal has begun.
         Scope::Replacement(_) => is_named && (entry.is_some() || !has_failed),
         Scope::Node(_) | Scope::Cluster(_) => {
-            is_named || entry.is_some_and(|it| it.phase == MachineOperationPhase::InProgress)
+            is_named || entry.is_some_and(|entry| entry.phase == MachineOperationPhase::InProgress)
         }
     }
 }
 
-/// Whether no machine of the operation's cluster may get a configuration.
+/// Whether the operation blocks configuration changes for all machines of its cluster.
 pub fn holds_configurations(operation: &TalosOperation) -> bool {
-    let phase = operation.status.as_ref().map(|it| it.phase);
+    let phase = operation.phase();
     match Kind::of(&operation.spec).holds {
         Holds::OwnMachines => false,
         Holds::Cluster => phase == Some(OperationPhase::InProgress) && !is_copied(operation),
@@ -49,34 +53,37 @@ pub fn holds_configurations(operation: &TalosOperation) -> bool {
     }
 }
 
-/// Returns the machine on which a restore has started etcd, while it waits for the endpoint. Only a change of this machine can repair a VIP
+/// Returns the machine on which a restore has started etcd, while the restore waits for the
+/// cluster's endpoint. Only a configuration change on that machine can repair a VIP
 /// [endpoint-survives].
 pub fn awaits_endpoint(operation: &TalosOperation) -> Option<&str> {
-    let status = operation
-        .status
-        .as_ref()
-        .filter(|_| is_restoring(operation))?;
+    if !is_restoring(operation) {
+        return None;
+    }
     let step = Step::MarkRestore.id();
-    let mut entries = status.machines.iter();
-    let entry = entries.find(|it| it.step.as_deref() == Some(step))?;
+    let entry = operation
+        .entries()
+        .iter()
+        .find(|entry| entry.step.as_deref() == Some(step))?;
     Some(&entry.name)
 }
 
-/// Whether a restore has checked its machines, and is neither completed nor failed. Until then, a new control plane may get its configuration.
+/// Whether a restore is past the stage `check`, and has neither completed nor failed. During the
+/// check, a new control plane may still get its configuration.
 pub fn is_restoring(operation: &TalosOperation) -> bool {
-    let status = operation
+    let stage = operation
         .status
         .as_ref()
-        .filter(|it| it.failure_reason.is_none());
-    let stage = status.and_then(|it| it.stage.as_deref());
+        .and_then(|status| status.stage.as_deref());
     Kind::of(&operation.spec).class == Class::Restore
-        && stage.is_some_and(|it| it != "check")
+        && stage.is_some_and(|stage| stage != "check")
+        && operation.failure_reason().is_none()
         && !is_over(operation)
 }
 
 /// Whether the operation does nothing any more: it is completed, or a copy [copies-start-nothing].
 pub fn is_over(operation: &TalosOperation) -> bool {
-    is_completed(operation) || is_copied(operation)
+    operation.phase() == Some(OperationPhase::Completed) || is_copied(operation)
 }
 
 /// Returns the operation that installs or upgrades Cilium, if there is one that has not ended.
@@ -106,31 +113,23 @@ pub fn waits_for(new: &TalosOperationSpec, other: &TalosOperation) -> bool {
     if Request::of(new).has_deadline() {
         return false;
     }
-    // "A shutdown is blocked only by another shutdown that has already recorded a machine" (record 0067, decision 3).
-    let has_recorded = other
-        .status
-        .as_ref()
-        .is_some_and(|status| !status.machines.is_empty());
+    // "A shutdown is blocked only by another shutdown that has already recorded a machine"
+    // (record 0067, decision 3).
+    let has_recorded = !other.entries().is_empty();
     Request::of(&other.spec).is_shutdown() && has_recorded
 }
 
-/// Whether a new operation of this class has to wait for `other`. It may pass one that has failed or waits.
+/// Whether a new operation of this class has to wait for `other`. Some classes may start while
+/// `other` is in the phase `Paused`, that is, while it has failed or is waiting.
 pub fn holds_back(other: &TalosOperation, class: Class) -> bool {
-    let is_paused = other
-        .status
-        .as_ref()
-        .is_some_and(|status| status.phase == OperationPhase::Paused);
-    let mut passed_by = Kind::of(&other.spec).passed_by;
-    if is_held(other) || pull::is_awaited(other) {
-        passed_by = &[Class::Direct, Class::Restore];
-    }
+    let is_paused = other.phase() == Some(OperationPhase::Paused);
+    let passed_by: &[Class] = if is_held(other) || pull::is_awaited(other) {
+        &[Class::Direct, Class::Restore]
+    } else {
+        Kind::of(&other.spec).passed_by
+    };
     let lets_pass = is_paused && (is_policy_reboot(other) || passed_by.contains(&class));
     !is_over(other) && !lets_pass
-}
-
-fn is_completed(operation: &TalosOperation) -> bool {
-    let status = operation.status.as_ref();
-    status.is_some_and(|status| status.phase == OperationPhase::Completed)
 }
 
 /// Returns the names of the machines that the operation acts on, as far as they are known.
@@ -140,8 +139,7 @@ pub fn machines_of(operation: &TalosOperation) -> Vec<String> {
         Scope::Replacement(block) => Some(&block.replacement),
         Scope::Cluster(_) => None,
     };
-    let entries = operation.status.iter().flat_map(|it| &it.machines);
-    let listed = entries.map(|it| &it.name);
+    let listed = operation.entries().iter().map(|entry| &entry.name);
     named.into_iter().chain(listed).cloned().collect()
 }
 

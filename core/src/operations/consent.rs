@@ -1,7 +1,10 @@
-//! Limits the time for which an operation waits. After weeks, nobody expects any more that a machine is stopped or wiped [consent-expires].
+//! Limits how long an operation may wait [consent-expires].
+//!
+//! A person who asked to stop or wipe a machine does not expect that to happen weeks later.
 
 use super::kinds::Kind;
 use super::wipe;
+use crate::HasConditions as _;
 use crate::common::time::{elapsed, in_words};
 use ichor_crds::TalosOperation;
 use ichor_crds::conditions::{WAITING, machine, operation as reason};
@@ -12,7 +15,7 @@ use std::time::Duration;
 /// Time after which an operation that waits for its machine needs a person again.
 pub(super) const CONSENT: Duration = Duration::from_mins(15);
 
-/// Which waits of an operation use up its consent.
+/// The properties of an operation that decide which of its waits have the time limit [`CONSENT`].
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Consent {
     is_rollout: bool,
@@ -31,11 +34,16 @@ impl Consent {
         }
     }
 
-    /// Whether a wait with this reason has a limit. Another request may take hours, and a rollout that a finding holds goes on by itself, as it
-    /// does when its window opens.
+    /// Whether a wait with this reason has a time limit.
+    ///
+    /// A wait for another request has no limit, because that request may take hours. A rollout that
+    /// is held by a failed preflight check has none either: it continues by itself, as it does when
+    /// its maintenance window opens.
     pub(super) fn limits(self, wait: &str) -> bool {
         match wait {
-            // The person who resumes the operation itself consents again. One who ends the pause of its machine or cluster may not know of it.
+            // The operation's own pause has no limit, because the person who resumes it consents
+            // again. A person who unpauses a machine or a cluster may not know that an operation is
+            // waiting.
             reason::PAUSED => !self.is_paused && (!self.is_rollout || self.is_wipe_ahead),
             machine::CLUSTER_SHUTTING_DOWN => self.is_wipe_ahead,
             reason::FINDING_UNCONFIRMED => !self.is_rollout,
@@ -50,8 +58,11 @@ impl Consent {
         }
     }
 
-    /// Whether the time of a stored condition is the start of a wait with a limit. A pause under an earlier spec may have been the
-    /// operation's own.
+    /// Whether the `lastTransitionTime` of a stored condition is the start of a wait with a time
+    /// limit.
+    ///
+    /// A pause that was recorded for an earlier generation of the spec is ignored, because it may
+    /// have been the operation's own pause.
     pub(super) fn runs_since(self, condition: &Condition) -> bool {
         condition.type_ == WAITING
             && self.limits(&condition.reason)
@@ -60,19 +71,25 @@ impl Consent {
     }
 }
 
-/// Says why a wipe may not begin, even if its wait is over now. No controller has ended that wait in time if Ichor was down with its cluster.
-/// An edit of the spec since then is a confirmation or a resume.
+/// Returns a failure message if a wipe has waited too long to begin, even if the cause of the wait
+/// is gone now.
+///
+/// Usually, the controller fails the operation when the limit is reached. It cannot do so if Ichor
+/// was down together with its cluster. An edit of the spec since the wait is a confirmation or a
+/// resume, and renews the consent.
 pub(super) fn expired_wipe(operation: &TalosOperation, now: Timestamp) -> Option<String> {
     let consent = Consent::of(operation);
-    let mut conditions = operation.status.as_ref()?.conditions.iter();
-    let waiting = conditions.find(|condition| consent.runs_since(condition))?;
+    let waiting = operation
+        .conditions()
+        .iter()
+        .find(|condition| consent.runs_since(condition))?;
     let has_expired = consent.is_wipe_ahead
         && waiting.observed_generation == consent.generation
         && elapsed(waiting.last_transition_time.0, now) >= CONSENT;
     has_expired.then(|| expiry(&waiting.message))
 }
 
-/// Returns the failure of an operation that has waited too long for this cause.
+/// Returns the failure message for an operation that has waited too long because of `cause`.
 pub(super) fn expiry(cause: &str) -> String {
     format!(
         "the operation could not continue within {}: {cause}",

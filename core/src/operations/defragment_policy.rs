@@ -17,8 +17,10 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::time::Duration;
 
+/// The start of the names of the operations that this policy creates.
 const PREFIX: &str = "auto-defragment-";
-/// Minimum time between two defragmentations, so that one that does not help, or that a person has deleted, is not repeated at once.
+/// Minimum time between two defragmentations. Without it, the policy would at once repeat an
+/// operation that did not help, or that a person has deleted.
 const INTERVAL: Duration = Duration::from_hours(24);
 
 /// What the policy does now.
@@ -26,15 +28,19 @@ const INTERVAL: Duration = Duration::from_hours(24);
 pub enum Decision {
     /// Nothing is due.
     Nothing,
-    /// It is due, and waits for the other operations and for the control planes.
+    /// A defragmentation is due, but waits until all operations have ended and all control planes
+    /// are running.
     Later,
-    /// It decides again after this time, when a maintenance window opens. An operation that waited for it would block other rollouts.
+    /// The next maintenance window opens after this time, and the policy decides again then. An
+    /// operation that was created now would block other rollouts while it waits.
     After(Duration),
-    /// It creates this operation, and records the time. If it exists already, a process was killed before it wrote the status.
+    /// The caller creates this operation, and records the time in the status of the cluster. The
+    /// operation already exists if an earlier process was killed between those two writes.
     Start(Box<TalosOperation>),
 }
 
-/// Decides for a cluster with its new status, its approved control planes and its operations.
+/// Decides whether to defragment etcd now. `status` is the cluster's new status, and
+/// `control_planes` are its approved control planes.
 pub fn decide(
     cluster: &TalosCluster,
     status: &TalosClusterStatus,
@@ -46,17 +52,17 @@ pub fn decide(
     let is_wanted = spec.defragment_policy == Some(DefragmentPolicy::Automatic)
         && spec.paused != Some(true)
         && !is_being_adopted(cluster);
-    let is_calm =
-        operations.iter().all(|it| is_over(it)) && control_planes.iter().all(|it| is_running(it));
+    let is_calm = operations.iter().all(|operation| is_over(operation))
+        && control_planes.iter().all(|machine| is_running(machine));
     let last = status.last_automatic_defragment.as_ref();
-    let mut earlier = operations
+    let is_recent = operations
         .iter()
-        .filter_map(|it| completion(it))
-        .chain(last);
-    let is_recent = earlier.any(|at| elapsed(at.0, now) < INTERVAL);
-    let is_under_way = operations
-        .iter()
-        .any(|it| it.spec.kind == OperationKind::EtcdDefragment && !is_over(it));
+        .filter_map(|operation| completion(operation))
+        .chain(last)
+        .any(|time| elapsed(time.0, now) < INTERVAL);
+    let is_under_way = operations.iter().any(|operation| {
+        operation.spec.kind == OperationKind::EtcdDefragment && !is_over(operation)
+    });
     if !is_wanted || is_under_way || is_recent || !status.etcd.as_ref().is_some_and(is_due) {
         return Decision::Nothing;
     }
@@ -65,37 +71,42 @@ pub fn decide(
     }
     let windows = &spec.maintenance_windows;
     if window::closed(windows, now).is_none() {
-        return Decision::Start(Box::new(operation(cluster, last)));
+        return Decision::Start(Box::new(new_operation(cluster, last)));
     }
-    let opens = window::next_start(windows, now);
-    opens.map_or(Decision::Nothing, |it| {
-        Decision::After(elapsed(now, it.timestamp()))
-    })
+    match window::next_start(windows, now) {
+        Some(opens) => Decision::After(elapsed(now, opens.timestamp())),
+        None => Decision::Nothing,
+    }
 }
 
-/// Whether the policy has started an operation.
+/// Whether this policy has created the operation.
 pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
     operation.spec.kind == OperationKind::EtcdDefragment
         && operation.labels().contains_key(AUTOMATIC)
 }
 
-/// Half is the usual limit of etcd's own alert. A small database is not worth the pause.
+/// Whether a defragmentation is worthwhile and safe. At least half of the database must be unused,
+/// which is the usual threshold of etcd's own alert. The unused space must also reach a sixteenth
+/// of the quota, because a small gain is not worth pausing the members.
 fn is_due(database: &EtcdDatabase) -> bool {
-    let least = database.quota_bytes.unwrap_or(DEFAULT_QUOTA) / 16;
-    unused(database) >= least.max(database.size_bytes / 2)
+    let min_unused = database.quota_bytes.unwrap_or(DEFAULT_QUOTA) / 16;
+    unused(database) >= min_unused.max(database.size_bytes / 2)
         && !database.alarms.contains(&EtcdAlarm::Corrupt)
 }
 
-/// Returns when a defragmentation has ended. The statuses may still have the sizes from before it.
+/// Returns when the operation completed, if it is a defragmentation. Shortly after that, the
+/// statuses may still report the old sizes, so the database would look due again.
 fn completion(operation: &TalosOperation) -> Option<&Time> {
-    let is_defragment = matches!(Request::of(&operation.spec), Request::EtcdDefragment(_));
-    let status = operation.status.as_ref().filter(|_| is_defragment)?;
-    status.completed_at.as_ref()
+    let Request::EtcdDefragment(_) = Request::of(&operation.spec) else {
+        return None;
+    };
+    operation.status.as_ref()?.completed_at.as_ref()
 }
 
-/// Its name follows from the time of the `last` one, so that two processes cannot create two.
-fn operation(cluster: &TalosCluster, last: Option<&Time>) -> TalosOperation {
-    let last = last.map(|it| it.0.as_second());
+/// Builds the operation. Its name is derived from the time of the `last` automatic defragmentation,
+/// so two processes choose the same name, and only one operation is created.
+fn new_operation(cluster: &TalosCluster, last: Option<&Time>) -> TalosOperation {
+    let last = last.map(|time| time.0.as_second());
     let spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::EtcdDefragment);
     automatic(
         PREFIX,
@@ -118,7 +129,8 @@ mod tests {
         json!({"sizeBytes": size << 20, "usedBytes": used << 20, "quotaBytes": DEFAULT_QUOTA, "alarms": alarms})
     }
 
-    /// Decides for a cluster in which much is unused, after a change of some fields. `other` is the status of another defragmentation.
+    /// Returns the decision for a cluster whose database is mostly unused. `change` overrides
+    /// fields of the cluster, and `change["other"]` is the status of another defragmentation.
     fn decided(change: &Value) -> String {
         let example = snapshot(OperationKind::EtcdDefragment);
         let mut cluster = json!(example.cluster);

@@ -1,18 +1,20 @@
-//! Keeps the endpoint of a cluster when an operation takes a machine away [endpoint-survives].
+//! Checks that the endpoint of a cluster keeps working when an operation takes a machine away
+//! [endpoint-survives].
 //!
-//! [`loss`] judges the objects, for a VIP and for the machine's own address. An edit of the spec reaches the machines only minutes later, so
-//! the preflight also reads which endpoint they run.
+//! The endpoint may be a VIP, or the machine's own address. [`loss`] checks both cases, using only
+//! the stored objects. An edit of the spec takes minutes to reach the machines, so the preflight
+//! checks also read which endpoint the machines really use.
 
+use crate::MachineExt as _;
 use crate::cluster::vip;
-use crate::last_change::{ChangeState, Failure};
-use crate::last_change::{trial_record, unproven_content};
+use crate::last_change::{ChangeState, Failure, trial_record, unproven_content};
 use crate::talos::address::is_host_of;
 use crate::talos::membership::{is_running, ready};
 use ichor_crds::conditions::machine::REBOOTING;
-use ichor_crds::{MachineRole, TalosCluster, TalosMachine};
+use ichor_crds::{TalosCluster, TalosMachine};
 use kube::ResourceExt as _;
 
-/// The places of the endpoint in the two formats of a configuration.
+/// The paths of the endpoint in the two formats of a machine configuration.
 const PATHS: [&str; 2] = [
     "cluster.controlPlane.endpoint",
     "KubeClusterConfig: endpoint",
@@ -23,7 +25,7 @@ const GUIDE: &str = "docs/guides/accept-changes.md#change-the-endpoint";
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Departure<'a> {
     pub machine: &'a TalosMachine,
-    /// The control plane that takes its place.
+    /// The control plane that replaces the machine, if any.
     pub successor: Option<&'a TalosMachine>,
     pub manner: Manner,
 }
@@ -31,17 +33,21 @@ pub(super) struct Departure<'a> {
 /// How a machine departs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Manner {
+    /// The machine is reset, removed or replaced in the usual way.
     Wiped,
-    /// It is wiped, whatever that does to the cluster.
+    /// The machine is wiped with `force`, whatever that does to the cluster.
     Forced,
-    /// A person says that it is gone already.
+    /// A person has declared the machine unreachable, so it is removed without a wipe.
     Gone,
+    /// The machine is switched off, and stays in the cluster.
     PoweredOff,
 }
 
 impl Departure<'_> {
-    /// Whether a loss of the endpoint stops the operation. While a control plane is down, the others get no change, so the remedy could never
-    /// reach them.
+    /// Whether the operation is refused if the cluster would lose its endpoint.
+    ///
+    /// It is not refused for a machine that is down. While a control plane is down, the other
+    /// control planes get no configuration change, so a new endpoint could never reach them.
     pub(super) fn is_guarded(self) -> bool {
         match self.manner {
             Manner::Wiped => !is_down(self.machine),
@@ -50,7 +56,8 @@ impl Departure<'_> {
     }
 }
 
-/// Says why the endpoint in the spec ends with a departure, and how to keep it.
+/// If the departure breaks the endpoint in the spec, returns a message with the cause and the
+/// remedy.
 pub(super) fn loss(cluster: &TalosCluster, departure: Departure<'_>) -> Option<String> {
     let machine = departure.machine;
     let name = machine.label();
@@ -81,7 +88,10 @@ pub(super) fn loss(cluster: &TalosCluster, departure: Departure<'_>) -> Option<S
     })
 }
 
-/// Until a successor runs, the rules for new machines check that it gets the VIP.
+/// Returns the VIP of the endpoint if no control plane can hold it after the departure.
+///
+/// A successor that is not running yet is assumed to take over the VIP, because the rules for new
+/// machines check that.
 fn lost_vip<'a>(cluster: &'a TalosCluster, departure: Departure<'_>) -> Option<&'a str> {
     let address = vip::lost_without(cluster, &departure.machine.name_any())?;
     let is_inherited = departure
@@ -90,19 +100,24 @@ fn lost_vip<'a>(cluster: &'a TalosCluster, departure: Departure<'_>) -> Option<&
     (!is_inherited).then_some(address)
 }
 
-/// The cluster ends with its last control plane, which the rule for the quorum says.
+/// Whether the last control plane departs without a successor. That ends the cluster, which the
+/// quorum check already reports.
 fn is_last(cluster: &TalosCluster, departure: Departure<'_>) -> bool {
     let control_planes = cluster
         .status
         .as_ref()
         .and_then(|status| status.control_planes);
     departure.successor.is_none()
-        && departure.machine.spec.role == Some(MachineRole::ControlPlane)
+        && departure.machine.is_control_plane()
         && control_planes == Some(1)
 }
 
-/// Whether a machine is known not to run. The change of the endpoint itself restarts each API server, and fails if the new one does
-/// not work. Neither may lift the guard of the only endpoint that works.
+/// Whether a machine is known not to be running.
+///
+/// A machine does not count as down while its last change awaits a verdict, or after a new endpoint
+/// has failed on it. Changing the endpoint restarts each API server, and fails if the new endpoint
+/// does not work. If either counted as down, the machine with the only working endpoint could be
+/// wiped.
 pub(super) fn is_down(machine: &TalosMachine) -> bool {
     let has_fault = ready(machine).is_some_and(|ready| ready.reason != REBOOTING);
     has_fault && !is_running(machine) && !awaits_verdict(machine) && !has_failed_endpoint(machine)

@@ -4,20 +4,21 @@
 //! new version instead, that advice would undo an upgrade that works.
 
 use super::OperationFacts;
-use super::conclude::said;
+use super::conclude::message_with_name;
 use super::kinds::Request;
 use super::status::Draft;
 use crate::cluster::skew::Running;
 use crate::common::text::listed;
 use crate::operations::steps::Step;
 use crate::talos::membership::health;
+use crate::{MachineExt as _, OperationExt as _};
 use ichor_crds::{MachineOperationStatus, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
 
 const RETURNED: &str =
     "the machine has come back late, and is healthy with the new version. Resume the operation";
 
-/// Whether a change of a machine may show that it is back.
+/// Whether the boot ID or the health of a machine has changed, which may mean that it is back.
 pub fn may_have_returned(before: &TalosMachine, now: &TalosMachine) -> bool {
     let boot_and_health = |machine: &TalosMachine| {
         let boot = machine.status.as_ref()?.boot_id.clone();
@@ -26,20 +27,26 @@ pub fn may_have_returned(before: &TalosMachine, now: &TalosMachine) -> bool {
     boot_and_health(before) != boot_and_health(now)
 }
 
-/// Whether a failed upgrade has lost this machine in its reboot, and the machine is now healthy
+/// Whether an upgrade has failed while this machine was rebooting, and the machine is now healthy
 /// with the new version.
 pub fn is_awaited(operation: &TalosOperation, machine: &TalosMachine) -> bool {
-    let mut entries = operation.status.iter().flat_map(|status| &status.machines);
-    entries.any(|entry| has_returned(operation, entry, machine))
+    operation
+        .entries()
+        .iter()
+        .any(|entry| has_returned(operation, entry, machine))
 }
 
-/// Returns the status with the new advice. The operation still waits for a resume (record 0095).
+/// Returns the status with the new advice, or `None` if no machine has returned. The operation
+/// still waits for a resume (record 0095).
 pub(super) fn advice(facts: &OperationFacts) -> Option<Draft> {
     let mut draft = facts.draft();
     let mut has_changed = false;
     for entry in draft.machines() {
-        let mut machines = facts.machines.iter();
-        if machines.any(|machine| has_returned(&facts.operation, entry, machine)) {
+        if facts
+            .machines
+            .iter()
+            .any(|machine| has_returned(&facts.operation, entry, machine))
+        {
             entry.message = Some(RETURNED.to_owned());
             has_changed = true;
         }
@@ -51,7 +58,7 @@ pub(super) fn advice(facts: &OperationFacts) -> Option<Draft> {
         .machines()
         .iter()
         .filter(|entry| entry.failed == Some(true))
-        .map(said)
+        .map(message_with_name)
         .collect();
     Some(draft.failed(&listed(&failures)))
 }
@@ -64,14 +71,15 @@ fn has_returned(
     let Request::TalosUpgrade(upgrade) = Request::of(&operation.spec) else {
         return false;
     };
-    let boot = machine
-        .status
-        .as_ref()
-        .and_then(|status| status.boot_id.as_ref());
+    let has_rebooted = entry
+        .boot_id
+        .as_deref()
+        .zip(machine.boot_id())
+        .is_some_and(|(before, now)| before != now);
     entry.failed == Some(true)
         && entry.name == machine.name_any()
         && entry.step.as_deref() == Some(Step::Reboot.id())
-        && matches!((&entry.boot_id, boot), (Some(before), Some(now)) if before != now)
+        && has_rebooted
         && Running::of(machine).talos == Some(upgrade.version.as_str())
         && health(machine).is_some_and(|healthy| healthy.status == "True")
 }

@@ -1,10 +1,12 @@
 //! Decides when the wait of an operation needs a person [waits-ask-for-help].
 //!
-//! The condition `NeedsManualAction` has the cause of the wait as its reason. It is false at first,
-//! so that its time says since when that cause has lasted. It changes nothing about the wait.
+//! The reason of the condition `NeedsManualAction` is the cause of the wait. The condition starts
+//! as false, so that its `lastTransitionTime` records when the cause began. It becomes true when
+//! the cause has lasted too long. The operation keeps waiting either way.
 
 use super::Wait;
 use super::consent::CONSENT;
+use crate::HasConditions as _;
 use crate::common::time::elapsed;
 use ichor_crds::conditions::{NEEDS_MANUAL_ACTION, machine, operation, reclaim};
 use ichor_crds::{TalosOperation, condition};
@@ -12,26 +14,28 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
-/// Returns the condition of an operation that waits for a person.
+/// Returns the condition `NeedsManualAction` of an operation, if it is true.
 pub fn awaited(operation: &TalosOperation) -> Option<&Condition> {
-    let mut conditions = operation.status.as_ref()?.conditions.iter();
-    conditions.find(|one| one.type_ == NEEDS_MANUAL_ACTION && one.status == "True")
+    operation
+        .conditions()
+        .iter()
+        .find(|stored| stored.type_ == NEEDS_MANUAL_ACTION && stored.status == "True")
 }
 
-/// Updates the condition for the current wait.
+/// Updates `NeedsManualAction` for the current wait. A new cause restarts the time.
 pub(super) fn note_wait(
     conditions: &mut Vec<Condition>,
     wait: &Wait,
     generation: Option<i64>,
     now: Timestamp,
 ) {
-    conditions.retain(|one| one.type_ != NEEDS_MANUAL_ACTION || one.reason == wait.cause);
+    conditions.retain(|stored| stored.type_ != NEEDS_MANUAL_ACTION || stored.reason == wait.cause);
     let Some(patience) = patience(wait.cause) else {
         return;
     };
     let stored = conditions
         .iter()
-        .find(|one| one.type_ == NEEDS_MANUAL_ACTION);
+        .find(|stored| stored.type_ == NEEDS_MANUAL_ACTION);
     let needs_person = match stored {
         Some(stored) => {
             stored.status == "True" || elapsed(stored.last_transition_time.0, now) >= patience
@@ -49,7 +53,8 @@ pub(super) fn note_wait(
     );
 }
 
-/// Returns for how long a cause may pass by itself; `None` if this condition does not report it.
+/// Returns how long a cause may last before a person is needed, or `None` if `NeedsManualAction`
+/// does not report this cause.
 fn patience(cause: &str) -> Option<Duration> {
     match cause {
         // A window opens by itself, and another request or machine reports its own problems.
@@ -58,7 +63,7 @@ fn patience(cause: &str) -> Option<Duration> {
         | machine::CLUSTER_SHUTTING_DOWN
         | machine::CLUSTER_TRANSITIONING
         | operation::QUEUED
-        // These have their own state or condition.
+        // Another state or condition of the operation already reports these causes.
         | operation::COPIED
         | operation::DATA_LOSS_UNCONFIRMED
         | operation::FINDING_UNCONFIRMED
@@ -71,13 +76,14 @@ fn patience(cause: &str) -> Option<Duration> {
         | reclaim::CLUSTER_NOT_FOUND
         | reclaim::CREDENTIAL_UNAVAILABLE
         | reclaim::SECRETS_BUNDLE_UNAVAILABLE => Some(Duration::ZERO),
-        // An API server or a member of etcd restarts in this time.
+        // Five minutes are enough for an API server or an etcd member to restart.
         machine::DRAIN_BLOCKED | operation::MEMBER_UNHEALTHY | reclaim::KUBERNETES_UNAVAILABLE => {
             Some(Duration::from_mins(5))
         }
         // Workloads and storage recover slowly after a reboot.
         machine::HEALTH_CHECK_FAILED => Some(Duration::from_mins(30)),
-        // The operation of a person fails by then, but that of a policy would wait without end.
+        // By this time, an operation that a person has requested fails because its consent expires.
+        // An operation of a policy would wait forever without being noticed.
         _ => Some(CONSENT),
     }
 }

@@ -1,7 +1,11 @@
 //! Decides which upgrade follows from the specs of a cluster with `upgradePolicy: automatic`.
 //!
-//! A goal is a version with its installer image. The status of the cluster keeps each goal for which an operation was started, or that needed
-//! none, for as long as the specs have it. So only a change of the specs starts an operation, or a machine that joins late or whose hold ends.
+//! A goal is a version together with its installer image. A goal is handled once an operation was
+//! started for it, or if no machine needed one. The status of the cluster keeps a record of each
+//! handled goal for as long as the specs contain that goal.
+//!
+//! So the policy starts an operation only when the specs change, when a machine joins late, or when
+//! the hold of a machine ends. It does not repeat an upgrade that a person has cancelled.
 
 use super::kinds::{Kind, Request, hold};
 use super::reboot_policy::is_policy_reboot;
@@ -13,6 +17,7 @@ use crate::common::text::hash;
 use crate::common::version::{Minor, is_older};
 use crate::config::image::{Installer, Source, Upgrade};
 use crate::operations::is_over;
+use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::VERSIONS_DIFFER;
 use ichor_crds::{
     ADOPTED, AutomaticUpgrade, KubernetesUpgrade, MachineOperationPhase, OperationKind,
@@ -29,9 +34,10 @@ const HELD_MAX: usize = 64;
 /// What the policy does now.
 #[derive(Debug, Default)]
 pub struct Decision {
-    /// The operation to create. If it exists already, a process was killed before it wrote the status.
+    /// The operation to create. It already exists if an earlier process created it, and was killed
+    /// before it wrote the status of the cluster.
     pub start: Option<TalosOperation>,
-    /// The goals for the status, once the operation exists.
+    /// The handled goals. Write them to the status only after the operation has been created.
     pub handled: Vec<AutomaticUpgrade>,
     /// Why machines differ from the specs, or what is done about it.
     pub note: Option<String>,
@@ -43,14 +49,17 @@ pub struct Decision {
 struct Wish<'a> {
     product: Product,
     version: &'a str,
-    /// The machines that do not run each goal.
+    /// For each goal, the machines that have not reached it.
     goals: BTreeMap<String, Vec<&'a TalosMachine>>,
-    /// The version that the oldest machines need first [no-skipped-minors].
+    /// The intermediate version that the oldest machines need first, if `version` would skip a
+    /// minor release [no-skipped-minors].
     step: Option<String>,
+    /// Whether a machine that is not on hold runs a newer version than `version`.
     is_downgrade: bool,
-    /// Whether the next version works with what the machines run of the other product.
+    /// Whether the next version is compatible with the versions of the other product that the
+    /// machines run.
     is_compatible: bool,
-    /// The same without the workers that are off.
+    /// Like `is_compatible`, but ignoring the workers that are powered off.
     fits_running: bool,
 }
 
@@ -63,32 +72,43 @@ impl<'a> Wish<'a> {
                 kubernetes_goals(cluster, machines),
             ),
         };
-        let free = machines.iter().filter(|it| hold(it).is_none());
-        let free: Vec<_> = free.map(|it| Running::of(it)).collect();
-        // A worker that is off makes no step, but must still fit the others when it returns.
-        let counted = machines
+        let upgradable: Vec<_> = machines
             .iter()
-            .filter(|machine| !machine.has_upgrade_hold());
-        let counted: Vec<_> = counted.map(|machine| Running::of(machine)).collect();
-        let step = skew::next_step(product, &free, version);
+            .filter(|machine| hold(machine).is_none())
+            .map(|machine| Running::of(machine))
+            .collect();
+        // A worker that is powered off is not upgraded, but it must still be compatible with the
+        // other machines when it returns.
+        let with_powered_off: Vec<_> = machines
+            .iter()
+            .filter(|machine| !machine.has_upgrade_hold())
+            .map(|machine| Running::of(machine))
+            .collect();
+        let step = skew::next_step(product, &upgradable, version);
         let next = Minor::of(step.as_ref().unwrap_or(version));
-        let mut running = free.iter().filter_map(|it| it.version(product));
+        let is_downgrade = upgradable
+            .iter()
+            .filter_map(|running| running.version(product))
+            .any(|current| is_older(version, current));
         Self {
             product,
             version,
             goals,
             step,
+            is_downgrade,
+            is_compatible: next
+                .is_none_or(|minor| skew::refusals(product, &with_powered_off, minor).is_empty()),
             fits_running: next
-                .is_some_and(|minor| skew::refusals(product, &free, minor).is_empty()),
-            is_downgrade: running.any(|it| is_older(version, it)),
-            is_compatible: next.is_none_or(|it| skew::refusals(product, &counted, it).is_empty()),
+                .is_some_and(|minor| skew::refusals(product, &upgradable, minor).is_empty()),
         }
     }
 
+    /// Returns the wishes for Talos and for Kubernetes, in the order in which they are preferred.
     fn both(cluster: &'a TalosCluster, machines: &[&'a TalosMachine]) -> [Self; 2] {
-        [Product::Talos, Product::Kubernetes].map(|it| Self::new(it, cluster, machines))
+        [Product::Talos, Product::Kubernetes].map(|product| Self::new(product, cluster, machines))
     }
 
+    /// Explains why the policy cannot start this upgrade.
     fn describe_wait(&self) -> String {
         let why = if self.is_downgrade {
             "never downgrades. Restore the version, or for Talos, run ichor upgrade talos VERSION --downgrade"
@@ -100,9 +120,11 @@ impl<'a> Wish<'a> {
         format!("the upgrade policy {why}")
     }
 
-    /// Returns the goal of its step. It is kept only until the oldest machines have made that.
+    /// Returns the goal for the intermediate version, if there is one. Its record is kept only
+    /// until the oldest machines have reached that version.
     fn step_goal(&self) -> Option<String> {
-        let (name, step) = (self.product.name(), self.step.as_ref()?);
+        let name = self.product.name();
+        let step = self.step.as_ref()?;
         Some(format!("{name} {step} on the way to {}", self.version))
     }
 
@@ -128,42 +150,46 @@ impl<'a> Wish<'a> {
         }
     }
 
-    /// Notes that an operation carries out the step, or else the goals.
+    /// Records that `operation` handles the intermediate version if there is one, and otherwise all
+    /// goals of this wish.
     fn note_start(&self, handled: &mut Vec<AutomaticUpgrade>, operation: &str) {
-        let goals = match self.step_goal() {
-            Some(goal) => vec![record(&goal, &[])],
+        let records = match self.step_goal() {
+            Some(goal) => vec![new_record(&goal, &[])],
             None => self.records().collect(),
         };
-        for mut goal in goals {
-            goal.operation = Some(operation.to_owned());
-            handled.retain(|it| it.goal != goal.goal);
-            handled.push(goal);
+        for mut record in records {
+            record.operation = Some(operation.to_owned());
+            replace_record(handled, record);
         }
     }
 
-    /// Whether an operation has already given its image to a machine that needs this wish, because the schematic has changed since.
+    /// Whether `operation` has already upgraded a machine that still has not reached its goal. This
+    /// happens if the schematic has changed since, and the operation will not return to that
+    /// machine.
     fn is_passed_by(&self, operation: &TalosOperation) -> bool {
-        let mut entries = operation.status.iter().flat_map(|status| &status.machines);
         self.step.is_none()
-            && entries.any(|entry| {
-                let mut left = self
-                    .goals
-                    .values()
-                    .flatten()
-                    .filter(|machine| machine.name_any() == entry.name);
-                left.any(|machine| {
-                    entry.phase == MachineOperationPhase::Completed
-                        || (entry.recorded_request.is_some() && is_booting(machine))
-                })
+            && operation.entries().iter().any(|entry| {
+                self.outdated()
+                    .filter(|machine| machine.name_any() == entry.name)
+                    .any(|machine| {
+                        entry.phase == MachineOperationPhase::Completed
+                            || (entry.recorded_request.is_some() && is_booting(machine))
+                    })
             })
     }
 
+    /// Returns the machines that have not reached their goal.
+    fn outdated(&self) -> impl Iterator<Item = &'a TalosMachine> {
+        self.goals.values().flatten().copied()
+    }
+
+    /// Returns a new record for each goal.
     fn records(&self) -> impl Iterator<Item = AutomaticUpgrade> {
-        self.goals.iter().map(|(goal, left)| record(goal, left))
+        self.goals.iter().map(|(goal, left)| new_record(goal, left))
     }
 }
 
-/// Decides for a cluster with these machines and operations.
+/// Decides whether to start an upgrade, given all machines and operations of the cluster.
 pub fn decide(
     cluster: &TalosCluster,
     machines: &[&TalosMachine],
@@ -175,13 +201,13 @@ pub fn decide(
     let mut handled = cluster
         .status
         .as_ref()
-        .map(|it| it.automatic_upgrades.clone())
+        .map(|status| status.automatic_upgrades.clone())
         .unwrap_or_default();
-    let joined = machines
+    let joined: Vec<_> = machines
         .iter()
         .copied()
-        .filter(|it| it.is_approved() && talos(it).is_some());
-    let joined: Vec<_> = joined.collect();
+        .filter(|machine| machine.is_approved() && talos_version(machine).is_some())
+        .collect();
     if joined.is_empty() {
         return Decision {
             handled,
@@ -189,37 +215,29 @@ pub fn decide(
         };
     }
     let mut wishes = Wish::both(cluster, &joined);
-    // After a restore, a machine has no version until it is read again.
-    let asked = all_handled(cluster, machines).unwrap_or_default();
-    let steps: Vec<_> = wishes.iter().filter_map(Wish::step_goal).collect();
-    handled
-        .retain(|it| asked.iter().any(|asked| asked.goal == it.goal) || steps.contains(&it.goal));
-    if was_refused_before(cluster) {
-        for record in wishes.iter().flat_map(Wish::records) {
-            handled.retain(|it| it.goal != record.goal);
-            handled.push(record);
-        }
-    }
-    for (goal, left) in wishes.iter().flat_map(|it| &it.goals) {
-        if left.is_empty() && handled.iter().all(|it| it.goal != *goal) {
-            handled.push(record(goal, &[]));
-        }
-    }
+    forget_old_goals(cluster, machines, &mut handled, &wishes);
+    record_goals_without_operation(cluster, &mut handled, &wishes);
     leave_stalled_boots(&mut handled, &wishes);
-    remember(cluster, &joined, &mut handled, &wishes, operations);
-    let outdated = wishes.iter().flat_map(|it| it.goals.values()).flatten();
-    let on_hold = outdated.copied().find_map(describe_skipped);
-    for left in wishes.iter_mut().flat_map(|it| it.goals.values_mut()) {
-        left.retain(|it| hold(it).is_none());
+    record_operations(cluster, &joined, &mut handled, &wishes, operations);
+
+    let on_hold = wishes
+        .iter()
+        .flat_map(Wish::outdated)
+        .find_map(describe_skipped);
+    for left in wishes.iter_mut().flat_map(|wish| wish.goals.values_mut()) {
+        left.retain(|machine| hold(machine).is_none());
     }
     let mut open = wishes
         .iter()
-        .filter(|it| it.goals.values().any(|left| !left.is_empty()));
-    let next = open.clone().find(|it| it.is_compatible && !it.is_downgrade);
+        .filter(|wish| wish.outdated().next().is_some());
+    let next = open
+        .clone()
+        .find(|wish| wish.is_compatible && !wish.is_downgrade);
     let unfinished = operations
         .iter()
-        .find(|it| !is_over(it) && !is_policy_reboot(it));
-    // Nothing follows an upgrade that a person has cancelled.
+        .find(|operation| !is_over(operation) && !is_policy_reboot(operation));
+    // If machines still need a handled goal and no operation is left, a person has cancelled the
+    // upgrade. The policy then neither repeats it nor starts the next one.
     let is_stopped = unfinished.is_none() && next.is_some_and(|wish| !is_new(wish, &handled));
     let mut start = None;
     let note = match (next, unfinished) {
@@ -236,15 +254,19 @@ pub fn decide(
             Some("the upgrade policy waits, because ichor adopt has not finished".to_owned())
         }
         (Some(wish), None) => {
-            let operation = operation(cluster, wish, &handled);
+            let operation = new_operation(cluster, wish, &handled);
             let name = operation.name_any();
             wish.note_start(&mut handled, &name);
             start = Some(operation);
             Some(format!("operation {name} is not finished"))
         }
     };
-    let present = operations.iter().copied().filter(|it| !is_over(it));
-    let present: Vec<_> = present.chain(&start).collect();
+    let present: Vec<_> = operations
+        .iter()
+        .copied()
+        .filter(|operation| !is_over(operation))
+        .chain(&start)
+        .collect();
     Decision {
         upcoming: if is_stopped {
             Vec::new()
@@ -257,6 +279,48 @@ pub fn decide(
     }
 }
 
+/// Drops the records of the goals that the specs no longer contain.
+fn forget_old_goals(
+    cluster: &TalosCluster,
+    machines: &[&TalosMachine],
+    handled: &mut Vec<AutomaticUpgrade>,
+    wishes: &[Wish<'_>],
+) {
+    // The wishes only cover machines with a known version. After a restore, a machine has none
+    // until it is read again, but the record of its goal must stay. So use all machines here.
+    let in_specs = all_handled(cluster, machines).unwrap_or_default();
+    let steps: Vec<_> = wishes.iter().filter_map(Wish::step_goal).collect();
+    handled.retain(|record| {
+        in_specs.iter().any(|wanted| wanted.goal == record.goal) || steps.contains(&record.goal)
+    });
+}
+
+/// Records the goals for which no operation is to be started: those that Ichor 0.2.0 has refused,
+/// and those that all machines have reached.
+fn record_goals_without_operation(
+    cluster: &TalosCluster,
+    handled: &mut Vec<AutomaticUpgrade>,
+    wishes: &[Wish<'_>],
+) {
+    if was_refused_before(cluster) {
+        for record in wishes.iter().flat_map(Wish::records) {
+            replace_record(handled, record);
+        }
+    }
+    for (goal, left) in wishes.iter().flat_map(|wish| &wish.goals) {
+        if left.is_empty() && handled.iter().all(|record| record.goal != *goal) {
+            handled.push(new_record(goal, &[]));
+        }
+    }
+}
+
+/// Appends a record, and drops any earlier record of the same goal.
+fn replace_record(handled: &mut Vec<AutomaticUpgrade>, record: AutomaticUpgrade) {
+    handled.retain(|old| old.goal != record.goal);
+    handled.push(record);
+}
+
+/// Explains why the policy skips a machine, if it does.
 fn describe_skipped(machine: &TalosMachine) -> Option<String> {
     hold(machine)?;
     let which = if machine.has_upgrade_hold() {
@@ -270,28 +334,30 @@ fn describe_skipped(machine: &TalosMachine) -> Option<String> {
     ))
 }
 
-/// An adoption writes the cluster before its machines, whose own images and holds are still missing. No policy starts until it has ended.
+/// Whether `ichor adopt` is still working on the cluster. No policy starts an operation until then:
+/// the TalosCluster is written before its machines, so their images and holds may still be missing.
 pub(super) fn is_being_adopted(cluster: &TalosCluster) -> bool {
     cluster.labels().contains_key(ADOPTED) && !cluster.is_managed()
 }
 
-/// Returns the upgrades that no `present` operation completes, and that the policy will start.
+/// Returns the upgrades that the policy will start after the `present` operations, in order.
 fn upcoming(
     cluster: &TalosCluster,
     wishes: &[Wish<'_>],
     handled: &[AutomaticUpgrade],
     present: &[&TalosOperation],
 ) -> Vec<UpcomingOperation> {
-    let is_busy = present.iter().any(|it| !is_policy_reboot(it));
+    let is_busy = present.iter().any(|operation| !is_policy_reboot(operation));
     let is_covered = |wish: &Wish<'_>| {
-        present.iter().any(|it| {
-            it.spec.kind == wish.spec(cluster).kind
-                && Kind::of(&it.spec).version == Some(wish.version)
+        present.iter().any(|operation| {
+            operation.spec.kind == wish.spec(cluster).kind
+                && Kind::of(&operation.spec).version == Some(wish.version)
         })
     };
     let follows = |wish: &&Wish<'_>| {
         let is_owed = is_new(wish, handled) || (is_busy && wish.step.is_some());
-        // The upgrade of the other product may make it compatible.
+        // An incompatible version is listed while an operation is running, because an upgrade of
+        // the other product may make it compatible.
         is_owed && !wish.is_downgrade && (wish.is_compatible || is_busy) && !is_covered(wish)
     };
     let mut open: Vec<_> = wishes.iter().filter(follows).collect();
@@ -304,7 +370,7 @@ fn upcoming(
         .collect()
 }
 
-/// Returns a record for each goal in the specs; `None` without the policy.
+/// Returns a record for each goal in the specs, or `None` if the upgrade policy is not automatic.
 pub(crate) fn all_handled(
     cluster: &TalosCluster,
     machines: &[&TalosMachine],
@@ -312,61 +378,63 @@ pub(crate) fn all_handled(
     let approved: Vec<_> = machines
         .iter()
         .copied()
-        .filter(|it| it.is_approved())
+        .filter(|machine| machine.is_approved())
         .collect();
     let wishes = Wish::both(cluster, &approved);
     (cluster.spec.upgrade_policy == Some(UpgradePolicy::Automatic))
         .then(|| wishes.iter().flat_map(Wish::records).collect())
 }
 
-/// Returns the record of a goal that these machines do not run yet.
-fn record(goal: &str, left: &[&TalosMachine]) -> AutomaticUpgrade {
+/// Builds the record of a goal. `left` are the machines that have not reached it yet.
+fn new_record(goal: &str, left: &[&TalosMachine]) -> AutomaticUpgrade {
     AutomaticUpgrade {
         goal: goal.to_owned(),
-        last_joined_at: left.iter().filter_map(|it| joined_at(it)).max().cloned(),
+        last_joined_at: left
+            .iter()
+            .filter_map(|machine| joined_at(machine))
+            .max()
+            .cloned(),
         ..AutomaticUpgrade::default()
     }
 }
 
 fn is_booting(machine: &TalosMachine) -> bool {
-    machine
-        .status
-        .iter()
-        .any(|status| status.stage.as_deref() == Some("booting"))
+    machine.stage() == Some("booting")
 }
 
 fn joined_at(machine: &TalosMachine) -> Option<&Time> {
     machine.status.as_ref()?.joined_at.as_ref()
 }
 
-/// Whether Ichor 0.2.0 has found no operation for this spec, because that release could not let a machine catch up. An upgrade of Ichor starts
-/// no operation, so the difference waits for a person.
+/// Whether Ichor 0.2.0 has refused to upgrade to the current spec, because that release could not
+/// let a machine catch up.
+///
+/// Upgrading Ichor must not start an operation, so a person has to start this upgrade.
 fn was_refused_before(cluster: &TalosCluster) -> bool {
-    let mut conditions = cluster.status.iter().flat_map(|it| &it.conditions);
-    conditions.any(|it| {
-        it.type_ == VERSIONS_DIFFER
-            && it.observed_generation == cluster.metadata.generation
-            && earlier::is_refusal_of_policy(&it.message)
+    cluster.conditions().iter().any(|condition| {
+        condition.type_ == VERSIONS_DIFFER
+            && condition.observed_generation == cluster.metadata.generation
+            && earlier::is_refusal_of_policy(&condition.message)
     })
 }
 
-/// Releases up to 0.5.0 have read no image at stage `booting`, and have recorded the goal of such a machine as reached. Now that its image is
-/// read, it would look like one that has joined late. An upgrade of Ichor starts no operation, so the difference waits for a person.
+/// Keeps the policy from upgrading a machine that is stuck at the stage `booting`, if its goal was
+/// recorded as reached.
+///
+/// Ichor 0.5.0 and older did not read the image of a booting machine, and recorded its goal as
+/// reached. Now that the image is read, the machine would look as if it had joined late. Upgrading
+/// Ichor must not start an operation, so a person has to start this upgrade.
 fn leave_stalled_boots(handled: &mut [AutomaticUpgrade], wishes: &[Wish<'_>]) {
     for wish in wishes {
-        let is_stalled =
-            |machine: &&&TalosMachine| talos(machine) == Some(wish.version) && is_booting(machine);
-        for record in handled
+        let reached = handled
             .iter_mut()
-            .filter(|record| record.operation.is_none() && record.last_joined_at.is_none())
-        {
-            let stalled = wish
-                .goals
-                .get(&record.goal)
-                .into_iter()
-                .flatten()
-                .filter(is_stalled);
-            record.last_joined_at = stalled
+            .filter(|record| record.operation.is_none() && record.last_joined_at.is_none());
+        for record in reached {
+            let left = wish.goals.get(&record.goal).into_iter().flatten();
+            record.last_joined_at = left
+                .filter(|machine| {
+                    talos_version(machine) == Some(wish.version) && is_booting(machine)
+                })
                 .filter_map(|machine| joined_at(machine))
                 .max()
                 .cloned();
@@ -374,66 +442,85 @@ fn leave_stalled_boots(handled: &mut [AutomaticUpgrade], wishes: &[Wish<'_>]) {
     }
 }
 
-/// Updates the records from the operations. The process that has created one may not have written the status.
-fn remember(
+/// Updates the records from the automatic operations that exist.
+///
+/// An operation has no record if the process that created it was killed before it wrote the status.
+/// Once an operation has ended, its records list the machines that it skipped.
+fn record_operations(
     cluster: &TalosCluster,
     machines: &[&TalosMachine],
     handled: &mut Vec<AutomaticUpgrade>,
     wishes: &[Wish<'_>],
     operations: &[&TalosOperation],
 ) {
-    for operation in operations.iter().filter(|it| is_automatic(it)) {
+    for operation in operations
+        .iter()
+        .filter(|operation| is_automatic(operation))
+    {
         let name = &operation.metadata.name;
-        let goes_on = !is_over(operation) && !is_corrected(operation, cluster, machines);
-        if goes_on && handled.iter().all(|it| it.operation != *name) {
-            let is_started = |it: &&Wish<'_>| {
-                Request::of(&it.spec(cluster)) == Request::of(&operation.spec)
-                    && !it.is_passed_by(operation)
-            };
-            for wish in wishes.iter().filter(is_started) {
-                wish.note_start(handled, &operation.name_any());
+        let is_active = !is_over(operation) && !is_corrected(operation, cluster, machines);
+        if is_active && handled.iter().all(|record| record.operation != *name) {
+            for wish in wishes {
+                let is_same_request =
+                    Request::of(&wish.spec(cluster)) == Request::of(&operation.spec);
+                if is_same_request && !wish.is_passed_by(operation) {
+                    wish.note_start(handled, &operation.name_any());
+                }
             }
         }
-        let entries = operation.status.iter().flat_map(|it| &it.machines);
-        let held =
-            entries.filter(|it| it.phase == MachineOperationPhase::Held && is_over(operation));
-        for record in handled.iter_mut().filter(|it| it.operation == *name) {
+        let held = operation
+            .entries()
+            .iter()
+            .filter(|entry| entry.phase == MachineOperationPhase::Held && is_over(operation));
+        for record in handled
+            .iter_mut()
+            .filter(|record| record.operation == *name)
+        {
             record.held = held
                 .clone()
                 .take(HELD_MAX)
-                .map(|it| it.name.clone())
+                .map(|entry| entry.name.clone())
                 .collect();
         }
     }
 }
 
-/// Whether a machine needs a goal that was not handled, or was on hold or had not joined then. Each step on its way is started once.
+/// Whether a wish needs an operation that the policy has not started before.
+///
+/// That is the case if a machine's goal has no record, or if the machine was on hold or had not
+/// joined when the goal was handled. The upgrade to each intermediate version is started only once.
 fn is_new(wish: &Wish<'_>, handled: &[AutomaticUpgrade]) -> bool {
-    let record = |goal: &String| handled.iter().find(|it| it.goal == *goal);
+    let record_of = |goal: &String| handled.iter().find(|record| record.goal == *goal);
     let is_owed = wish.goals.iter().any(|(goal, left)| {
         left.iter().any(|machine| {
-            record(goal).is_none_or(|it| {
-                it.held.contains(&machine.name_any())
-                    || joined_at(machine) > it.last_joined_at.as_ref()
+            record_of(goal).is_none_or(|record| {
+                record.held.contains(&machine.name_any())
+                    || joined_at(machine) > record.last_joined_at.as_ref()
             })
         })
     });
-    is_owed && wish.step_goal().is_none_or(|goal| record(&goal).is_none())
+    is_owed
+        && wish
+            .step_goal()
+            .is_none_or(|goal| record_of(&goal).is_none())
 }
 
-/// Its name follows from what was known, so that two processes cannot create two.
-fn operation(
+/// Builds the operation for a wish. Its name is derived from the inputs of the decision, so two
+/// processes choose the same name, and only one operation is created.
+fn new_operation(
     cluster: &TalosCluster,
     wish: &Wish<'_>,
     handled: &[AutomaticUpgrade],
 ) -> TalosOperation {
-    let purpose = wish.step.as_ref().map_or("upgrade-", |_| CATCH_UP);
+    let purpose = if wish.step.is_some() {
+        CATCH_UP
+    } else {
+        "upgrade-"
+    };
     let prefix = format!("{}-{purpose}", wish.product.name().to_lowercase());
     let left: BTreeMap<_, _> = wish
-        .goals
-        .values()
-        .flatten()
-        .map(|it| (&it.metadata.name, it.metadata.generation))
+        .outdated()
+        .map(|machine| (&machine.metadata.name, machine.metadata.generation))
         .collect();
     let occasion = format!(
         "{:?} {:?} {:?} {handled:?} {left:?}",
@@ -442,6 +529,7 @@ fn operation(
     automatic(&prefix, &occasion, wish.spec(cluster))
 }
 
+/// Returns each Talos goal with the machines that have not reached it.
 fn talos_goals<'a>(
     cluster: &TalosCluster,
     machines: &[&'a TalosMachine],
@@ -452,23 +540,27 @@ fn talos_goals<'a>(
         let left = goals
             .entry(talos_goal(cluster, machine, version))
             .or_default();
-        left.extend((!has_talos(cluster, machine, version)).then_some(*machine));
+        if !has_talos(cluster, machine, version) {
+            left.push(*machine);
+        }
     }
     goals
 }
 
-/// Whether a machine needs no upgrade to a version. An image that nobody has asked for starts none [keep-what-runs].
+/// Whether a machine needs no upgrade to reach a Talos version. A different image requires an
+/// upgrade only if somebody has requested that image [keep-what-runs].
 pub(crate) fn has_talos(cluster: &TalosCluster, machine: &TalosMachine, version: &str) -> bool {
-    let upgrade = Upgrade::new(version, None, machine, &cluster.spec).ok();
-    let runs = machine.status.as_ref();
-    let runs = runs.and_then(|it| it.running_image.as_deref());
-    match upgrade.filter(Upgrade::is_requested).zip(runs) {
-        Some((upgrade, runs)) => upgrade.is_reached(talos(machine).unwrap_or_default(), runs),
-        None => talos(machine) == Some(version),
+    if let Ok(upgrade) = Upgrade::new(version, None, machine, &cluster.spec)
+        && upgrade.is_requested()
+        && let Some(image) = machine.running_image()
+    {
+        return upgrade.is_reached(talos_version(machine).unwrap_or_default(), image);
     }
+    talos_version(machine) == Some(version)
 }
 
-/// Names the goal of a machine. Statuses keep the name, so it must be the same in every release.
+/// Returns the name of a machine's Talos goal. The name is stored in the status of the cluster, so
+/// it must be the same in every release.
 fn talos_goal(cluster: &TalosCluster, machine: &TalosMachine, version: &str) -> String {
     let image = match Source::of(&machine.spec, &cluster.spec) {
         Ok(None) => return format!("Talos {version}"),
@@ -480,17 +572,23 @@ fn talos_goal(cluster: &TalosCluster, machine: &TalosMachine, version: &str) -> 
     format!("Talos {version} {}", short_hash(&text))
 }
 
+/// Returns the only Kubernetes goal with the machines that have not reached it.
 fn kubernetes_goals<'a>(
     cluster: &TalosCluster,
     machines: &[&'a TalosMachine],
 ) -> BTreeMap<String, Vec<&'a TalosMachine>> {
     let version = &cluster.spec.kubernetes_version;
-    let differs = |it: &&TalosMachine| Running::of(it).kubernetes.is_some_and(|it| it != version);
+    let differs = |machine: &&TalosMachine| {
+        Running::of(machine)
+            .kubernetes
+            .is_some_and(|running| running != version)
+    };
     let left = machines.iter().copied().filter(differs);
     [(format!("Kubernetes {version}"), left.collect())].into()
 }
 
-fn talos(machine: &TalosMachine) -> Option<&str> {
+/// Returns the Talos version of a machine, if it has joined the cluster.
+fn talos_version(machine: &TalosMachine) -> Option<&str> {
     Running::joined(machine)?.talos
 }
 

@@ -444,7 +444,7 @@ fn a_revert_upgrades_a_stalled_boot_unless_an_earlier_release_has_seen_it() {
             .status
             .get_or_insert_default()
             .running_image = Some(image);
-        let mut failed = operation(
+        let mut failed = new_operation(
             &world.cluster,
             &Wish::new(Product::Talos, &world.cluster, &[]),
             &[],

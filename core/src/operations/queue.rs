@@ -1,23 +1,26 @@
-//! Orders the rollouts of a cluster with maintenance windows. When a window opens, they start in the order of their creation.
+//! Orders the rollouts of a cluster that has maintenance windows.
+//!
+//! When a window opens, the rollouts start in the order of their creation.
 
 use super::steps::window;
 use super::{Kind, OperationFacts, Start, Wait, is_over};
+use crate::{HasConditions as _, OperationExt as _};
 use ichor_crds::conditions::operation::{AWAITING_SNAPSHOT, QUEUED};
 use ichor_crds::conditions::{WAITING, machine::OUTSIDE_WINDOW};
 use ichor_crds::{MachineOperationPhase, OperationPhase, TalosOperation};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
-/// Returns the place of an operation in the order.
+/// Returns the key by which operations are ordered: the creation time, and then the name.
 pub fn place(operation: &TalosOperation) -> (Option<Timestamp>, String) {
     let created = operation.metadata.creation_timestamp.as_ref();
     (created.map(|time| time.0), operation.name_any())
 }
 
-/// Returns the reason for which an operation waits, if it goes on by itself.
+/// Returns the reason of the condition `Waiting`. An operation that has failed has no such
+/// condition.
 pub fn waiting_reason(operation: &TalosOperation) -> Option<&str> {
-    let mut conditions = operation.status.as_ref()?.conditions.iter();
-    let waiting = conditions.find(|it| it.type_ == WAITING)?;
+    let waiting = operation.condition(WAITING)?;
     Some(&waiting.reason)
 }
 
@@ -26,15 +29,18 @@ pub fn is_scheduled(operation: &TalosOperation) -> bool {
     matches!(waiting_reason(operation), Some(OUTSIDE_WINDOW | QUEUED))
 }
 
-/// Returns the older rollout for which this one waits. One that has failed, or waits for anything else, holds up no other.
+/// Returns a wait if an older rollout has to run before this operation. An older rollout is ignored
+/// if it has failed, or if it waits for anything but a window, its turn or a snapshot.
 pub fn older_rollout<'a>(
     facts: &OperationFacts,
     others: impl Iterator<Item = &'a TalosOperation>,
 ) -> Option<Wait> {
     let own = &facts.operation;
     let windows = window::binding(facts.cluster.as_ref()?, &own.spec);
-    let mut entries = own.status.iter().flat_map(|it| &it.machines);
-    let has_begun = entries.any(|it| it.phase == MachineOperationPhase::Completed);
+    let has_begun = own
+        .entries()
+        .iter()
+        .any(|entry| entry.phase == MachineOperationPhase::Completed);
     if windows.is_empty() || has_begun {
         return None;
     }
@@ -42,16 +48,16 @@ pub fn older_rollout<'a>(
         other.spec.cluster_ref == own.spec.cluster_ref
             && place(other) < place(own)
             && Kind::of(&other.spec).start == Start::Gated
-            && goes_on(other)
+            && continues_by_itself(other)
     };
     let first = others.filter(is_ahead).min_by_key(|other| place(other))?;
     let text = format!("talosoperation/{} goes first", first.name_any());
     Some(Wait::new(QUEUED, text))
 }
 
-fn goes_on(operation: &TalosOperation) -> bool {
-    let phase = operation.status.as_ref().map(|it| it.phase);
-    let is_moving = phase == Some(OperationPhase::InProgress)
+/// Whether a rollout is running, or is expected to start without a person.
+fn continues_by_itself(operation: &TalosOperation) -> bool {
+    let is_moving = operation.phase() == Some(OperationPhase::InProgress)
         || is_scheduled(operation)
         || waiting_reason(operation) == Some(AWAITING_SNAPSHOT);
     is_moving && !is_over(operation) && operation.metadata.deletion_timestamp.is_none()

@@ -1,6 +1,7 @@
-//! The changes that an operation makes in the status of its machine.
+//! Computes the changes that an operation makes in the status of a TalosMachine.
 
 use super::kinds::{NodeAction, Request};
+use crate::HasConditions as _;
 use crate::talos::address::record_address;
 use ichor_crds::conditions::{COMPLETE, REMOVAL};
 use ichor_crds::{
@@ -8,7 +9,8 @@ use ichor_crds::{
 };
 use k8s_openapi::jiff::Timestamp;
 
-/// Returns the status of a machine with the progress of its removal as the condition `Removal`; `None` if it does not change.
+/// Copies the progress of a removal into the machine's condition `Removal`. Returns the new status
+/// of the machine, or `None` if nothing changes.
 pub fn removal(
     machine: &TalosMachine,
     operation: &TalosOperation,
@@ -19,25 +21,33 @@ pub fn removal(
         status.phase,
         OperationPhase::Pending | OperationPhase::Completed
     );
-    let is_reported = is_removal(operation) && is_active;
-    let mut conditions = status.conditions.iter().filter(|_| is_reported);
-    let progress = conditions.find(|one| one.type_ == COMPLETE)?;
-    let (reason, message) = (&progress.reason, &progress.message);
-    let generation = machine.metadata.generation;
-    let mut changed = machine.status.clone().unwrap_or_default();
-    let all = &mut changed.conditions;
-    condition(all, REMOVAL, true, reason, message, generation, now).then_some(changed)
+    if !is_removal(operation) || !is_active {
+        return None;
+    }
+    let progress = operation.condition(COMPLETE)?;
+    let mut new_status = machine.status.clone().unwrap_or_default();
+    let has_changed = condition(
+        &mut new_status.conditions,
+        REMOVAL,
+        true,
+        &progress.reason,
+        &progress.message,
+        machine.metadata.generation,
+        now,
+    );
+    has_changed.then_some(new_status)
 }
 
-/// Returns the status of the machine with another address. After a wipe, it has no longer the address in its configuration
-/// [follow-moved-machines].
+/// Returns the status of the machine with a new address. A wipe erases the configuration, and any
+/// static address with it [follow-moved-machines].
 pub fn moved(machine: &TalosMachine, address: NodeAddress) -> TalosMachineStatus {
     let mut status = machine.status.clone().unwrap_or_default();
     record_address(&mut status, machine, address);
     status
 }
 
-/// Returns the status of a machine without the condition `Removal`, after its operation was deleted.
+/// Removes the condition `Removal` after the operation was deleted. Returns the new status of the
+/// machine, or `None` if nothing changes.
 pub fn without_removal(
     machine: &TalosMachine,
     operation: &TalosOperation,
@@ -50,7 +60,7 @@ pub fn without_removal(
     }
     let mut changed = machine.status.clone()?;
     let before = changed.conditions.len();
-    changed.conditions.retain(|one| one.type_ != REMOVAL);
+    changed.conditions.retain(|stored| stored.type_ != REMOVAL);
     (changed.conditions.len() != before).then_some(changed)
 }
 

@@ -1,8 +1,10 @@
-//! The rules that hold before an operation makes a step. They need no reading of a machine.
+//! The rules that are checked before each step of an operation. They use only the stored objects,
+//! and contact no machine.
 
 use super::kinds::{Kind, Request, is_member};
 use super::reboot_policy::is_policy_reboot;
 use super::{Halt, OperationFacts, Wait, in_progress, wipe};
+use crate::OperationExt as _;
 use ichor_crds::MachineOperationPhase;
 use ichor_crds::conditions::operation::{CLUSTER_PAUSED, MACHINE_PAUSED};
 use ichor_crds::conditions::{machine::PAUSED, reclaim::CLUSTER_NOT_FOUND};
@@ -21,62 +23,74 @@ const RULES: [Rule; 6] = [
 ];
 
 /// Returns why the operation cannot make its next step.
-pub(super) fn obstacle(snapshot: &OperationFacts) -> Option<Halt> {
-    RULES.iter().find_map(|rule| rule(snapshot))
+pub(super) fn obstacle(facts: &OperationFacts) -> Option<Halt> {
+    RULES.iter().find_map(|rule| rule(facts))
 }
 
-fn cluster_exists(snapshot: &OperationFacts) -> Option<Halt> {
-    snapshot
-        .cluster
-        .is_none()
-        .then(|| missing_cluster(snapshot))
+fn cluster_exists(facts: &OperationFacts) -> Option<Halt> {
+    facts.cluster.is_none().then(|| missing_cluster(facts))
 }
 
-pub(super) fn missing_cluster(snapshot: &OperationFacts) -> Halt {
-    let name = &snapshot.operation.spec.cluster_ref.name;
+pub(super) fn missing_cluster(facts: &OperationFacts) -> Halt {
+    let name = &facts.operation.spec.cluster_ref.name;
     let text = format!("TalosCluster {name} does not exist");
     Halt::wait(CLUSTER_NOT_FOUND, text)
 }
 
-/// "The server resolves the name it is given" (record 0095): admission writes it into `spec.node.machine`.
-fn machine_exists(snapshot: &OperationFacts) -> Option<Halt> {
-    let spec = &snapshot.operation.spec;
+/// Fails an operation on one machine unless that machine is an approved member of the cluster.
+/// Admission resolves the name in the request, and writes the result to `spec.node.machine`
+/// (record 0095).
+fn machine_exists(facts: &OperationFacts) -> Option<Halt> {
+    let spec = &facts.operation.spec;
     let Some(name) = &Kind::of(spec).node()?.machine else {
         let text = "admission has not set spec.node.machine, so it is not known which machine is meant. Cancel this operation and create it again";
         return Some(Halt::Fail(text.to_owned()));
     };
-    let exists = snapshot.machines.iter().any(|it| is_member(spec, it));
+    let exists = facts
+        .machines
+        .iter()
+        .any(|machine| is_member(spec, machine));
     let cluster = &spec.cluster_ref.name;
     let text = format!("TalosMachine {name} is no longer an approved machine of cluster {cluster}");
     (!exists).then_some(Halt::Fail(text))
 }
 
-/// A replacement needs the new machine until its end, and the old one until it has removed it.
-fn both_exist(snapshot: &OperationFacts) -> Option<Halt> {
-    let (spec, entries) = (&snapshot.operation.spec, snapshot.status().machines);
+/// Fails a replacement if one of its machines is missing. The new machine must exist throughout,
+/// and the old machine until the replacement has removed it.
+fn both_exist(facts: &OperationFacts) -> Option<Halt> {
+    let spec = &facts.operation.spec;
     let block = Kind::of(spec).replacement()?;
-    let is_removed = entries
-        .iter()
-        .any(|it| it.name == block.machine && it.phase == MachineOperationPhase::Completed);
-    let old = Some(&block.machine).filter(|_| !is_removed);
-    let name = old.into_iter().chain([&block.replacement]).find(|name| {
-        let mut machines = snapshot.machines.iter();
-        !machines.any(|it| is_member(spec, it) && it.name_any() == **name)
-    })?;
+    let exists = |name: &str| {
+        facts
+            .machines
+            .iter()
+            .any(|machine| is_member(spec, machine) && machine.name_any() == name)
+    };
+    let is_old_removed = facts.operation.entries().iter().any(|entry| {
+        entry.name == block.machine && entry.phase == MachineOperationPhase::Completed
+    });
+    let name = if !is_old_removed && !exists(&block.machine) {
+        &block.machine
+    } else if exists(&block.replacement) {
+        return None;
+    } else {
+        &block.replacement
+    };
     let cluster = &spec.cluster_ref.name;
     Some(Halt::Fail(format!(
         "TalosMachine {name} is no longer an approved machine of cluster {cluster}. Cancel this operation"
     )))
 }
 
-/// A removal may pass a failed update of the manifests, and take away the control plane from which that reads them.
-fn source_exists(snapshot: &OperationFacts) -> Option<Halt> {
-    let spec = &snapshot.operation.spec;
+/// Fails an update of the manifests if the control plane from which it reads them has left the
+/// cluster. This can happen because a removal may run while the update is paused after a failure.
+fn source_exists(facts: &OperationFacts) -> Option<Halt> {
+    let spec = &facts.operation.spec;
     let Request::ApplyManifests(_) = Request::of(spec) else {
         return None;
     };
-    let entry = in_progress(snapshot.operation.status.as_ref()?).next()?;
-    let exists = snapshot
+    let entry = in_progress(facts.operation.status.as_ref()?).next()?;
+    let exists = facts
         .machines
         .iter()
         .any(|machine| is_member(spec, machine) && machine.name_any() == entry.name);
@@ -84,11 +98,15 @@ fn source_exists(snapshot: &OperationFacts) -> Option<Halt> {
     (!exists).then(|| Halt::Fail(text.to_owned()))
 }
 
-/// "the reset and remove confirmations accept the machine's own name or the name the caller used" (record 0095). The API server checks this as
-/// well, but the CRD may be older than the controller.
-fn wipe_is_confirmed(snapshot: &OperationFacts) -> Option<Halt> {
-    let kind = Kind::of(&snapshot.operation.spec);
-    let node = kind.node().filter(|_| kind.wipes())?;
+/// Fails a wipe unless `spec.node.confirm` is the name of the TalosMachine or the name in the
+/// request (record 0095). The API server checks this as well, but the installed CRD may be older
+/// than the controller.
+fn wipe_is_confirmed(facts: &OperationFacts) -> Option<Halt> {
+    let kind = Kind::of(&facts.operation.spec);
+    if !kind.wipes() {
+        return None;
+    }
+    let node = kind.node()?;
     let confirmed = node.confirm.as_ref();
     let names = [Some(&node.name), node.machine.as_ref()];
     let is_confirmed = confirmed.is_some() && names.contains(&confirmed);
@@ -96,17 +114,19 @@ fn wipe_is_confirmed(snapshot: &OperationFacts) -> Option<Halt> {
     (!is_confirmed).then(|| Halt::Fail(text.to_owned()))
 }
 
-/// No machine is started while it or its cluster is paused. What has begun is completed, except
-/// for a wipe that has destroyed nothing yet [a-pause-stops-a-wipe].
-pub fn wait_for_pause(snapshot: &OperationFacts) -> Option<Halt> {
-    let operation = &snapshot.operation;
-    let cluster = snapshot
+/// Returns a wait if the cluster or a machine of the operation is paused.
+///
+/// A machine that is already in progress is finished despite the pause. The exception is a wipe
+/// that has destroyed nothing yet [a-pause-stops-a-wipe].
+pub fn wait_for_pause(facts: &OperationFacts) -> Option<Halt> {
+    let operation = &facts.operation;
+    let cluster = facts
         .cluster
         .iter()
         .filter(|cluster| cluster.spec.paused == Some(true))
         .map(|cluster| (CLUSTER_PAUSED, format!("cluster {}", cluster.name_any())));
-    // The reboot policy selects no machine that is paused.
-    let machines = snapshot
+    // A paused machine does not stop the reboot policy, which simply does not select it.
+    let machines = facts
         .machines
         .iter()
         .filter(|machine| machine.spec.paused == Some(true) && !is_policy_reboot(operation))
@@ -136,17 +156,17 @@ mod tests {
 
     /// Returns what a new removal waits for after a change.
     fn after(change: Change) -> Option<Halt> {
-        let mut snapshot = snapshot(OperationKind::Remove);
-        change(&mut snapshot);
-        obstacle(&snapshot)
+        let mut facts = snapshot(OperationKind::Remove);
+        change(&mut facts);
+        obstacle(&facts)
     }
 
-    fn pause_machine(snapshot: &mut OperationFacts) {
-        snapshot.machines[0].spec.paused = Some(true);
+    fn pause_machine(facts: &mut OperationFacts) {
+        facts.machines[0].spec.paused = Some(true);
     }
 
-    fn confirm(snapshot: &mut OperationFacts, name: Option<&str>) {
-        let node = snapshot.operation.spec.node.as_mut().expect("a node");
+    fn confirm(facts: &mut OperationFacts, name: Option<&str>) {
+        let node = facts.operation.spec.node.as_mut().expect("a node");
         node.confirm = name.map(str::to_owned);
     }
 
@@ -154,23 +174,23 @@ mod tests {
     fn a_removal_begins_only_if_nothing_stands_against_it() {
         let waits: [(&str, Change, Option<bool>); 8] = [
             ("nothing", |_| {}, None),
-            ("no cluster", |it| it.cluster = None, Some(true)),
+            ("no cluster", |facts| facts.cluster = None, Some(true)),
             (
                 "a paused cluster",
-                |it| it.cluster.as_mut().expect("a cluster").spec.paused = Some(true),
+                |facts| facts.cluster.as_mut().expect("a cluster").spec.paused = Some(true),
                 Some(true),
             ),
             ("a paused machine", pause_machine, Some(true)),
-            ("no machine", |it| it.machines.clear(), Some(false)),
+            ("no machine", |facts| facts.machines.clear(), Some(false)),
             (
                 "a machine that is not approved",
-                |it| it.machines[0].spec.approval = Approval::Rejected,
+                |facts| facts.machines[0].spec.approval = Approval::Rejected,
                 Some(false),
             ),
-            ("no confirmation", |it| confirm(it, None), Some(false)),
+            ("no confirmation", |facts| confirm(facts, None), Some(false)),
             (
                 "another name",
-                |it| confirm(it, Some("worker-8")),
+                |facts| confirm(facts, Some("worker-8")),
                 Some(false),
             ),
         ];
@@ -182,26 +202,26 @@ mod tests {
 
     #[test]
     fn an_update_of_the_manifests_fails_when_its_control_plane_has_left() {
-        let mut snapshot = snapshot(OperationKind::ApplyManifests);
-        snapshot.operation.status.get_or_insert_default().machines =
+        let mut facts = snapshot(OperationKind::ApplyManifests);
+        facts.operation.status.get_or_insert_default().machines =
             vec![begun("applying the manifests")];
-        assert_eq!(obstacle(&snapshot), None);
-        snapshot.machines.clear();
-        assert!(matches!(obstacle(&snapshot), Some(Halt::Fail(_))));
+        assert_eq!(obstacle(&facts), None);
+        facts.machines.clear();
+        assert!(matches!(obstacle(&facts), Some(Halt::Fail(_))));
     }
 
     #[test]
     fn record_0095_either_name_confirms_a_wipe() {
-        assert_eq!(after(|it| confirm(it, Some("worker-7"))), None);
-        let own = |it: &mut OperationFacts| {
-            let own = it.machines[0].metadata.name.clone();
-            confirm(it, own.as_deref());
+        assert_eq!(after(|facts| confirm(facts, Some("worker-7"))), None);
+        let own = |facts: &mut OperationFacts| {
+            let own = facts.machines[0].metadata.name.clone();
+            confirm(facts, own.as_deref());
         };
         assert_eq!(after(own), None);
     }
 
-    fn pause_cluster(snapshot: &mut OperationFacts) {
-        snapshot.cluster.as_mut().expect("a cluster").spec.paused = Some(true);
+    fn pause_cluster(facts: &mut OperationFacts) {
+        facts.cluster.as_mut().expect("a cluster").spec.paused = Some(true);
     }
 
     #[test]
@@ -223,18 +243,18 @@ mod tests {
             (CaRotation, Some("check"), "checking", None, false),
         ] {
             for pause in [pause_machine as Change, pause_cluster] {
-                let mut snapshot = snapshot(kind);
+                let mut facts = snapshot(kind);
                 if !kind.is_of_one_machine() {
                     let mut specs = requests().into_iter().map(|(_, spec)| spec);
-                    snapshot.operation.spec = specs.find(|spec| spec.kind == kind).expect("a request");
+                    facts.operation.spec = specs.find(|spec| spec.kind == kind).expect("a request");
                 }
                 let mut entry = begun(step);
                 entry.recorded_request = call.map(str::to_owned);
-                let status = snapshot.operation.status.get_or_insert_default();
+                let status = facts.operation.status.get_or_insert_default();
                 status.stage = stage.map(str::to_owned);
                 status.machines = vec![entry];
-                pause(&mut snapshot);
-                assert_eq!(wait_for_pause(&snapshot).is_some(), stops, "{kind:?} {step} {call:?}");
+                pause(&mut facts);
+                assert_eq!(wait_for_pause(&facts).is_some(), stops, "{kind:?} {step} {call:?}");
             }
         }
     }

@@ -1,4 +1,7 @@
-//! Finds the machines that a rollout will drain soon. Their Nodes have a taint, so that an evicted Pod prefers a Node that is done [pods-move-once].
+//! Finds the machines that a rollout will drain soon.
+//!
+//! Their Nodes get a taint, so that an evicted Pod prefers a Node that the rollout has already
+//! finished [pods-move-once].
 
 use super::kinds::{Kind, all_steps};
 use super::preflight::is_held;
@@ -12,10 +15,11 @@ use std::ops::RangeInclusive;
 
 /// The key of the taint.
 pub const TAINT: &str = "ichor.maesh.dev/upcoming";
-/// In a larger rollout, all new Pods of the cluster would crowd on the first few Nodes.
-const SIZES: RangeInclusive<usize> = 2..=100;
+/// The numbers of machines for which a rollout uses the taint. In a larger rollout, all new Pods of
+/// the cluster would crowd onto the first few finished Nodes.
+const ROLLOUT_SIZES: RangeInclusive<usize> = 2..=100;
 
-/// Returns the names of the machines whose Nodes have the taint.
+/// Returns the names of the machines whose Nodes should have the taint.
 pub fn tainted(cluster: &TalosCluster, operation: &TalosOperation) -> Vec<String> {
     let is_own = cluster.metadata.name.as_ref() == Some(&operation.spec.cluster_ref.name);
     if is_own && !is_switched_off(cluster) {
@@ -25,16 +29,17 @@ pub fn tainted(cluster: &TalosCluster, operation: &TalosOperation) -> Vec<String
     }
 }
 
-/// Returns the machines that are still to come, with those that are being drained. There are none while the rollout rests.
+/// Returns the machines that a rollout is draining or has yet to drain. The list is empty before
+/// the rollout has begun, and while it is suspended, for example by a pause or a failure.
 pub fn machines(operation: &TalosOperation) -> Vec<String> {
     let Some(status) = operation
         .status
         .as_ref()
-        .filter(|status| SIZES.contains(&status.machines.len()))
+        .filter(|status| ROLLOUT_SIZES.contains(&status.machines.len()))
     else {
         return Vec::new();
     };
-    let rests = super::is_over(operation)
+    let is_suspended = super::is_over(operation)
         || operation.metadata.deletion_timestamp.is_some()
         || status.failure_reason.is_some()
         || waiting_reason(operation) == Some(PAUSED)
@@ -45,17 +50,21 @@ pub fn machines(operation: &TalosOperation) -> Vec<String> {
         .machines
         .iter()
         .any(|entry| matches!(entry.phase, InProgress | Completed));
-    if rests
+    if is_suspended
         || !has_begun
         || !Kind::of(&operation.spec).is_rollout()
         || !all_steps(&operation.spec).contains(&Step::Drain)
     {
         return Vec::new();
     }
-    let left = status.machines.iter().filter(|entry| {
-        matches!(entry.phase, Pending | InProgress) && entry.recorded_request.is_none()
-    });
-    left.map(|entry| entry.name.clone()).collect()
+    status
+        .machines
+        .iter()
+        .filter(|entry| {
+            matches!(entry.phase, Pending | InProgress) && entry.recorded_request.is_none()
+        })
+        .map(|entry| entry.name.clone())
+        .collect()
 }
 
 #[cfg(test)]

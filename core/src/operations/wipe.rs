@@ -1,40 +1,49 @@
-//! Determines how far an operation has come with its wipe, and so what a resume would do [dedicated-verbs].
+//! Determines how far the wipe of an operation has progressed, and what a resume would destroy
+//! [dedicated-verbs].
 
 use super::kinds::{Class, Kind, all_steps, stage_titles};
 use super::steps::{Purpose, Step};
+use crate::OperationExt as _;
 use ichor_crds::{
     MachineOperationPhase, MachineOperationStatus, TalosOperation, TalosOperationSpec,
 };
 
-/// Whether a resume at this stage needs the verb `wipe`. After their first destructive stages, a restore and a rotation only finish a repair,
-/// so any operator may resume them. The policy `ichor-wipe` repeats this.
+/// Whether a resume at this stage requires the RBAC verb `wipe`.
+///
+/// Once a restore or a rotation is past its destructive stages, it only finishes a repair, so any
+/// operator may resume it. The admission policy `ichor-wipe` implements the same rule.
 pub fn guards_resume(spec: &TalosOperationSpec, stage: Option<&str>) -> bool {
     let kind = Kind::of(spec);
-    let stages = stage_titles(spec).into_iter().map(|(name, _)| name);
-    let mut later = stages
+    let is_past_destruction = stage_titles(spec)
+        .into_iter()
+        .map(|(name, _)| name)
         .skip_while(|name| Some(name) != kind.destructive_stages.last())
-        .skip(1);
-    kind.wipes() && !later.any(|name| Some(name) == stage)
+        .skip(1)
+        .any(|name| Some(name) == stage);
+    kind.wipes() && !is_past_destruction
 }
 
-/// Whether an operation wipes something, and has not sent its first call for that. A cancellation then loses nothing.
+/// Whether an operation will wipe something, but has not made its first destructive call yet. Until
+/// then, it can be cancelled without any loss.
 pub fn is_ahead(operation: &TalosOperation) -> bool {
     let kind = Kind::of(&operation.spec);
     let stage = stage_of(operation);
     if !guards_resume(&operation.spec, stage) {
         return false;
     }
-    // A refused reset takes its record back, but the member has left etcd by then.
-    let has_call = entries(operation).any(|entry| {
+    // If Talos refuses a reset, the record of the request is removed. But the member has already
+    // left etcd by then, which `etcd_member_id` still shows.
+    let has_call = wiped_entries(operation).any(|entry| {
         entry.recorded_request.is_some()
             || entry.etcd_member_id.is_some()
             || is_finished(operation, entry)
     });
-    match kind
+    let destructive_stage = kind
         .destructive_stages
         .iter()
-        .position(|name| Some(*name) == stage)
-    {
+        .position(|name| Some(*name) == stage);
+    match destructive_stage {
+        // A restore or a rotation has not reached its first destructive stage.
         None if kind.machine().is_none() => true,
         None | Some(0) => !has_call,
         Some(_) => false,
@@ -47,7 +56,8 @@ pub fn stops_for_pause(operation: &TalosOperation) -> bool {
     Kind::of(&operation.spec).machine().is_some() && is_ahead(operation)
 }
 
-/// Says what a resume destroys, such as `wipe machine worker-7`. Hidden characters are not escaped.
+/// Describes what a resume would destroy, such as `wipe machine worker-7`. Control characters in
+/// names are not escaped.
 pub fn of_resume(operation: &TalosOperation) -> Option<String> {
     let spec = &operation.spec;
     if !guards_resume(spec, stage_of(operation)) {
@@ -55,15 +65,15 @@ pub fn of_resume(operation: &TalosOperation) -> Option<String> {
     }
     let kind = Kind::of(spec);
     let cluster = &spec.cluster_ref.name;
-    let typed = kind.node().map(|node| node.name.as_str());
-    let Some(name) = typed.or(kind.machine()) else {
+    let requested_name = kind.node().map(|node| node.name.as_str());
+    let Some(name) = requested_name.or(kind.machine()) else {
         return Some(if kind.class == Class::Restore {
             format!("wipe etcd and the local volumes on all control planes of cluster {cluster}")
         } else {
             format!("replace the CAs of cluster {cluster}")
         });
     };
-    let entry = entries(operation).next();
+    let entry = wiped_entries(operation).next();
     if entry.is_some_and(|entry| is_finished(operation, entry)) {
         return None;
     }
@@ -81,11 +91,14 @@ fn stage_of(operation: &TalosOperation) -> Option<&str> {
     operation.status.as_ref()?.stage.as_deref()
 }
 
-/// Returns the entries of the machines that are wiped. The new machine of a replacement is none of them.
-fn entries(operation: &TalosOperation) -> impl Iterator<Item = &MachineOperationStatus> {
+/// Returns the entries of the machines that the operation wipes. This excludes the new machine of a
+/// replacement.
+fn wiped_entries(operation: &TalosOperation) -> impl Iterator<Item = &MachineOperationStatus> {
     let named = Kind::of(&operation.spec).machine();
-    let all = operation.status.iter().flat_map(|status| &status.machines);
-    all.filter(move |entry| named.is_none_or(|name| entry.name == name))
+    operation
+        .entries()
+        .iter()
+        .filter(move |entry| named.is_none_or(|name| entry.name == name))
 }
 
 /// Whether at most the clean-up is left for a machine.

@@ -1,4 +1,4 @@
-//! Recognises automatic operations, and ends an upgrade that the spec of its cluster no longer asks for.
+//! Decides when an automatic upgrade is withdrawn, because the specs no longer ask for it.
 
 use super::OperationFacts;
 use super::kinds::{Kind, Request, all_steps};
@@ -6,6 +6,7 @@ use crate::common::earlier;
 use crate::common::version::Minor;
 use crate::config::image::Upgrade;
 use crate::operations::steps::Purpose;
+use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::operation as reason;
 use ichor_crds::{
     AUTOMATIC, MachineOperationPhase, MachineOperationStatus, TalosCluster, TalosMachine,
@@ -13,7 +14,8 @@ use ichor_crds::{
 };
 use kube::ResourceExt as _;
 
-/// Ends the prefix in the name of an operation to a version on the way to that of the spec.
+/// The end of the name prefix of a catch-up upgrade, which installs an intermediate version on the
+/// way to the version in the spec.
 pub(super) const CATCH_UP: &str = "catch-up-";
 
 /// The result of a withdrawn upgrade.
@@ -21,38 +23,49 @@ pub(super) const WITHDRAWN: &str = "the upgrade has stopped, because the TalosCl
 
 /// Whether an operation has ended because it was withdrawn. Its phase is `Completed`.
 pub fn was_withdrawn(operation: &TalosOperation) -> bool {
-    let mut conditions = operation.status.iter().flat_map(|it| &it.conditions);
-    conditions.any(|it| it.reason == reason::WITHDRAWN || earlier::is_withdrawal(&it.message))
+    operation.conditions().iter().any(|condition| {
+        condition.reason == reason::WITHDRAWN || earlier::is_withdrawal(&condition.message)
+    })
 }
 
-/// Whether Ichor has started the operation by itself.
+/// Whether the operation is a rollout that a policy has started.
 pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
     Kind::of(&operation.spec).is_rollout() && operation.labels().contains_key(AUTOMATIC)
 }
 
-/// Whether the operation ends now: it is unwanted, and no machine is left in the middle of its steps.
-pub(super) fn is_withdrawn(snapshot: &OperationFacts, entries: &[MachineOperationStatus]) -> bool {
-    let is_idle = entries.iter().all(|it| {
-        it.phase != MachineOperationPhase::InProgress || is_unchanged(&snapshot.operation, it)
+/// Whether an automatic upgrade ends now. It must be unwanted or corrected, and at a point where it
+/// can stop without leaving a machine or the control plane half upgraded.
+pub(super) fn is_withdrawn(facts: &OperationFacts, entries: &[MachineOperationStatus]) -> bool {
+    let operation = &facts.operation;
+    let is_idle = entries.iter().all(|entry| {
+        entry.phase != MachineOperationPhase::InProgress || is_unchanged(operation, entry)
     });
-    // The statuses have only the versions of the kubelets, so nothing would report a control plane that is upgraded in part.
     let has_changed = entries
         .iter()
-        .any(|it| it.phase == MachineOperationPhase::Completed);
-    let status = snapshot.operation.status.as_ref();
-    let may_stop = match status.and_then(|it| it.stage.as_deref()) {
+        .any(|entry| entry.phase == MachineOperationPhase::Completed);
+    // A Kubernetes upgrade must not stop between its first API server and its first kubelet. The
+    // statuses only have the versions of the kubelets, so nothing would report that the control
+    // plane is partly upgraded.
+    let stage = operation
+        .status
+        .as_ref()
+        .and_then(|status| status.stage.as_deref());
+    let may_stop = match stage {
         None | Some("APIs" | "images" | "manifests") => true,
         Some("kube-apiserver") => !has_changed,
-        Some(stage) => stage == "kubelet" && has_changed,
+        Some("kubelet") => has_changed,
+        Some(_) => false,
     };
-    let machines: Vec<_> = snapshot.machines.iter().collect();
-    let cluster = snapshot.cluster.as_ref();
-    let is_corrected = cluster.is_some_and(|it| is_corrected(&snapshot.operation, it, &machines));
-    is_idle && may_stop && (is_corrected || is_unwanted(snapshot))
+    let machines: Vec<_> = facts.machines.iter().collect();
+    let has_new_image = facts
+        .cluster
+        .as_ref()
+        .is_some_and(|cluster| is_corrected(operation, cluster, &machines));
+    is_idle && may_stop && (has_new_image || is_unwanted(facts))
 }
 
-/// Whether an automatic upgrade has failed to get an image, and the specs name another one now. The policy starts a new operation for that,
-/// which waits for a maintenance window again.
+/// Whether an automatic upgrade has failed to pull an image, and the specs now name a different
+/// image. The policy then starts a new operation, which waits for a maintenance window again.
 pub(super) fn is_corrected(
     operation: &TalosOperation,
     cluster: &TalosCluster,
@@ -64,13 +77,15 @@ pub(super) fn is_corrected(
     let chosen_now = |name: &String| {
         let machine = machines
             .iter()
-            .find(|it| it.metadata.name.as_ref() == Some(name))?;
-        let runs = machine.status.as_ref()?.running_image.as_deref()?;
+            .find(|machine| machine.metadata.name.as_ref() == Some(name))?;
+        let running = machine.running_image()?;
         let upgrade = Upgrade::new(&block.version, None, machine, &cluster.spec).ok()?;
-        Some(upgrade.choose(runs).ok()?.image)
+        Some(upgrade.choose(running).ok()?.image)
     };
-    let entries = operation.status.iter().flat_map(|it| &it.machines);
-    let mut failed = entries.filter(|it| it.failed == Some(true) && is_unchanged(operation, it));
+    let mut failed = operation
+        .entries()
+        .iter()
+        .filter(|entry| entry.failed == Some(true) && is_unchanged(operation, entry));
     is_automatic(operation)
         && failed.any(|entry| match (&entry.image, chosen_now(&entry.name)) {
             (Some(tried), Some(chosen)) => *tried != chosen,
@@ -79,13 +94,12 @@ pub(super) fn is_corrected(
 }
 
 /// Whether the policy has started this upgrade of Talos or Kubernetes, and would not start it now.
-pub(super) fn is_unwanted(snapshot: &OperationFacts) -> bool {
-    let operation = &snapshot.operation;
-    let Some(cluster) = snapshot
-        .cluster
-        .as_ref()
-        .filter(|_| is_automatic(operation))
-    else {
+pub(super) fn is_unwanted(facts: &OperationFacts) -> bool {
+    let operation = &facts.operation;
+    if !is_automatic(operation) {
+        return false;
+    }
+    let Some(cluster) = &facts.cluster else {
         return false;
     };
     let wanted = &cluster.spec;
@@ -95,12 +109,12 @@ pub(super) fn is_unwanted(snapshot: &OperationFacts) -> bool {
         _ => return false,
     };
     let prefix = operation.metadata.generate_name.as_deref();
-    let is_on_the_way =
-        prefix.is_some_and(|it| it.ends_with(CATCH_UP)) && Minor::of(version) < Minor::of(goal);
+    let is_on_the_way = prefix.is_some_and(|prefix| prefix.ends_with(CATCH_UP))
+        && Minor::of(version) < Minor::of(goal);
     wanted.upgrade_policy != Some(UpgradePolicy::Automatic) || (version != goal && !is_on_the_way)
 }
 
-/// Whether a machine has at most pulled images.
+/// Whether the operation has done nothing to a machine yet, except perhaps pull images.
 fn is_unchanged(operation: &TalosOperation, entry: &MachineOperationStatus) -> bool {
     let only_prepares = all_steps(&operation.spec)
         .iter()

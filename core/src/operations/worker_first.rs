@@ -1,15 +1,17 @@
-//! Follows the worker that a rolling reboot has put before the only control plane [order-by-harm].
+//! Tracks the worker that a rolling reboot puts before the only control plane [order-by-harm].
 //!
-//! A step reads only its own machines, so the condition `WorkerFirst` records that order. If the worker cannot be drained, the condition
-//! becomes false, the worker is uncordoned, and the control plane goes first after all.
+//! This leading worker boots a staged change first. A step reads only its own machines, so the
+//! condition `WorkerFirst` records the order. If the worker cannot be drained, the condition
+//! becomes false, the worker is uncordoned, and the control plane reboots first after all.
 
-use super::kinds::{Request, canary, is_control_plane, is_member};
+use super::kinds::{Request, canary, is_member};
 use super::status::{Draft, has_blocked_drain};
 use super::steps::Step;
 use super::withdrawal::is_automatic;
 use super::{Halt, OperationFacts, Settings};
 use crate::common::time::elapsed;
 use crate::last_change::LastChange;
+use crate::{HasConditions as _, MachineExt as _, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{Held, InProgress, Pending};
 use ichor_crds::conditions::machine::{CLUSTER_TRANSITIONING, DRAIN_BLOCKED};
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
@@ -24,10 +26,12 @@ const DRAIN_FINDINGS: [&str; 4] = [
     Acceptance::LAST_REPLICA,
 ];
 
-/// Number of settle times for which the drain of the worker waits for the Kubernetes API.
+/// How long the drain of the leading worker may wait for the Kubernetes API, as a multiple of the
+/// settle time.
 const API_SETTLES: u32 = 5;
 
-/// Returns the only control plane, while a worker may still be put before it. `facts` must have all machines.
+/// Returns the only control plane of the cluster, as long as a worker may still be put before it.
+/// `facts` must contain all machines of the cluster.
 pub(super) fn guarded_control_plane(facts: &OperationFacts) -> Option<&TalosMachine> {
     let operation = &facts.operation;
     if !is_rolling_reboot(operation) || has_rebooted_any(operation) || is_given_up(operation) {
@@ -36,12 +40,14 @@ pub(super) fn guarded_control_plane(facts: &OperationFacts) -> Option<&TalosMach
     let mut control_planes = facts
         .machines
         .iter()
-        .filter(|machine| is_member(&operation.spec, machine) && is_control_plane(machine));
+        .filter(|machine| is_member(&operation.spec, machine) && machine.is_control_plane());
     let first = control_planes.next()?;
     control_planes.next().is_none().then_some(first)
 }
 
-/// Records whether a new plan has a worker in the usual place of the control plane. If Ichor runs there, that place is the last one.
+/// Sets the condition `WorkerFirst` if a new plan puts a worker before the only control plane, and
+/// removes it otherwise. A control plane that runs Ichor is always last, so a worker before it is
+/// nothing special.
 pub(super) fn record_order(draft: &mut Draft, facts: &OperationFacts) {
     let Some(control_plane) = guarded_control_plane(facts) else {
         return;
@@ -56,8 +62,10 @@ pub(super) fn record_order(draft: &mut Draft, facts: &OperationFacts) {
     }
 }
 
-/// Machines stage a change independently, and the reboot policy starts with the first one. If that is the only control plane, the workers
-/// get the settle time to stage it, too.
+/// Returns a wait while a worker may still stage the change that the only control plane has staged.
+///
+/// Machines stage a change independently, and the reboot policy starts as soon as the first machine
+/// has done so. If that is the control plane, the workers get the settle time to catch up.
 pub(super) fn await_workers(facts: &OperationFacts, settings: &Settings) -> Option<Halt> {
     let control_plane = guarded_control_plane(facts)?;
     canary::new_staged_change(control_plane)?;
@@ -75,7 +83,8 @@ pub(super) fn await_workers(facts: &OperationFacts, settings: &Settings) -> Opti
     waits.then(|| Halt::wait(CLUSTER_TRANSITIONING, text))
 }
 
-/// Whether a machine must stay healthy for the settle time, because it is the first worker to boot a staged change.
+/// Whether a machine must stay healthy for the settle time, because it is the first worker to boot
+/// a staged change.
 pub(super) fn must_settle(
     operation: &TalosOperation,
     entry: &MachineOperationStatus,
@@ -83,21 +92,22 @@ pub(super) fn must_settle(
 ) -> bool {
     is_rolling_reboot(operation)
         && entry.batch == Some(1)
-        && !is_control_plane(machine)
+        && !machine.is_control_plane()
         && LastChange::of(machine).was_staged()
 }
 
-/// Whether the current machine is a worker that has the place of the control plane, and has not rebooted yet.
+/// Whether a worker was put before the only control plane, and has not rebooted yet.
 pub(super) fn is_leading(operation: &TalosOperation) -> bool {
-    has_condition(operation, "True") && !has_rebooted_any(operation)
+    has_worker_first_status(operation, "True") && !has_rebooted_any(operation)
 }
 
-/// Whether that worker could not be drained.
+/// Whether the leading worker has lost its place, so that the control plane reboots first.
 pub(super) fn is_given_up(operation: &TalosOperation) -> bool {
-    has_condition(operation, "False")
+    has_worker_first_status(operation, "False")
 }
 
-/// Ends the turn of that worker if it cannot be drained.
+/// Takes the first place from the leading worker if it cannot be drained, or is no longer suitable.
+/// Returns the new status, or `None` if nothing changes.
 pub(super) fn give_up(facts: &OperationFacts, settings: &Settings) -> Option<Draft> {
     let operation = &facts.operation;
     let mut findings = operation.status.iter().flat_map(|status| &status.findings);
@@ -122,19 +132,24 @@ pub(super) fn give_up(facts: &OperationFacts, settings: &Settings) -> Option<Dra
     Some(draft)
 }
 
-/// Whether a command has put a worker first, which has not begun. The policy plans anew instead.
+/// Whether a reboot that a person has requested has a leading worker that has not begun yet. This
+/// is never true for the reboot policy, which revises its own plan.
 pub(super) fn is_only_planned(operation: &TalosOperation) -> bool {
-    let mut entries = operation.status.iter().flat_map(|status| &status.machines);
     !is_automatic(operation)
         && is_leading(operation)
-        && entries.next().is_some_and(|first| first.phase == Pending)
+        && operation
+            .entries()
+            .first()
+            .is_some_and(|first| first.phase == Pending)
 }
 
-/// A command stores its plan before the maintenance window opens. By then, the worker may be sick or run Ichor, or the control plane may
-/// need its reboot.
+/// Whether the reasons for putting the worker first no longer hold.
+///
+/// A requested reboot stores its plan before the maintenance window opens. By the time it opens,
+/// the worker may be unhealthy or run Ichor, or the control plane may need its reboot as a repair.
 fn has_become_unfit(facts: &OperationFacts) -> bool {
     let machine_at = |place: usize| {
-        let entry = facts.operation.status.as_ref()?.machines.get(place)?;
+        let entry = facts.operation.entries().get(place)?;
         facts
             .machines
             .iter()
@@ -146,23 +161,24 @@ fn has_become_unfit(facts: &OperationFacts) -> bool {
                 .is_some_and(|control_plane| canary::new_staged_change(control_plane).is_none()))
 }
 
-/// The drain of the last Node that takes Pods needs the endpoint, which the reboot of the control plane may repair.
+/// Whether the drain has waited too long for the Kubernetes API. Draining the last schedulable Node
+/// needs the cluster's endpoint, which may only work again after the control plane has rebooted.
 fn drain_lacks_api(facts: &OperationFacts, settings: &Settings) -> bool {
-    facts.operation.status.as_ref().is_some_and(|status| {
-        let has_lasted = status.conditions.iter().any(|wait| {
-            wait.type_ == WAITING
-                && wait.reason == KUBERNETES_UNAVAILABLE
-                && elapsed(wait.last_transition_time.0, facts.now) >= API_SETTLES * settings.settle
-        });
-        has_lasted
-            && status
-                .machines
-                .iter()
-                .any(|entry| entry.phase == InProgress)
-    })
+    let operation = &facts.operation;
+    let has_lasted = operation.conditions().iter().any(|wait| {
+        wait.type_ == WAITING
+            && wait.reason == KUBERNETES_UNAVAILABLE
+            && elapsed(wait.last_transition_time.0, facts.now) >= API_SETTLES * settings.settle
+    });
+    has_lasted
+        && operation
+            .entries()
+            .iter()
+            .any(|entry| entry.phase == InProgress)
 }
 
-/// Puts the worker behind the control plane when its turn has ended. The reboot policy plans anew instead.
+/// Moves the worker behind the control plane after [`give_up`]. The reboot policy does not need
+/// this, because it revises its own plan.
 pub(super) fn requeue(facts: &OperationFacts) -> Option<Draft> {
     if !is_given_up(&facts.operation) {
         return None;
@@ -184,10 +200,13 @@ pub(super) fn requeue(facts: &OperationFacts) -> Option<Draft> {
     Some(draft)
 }
 
-/// Returns the number of machines that are left before this one.
+/// Returns how many unfinished machines come before `machine`, or `None` if it has no unfinished
+/// entry.
 fn place(entries: &[MachineOperationStatus], machine: &TalosMachine) -> Option<usize> {
-    let mut open = entries.iter().filter(|entry| is_open(entry));
-    open.position(|entry| machine.metadata.name.as_ref() == Some(&entry.name))
+    entries
+        .iter()
+        .filter(|entry| is_open(entry))
+        .position(|entry| machine.metadata.name.as_ref() == Some(&entry.name))
 }
 
 fn is_open(entry: &MachineOperationStatus) -> bool {
@@ -208,14 +227,16 @@ fn is_rolling_reboot(operation: &TalosOperation) -> bool {
 }
 
 fn has_rebooted_any(operation: &TalosOperation) -> bool {
-    let mut entries = operation.status.iter().flat_map(|status| &status.machines);
-    entries.any(|entry| entry.boot_id.is_some())
+    operation
+        .entries()
+        .iter()
+        .any(|entry| entry.boot_id.is_some())
 }
 
-fn has_condition(operation: &TalosOperation, value: &str) -> bool {
-    let mut conditions = operation
-        .status
+/// Whether the condition `WorkerFirst` has this status.
+fn has_worker_first_status(operation: &TalosOperation, status: &str) -> bool {
+    operation
+        .conditions()
         .iter()
-        .flat_map(|status| &status.conditions);
-    conditions.any(|condition| condition.type_ == WORKER_FIRST && condition.status == value)
+        .any(|condition| condition.type_ == WORKER_FIRST && condition.status == status)
 }
