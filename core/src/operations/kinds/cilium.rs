@@ -37,7 +37,7 @@ impl Planner for &CiliumUpgrade {
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
         if machines
             .iter()
-            .any(|it| it.phase == MachineOperationPhase::Completed)
+            .any(|entry| entry.phase == MachineOperationPhase::Completed)
         {
             return format!(
                 "Cilium {} has rolled out, and all Nodes are ready",

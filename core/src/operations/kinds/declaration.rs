@@ -1,84 +1,92 @@
-//! What a kind of operation declares about itself. Admission, the queue and the other reconcilers ask this, and never which kind they have.
+//! The properties that each kind of operation declares.
+//!
+//! Admission, the queue and the other reconcilers use these properties instead of matching on the
+//! kind.
 
 use ichor_crds::{MachineTarget, NodeOperation, ReplaceControlPlane};
 
 /// The properties of one request.
 #[derive(Clone, Copy, Debug)]
 pub struct Kind<'a> {
-    /// The field of the spec with its parameters.
+    /// The name of the spec field that holds the parameters of the request.
     pub block: Option<&'static str>,
-    /// The verb that its creator needs.
+    /// The RBAC verb that is required to create the operation.
     pub verb: Verb,
-    /// The stages in which it first destroys something in the whole cluster. After them, a resume no longer needs the verb.
+    /// The stages in which the operation first destroys something in the whole cluster. After these
+    /// stages, a resume no longer requires `verb`.
     pub destructive_stages: &'static [&'static str],
-    /// Its place in the queue of its cluster.
+    /// The class, which decides whether the operation may start while another one is paused.
     pub class: Class,
-    /// Whether it waits for maintenance windows and health checks.
+    /// Whether the operation waits for maintenance windows and health checks.
     pub start: Start,
-    /// The operations that may start while it is paused.
+    /// The classes of operations that may start while this operation is paused.
     pub passed_by: &'static [Class],
-    /// What waits for it.
+    /// The configuration changes that wait for the operation.
     pub holds: Holds,
-    /// When the cluster gets a snapshot, if it has a backup.
+    /// When the operation takes a snapshot of etcd, if the cluster has a TalosEtcdBackup.
     pub snapshot: SnapshotTime,
-    /// The machines that it names.
+    /// The machines that the request names.
     pub scope: Scope<'a>,
-    /// The version that it installs.
+    /// The version that the operation installs.
     pub version: Option<&'a str>,
-    /// Whether it skips machines with `upgradeHold`.
+    /// Whether the operation skips machines with `upgradeHold`.
     pub skips_held: bool,
-    /// Whether it deletes the TalosMachine that it names.
+    /// Whether the operation deletes the TalosMachine that it names.
     pub removes_machine: bool,
     /// Whether machines reboot through their firmware.
     pub cycles_power: bool,
 }
 
-/// The right that a request needs. The policies `ichor-wipe` and `ichor-copies` repeat it [dedicated-verbs].
+/// The permission that a request requires. The admission policies `ichor-wipe` and `ichor-copies`
+/// implement the same rule [dedicated-verbs].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verb {
     /// Only `create` on talosoperations.
     Create,
-    /// Also `wipe` on talosmachines. The text completes "the user cannot".
+    /// Also `wipe` on talosmachines. The text names the action in a denial, after "the user
+    /// cannot".
     Wipe(&'static str),
 }
 
-/// How a request proceeds, and so which others it may pass.
+/// How an operation proceeds. The class decides which paused operations it may overtake.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Class {
-    /// It starts at once, and may be the repair that another operation waits for.
+    /// The operation starts at once. It may be the repair that a paused operation is waiting for.
     Direct,
-    /// It rolls through machines in batches.
+    /// The operation goes through the machines in batches.
     Rollout,
-    /// It repairs the whole cluster.
+    /// The operation repairs the whole cluster.
     Restore,
 }
 
 /// When the batches of a request start.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Start {
-    /// Without a wait. A rollout that starts so is a repair, and passes the same operations as [`Class::Direct`].
+    /// Batches start without waiting. Such a rollout is a repair, so it may overtake the same
+    /// operations as [`Class::Direct`].
     AtOnce,
-    /// Inside a maintenance window, and while the health checks pass.
+    /// Batches start only inside a maintenance window, and while the health checks pass.
     Gated,
 }
 
 /// The changes of configurations that wait for an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Holds {
-    /// Those of the machines on which it works [one-actor-per-machine].
+    /// Changes to the machines on which the operation works [one-actor-per-machine].
     OwnMachines,
-    /// All in its cluster, while it is in progress.
+    /// All changes in the cluster, while the operation is in progress.
     Cluster,
-    /// All in its cluster while it restores etcd, except while it waits for the endpoint [endpoint-survives].
+    /// All changes in the cluster while etcd is restored, except while the restore waits for the
+    /// endpoint [endpoint-survives].
     RestoredCluster,
 }
 
 /// When an operation takes a snapshot of etcd.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SnapshotTime {
-    /// It takes none.
+    /// The operation takes no snapshot.
     Never,
-    /// Before its first machine.
+    /// Before the first machine of the operation.
     First,
     /// Before the first machine of this stage.
     BeforeStage(&'static str),
@@ -87,7 +95,8 @@ pub enum SnapshotTime {
 /// The machines that a request names.
 #[derive(Clone, Copy, Debug)]
 pub enum Scope<'a> {
-    /// The approved machines of its cluster that match, or all.
+    /// The approved machines of the cluster that match the target, or all of them if there is no
+    /// target.
     Cluster(Option<&'a MachineTarget>),
     /// One machine.
     Node(&'a NodeOperation),
@@ -96,7 +105,7 @@ pub enum Scope<'a> {
 }
 
 impl<'a> Kind<'a> {
-    /// Declares a kind that starts at once. Only a restore passes it.
+    /// Declares a kind that starts at once. While it is paused, only a restore may start.
     pub(super) fn direct(block: &'static str, verb: Verb) -> Self {
         Self {
             block: Some(block),
@@ -115,7 +124,8 @@ impl<'a> Kind<'a> {
         }
     }
 
-    /// Declares a rollout. It never blocks its own repair.
+    /// Declares a rollout. While it is paused, direct operations and restores may start, because
+    /// they may be needed to repair a machine.
     pub(super) fn rollout(block: &'static str, verb: Verb) -> Self {
         Self {
             class: Class::Rollout,
@@ -125,12 +135,13 @@ impl<'a> Kind<'a> {
         }
     }
 
-    /// Whether it is of [`Class::Rollout`].
+    /// Whether the class is [`Class::Rollout`].
     pub fn is_rollout(self) -> bool {
         self.class == Class::Rollout
     }
 
-    /// Returns the class as which it may start while another operation is paused.
+    /// Returns the class to look for in the `passed_by` of a paused operation. A rollout that
+    /// starts at once is treated as [`Class::Direct`].
     pub fn passing_class(self) -> Class {
         match (self.class, self.start) {
             (Class::Rollout, Start::AtOnce) => Class::Direct,
@@ -138,7 +149,8 @@ impl<'a> Kind<'a> {
         }
     }
 
-    /// Whether it goes through the cluster in batches. It then skips a machine that leaves, and lets a person repair one that has failed.
+    /// Whether the operation goes through the cluster in batches. Such an operation skips a machine
+    /// that leaves the cluster, and lets a person repair a machine that has failed.
     pub fn has_batches(self) -> bool {
         match self.class {
             Class::Rollout | Class::Restore => true,
@@ -146,7 +158,8 @@ impl<'a> Kind<'a> {
         }
     }
 
-    /// Whether it wipes a machine or the data of etcd, or replaces the keys that allow this.
+    /// Whether the operation wipes a machine or the data of etcd, or replaces the CAs, whose keys
+    /// allow a wipe.
     pub fn wipes(self) -> bool {
         matches!(self.verb, Verb::Wipe(_))
     }
@@ -175,7 +188,7 @@ impl<'a> Kind<'a> {
         }
     }
 
-    /// Returns the name of the TalosMachine that it stops, wipes or replaces.
+    /// Returns the name of the TalosMachine that the operation stops, wipes or replaces.
     pub fn machine(self) -> Option<&'a str> {
         match self.scope {
             Scope::Cluster(_) => None,
@@ -184,8 +197,12 @@ impl<'a> Kind<'a> {
         }
     }
 
-    /// Returns the name of the TalosMachine that it deletes.
+    /// Returns the name of the TalosMachine that the operation deletes.
     pub fn removed_machine(self) -> Option<&'a str> {
-        self.machine().filter(|_| self.removes_machine)
+        if self.removes_machine {
+            self.machine()
+        } else {
+            None
+        }
     }
 }

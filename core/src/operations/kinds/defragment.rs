@@ -1,15 +1,18 @@
-//! Declares and plans the defragmentation of etcd: one member after the other, the leader last, and then the alarms.
+//! Declares and plans the defragmentation of etcd.
+//!
+//! The members are defragmented one at a time, with the leader last. A second stage then handles
+//! the alarms.
 
 use super::declaration::{Kind, SnapshotTime, Start, Verb};
-use super::rollout::{self, is_control_plane};
-use super::{Cluster, Planner};
+use super::{Cluster, Planner, rollout};
+use crate::MachineExt as _;
 use crate::operations::steps::Step;
 use ichor_crds::{EtcdDefragment, MachineOperationStatus, TalosMachine};
 
 const MEMBERS: &str = "members";
 
 pub(super) fn kind(block: Option<&EtcdDefragment>) -> Kind<'static> {
-    let is_urgent = block.is_some_and(|it| it.now == Some(true));
+    let is_urgent = block.is_some_and(|block| block.now == Some(true));
     Kind {
         start: if is_urgent {
             Start::AtOnce
@@ -54,9 +57,10 @@ impl Planner for Stage {
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         match self {
             Self::Members => {
-                let mut batches = rollout::batches(cluster, None, is_control_plane);
-                // If another member leads by then, that one hands over, too.
-                batches.sort_by_key(|batch| batch.iter().any(|it| is_leader(it)));
+                let mut batches = rollout::batches(cluster, None, TalosMachine::is_control_plane);
+                // The leader goes last. If the leadership has moved in the meantime, the new leader
+                // also hands it over before it is defragmented.
+                batches.sort_by_key(|batch| batch.iter().any(|machine| is_leader(machine)));
                 batches
             }
             Self::Alarms => rollout::one_control_plane(cluster),
@@ -71,13 +75,14 @@ impl Planner for Stage {
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
-        let mut done = machines.iter().filter(|it| it.batch.is_some());
-        let summary = done.next_back().and_then(|it| it.message.clone());
+        let last = machines.iter().rfind(|entry| entry.batch.is_some());
+        let summary = last.and_then(|entry| entry.message.clone());
         summary.unwrap_or_else(|| "etcd is defragmented".to_owned())
     }
 }
 
 fn is_leader(machine: &TalosMachine) -> bool {
-    let database = machine.status.as_ref().and_then(|it| it.etcd.as_ref());
-    database.is_some_and(|it| it.leader)
+    machine
+        .etcd_database()
+        .is_some_and(|database| database.leader)
 }

@@ -1,20 +1,23 @@
-//! Declares and plans the upgrade of Kubernetes, with one stage for each component in the order of talosctl.
+//! Declares and plans the upgrade of Kubernetes.
+//!
+//! Each component has its own stage, in the same order as in talosctl.
 
 use super::declaration::{Holds, Kind, SnapshotTime, Verb};
-use super::rollout::{self, is_control_plane};
-use super::{Cluster, Planner};
+use super::{Cluster, Planner, rollout};
+use crate::MachineExt as _;
 use crate::cluster::skew::{Product, Running};
 use crate::common::version::Minor;
 use crate::operations::steps::{ApplyManifests, CheckApis, Prepare, Step, Update};
 use ichor_crds::{KubernetesUpgrade, MachineOperationPhase, MachineOperationStatus, TalosMachine};
 use ichor_machineconfig::Component;
 
-/// Number of machines that pull images at the same time. This disturbs nothing.
-const PULLS: usize = 20;
+/// Number of machines that pull images at the same time. A pull does not disrupt a machine.
+const PARALLEL_PULLS: usize = 20;
 
 pub(super) const BLOCK: &str = "kubernetesUpgrade";
 
-/// A new configuration would restart components beside those that are upgraded, and a new machine would join with the old version.
+/// Declares the upgrade. It blocks all configuration changes in the cluster: a change would restart
+/// other components during the upgrade, and a new machine would join with the old version.
 pub(super) fn kind(block: &KubernetesUpgrade) -> Kind<'_> {
     Kind {
         holds: Holds::Cluster,
@@ -25,7 +28,10 @@ pub(super) fn kind(block: &KubernetesUpgrade) -> Kind<'_> {
     }
 }
 
-struct Stage<'a>(&'a KubernetesUpgrade, Work);
+struct Stage<'a> {
+    block: &'a KubernetesUpgrade,
+    work: Work,
+}
 
 #[derive(Clone, Copy)]
 enum Work {
@@ -36,16 +42,17 @@ enum Work {
 }
 
 pub(super) fn stages(block: &KubernetesUpgrade) -> Vec<Box<dyn Planner + '_>> {
-    let first = [Work::CheckApis, Work::Prepare].into_iter();
-    let all = first
+    [Work::CheckApis, Work::Prepare]
+        .into_iter()
         .chain(Component::ALL.map(Work::Update))
-        .chain([Work::ApplyManifests]);
-    all.map(|work| Box::new(Stage(block, work)) as _).collect()
+        .chain([Work::ApplyManifests])
+        .map(|work| Box::new(Stage { block, work }) as _)
+        .collect()
 }
 
 impl Planner for Stage<'_> {
     fn stage(&self) -> Option<&'static str> {
-        Some(match self.1 {
+        Some(match self.work {
             Work::Update(component) => component.name(),
             Work::CheckApis => "APIs",
             Work::Prepare => "images",
@@ -54,7 +61,7 @@ impl Planner for Stage<'_> {
     }
 
     fn title(&self) -> String {
-        match self.1 {
+        match self.work {
             Work::Update(component) => format!("upgrade {}", component.name()),
             Work::CheckApis => "look for removed APIs".to_owned(),
             Work::Prepare => "pull the images".to_owned(),
@@ -62,26 +69,31 @@ impl Planner for Stage<'_> {
         }
     }
 
-    /// No component may be newer than an API server, and a kubelet may be three minor releases older.
+    /// Refuses an upgrade that would break the version skew policy of Kubernetes. No component may
+    /// be newer than an API server, so a skipped control plane must already run the target minor
+    /// release. A skipped worker may be up to three minor releases behind.
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
-        let target = Minor::of(&self.0.version)?;
-        if !cluster.machines.iter().any(|it| is_control_plane(it)) {
+        let target = Minor::of(&self.block.version)?;
+        if !cluster
+            .machines
+            .iter()
+            .any(|machine| machine.is_control_plane())
+        {
             return Some("the cluster has no approved control plane, and no kubelet may be newer than the API server".to_owned());
         }
         let mut held = cluster
             .machines
             .iter()
-            .filter(|it| rollout::hold(it).is_some());
+            .filter(|machine| rollout::hold(machine).is_some());
         held.find_map(|machine| {
-            let runs = machine
-                .status
-                .as_ref()
-                .and_then(|it| it.kubernetes_version.as_deref());
-            let behind = runs.and_then(Minor::of).map(|it| it.behind(target));
-            let may_stay = if is_control_plane(machine) {
+            let behind = machine
+                .kubernetes_version()
+                .and_then(Minor::of)
+                .map(|minor| minor.behind(target));
+            let may_stay = if machine.is_control_plane() {
                 behind == Some(0)
             } else {
-                behind.is_none_or(|it| it <= 3)
+                behind.is_none_or(|releases| releases <= 3)
             };
             let name = machine.label();
             let (state, remedy) = if machine.has_upgrade_hold() {
@@ -96,23 +108,29 @@ impl Planner for Stage<'_> {
     }
 
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
-        // While a kubelet catches up, the machines with a newer minor release are left alone.
-        let is_due =
-            |it: &TalosMachine| !Running::of(it).is_beyond(Product::Kubernetes, &self.0.version);
-        let all = || rollout::batches(cluster, self.0.max_unavailable, is_due);
-        match self.1 {
-            Work::Prepare => all().concat().chunks(PULLS).map(<[_]>::to_vec).collect(),
+        // An upgrade that lets old kubelets catch up leaves machines with a newer minor release
+        // alone.
+        let is_due = |machine: &TalosMachine| {
+            !Running::of(machine).is_beyond(Product::Kubernetes, &self.block.version)
+        };
+        let all = || rollout::batches(cluster, self.block.max_unavailable, is_due);
+        match self.work {
+            Work::Prepare => all()
+                .concat()
+                .chunks(PARALLEL_PULLS)
+                .map(<[_]>::to_vec)
+                .collect(),
             Work::Update(Component::Kubelet) => all(),
-            Work::Update(_) => {
-                rollout::batches(cluster, None, |it| is_control_plane(it) && is_due(it))
-            }
+            Work::Update(_) => rollout::batches(cluster, None, |machine| {
+                machine.is_control_plane() && is_due(machine)
+            }),
             Work::CheckApis | Work::ApplyManifests => rollout::one_control_plane(cluster),
         }
     }
 
     fn steps(&self) -> Vec<Step> {
-        let version = self.0.version.clone();
-        match self.1 {
+        let version = self.block.version.clone();
+        match self.work {
             Work::CheckApis => vec![Step::CheckApis(CheckApis { version })],
             Work::Prepare => vec![Step::Prepare(Prepare { version })],
             Work::Update(component) => vec![Step::Update(Update { component, version })],
@@ -124,21 +142,24 @@ impl Planner for Stage<'_> {
     }
 
     fn hold(&self, machine: &TalosMachine) -> Option<String> {
-        rollout::hold(machine).filter(|_| matches!(self.1, Work::Prepare | Work::Update(_)))
+        match self.work {
+            Work::Prepare | Work::Update(_) => rollout::hold(machine),
+            Work::CheckApis | Work::ApplyManifests => None,
+        }
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
         let (held, done): (Vec<_>, Vec<_>) = machines
             .iter()
             .cloned()
-            .partition(|it| it.phase == MachineOperationPhase::Held);
+            .partition(|entry| entry.phase == MachineOperationPhase::Held);
         let changed = done
             .into_iter()
-            .find_map(|it| it.message)
-            .map(|it| format!("; {it}"));
+            .find_map(|entry| entry.message)
+            .map(|message| format!("; {message}"));
         let result = format!(
             "Kubernetes is upgraded to {}{}",
-            self.0.version,
+            self.block.version,
             changed.unwrap_or_default()
         );
         rollout::with_notes(result, &held)

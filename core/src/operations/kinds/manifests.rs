@@ -5,7 +5,8 @@ use super::{Cluster, Planner, rollout};
 use crate::operations::steps::{self, Step};
 use ichor_crds::{ApplyManifests, MachineOperationStatus, TalosMachine};
 
-/// After a failure, another operation may apply the corrected manifests.
+/// Declares the update. If it fails, a second operation may start, to apply the corrected
+/// manifests.
 pub(super) fn kind() -> Kind<'static> {
     Kind {
         passed_by: &[Class::Direct, Class::Restore],
@@ -33,7 +34,7 @@ impl Planner for ApplyManifests {
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
-        let changed = machines.iter().find_map(|it| it.message.clone());
+        let changed = machines.iter().find_map(|entry| entry.message.clone());
         changed.unwrap_or_else(|| "no object had to change".to_owned())
     }
 }

@@ -1,5 +1,7 @@
-//! The kinds of operations. Each has one file with its declaration ([`Kind`]) and its planner, which turns a request into batches of machines with
-//! steps. [`Request`] lists them all.
+//! The kinds of operations.
+//!
+//! Each kind has one file with its declaration ([`Kind`]) and its planner. The planner turns a
+//! request into batches of machines, and the steps for each machine. [`Request`] lists all kinds.
 
 pub(super) mod canary;
 mod cilium;
@@ -24,33 +26,35 @@ pub(super) use plan::MACHINES_MAX;
 pub use plan::{Batch, Procedure};
 pub use request::{Request, blocks, stage_titles, step_label};
 pub(super) use request::{all_steps, next_stage, planner};
-pub(super) use rollout::{hold, is_control_plane, one_at_a_time};
+pub(super) use rollout::{hold, one_at_a_time};
 
 use crate::config::image::Upgrade;
 use crate::operations::steps::{Step, Terms};
 use ichor_crds::{MachineOperationStatus, TalosCluster, TalosMachine, TalosOperationSpec};
 
-/// A kind of operation, or one stage of a kind that has several.
+/// Plans a kind of operation, or one stage of a kind that has several.
 pub(super) trait Planner {
-    /// Returns the name of the stage.
+    /// Returns the name of the stage, or `None` if the kind has no stages. The name is stored in
+    /// the status, so it must never change.
     fn stage(&self) -> Option<&'static str> {
         None
     }
 
-    /// Says what the stage does, for people. The name is stored, so it cannot change.
+    /// Returns the title of the stage, which is shown to users.
     fn title(&self) -> String {
         self.stage().unwrap_or_default().to_owned()
     }
 
-    /// Says why the request is refused.
+    /// Returns why the request is refused, if it is.
     fn refusal(&self, _cluster: &Cluster<'_>) -> Option<String> {
         None
     }
 
-    /// Selects machines from the approved ones of the cluster, and puts them in batches. The status keeps the result.
+    /// Selects machines from the approved machines of the cluster, and groups them into batches.
+    /// The batches are stored in the status of the operation.
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>>;
 
-    /// Whether the stage ends only after the machines that were approved since its start.
+    /// Whether machines that are approved during the stage must also go through it before it ends.
     fn includes_latecomers(&self) -> bool {
         false
     }
@@ -77,30 +81,31 @@ pub(super) trait Planner {
         Ok(None)
     }
 
-    /// Returns what the request allows.
+    /// Returns the options of the request that affect the steps, such as `force`.
     fn terms(&self) -> Terms {
         Terms::default()
     }
 
-    /// Says what the operation has done, and what is left to do.
+    /// Returns the final message: what the operation has done, and what the user still has to do.
     fn result(&self, machines: &[MachineOperationStatus], namespace: Option<&str>) -> String;
 }
 
 /// What a planner knows about a cluster.
 pub(super) struct Cluster<'a> {
     object: &'a TalosCluster,
-    /// Its approved machines that match the target of the request.
+    /// The approved machines that match the target of the request.
     machines: Vec<&'a TalosMachine>,
     /// The Node on which Ichor runs, if it runs in this cluster.
     own_node: Option<&'a str>,
 }
 
-/// Whether the machine is an approved machine of the operation's cluster. Only those are stopped or removed.
+/// Whether the machine is an approved machine of the operation's cluster. An operation never stops
+/// or removes any other machine.
 pub(super) fn is_member(spec: &TalosOperationSpec, machine: &TalosMachine) -> bool {
     machine.is_approved() && machine.spec.cluster_ref.as_ref() == Some(&spec.cluster_ref)
 }
 
-/// Returns a step that stops a machine, with a drain around it unless the request says `noDrain`.
+/// Puts a drain before `step` and an uncordon after it, unless the request says `noDrain`.
 fn drained(step: Step, no_drain: Option<bool>) -> Vec<Step> {
     if no_drain == Some(true) {
         vec![step]

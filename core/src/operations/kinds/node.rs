@@ -15,13 +15,13 @@ pub(super) const BLOCK: &str = "node";
 /// What happens to the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NodeAction {
-    /// It reboots.
+    /// The machine reboots.
     Reboot,
-    /// It is switched off.
+    /// The machine is switched off.
     PowerOff,
-    /// It is wiped, and keeps its TalosMachine.
+    /// The machine is wiped, and keeps its TalosMachine.
     Reset,
-    /// It is wiped, and its TalosMachine is deleted.
+    /// The machine is wiped, and its TalosMachine is deleted.
     Remove,
 }
 
@@ -39,36 +39,44 @@ pub(super) fn kind(action: NodeAction, block: &NodeOperation) -> Kind<'_> {
     }
 }
 
-pub(super) struct OneMachine<'a>(pub NodeAction, pub &'a NodeOperation);
+/// The planner of an operation on one machine.
+pub(super) struct OneMachine<'a> {
+    pub action: NodeAction,
+    pub block: &'a NodeOperation,
+}
 
 impl Planner for OneMachine<'_> {
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
-        let machines = cluster.machines.iter().copied();
-        let named = machines.filter(|it| it.metadata.name == self.1.machine);
-        named.map(|machine| vec![machine]).collect()
+        cluster
+            .machines
+            .iter()
+            .copied()
+            .filter(|machine| machine.metadata.name == self.block.machine)
+            .map(|machine| vec![machine])
+            .collect()
     }
 
     fn steps(&self) -> Vec<Step> {
-        match self.0 {
-            NodeAction::Reboot => drained(Reboot, self.1.no_drain),
-            NodeAction::PowerOff => drained(PowerOff, self.1.no_drain),
+        match self.action {
+            NodeAction::Reboot => drained(Reboot, self.block.no_drain),
+            NodeAction::PowerOff => drained(PowerOff, self.block.no_drain),
             NodeAction::Reset => vec![Evacuate, Drain, LeaveEtcd, Reset, DeleteNode],
-            NodeAction::Remove => removal(self.terms().is_gone),
+            NodeAction::Remove => removal_steps(self.terms().is_gone),
         }
     }
 
     fn terms(&self) -> Terms {
         Terms {
-            force: self.1.force == Some(true),
-            is_gone: self.1.unreachable == Some(true),
+            force: self.block.force == Some(true),
+            is_gone: self.block.unreachable == Some(true),
             ..Terms::default()
         }
     }
 
     fn result(&self, machines: &[MachineOperationStatus], namespace: Option<&str>) -> String {
         let entry = machines.first().cloned().unwrap_or_default();
-        let name = entry.hostname.as_ref().unwrap_or(&self.1.name);
-        let result = match self.0 {
+        let name = entry.hostname.as_ref().unwrap_or(&self.block.name);
+        let result = match self.action {
             NodeAction::Reboot => format!("{name} has rebooted"),
             NodeAction::PowerOff => format!("{name} is powered off"),
             NodeAction::Reset => format!(
@@ -76,24 +84,28 @@ impl Planner for OneMachine<'_> {
                 entry.name,
                 namespace_flag(namespace)
             ),
-            NodeAction::Remove => removed(name, &entry, self.terms().is_gone),
+            NodeAction::Remove => describe_removal(name, &entry, self.terms().is_gone),
         };
         let volumes = volumes::result(&entry).unwrap_or_default();
-        let left = entry.message.map(|left| format!(". {left}"));
-        format!("{result}{volumes}{}", left.unwrap_or_default())
+        let note = entry.message.map(|message| format!(". {message}"));
+        format!("{result}{volumes}{}", note.unwrap_or_default())
     }
 }
 
 /// Returns the steps of a removal. A machine that is gone can be neither drained nor reset.
-pub(super) fn removal(is_gone: bool) -> Vec<Step> {
+pub(super) fn removal_steps(is_gone: bool) -> Vec<Step> {
     if is_gone {
         return vec![LeaveEtcd, DeleteNode, DeleteMachine];
     }
     vec![Evacuate, Drain, LeaveEtcd, Reset, DeleteNode, DeleteMachine]
 }
 
-/// Says what a removal has done.
-pub(super) fn removed(name: &str, entry: &MachineOperationStatus, is_gone: bool) -> String {
+/// Returns the final message of a removal.
+pub(super) fn describe_removal(
+    name: &str,
+    entry: &MachineOperationStatus,
+    is_gone: bool,
+) -> String {
     if is_gone {
         format!(
             "{name} is removed, but not wiped: its disk still contains the keys of the cluster. Keep the machine off until the disk is wiped"

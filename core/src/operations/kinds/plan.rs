@@ -1,8 +1,9 @@
-//! Asks the planners of a request for its batches. `--dry-run` prints the same plan that the controller follows.
+//! Builds the plan of a request from its planners. `--dry-run` prints the same plan that the
+//! controller follows.
 
 use super::request::Request;
-use super::rollout::is_control_plane;
 use super::{Cluster, Planner, canary, is_member};
+use crate::MachineExt as _;
 use crate::cluster::drain::is_switched_off;
 use crate::cluster::volumes::Fate;
 use crate::config::image::Upgrade;
@@ -32,12 +33,12 @@ pub struct Procedure<'a> {
 pub struct Batch<'a> {
     /// The machines.
     pub machines: Vec<&'a TalosMachine>,
-    /// The steps of each.
+    /// The steps that each machine goes through.
     pub steps: Vec<Step>,
 }
 
 impl<'a> Batch<'a> {
-    /// Creates a batch with those of the steps that have an effect.
+    /// Creates a batch, leaving out the steps that would have no effect on these machines.
     fn new(cluster: &TalosCluster, machines: Vec<&'a TalosMachine>, steps: &[Step]) -> Self {
         let skips_drain = is_switched_off(cluster) && !steps.contains(&Step::Reset);
         let has_effect = |step: &&Step| {
@@ -48,19 +49,19 @@ impl<'a> Batch<'a> {
         Self { machines, steps }
     }
 
-    /// Whether it drains its machines.
+    /// Whether the batch drains its machines.
     pub fn drains(&self) -> bool {
         self.steps.contains(&Step::Drain)
     }
 
-    /// Whether it reboots them.
+    /// Whether the batch reboots its machines.
     pub fn reboots(&self) -> bool {
         self.steps
             .iter()
             .any(|step| step.purpose() == Purpose::Reboot)
     }
 
-    /// Whether it reboots them, switches them off or wipes them.
+    /// Whether the batch reboots, switches off or wipes its machines.
     pub fn stops_machines(&self) -> bool {
         self.steps.iter().any(|step| match step.purpose() {
             Purpose::Reboot | Purpose::PowerOff | Purpose::Wipe => true,
@@ -68,14 +69,15 @@ impl<'a> Batch<'a> {
         })
     }
 
-    /// Whether it applies the bootstrap manifests.
+    /// Whether the batch applies the bootstrap manifests.
     pub fn applies_manifests(&self) -> bool {
         self.steps
             .iter()
             .any(|step| matches!(step, Step::ApplyManifests(_)))
     }
 
-    /// Returns what happens to the volumes of its machine, if it deletes its Node.
+    /// Returns what happens to the volumes of the machine, or `None` if the batch does not delete
+    /// its Node.
     pub fn fate(&self) -> Option<Fate> {
         let has = |step: Step| self.steps.contains(&step);
         has(Step::DeleteNode).then(|| match (has(Step::Evacuate), has(Step::DeleteMachine)) {
@@ -87,31 +89,28 @@ impl<'a> Batch<'a> {
 }
 
 impl<'a> Procedure<'a> {
-    /// Plans all stages of a request. `own_node` is the Node on which Ichor runs, if that is in the cluster. The error says why the request is
-    /// refused.
+    /// Plans all stages of a request. `own_node` is the Node on which Ichor runs, if that is in the
+    /// cluster. The error says why the request is refused.
     pub fn of(
         spec: &TalosOperationSpec,
         object: &'a TalosCluster,
         machines: &'a [TalosMachine],
         own_node: Option<&'a str>,
     ) -> Result<Self, String> {
-        let mut all = Self::default();
+        let mut plan = Self::default();
         for planner in Request::of(spec).stages() {
-            let stage = Self::of_stage(&*planner, spec, object, machines, own_node)?;
-            all.batches.extend(stage.batches);
-            all.upgrades.extend(stage.upgrades);
-            all.etcd = all.etcd.or(stage.etcd);
-            let new: Vec<_> = stage
-                .held
-                .into_iter()
-                .filter(|it| !all.held.contains(it))
-                .collect();
-            all.held.extend(new);
+            let mut stage = Self::of_stage(&*planner, spec, object, machines, own_node)?;
+            stage.held.retain(|held| !plan.held.contains(held));
+            plan.held.extend(stage.held);
+            plan.batches.extend(stage.batches);
+            plan.upgrades.extend(stage.upgrades);
+            plan.etcd = plan.etcd.or(stage.etcd);
         }
-        Ok(all)
+        Ok(plan)
     }
 
-    /// Describes the batch that these tasks start. A machine that is skipped is no part of it.
+    /// Returns a plan with the one batch that these tasks start. It leaves out skipped machines,
+    /// whose only step is the uncordon.
     pub fn of_tasks(cluster: &TalosCluster, tasks: &'a [Task]) -> Self {
         let tasks = || tasks.iter().filter(|task| task.steps != [Step::Uncordon]);
         let machines = || tasks().map(|task| &task.machine).collect();
@@ -126,6 +125,7 @@ impl<'a> Procedure<'a> {
         }
     }
 
+    /// Plans the stage of `planner`. The error says why the request is refused.
     pub(in crate::operations) fn of_stage(
         planner: &dyn Planner,
         spec: &TalosOperationSpec,
@@ -139,10 +139,16 @@ impl<'a> Procedure<'a> {
         {
             return Err(loss);
         }
-        let mut machines: Vec<_> = machines.iter().filter(|it| is_member(spec, it)).collect();
-        let control_planes = machines.iter().filter(|it| is_control_plane(it)).count();
+        let mut machines: Vec<_> = machines
+            .iter()
+            .filter(|machine| is_member(spec, machine))
+            .collect();
+        let control_planes = machines
+            .iter()
+            .filter(|machine| machine.is_control_plane())
+            .count();
         let target = Request::of(spec).kind().target();
-        machines.retain(|it| includes(target, it));
+        machines.retain(|machine| includes(target, machine));
         if machines.is_empty() {
             let namespace = object.metadata.namespace.as_deref().unwrap_or_default();
             return Err(format!(
@@ -154,7 +160,9 @@ impl<'a> Procedure<'a> {
             machines,
             own_node,
         };
-        planner.refusal(&cluster).map_or(Ok(()), Err)?;
+        if let Some(refusal) = planner.refusal(&cluster) {
+            return Err(refusal);
+        }
         let selected: Vec<_> = planner.batches(&cluster).into_iter().flatten().collect();
         let number = selected.len();
         if number > MACHINES_MAX {
@@ -164,13 +172,18 @@ impl<'a> Procedure<'a> {
         }
         let held = selected
             .into_iter()
-            .filter_map(|it| Some((it, planner.hold(it)?)))
+            .filter_map(|machine| Some((machine, planner.hold(machine)?)))
             .collect();
-        cluster.machines.retain(|it| planner.hold(it).is_none());
+        cluster
+            .machines
+            .retain(|machine| planner.hold(machine).is_none());
+        // Build the batches again, so that the skipped machines leave no gaps in them.
         let mut batches = planner.batches(&cluster);
-        let canary = (planner.has_canary() && control_planes == 1)
-            .then(|| canary::select(&batches.concat(), own_node))
-            .flatten();
+        let canary = if planner.has_canary() && control_planes == 1 {
+            canary::select(&batches.concat(), own_node)
+        } else {
+            None
+        };
         if let Some(worker) = canary {
             cluster
                 .machines
@@ -181,15 +194,22 @@ impl<'a> Procedure<'a> {
         let steps = planner.steps();
         let mut upgrades = Vec::new();
         for machine in batches.iter().flatten() {
-            upgrades.extend(planner.upgrade(object, machine)?.map(|it| (*machine, it)));
+            if let Some(upgrade) = planner.upgrade(object, machine)? {
+                upgrades.push((*machine, upgrade));
+            }
         }
-        let stops_one = batches.iter().flatten().any(|it| is_control_plane(it));
+        let has_control_plane = batches
+            .iter()
+            .flatten()
+            .any(|machine| machine.is_control_plane());
         let etcd = if canary.is_some() {
             Some(
                 "the Kubernetes API is down while the only control plane reboots. So a worker boots the staged change first, and must stay healthy",
             )
+        } else if has_control_plane && control_planes <= 2 {
+            quorum_warning(&steps, &planner.terms())
         } else {
-            without_spare(&steps, &planner.terms()).filter(|_| stops_one && control_planes <= 2)
+            None
         };
         let batch = |machines| Batch::new(object, machines, &steps);
         Ok(Self {
@@ -201,8 +221,9 @@ impl<'a> Procedure<'a> {
     }
 }
 
-/// Says what these steps mean for a control plane of a cluster that has only one or two.
-fn without_spare(steps: &[Step], terms: &Terms) -> Option<&'static str> {
+/// Returns the warning for running these steps on a control plane of a cluster that has only one or
+/// two control planes.
+fn quorum_warning(steps: &[Step], terms: &Terms) -> Option<&'static str> {
     if steps.contains(&Step::Reboot) {
         Some(
             "the cluster has fewer than three control planes, so etcd has no quorum, and the Kubernetes API is down, while one reboots",
@@ -211,7 +232,11 @@ fn without_spare(steps: &[Step], terms: &Terms) -> Option<&'static str> {
         Some(
             "the cluster has fewer than three control planes, so Ichor will refuse to switch one off. ichor cluster shutdown stops all machines",
         )
+    } else if steps.contains(&Step::LeaveEtcd) && !terms.force && !terms.is_replaced {
+        Some(
+            "the cluster has fewer than three control planes, so Ichor removes a member of etcd only with --force",
+        )
     } else {
-        (steps.contains(&Step::LeaveEtcd) && !terms.force && !terms.is_replaced).then_some("the cluster has fewer than three control planes, so Ichor removes a member of etcd only with --force")
+        None
     }
 }

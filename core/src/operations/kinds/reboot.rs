@@ -30,7 +30,7 @@ impl Planner for &RollingReboot {
     }
 
     fn hold(&self, machine: &TalosMachine) -> Option<String> {
-        rollout::off(machine)
+        rollout::hold_if_powered_off(machine)
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

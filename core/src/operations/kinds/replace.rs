@@ -1,5 +1,7 @@
-//! Declares and plans the replacement of a control plane: the new one joins, then the old one leaves. One that is gone leaves first, because etcd admits no
-//! member while another one is down.
+//! Declares and plans the replacement of a control plane.
+//!
+//! Usually, the new control plane joins first, and then the old one leaves. If the old machine is
+//! unreachable, it leaves first, because etcd admits no new member while a member is down.
 
 use super::declaration::{Class, Kind, Scope, Verb};
 use super::{Cluster, Planner, node};
@@ -23,6 +25,7 @@ pub(super) fn kind(block: &ReplaceControlPlane) -> Kind<'_> {
 
 struct Stage<'a> {
     block: &'a ReplaceControlPlane,
+    /// Whether this stage adds the new control plane. The other stage removes the old one.
     joins: bool,
 }
 
@@ -48,18 +51,16 @@ impl Planner for Stage<'_> {
     }
 
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
-        let old = named(cluster, &self.block.machine)?;
-        let (name, flag) = (
-            &self.block.machine,
-            namespace_flag(old.metadata.namespace.as_deref()),
-        );
+        let old = find_machine(cluster, &self.block.machine)?;
+        let name = &self.block.machine;
+        let flag = namespace_flag(old.metadata.namespace.as_deref());
         if self.terms().is_gone {
             return None;
         }
         if let Some(lockout) = condition_of(old, LOCKED_OUT) {
             return Some(lockout.message.clone());
         }
-        let has_joined = named(cluster, &self.block.replacement).is_some_and(is_running);
+        let has_joined = find_machine(cluster, &self.block.replacement).is_some_and(is_running);
         (self.joins && !has_joined && is_down(old)).then(|| {
             format!(
                 "the old machine is not running, and etcd admits no member while one is down. If it is gone, power it off, cancel any operation that waits for it, \
@@ -75,8 +76,8 @@ impl Planner for Stage<'_> {
         } else {
             &self.block.machine
         };
-        named(cluster, name)
-            .map(|it| vec![it])
+        find_machine(cluster, name)
+            .map(|machine| vec![machine])
             .into_iter()
             .collect()
     }
@@ -85,7 +86,7 @@ impl Planner for Stage<'_> {
         if self.joins {
             vec![Step::Join]
         } else {
-            node::removal(self.terms().is_gone)
+            node::removal_steps(self.terms().is_gone)
         }
     }
 
@@ -99,30 +100,34 @@ impl Planner for Stage<'_> {
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
-        let entry = |name: &String| {
+        let entry_of = |name: &String| {
             machines
                 .iter()
-                .find(|it| it.name == *name)
+                .find(|entry| entry.name == *name)
                 .cloned()
                 .unwrap_or_default()
         };
-        let (old, new) = (entry(&self.block.machine), entry(&self.block.replacement));
-        let removed = node::removed(
+        let old = entry_of(&self.block.machine);
+        let new = entry_of(&self.block.replacement);
+        let removed = node::describe_removal(
             old.hostname.as_ref().unwrap_or(&old.name),
             &old,
             self.terms().is_gone,
         );
         let volumes = volumes::result(&old).unwrap_or_default();
-        let left = old.message.map(|left| format!(". {left}"));
+        let note = old.message.map(|message| format!(". {message}"));
         format!(
             "{} has joined, and {removed}{volumes}{}",
             new.hostname.unwrap_or(new.name),
-            left.unwrap_or_default()
+            note.unwrap_or_default()
         )
     }
 }
 
-fn named<'a>(cluster: &Cluster<'a>, name: &str) -> Option<&'a TalosMachine> {
-    let mut machines = cluster.machines.iter().copied();
-    machines.find(|it| it.metadata.name.as_deref() == Some(name))
+fn find_machine<'a>(cluster: &Cluster<'a>, name: &str) -> Option<&'a TalosMachine> {
+    cluster
+        .machines
+        .iter()
+        .copied()
+        .find(|machine| machine.metadata.name.as_deref() == Some(name))
 }

@@ -1,4 +1,7 @@
-//! Parses the spec of a TalosOperation. Nothing else reads its blocks, so the compiler finds each place that a new kind needs.
+//! Parses the spec of a TalosOperation into a [`Request`].
+//!
+//! A block is the field of the spec that holds the parameters of one kind. All other code reads the
+//! blocks through `Request`, so the compiler finds each place that must handle a new kind.
 
 use super::declaration::{Kind, Verb};
 use super::node::NodeAction;
@@ -39,15 +42,19 @@ pub enum Request<'a> {
     EtcdDefragment(Option<&'a EtcdDefragment>),
     /// Rotate CAs.
     CaRotation(&'a CaRotation),
-    /// Nothing, because this block is missing, or cannot be decoded. Admission refuses it, and it has no steps.
+    /// The block with this name is missing, or cannot be decoded. Admission rejects such a request,
+    /// and it has no steps.
     Incomplete(&'static str),
 }
 
 impl<'a> Request<'a> {
     /// Parses a spec.
     pub fn of(spec: &'a TalosOperationSpec) -> Self {
-        let one_machine =
-            |action| required(node::BLOCK, spec.node.as_ref(), |it| Self::Node(action, it));
+        let one_machine = |action| {
+            required(node::BLOCK, spec.node.as_ref(), |block| {
+                Self::Node(action, block)
+            })
+        };
         match spec.kind {
             OperationKind::Reboot => match (&spec.rolling_reboot, &spec.node) {
                 (Some(block), None) => Self::RollingReboot(block),
@@ -90,7 +97,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns what its kind declares.
+    /// Returns the properties of the request.
     pub fn kind(self) -> Kind<'a> {
         match self {
             Self::Node(action, block) => node::kind(action, block),
@@ -111,7 +118,7 @@ impl<'a> Request<'a> {
     /// Returns the planners of its stages, in order.
     pub(super) fn stages(self) -> Vec<Box<dyn Planner + 'a>> {
         match self {
-            Self::Node(action, block) => vec![Box::new(node::OneMachine(action, block))],
+            Self::Node(action, block) => vec![Box::new(node::OneMachine { action, block })],
             Self::RollingReboot(block) => vec![Box::new(block)],
             Self::TalosUpgrade(block) => vec![Box::new(block)],
             Self::KubernetesUpgrade(block) => kubernetes_upgrade::stages(block),
@@ -125,7 +132,9 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns the one of these machines that it takes away from a running cluster [endpoint-survives].
+    /// Returns the departure of the machine that the request wipes, removes or switches off
+    /// [endpoint-survives]. Returns `None` for other requests, and if that machine is not an
+    /// approved machine in `machines`.
     pub(in crate::operations) fn departure(
         self,
         machines: &[TalosMachine],
@@ -170,12 +179,12 @@ impl<'a> Request<'a> {
         })
     }
 
-    /// Whether it shuts a cluster down.
+    /// Whether the request shuts a cluster down.
     pub fn is_shutdown(self) -> bool {
         matches!(self, Self::Shutdown(_))
     }
 
-    /// Whether it shuts a cluster down with a deadline.
+    /// Whether the request shuts a cluster down with a deadline.
     pub fn has_deadline(self) -> bool {
         matches!(self, Self::Shutdown(Some(_)))
     }
@@ -196,22 +205,26 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns what it is about, for people: a version, a snapshot or a machine.
+    /// Returns the subject of the request, to show to users: a version, a snapshot or a machine.
     pub fn subject(self) -> Option<&'a str> {
         let kind = self.kind();
-        let snapshot = self.restore().map(|it| it.snapshot.as_str());
-        let typed = kind.node().map(|it| it.name.as_str());
-        kind.version.or(snapshot).or(typed).or(kind.machine())
+        let snapshot = self.restore().map(|block| block.snapshot.as_str());
+        let requested_name = kind.node().map(|node| node.name.as_str());
+        kind.version
+            .or(snapshot)
+            .or(requested_name)
+            .or(kind.machine())
     }
 }
 
 impl<'a> Kind<'a> {
-    /// Returns what the kind of a spec declares.
+    /// Returns the properties of the request in a spec.
     pub fn of(spec: &'a TalosOperationSpec) -> Self {
         Request::of(spec).kind()
     }
 }
 
+/// Builds a request from its block, or returns [`Request::Incomplete`] if the block is missing.
 fn required<'a, B>(
     name: &'static str,
     block: Option<&'a B>,
@@ -220,29 +233,31 @@ fn required<'a, B>(
     block.map_or(Request::Incomplete(name), request)
 }
 
-/// Returns the names of the blocks of a spec, each with its content. Admission compares them without knowing the kinds.
+/// Returns the blocks of a spec by name. Admission uses this to compare blocks without knowing the
+/// kinds.
 pub fn blocks(spec: &TalosOperationSpec) -> serde_json::Map<String, serde_json::Value> {
     let Ok(serde_json::Value::Object(mut fields)) = serde_json::to_value(spec) else {
         return serde_json::Map::new();
     };
-    fields.retain(|name, _| {
-        ![
-            "clusterRef",
-            "kind",
-            "paused",
-            "ignoreMaintenanceWindows",
-            "confirmDataLoss",
-            "accept",
-        ]
-        .contains(&name.as_str())
-    });
+    let common_fields = [
+        "clusterRef",
+        "kind",
+        "paused",
+        "ignoreMaintenanceWindows",
+        "confirmDataLoss",
+        "accept",
+    ];
+    fields.retain(|name, _| !common_fields.contains(&name.as_str()));
     fields
 }
 
-/// Returns the name and the title of each stage of a request, in order; none if it has no stages.
+/// Returns the name and the title of each stage of a request, in order. The list is empty if the
+/// request has no stages.
 pub fn stage_titles(spec: &TalosOperationSpec) -> Vec<(&'static str, String)> {
-    let all = Request::of(spec).stages().into_iter();
-    all.filter_map(|it| Some((it.stage()?, it.title())))
+    Request::of(spec)
+        .stages()
+        .into_iter()
+        .filter_map(|planner| Some((planner.stage()?, planner.title())))
         .collect()
 }
 
@@ -252,7 +267,8 @@ pub(in crate::operations) fn all_steps(spec: &TalosOperationSpec) -> Vec<Step> {
     stages.iter().flat_map(|stage| stage.steps()).collect()
 }
 
-/// Returns the label for the stored identifier of a step. A step that the request does not have is shown as it is stored.
+/// Returns the label for the stored ID of a step. If the request has no such step, returns the ID
+/// itself.
 pub fn step_label<'a>(spec: &TalosOperationSpec, id: &'a str) -> &'a str {
     let step = all_steps(spec).into_iter().find(|step| step.id() == id);
     step.map_or(id, |step| step.label())
@@ -263,19 +279,24 @@ pub(in crate::operations) fn planner<'a>(
     spec: &'a TalosOperationSpec,
     stage: Option<&str>,
 ) -> Option<Box<dyn Planner + 'a>> {
-    let mut all = Request::of(spec).stages().into_iter();
-    all.find(|it| it.stage() == stage)
+    Request::of(spec)
+        .stages()
+        .into_iter()
+        .find(|planner| planner.stage() == stage)
 }
 
-/// Returns the planner of the stage after this one, or that of the first.
+/// Returns the planner of the stage after `stage`, or of the first stage if `stage` is `None`.
 pub(in crate::operations) fn next_stage<'a>(
     spec: &'a TalosOperationSpec,
     stage: Option<&str>,
 ) -> Option<Box<dyn Planner + 'a>> {
-    let all = Request::of(spec).stages().into_iter();
-    let mut all = all.filter(|it| it.stage().is_some());
+    let mut planners = Request::of(spec)
+        .stages()
+        .into_iter()
+        .filter(|planner| planner.stage().is_some());
     if stage.is_some() {
-        all.find(|it| it.stage() == stage)?;
+        // Advance the iterator past the current stage.
+        planners.find(|planner| planner.stage() == stage)?;
     }
-    all.next()
+    planners.next()
 }

@@ -1,8 +1,11 @@
-//! Declares and plans the restore of etcd: all control planes lose their data, one starts from the snapshot, and the others join it.
+//! Declares and plans the restore of etcd.
+//!
+//! The etcd data of all control planes is wiped. One control plane then starts etcd from the
+//! snapshot, and the others join it.
 
 use super::declaration::{Class, Holds, Kind, Verb};
-use super::rollout::{self, is_control_plane};
-use super::{Cluster, Planner};
+use super::{Cluster, Planner, rollout};
+use crate::MachineExt as _;
 use crate::cluster::{runs_ichor, vip};
 use crate::operations::steps::{
     CheckSnapshot, OWN_CLUSTER, Step, UploadSnapshot, WipeEtcd, volumes,
@@ -12,12 +15,14 @@ use crate::talos::membership::{is_configured, is_in_maintenance};
 use ichor_crds::{EtcdRestore, MachineOperationStatus, TalosMachine};
 
 /// Number of kubelets that are restarted at the same time.
-const KUBELETS: usize = 50;
+const PARALLEL_RESTARTS: usize = 50;
 
 #[derive(Clone, Copy, PartialEq)]
 enum Work {
     Check,
     Wipe,
+    /// A machine that came back from the first wipe while the others still had a quorum has joined
+    /// them again, and needs a second wipe.
     WipeAgain,
     Recover,
     Join,
@@ -37,7 +42,10 @@ pub(super) fn kind() -> Kind<'static> {
     }
 }
 
-struct Stage<'a>(&'a EtcdRestore, Work);
+struct Stage<'a> {
+    block: &'a EtcdRestore,
+    work: Work,
+}
 
 pub(super) fn stages(block: &EtcdRestore) -> Vec<Box<dyn Planner + '_>> {
     let all = [
@@ -49,12 +57,12 @@ pub(super) fn stages(block: &EtcdRestore) -> Vec<Box<dyn Planner + '_>> {
         Work::Kubelets,
         Work::Network,
     ];
-    all.map(|work| Box::new(Stage(block, work)) as _).into()
+    all.map(|work| Box::new(Stage { block, work }) as _).into()
 }
 
 impl Planner for Stage<'_> {
     fn stage(&self) -> Option<&'static str> {
-        Some(match self.1 {
+        Some(match self.work {
             Work::Check => "check",
             Work::Wipe => "wipe",
             Work::WipeAgain => "wipe again",
@@ -66,7 +74,7 @@ impl Planner for Stage<'_> {
     }
 
     fn title(&self) -> String {
-        let title = match self.1 {
+        let title = match self.work {
             Work::Check => "check the machines and the snapshot",
             Work::Wipe => "wipe etcd",
             Work::WipeAgain => "wipe members that have joined again",
@@ -82,25 +90,34 @@ impl Planner for Stage<'_> {
         if runs_ichor(cluster.object) {
             return Some(OWN_CLUSTER.to_owned());
         }
-        if !cluster.machines.iter().any(|it| is_control_plane(it)) {
+        if !cluster
+            .machines
+            .iter()
+            .any(|machine| machine.is_control_plane())
+        {
             return Some("the cluster has no approved control plane to restore".to_owned());
         }
-        let wipes = self.1 == Work::Wipe;
-        missing_vip(cluster).filter(|_| wipes)
+        if self.work == Work::Wipe {
+            missing_vip(cluster)
+        } else {
+            None
+        }
     }
 
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
-        let mut control_planes = rollout::batches(cluster, None, is_control_plane).concat();
-        // The others join only when the endpoint works.
+        let mut control_planes =
+            rollout::batches(cluster, None, TalosMachine::is_control_plane).concat();
+        // The first control plane gets the snapshot. Prefer one that can serve the endpoint,
+        // because the other control planes can only join when the endpoint works.
         let vip = vip::required(cluster.object);
-        control_planes.sort_by_key(|it| {
-            !is_host_of(it, &cluster.object.spec.endpoint)
-                && !vip.is_some_and(|address| vip::can_hold(it, address))
+        control_planes.sort_by_key(|machine| {
+            !is_host_of(machine, &cluster.object.spec.endpoint)
+                && !vip.is_some_and(|address| vip::can_hold(machine, address))
         });
-        match self.1 {
+        match self.work {
             Work::Kubelets => {
                 let all = rollout::batches(cluster, None, |_| true).concat();
-                return all.chunks(KUBELETS).map(<[_]>::to_vec).collect();
+                return all.chunks(PARALLEL_RESTARTS).map(<[_]>::to_vec).collect();
             }
             Work::Recover | Work::Network => control_planes.truncate(1),
             Work::Check | Work::Wipe | Work::WipeAgain | Work::Join => {}
@@ -109,11 +126,11 @@ impl Planner for Stage<'_> {
     }
 
     fn steps(&self) -> Vec<Step> {
-        let restore = Box::new(self.0.clone());
-        match self.1 {
+        let restore = Box::new(self.block.clone());
+        match self.work {
             Work::Check => vec![Step::CheckSnapshot(CheckSnapshot { restore })],
             Work::Wipe | Work::WipeAgain => {
-                let is_second = self.1 == Work::WipeAgain;
+                let is_second = self.work == Work::WipeAgain;
                 vec![Step::WipeEtcd(WipeEtcd { restore, is_second })]
             }
             Work::Recover => vec![
@@ -133,20 +150,24 @@ impl Planner for Stage<'_> {
             .find_map(volumes::result)
             .unwrap_or_default();
         rollout::with_notes(
-            format!("etcd is restored from {}{lost}", self.0.snapshot),
+            format!("etcd is restored from {}{lost}", self.block.snapshot),
             machines,
         )
     }
 }
 
-/// The other control planes join through the endpoint, so one must be able to hold its VIP [endpoint-survives]. One in maintenance mode may
-/// still get it.
+/// Returns a refusal if no control plane can hold the VIP of the endpoint, through which the other
+/// control planes join [endpoint-survives]. A control plane that has no configuration yet may still
+/// get the VIP, so it prevents the refusal.
 fn missing_vip(cluster: &Cluster<'_>) -> Option<String> {
     let address = vip::required(cluster.object)?;
-    let mut control_planes = cluster.machines.iter().filter(|it| is_control_plane(it));
-    if control_planes
-        .any(|it| vip::can_hold(it, address) || !is_configured(it) || is_in_maintenance(it))
-    {
+    let mut control_planes = cluster
+        .machines
+        .iter()
+        .filter(|machine| machine.is_control_plane());
+    if control_planes.any(|machine| {
+        vip::can_hold(machine, address) || !is_configured(machine) || is_in_maintenance(machine)
+    }) {
         return None;
     }
     Some(format!(

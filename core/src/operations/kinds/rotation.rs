@@ -1,8 +1,11 @@
-//! Declares and plans the rotation of CAs: a stage for each pass of each CA, in the order of talosctl.
+//! Declares and plans the rotation of CAs.
+//!
+//! Each CA goes through three passes, in the same order as in talosctl: accept the new CA, issue
+//! certificates from it, and drop the old CA. Each pass is a stage.
 
 use super::declaration::{Class, Holds, Kind, SnapshotTime, Start, Verb};
-use super::rollout::{self, is_control_plane};
-use super::{Cluster, Planner};
+use super::{Cluster, Planner, rollout};
+use crate::MachineExt as _;
 use crate::operations::steps::{CheckCas, FinishRotation, Pass, RestartPods, Step};
 use ichor_crds::ClusterCa::{Kubernetes, Talos};
 use ichor_crds::RotationPass::{Accept, Drop, Issue};
@@ -12,22 +15,24 @@ use ichor_crds::{
 };
 
 /// Number of workers whose Talos CA changes at the same time. This restarts nothing.
-const AT_ONCE: i32 = 20;
+const PARALLEL_TALOS_WORKERS: i32 = 20;
 
 pub(super) const BLOCK: &str = "caRotation";
 
-/// Whoever has the new keys can wipe every machine. It waits for no window or health check, because Pods fail until its second pass is over.
+/// Declares the rotation. It requires the verb `wipe`, because the holder of the new keys can wipe
+/// every machine. It does not wait for maintenance windows or health checks, because Pods fail
+/// until the second pass is over.
 pub(super) fn kind(block: &CaRotation) -> Kind<'_> {
     let first = block.cas().next().unwrap_or(Talos);
     Kind {
         destructive_stages: match first {
-            Talos => const { &[name(Work::Pass(Talos, Accept))] },
-            Kubernetes => const { &[name(Work::Pass(Kubernetes, Accept))] },
+            Talos => const { &[stage_name(Work::Pass(Talos, Accept))] },
+            Kubernetes => const { &[stage_name(Work::Pass(Kubernetes, Accept))] },
         },
         start: Start::AtOnce,
         passed_by: &[Class::Direct, Class::Rollout, Class::Restore],
         holds: Holds::Cluster,
-        snapshot: SnapshotTime::BeforeStage(name(Work::Pass(first, Accept))),
+        snapshot: SnapshotTime::BeforeStage(stage_name(Work::Pass(first, Accept))),
         ..Kind::rollout(BLOCK, Verb::Wipe("rotate CAs"))
     }
 }
@@ -43,33 +48,41 @@ enum Work {
 struct Stage<'a> {
     block: &'a CaRotation,
     work: Work,
-    /// Whether it is for the control planes alone, and a later stage for the workers.
+    /// Whether this stage covers only the control planes. A later stage repeats the pass for all
+    /// machines.
     is_early: bool,
 }
 
 pub(super) fn stages(block: &CaRotation) -> Vec<Box<dyn Planner + '_>> {
-    let mut steps = vec![(Work::Check, false)];
+    let stage = |work| Stage {
+        block,
+        work,
+        is_early: false,
+    };
+    let mut stages = vec![stage(Work::Check)];
     for ca in block.cas() {
         for pass in RotationPass::ALL {
-            // Pods lose the Kubernetes API when the API servers switch, so their restart waits for no worker.
+            // Pods lose access to the Kubernetes API when the API servers switch to the new CA. So
+            // restart the Pods right after the control planes, without waiting for the workers.
             if (ca, pass) == (Kubernetes, Issue) {
-                steps.extend([(Work::Pass(ca, pass), true), (Work::RestartPods, false)]);
+                stages.push(Stage {
+                    block,
+                    work: Work::Pass(ca, pass),
+                    is_early: true,
+                });
+                stages.push(stage(Work::RestartPods));
             }
-            steps.push((Work::Pass(ca, pass), false));
+            stages.push(stage(Work::Pass(ca, pass)));
         }
     }
-    steps.push((Work::Finish, false));
-    let stage = |(work, is_early)| {
-        Box::new(Stage {
-            block,
-            work,
-            is_early,
-        }) as _
-    };
-    steps.into_iter().map(stage).collect()
+    stages.push(stage(Work::Finish));
+    stages
+        .into_iter()
+        .map(|planner| Box::new(planner) as _)
+        .collect()
 }
 
-const fn name(work: Work) -> &'static str {
+const fn stage_name(work: Work) -> &'static str {
     match work {
         Work::Check => "check",
         Work::Pass(Talos, Accept) => "talos-accept",
@@ -88,7 +101,7 @@ impl Planner for Stage<'_> {
         Some(if self.is_early {
             "api-servers"
         } else {
-            name(self.work)
+            stage_name(self.work)
         })
     }
 
@@ -108,8 +121,11 @@ impl Planner for Stage<'_> {
 
     fn refusal(&self, cluster: &Cluster<'_>) -> Option<String> {
         let text = "the cluster has no approved control plane; ichor adopt adds those of a running cluster";
-        let has_one = cluster.machines.iter().any(|it| is_control_plane(it));
-        (!has_one).then(|| text.to_owned())
+        let has_control_plane = cluster
+            .machines
+            .iter()
+            .any(|machine| machine.is_control_plane());
+        (!has_control_plane).then(|| text.to_owned())
     }
 
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
@@ -117,14 +133,16 @@ impl Planner for Stage<'_> {
             return rollout::one_control_plane(cluster);
         };
         let size = if ca == Talos {
-            Some(AT_ONCE)
+            Some(PARALLEL_TALOS_WORKERS)
         } else {
             self.block.max_unavailable
         };
-        let control_planes = rollout::batches(cluster, None, is_control_plane);
-        let workers = rollout::batches(cluster, size, |it| !is_control_plane(it));
-        // A worker learns from a control plane which Talos CAs it accepts. But its kubelet keeps a certificate of the old Kubernetes CA
-        // until the worker drops that, and the API servers must accept it until then.
+        let control_planes = rollout::batches(cluster, None, TalosMachine::is_control_plane);
+        let workers = rollout::batches(cluster, size, |machine| !machine.is_control_plane());
+        // Control planes usually go first, because a worker learns from them which Talos CAs to
+        // accept. Dropping the old Kubernetes CA is the exception. A kubelet keeps its certificate
+        // from that CA until its worker drops the CA, and the API servers must accept it until
+        // then.
         if self.is_early {
             control_planes
         } else if (ca, pass) == (Kubernetes, Drop) {
@@ -149,23 +167,24 @@ impl Planner for Stage<'_> {
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
-        let each = self.block.cas().map(|ca| match ca {
+        let describe = |ca: ClusterCa| match ca {
             Talos => "The Talos CA is rotated; get a new talosconfig with ichor talosconfig.",
             Kubernetes => {
                 "The Kubernetes CA is rotated; get a new kubeconfig with ichor kubeconfig, and restart your Pods that use the Kubernetes API."
             }
-        });
-        let each: Vec<_> = each.collect();
+        };
+        let sentences: Vec<_> = self.block.cas().map(describe).collect();
         let secret = &self.block.secret_ref.name;
         let result = format!(
             "{} If the secrets bundle is in Git, replace it, or a namespace that is rebuilt from Git has no key for the machines \
              (docs/guides/rotate-cas.md#update-git). Keep Secret {secret}, which has the new keys",
-            each.join(" ")
+            sentences.join(" ")
         );
-        let mut noted = machines
+        let first_note = machines
             .iter()
-            .filter(|it| it.phase == MachineOperationPhase::Completed);
-        match noted.find_map(|it| it.message.as_ref()) {
+            .filter(|entry| entry.phase == MachineOperationPhase::Completed)
+            .find_map(|entry| entry.message.as_ref());
+        match first_note {
             Some(note) => format!("{result}; {note}"),
             None => result,
         }

@@ -2,6 +2,7 @@
 
 use super::declaration::{Kind, Scope, SnapshotTime, Verb};
 use super::{Cluster, Planner, rollout};
+use crate::MachineExt as _;
 use crate::cluster::skew::{Product, Running};
 use crate::config::image::Upgrade;
 use crate::operations::steps::Step::{self, Drain, Install, PullImage, Reboot, Uncordon, Verify};
@@ -22,18 +23,16 @@ pub(super) fn kind(block: &TalosUpgrade) -> Kind<'_> {
 }
 
 impl Planner for &TalosUpgrade {
-    /// A machine that is not known to run the version and the schematic is selected, and its first step finds out. One with a newer minor
-    /// release is left alone, except in a downgrade.
+    /// Selects every machine that is not known to run the requested version and schematic. Its
+    /// first step checks whether it really needs the upgrade. A machine with a newer minor release
+    /// is left alone, except in a downgrade.
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         rollout::batches(cluster, self.max_unavailable, |machine| {
-            let runs = machine
-                .status
-                .as_ref()
-                .and_then(|it| it.talos_version.as_ref().zip(it.running_image.as_ref()));
+            let running = machine.talos_version().zip(machine.running_image());
             let upgrade = self.upgrade(cluster.object, machine).ok().flatten();
             let is_reached = upgrade
-                .zip(runs)
-                .is_some_and(|(it, (version, image))| it.is_reached(version, image));
+                .zip(running)
+                .is_some_and(|(upgrade, (version, image))| upgrade.is_reached(version, image));
             let is_beyond = Running::of(machine).is_beyond(Product::Talos, &self.version);
             !is_reached && (!is_beyond || self.downgrade == Some(true))
         })
@@ -66,7 +65,8 @@ impl Planner for &TalosUpgrade {
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {
-        // A machine may have needed nothing when its turn came.
+        // The message avoids "were upgraded", because a machine may already have run this version
+        // when its turn came.
         rollout::result(&format!("are done, and run {}", self.version), machines)
     }
 }
