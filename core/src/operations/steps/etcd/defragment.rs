@@ -1,7 +1,10 @@
-//! Releases the unused space in the database of the machine's member of etcd. The call is recorded: if it stalls the API server of Ichor's own
-//! cluster, the controller loses its lease, and the next one must not stall it again [at-most-once].
+//! Defragments the etcd member of one control plane, which releases unused space in its database.
+//!
+//! The call is recorded first [at-most-once]. In Ichor's own cluster, a defragmentation can stall
+//! the API server until the controller loses its lease. Without the record, the next leader would
+//! send the call again, and stall the API server once more.
 
-use super::{MAY_BE_LOST, read_members, unobserved};
+use super::{MAY_BE_LOST, await_effect, read_members};
 use crate::cluster::database::unused;
 use crate::cluster::defragment::{Members, name};
 use crate::cluster::etcd::Etcd;
@@ -40,9 +43,8 @@ impl CallingStep for Defragment {
 
     fn decide<F: Proof>(&self, task: &Task, (members, fresh): (Members, F)) -> Decision<F> {
         let forfeits = members.ready(&name(&task.machine))?.must_hand_over();
-        Ok(self
-            .record(task, Order::Defragment { fresh, forfeits })?
-            .into())
+        let order = Order::Defragment { fresh, forfeits };
+        Ok(self.record(task, order)?.into())
     }
 
     async fn read_effect<F: Proof>(
@@ -56,15 +58,16 @@ impl CallingStep for Defragment {
 
     fn judge<F>(&self, task: &Task, members: Members) -> Result<Progress<F>, StepError> {
         let database = &members.ready(&name(&task.machine))?.database;
-        // Without an answer, only the sizes show the effect.
+        // If the response of Talos was lost, the sizes must show the effect: at most a tenth of the
+        // database is still unused.
         let is_compact = unused(database) <= database.size_bytes / 10;
         if task.entry.accepted_at.is_some() || is_compact {
             return Ok(task.finished(None));
         }
-        unobserved(task, "the database has not shrunk", MAY_BE_LOST)
+        await_effect(task, "the database has not shrunk", MAY_BE_LOST)
     }
 
-    /// The call reboots nothing, and Talos answers when it is done.
+    /// Talos responds only when the call is done, and nothing reboots, so the response is enough.
     fn has_had_effect(entry: &MachineOperationStatus, _: &Presence, _: &Etcd) -> bool {
         entry.accepted_at.is_some()
     }

@@ -1,6 +1,8 @@
-//! For the whole cluster: disarms the alarm NOSPACE of etcd if there is room again, and reports the sizes [disarm-only-nospace].
+//! Disarms etcd's NOSPACE alarm if all members are below their quota again [disarm-only-nospace].
+//!
+//! The step runs once for the whole cluster. Its result reports the sizes of the databases.
 
-use super::{MAY_BE_LOST, read_members, unobserved};
+use super::{MAY_BE_LOST, await_effect, read_members};
 use crate::cluster::defragment::{Members, RAISE_QUOTA};
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::Step;
@@ -45,7 +47,7 @@ impl CallingStep for DisarmAlarms {
         if members.needs_disarming()? {
             return Ok(self.record(task, Order::DisarmAlarms(fresh))?.into());
         }
-        Ok(summary(task, &members).into())
+        Ok(finish_with_summary(task, &members).into())
     }
 
     async fn read_effect<F: Proof>(
@@ -58,23 +60,23 @@ impl CallingStep for DisarmAlarms {
     }
 
     fn judge<F>(&self, task: &Task, members: Members) -> Result<Progress<F>, StepError> {
-        if members.needs_disarming()? {
-            if task.entry.accepted_at.is_none() {
-                return unobserved(task, "etcd still has the alarm NOSPACE", MAY_BE_LOST);
-            }
-            let text = "etcd still has the alarm NOSPACE, or has raised it again";
-            return unobserved(task, text, RAISE_QUOTA);
+        if !members.needs_disarming()? {
+            return Ok(finish_with_summary(task, &members));
         }
-        Ok(summary(task, &members))
+        if task.entry.accepted_at.is_none() {
+            return await_effect(task, "etcd still has the alarm NOSPACE", MAY_BE_LOST);
+        }
+        let symptom = "etcd still has the alarm NOSPACE, or has raised it again";
+        await_effect(task, symptom, RAISE_QUOTA)
     }
 
-    /// The call reboots nothing, and Talos answers when it is done.
+    /// Talos responds only when the call is done, and nothing reboots, so the response is enough.
     fn has_had_effect(entry: &MachineOperationStatus, _: &Presence, _: &Etcd) -> bool {
         entry.accepted_at.is_some()
     }
 }
 
-fn summary<F>(task: &Task, members: &Members) -> Progress<F> {
+fn finish_with_summary<F>(task: &Task, members: &Members) -> Progress<F> {
     let has_disarmed = Step::DisarmAlarms.was_requested(&task.entry);
     task.finished(Some(&members.summary(has_disarmed)))
 }
