@@ -1,6 +1,6 @@
-//! Waits for the agents and the Nodes.
+//! Waits until the Cilium agents are rolled out and the Nodes are ready.
 
-use super::progress;
+use super::progress_after;
 use crate::cilium::{Found, rollout};
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -26,6 +26,7 @@ impl PlainStep for AwaitCilium {
     }
 
     fn decide<F: Proof>(&self, task: &Task, network: Found) -> Decision<F> {
-        Ok(progress(task, rollout(&network, task.waited, &task.limits)).into())
+        let outcome = rollout(&network, task.waited, &task.limits);
+        Ok(progress_after(task, outcome).into())
     }
 }

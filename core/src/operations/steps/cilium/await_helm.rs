@@ -1,6 +1,8 @@
-//! Waits for the Job. It is not created again if it is gone.
+//! Waits for the Helm Job that applies the Cilium chart.
+//!
+//! If the Job has disappeared, this step does not create it again.
 
-use super::progress;
+use super::progress_after;
 use crate::cilium::{HelmRun, await_helm, job_name};
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -26,19 +28,13 @@ impl PlainStep for AwaitHelm {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
-        reader
-            .cluster()?
-            .helm_run(&job_name(&task.terms.attempt_id))
-            .await
+        let job = job_name(&task.terms.attempt_id);
+        reader.cluster()?.helm_run(&job).await
     }
 
     fn decide<F: Proof>(&self, task: &Task, run: HelmRun) -> Decision<F> {
-        let action = await_helm(
-            &job_name(&task.terms.attempt_id),
-            &run,
-            task.waited,
-            &task.limits,
-        );
-        Ok(Action::Helm(action, Box::new(progress)))
+        let job = job_name(&task.terms.attempt_id);
+        let action = await_helm(&job, &run, task.waited, &task.limits);
+        Ok(Action::Helm(action, Box::new(progress_after)))
     }
 }

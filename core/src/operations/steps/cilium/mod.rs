@@ -1,5 +1,7 @@
-//! The steps that install, take over or upgrade Cilium. They are made through one control plane, on which the Job runs. `ichor init` shares
-//! their rules, which are in `crate::cilium`.
+//! The steps that install, take over or upgrade Cilium.
+//!
+//! They run in the task of one control plane, which also runs the Helm Job. Their rules are in
+//! `crate::cilium`, because `ichor init` uses them, too.
 
 mod await_cilium;
 mod await_helm;
@@ -13,8 +15,11 @@ use super::task::{Progress, State, Task};
 use crate::talos::halt::Halt;
 use crate::talos::outcome::Outcome;
 
-/// Determines what follows from a step. After a failure, a resume begins with a new Job, because the values may have been corrected.
-fn progress<F>(task: &Task, outcome: Outcome) -> Progress<F> {
+/// Converts the outcome of a Cilium step into the progress to store.
+///
+/// A failure goes back to the step `StartHelm`. A resume then creates a new Job, because the user
+/// may have corrected the Helm values.
+fn progress_after<F>(task: &Task, outcome: Outcome) -> Progress<F> {
     match outcome {
         Outcome::Done => task.finished(None),
         Outcome::Waiting(text) => task.watching(&text),

@@ -1,6 +1,9 @@
-//! Creates the Job of this attempt, unless it exists.
+//! Creates the Helm Job that applies the Cilium chart.
+//!
+//! The Job is named after the attempt, so repeating the step creates no second Job
+//! [helm-does-the-work].
 
-use super::progress;
+use super::progress_after;
 use crate::cilium::{BeforeHelm, ControlPlane, Request, job_name, start_helm};
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -59,15 +62,17 @@ impl PlainStep for StartHelm {
             version: &self.version,
         };
         let action = start_helm(&job_name(&task.terms.attempt_id), request, &facts.before);
-        Ok(Action::Helm(action, Box::new(started)))
+        Ok(Action::Helm(action, Box::new(after_start)))
     }
 }
 
-fn started<F>(task: &Task, outcome: Outcome) -> Progress<F> {
+/// Returns the progress after an attempt to create the Job. A wait that is overdue becomes a
+/// failure [every-wait-ends].
+fn after_start<F>(task: &Task, outcome: Outcome) -> Progress<F> {
     match outcome {
         Outcome::Waiting(why) if task.waited >= task.limits.overdue => {
-            progress(task, Outcome::Failed(why))
+            progress_after(task, Outcome::Failed(why))
         }
-        outcome => progress(task, outcome),
+        outcome => progress_after(task, outcome),
     }
 }
