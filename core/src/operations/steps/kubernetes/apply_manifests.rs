@@ -1,4 +1,6 @@
-//! For the whole cluster: updates the objects from the bootstrap manifests.
+//! Applies Talos's bootstrap manifests to the cluster.
+//!
+//! The step runs once for the whole cluster, and reads the manifests from one control plane.
 
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -12,12 +14,14 @@ use ichor_crds::conditions::operation::APPLYING_MANIFESTS;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde_json::Value;
 
+/// The identifier of the step. `AwaitWorkloads` goes back to this step after a failure.
 pub(super) const ID: &str = "applying the manifests";
 
 /// Applies the bootstrap manifests of a control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ApplyManifests {
-    /// The obsolete objects to delete. An upgrade has no list, and only updates the objects that exist.
+    /// The obsolete objects to delete. With `None`, as in a Kubernetes upgrade, the step creates
+    /// and deletes nothing, and only updates the objects that exist.
     pub prune: Option<Vec<String>>,
 }
 
@@ -43,18 +47,19 @@ impl PlainStep for ApplyManifests {
             Ok(manifests) => Action::ApplyManifests {
                 manifests,
                 prune: self.prune.clone(),
-                then: Box::new(applied),
+                then: Box::new(after_apply),
             },
             Err(halt) => task.in_progress(State::Halted(halt)).into(),
         })
     }
 }
 
-fn applied<F>(task: &Task, result: Result<Option<String>, Halt>) -> Progress<F> {
+fn after_apply<F>(task: &Task, result: Result<Option<String>, Halt>) -> Progress<F> {
     match result {
         Ok(changes) => {
             let mut progress = task.finished(changes.as_deref());
-            // The time for the rollouts begins now, however long this step has waited.
+            // Restart the clock, so that the time spent in this step does not count against the
+            // time limit of `AwaitWorkloads`.
             progress.entry.started_at = Some(Time(task.now));
             progress
         }

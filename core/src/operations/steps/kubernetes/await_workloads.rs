@@ -1,4 +1,7 @@
-//! For the whole cluster: waits for the Deployments and DaemonSets that the manifests have changed, if they were available before.
+//! Waits for the Deployments and DaemonSets that the bootstrap manifests have changed.
+//!
+//! The step runs once for the whole cluster. It ignores workloads that were already unavailable
+//! before the change.
 
 use super::apply_manifests;
 use crate::cluster::workloads::{Rollout, RolloutState};
@@ -15,7 +18,7 @@ use async_trait::async_trait;
 use ichor_crds::conditions::operation::APPLYING_MANIFESTS;
 use std::time::Duration;
 
-/// Maximum duration of the wait.
+/// The longest time that the step waits for new Pods.
 const LIMIT: Duration = Duration::from_mins(5);
 
 pub struct AwaitWorkloads;
@@ -42,20 +45,25 @@ impl PlainStep for AwaitWorkloads {
 
     fn decide<F: Proof>(&self, task: &Task, rollouts: Read<Vec<Rollout>>) -> Decision<F> {
         let progress = match rollouts {
-            Ok(rollouts) => judge(task, &rollouts),
-            Err(_) if task.waited < limit(task) => watch(task),
-            Err(halt) => fail(task, &format!("the Pods cannot be read: {}", halt.text())),
+            Ok(rollouts) => judge_rollouts(task, &rollouts),
+            Err(_) if task.waited < time_limit(task) => keep_waiting(task),
+            Err(halt) => {
+                fail_and_go_back(task, &format!("the Pods cannot be read: {}", halt.text()))
+            }
         };
         Ok(progress.into())
     }
 }
 
-/// Pods get no more time than a machine has for its return.
-fn limit(task: &Task) -> Duration {
+/// Returns how long to wait for new Pods: `LIMIT`, or the time that a machine has to come back from
+/// a reboot if that is shorter.
+fn time_limit(task: &Task) -> Duration {
     LIMIT.min(task.limits.overdue)
 }
 
-fn judge<F>(task: &Task, rollouts: &[Rollout]) -> Progress<F> {
+/// Waits for unfinished rollouts until the time limit. After the limit, only workloads whose new
+/// Pods are not ready fail the step.
+fn judge_rollouts<F>(task: &Task, rollouts: &[Rollout]) -> Progress<F> {
     let mut notes = Vec::from_iter(task.entry.message.clone());
     let mut unready = Vec::new();
     for rollout in rollouts {
@@ -65,37 +73,38 @@ fn judge<F>(task: &Task, rollouts: &[Rollout]) -> Progress<F> {
             RolloutState::AwaitsNodes => {
                 notes.push(format!("{id} keeps old Pods until all its Nodes are ready"));
             }
-            RolloutState::Advancing | RolloutState::Unready if task.waited < limit(task) => {
-                return watch(task);
+            RolloutState::Advancing | RolloutState::Unready if task.waited < time_limit(task) => {
+                return keep_waiting(task);
             }
-            // A large cluster needs more time, and that is no failure.
+            // The time is up, but the rollout still advances. That is normal in a large cluster, so
+            // the result only mentions it.
             RolloutState::Advancing => notes.push(format!("{id} is still replacing its Pods")),
             RolloutState::Unready => unready.push(id.to_string()),
         }
     }
     if !unready.is_empty() {
-        return fail(
-            task,
-            &format!("the new Pods of {} are not ready", listed(&unready)),
-        );
+        let problem = format!("the new Pods of {} are not ready", listed(&unready));
+        return fail_and_go_back(task, &problem);
     }
     let result = (!notes.is_empty()).then(|| notes.join("; "));
     task.finished(result.as_deref())
 }
 
-/// The message says what the manifests have changed, and becomes the result of the operation.
-fn watch<F>(task: &Task) -> Progress<F> {
+/// Keeps waiting, and keeps the message that `ApplyManifests` has left. That message says what the
+/// manifests have changed, and becomes the result of the operation.
+fn keep_waiting<F>(task: &Task) -> Progress<F> {
     let mut progress = task.in_progress(State::Watching);
     progress.entry.message.clone_from(&task.entry.message);
     progress
 }
 
-/// Goes back one step, so that a resume applies the corrected manifests.
-fn fail<F>(task: &Task, problem: &str) -> Progress<F> {
+/// Fails, and goes back to the step `ApplyManifests`, so that a resume applies the manifests again
+/// after the user has corrected them.
+fn fail_and_go_back<F>(task: &Task, problem: &str) -> Progress<F> {
     let text = format!(
         "{} after the manifests were applied, {problem}. If a patch is the cause, revert or correct it, and wait until the control planes are up \
          to date. Then resume the operation, which applies the manifests again",
-        in_words(limit(task))
+        in_words(time_limit(task))
     );
     Progress {
         entry: task.entry_at(apply_manifests::ID, None),

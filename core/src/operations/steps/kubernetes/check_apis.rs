@@ -1,6 +1,9 @@
-//! For the whole cluster: looks for APIs that are in use, and that the next version of Kubernetes removes.
+//! Checks whether the cluster still uses APIs that the new version of Kubernetes removes.
+//!
+//! The step runs once for the whole cluster. It also waits until all etcd members are healthy.
 
-use super::images::release;
+use super::images::minor_release;
+use crate::MachineExt as _;
 use crate::cluster::etcd::Etcd;
 use crate::common::text::listed;
 use crate::common::version::Minor;
@@ -15,7 +18,7 @@ use async_trait::async_trait;
 use ichor_crds::conditions::operation::UPGRADING;
 use ichor_crds::conditions::reclaim::NOT_READY;
 
-/// Looks for removed APIs.
+/// Looks for APIs that are in use, and that the new version of Kubernetes removes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckApis {
     /// The version of Kubernetes that the cluster must run afterwards.
@@ -24,7 +27,7 @@ pub struct CheckApis {
 
 pub struct Facts {
     etcd: Option<Etcd>,
-    /// The APIs that are in use, and that the version removes.
+    /// The APIs that are in use, and that the new version removes.
     removed: Read<Vec<String>>,
 }
 
@@ -44,10 +47,9 @@ impl PlainStep for CheckApis {
         let reader = reader.cluster()?;
         let connection = reader.connect(task).await?.required()?;
         let etcd = connection.etcd().await?;
-        let target = release(&self.version)?;
-        let status = task.machine.status.as_ref();
-        let running = status.and_then(|status| Minor::of(status.kubernetes_version.as_ref()?));
-        // Within a minor release, no API is removed.
+        let target = minor_release(&self.version)?;
+        let running = task.machine.kubernetes_version().and_then(Minor::of);
+        // Only a new minor release removes APIs, so other upgrades need no check.
         let removed = if running.is_some_and(|running| running >= target) {
             Ok(Vec::new())
         } else {
@@ -57,9 +59,14 @@ impl PlainStep for CheckApis {
     }
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
-        // Every API server must be upgraded, and each has a member of etcd.
-        let mut members = facts.etcd.iter().flat_map(|etcd| &etcd.members);
-        if let Some(member) = members.find(|member| !member.healthy) {
+        // The upgrade must reach every API server. Each control plane has an etcd member, so an
+        // unhealthy member points to a control plane that the upgrade would miss.
+        let unhealthy = facts
+            .etcd
+            .iter()
+            .flat_map(|etcd| &etcd.members)
+            .find(|member| !member.healthy);
+        if let Some(member) = unhealthy {
             let text = format!(
                 "etcd member {} ({}) is not healthy, or has no approved TalosMachine. All control planes must be upgraded together",
                 member.id, member.hostname
@@ -70,13 +77,15 @@ impl PlainStep for CheckApis {
             Ok(removed) => removed,
             Err(halt) => return Ok(task.in_progress(State::Halted(halt)).into()),
         };
-        // An API server remembers a request until it restarts, so only a person can say that the client is gone.
+        // The step fails only once, and a resume accepts the warning. An API server reports the use
+        // of a deprecated API until it restarts, so a second check could not tell whether the user
+        // has updated the client.
         if removed.is_empty() || task.entry.warned == Some(true) {
             return Ok(task.finished(None).into());
         }
         let why = format!(
             "Kubernetes {} removes APIs that are in use: {}. Update their clients and objects. A resume does not check this again",
-            release(&self.version)?,
+            minor_release(&self.version)?,
             listed(&removed)
         );
         let mut progress = task.in_progress(State::Halted(Halt::Fail(why)));

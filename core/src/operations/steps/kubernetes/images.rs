@@ -1,4 +1,6 @@
-//! Determines which images of Kubernetes a machine must change, and whether it can run the new version.
+//! Determines which Kubernetes images a machine must change for an upgrade.
+//!
+//! It also checks that the machine can run the new version.
 
 use crate::common::text::listed;
 use crate::common::version::{Minor, is_older};
@@ -15,16 +17,20 @@ pub struct Installed {
     pub(super) report: Report,
     pub(super) components: Components,
     pub(super) configuration: Rendered,
+    /// `configuration` in parsed form.
     config: Config,
 }
 
 /// Returns the minor release of a requested version.
-pub(super) fn release(version: &str) -> Result<Minor, StepError> {
+pub(super) fn minor_release(version: &str) -> Result<Minor, StepError> {
     Minor::of(version).ok_or_else(|| StepError::Fail(format!("{version} is no version")))
 }
 
 impl Installed {
-    /// Reads the configuration last, because the components may wait for the Kubernetes API.
+    /// Reads the running components, and then the configuration.
+    ///
+    /// Reading the components may wait for the Kubernetes API. The configuration comes last, so
+    /// that it is still current when a step sends a changed copy back.
     pub(super) async fn read<F>(connection: &dyn Connection<F>) -> Result<Self, StepError> {
         let components = connection.components().await?;
         let configuration = connection.configuration().await?;
@@ -44,18 +50,23 @@ impl Installed {
         })
     }
 
-    /// Whether the machine has the component. In the main document, kube-proxy without an image gets the default version of Talos.
+    /// Whether the machine's configuration has the component, and does not disable it.
     pub(super) fn has(&self, component: Component) -> bool {
         let is_enabled = self.report.is_control_plane && !component.is_disabled(&self.config);
         match component {
             Component::Kubelet => true,
             Component::Proxy => {
-                let is_split = self
+                // If Kubernetes is configured in the main document, kube-proxy runs even without
+                // settings, in the default version of Talos. With a document for each component,
+                // kube-proxy runs only if it has settings.
+                let has_separate_documents = self
                     .config
                     .documents()
                     .iter()
                     .any(|document| document.kind() == "KubeAPIServerConfig");
-                is_enabled && (!is_split || component.settings(&self.config).next().is_some())
+                is_enabled
+                    && (!has_separate_documents
+                        || component.settings(&self.config).next().is_some())
             }
             Component::ApiServer | Component::ControllerManager | Component::Scheduler => {
                 is_enabled
@@ -63,7 +74,10 @@ impl Installed {
         }
     }
 
-    /// Whether the component is ready with this version; `None` if that could not be read. kube-proxy is not a part of one machine.
+    /// Whether the component is ready with this version; `None` if that could not be read.
+    ///
+    /// kube-proxy always counts as ready, because it is a DaemonSet and belongs to no single
+    /// machine. So does a kubelet without a Node, which reports no version.
     pub(super) fn runs(&self, component: Component, version: &str) -> Option<bool> {
         match component {
             Component::Proxy => Some(true),
@@ -77,75 +91,86 @@ impl Installed {
                     .components
                     .ready
                     .contains(&(component, version.to_owned()));
-                (is_ready || !self.components.lacks_statuses).then_some(is_ready)
+                if !is_ready && self.components.lacks_statuses {
+                    return None;
+                }
+                Some(is_ready)
             }
         }
     }
 
-    /// Returns the new images of the machine. Fails if it cannot run the version: it may have changed since the request was admitted.
+    /// Returns the new image of each component that is not configured with `version` yet.
+    ///
+    /// Fails if the machine cannot run `version`. Admission has checked that, too, but the machine
+    /// may have changed since then.
     pub(super) fn new_images(
         &self,
         task: &Task,
         version: &str,
     ) -> Result<Vec<(Component, String)>, StepError> {
-        let target = release(version)?;
-        if let Some(talos) = Minor::of(&self.report.version).filter(|talos| !talos.runs(target)) {
+        let target = minor_release(version)?;
+        if let Some(talos) = Minor::of(&self.report.version)
+            && !talos.runs(target)
+        {
             let (oldest, newest) = talos.kubernetes();
             return Err(StepError::Fail(format!(
                 "Talos {talos} supports only Kubernetes {oldest} to {newest}. Cancel the operation, and upgrade Talos first"
             )));
         }
         let mut images = Vec::new();
-        for component in Component::ALL
-            .into_iter()
-            .filter(|component| self.has(*component))
-        {
-            let image = self.new_image(task, component, version)?;
-            images.extend(image.map(|image| (component, image)));
+        for component in Component::ALL {
+            if self.has(component)
+                && let Some(image) = self.new_image(task, component, version)?
+            {
+                images.push((component, image));
+            }
         }
         Ok(images)
     }
 
-    /// Returns the new image of one component; `None` if the configuration has it.
+    /// Returns the image of a component for `version`; `None` if the configuration already has that
+    /// version. Fails if the component cannot safely change to `version`.
     fn new_image(
         &self,
         task: &Task,
         component: Component,
         version: &str,
     ) -> Result<Option<String>, StepError> {
-        let target = release(version)?;
+        let target = minor_release(version)?;
         let name = component.name();
         let image = component.image(&self.config).unwrap_or_default();
-        let Some((own, new)) = image_version(image).zip(at_version(image, version)) else {
+        let Some((current, new_image)) = image_version(image).zip(at_version(image, version))
+        else {
             return Err(StepError::Fail(format!(
                 "the configuration has no image for {name} whose tag is a version, or pins it by a digest. Set it in a patch, with the version that runs"
             )));
         };
-        if own == version {
+        if current == version {
             return Ok(None);
         }
-        let minor = Minor::of(own).unwrap_or(target);
-        let is_downgrade = target < minor && self.has_started(component, own)?;
-        if minor.skips_minor(target)
+        let current_minor = Minor::of(current).unwrap_or(target);
+        let is_downgrade = target < current_minor && self.has_started(component, current)?;
+        if current_minor.skips_minor(target)
             || is_downgrade
-            || (task.terms.is_unasked && is_older(version, own))
+            || (task.terms.is_unasked && is_older(version, current))
         {
             return Err(StepError::Fail(format!(
-                "{name} is at {own}, so {version} is a downgrade or skips a minor release. Cancel the operation, and choose a version from {minor} to {}",
-                minor.next()
+                "{name} is at {current}, so {version} is a downgrade or skips a minor release. Cancel the operation, and choose a version from {current_minor} to {}",
+                current_minor.next()
             )));
         }
         let removed = removed::settings(component, &self.config, target);
-        if minor < target && !removed.is_empty() {
+        if current_minor < target && !removed.is_empty() {
             return Err(StepError::Fail(format!(
                 "{name} {target} would not start with {}. Remove that from the patches",
                 listed(&removed)
             )));
         }
-        Ok(Some(new))
+        Ok(Some(new_image))
     }
 
-    /// A component that did not start with its new version may return to the old one.
+    /// Whether the component has started with `version`, which rules out a downgrade to an older
+    /// minor release. A component that never started may go back, and so may kube-proxy.
     fn has_started(&self, component: Component, version: &str) -> Result<bool, StepError> {
         let runs = self.runs(component, version).ok_or_else(|| {
             let name = component.name();

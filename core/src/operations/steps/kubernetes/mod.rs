@@ -1,7 +1,8 @@
 //! The steps that upgrade Kubernetes.
 //!
-//! Each update changes one image in the configuration that the machine runs. A rendered configuration keeps the versions of the running one, so
-//! drift correction undoes no step.
+//! Each update changes the image of one component in the configuration that the machine runs. Drift
+//! correction does not undo an update, because Ichor renders a configuration with the versions of
+//! Kubernetes that the running configuration has.
 
 mod apply_manifests;
 mod await_workloads;

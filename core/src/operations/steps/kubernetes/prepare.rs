@@ -1,4 +1,4 @@
-//! Checks that the machine can run a version of Kubernetes, and pulls its images.
+//! Checks that a machine can run the new version of Kubernetes, and pulls the new images onto it.
 
 use super::images::Installed;
 use crate::operations::steps::action::{Action, Decision};
@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use ichor_crds::conditions::operation::UPGRADING;
 use ichor_crds::conditions::reclaim::NOT_READY;
 
-/// Checks a machine, and pulls its images.
+/// Prepares one machine for a Kubernetes upgrade, without changing its configuration.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Prepare {
     /// The version of Kubernetes that the cluster must run afterwards.
@@ -38,10 +38,8 @@ impl PlainStep for Prepare {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
         let connection = reader.cluster()?.connect(task).await?.required()?;
-        Ok((
-            Installed::read(&*connection).await?,
-            connection.into_fresh(),
-        ))
+        let installed = Installed::read(&*connection).await?;
+        Ok((installed, connection.into_fresh()))
     }
 
     fn decide<F: Proof>(&self, task: &Task, (installed, fresh): (Installed, F)) -> Decision<F> {
@@ -56,12 +54,12 @@ impl PlainStep for Prepare {
         Ok(Action::PullComponents {
             fresh,
             images: installed.new_images(task, &self.version)?,
-            then: Box::new(pulled),
+            then: Box::new(after_pull),
         })
     }
 }
 
-fn pulled<F>(task: &Task, result: Result<(), Halt>) -> Progress<F> {
+fn after_pull<F>(task: &Task, result: Result<(), Halt>) -> Progress<F> {
     match result {
         Ok(()) => task.finished(None),
         Err(halt) => pull::failed(task, halt),

@@ -1,4 +1,4 @@
-//! Changes the image of a component of Kubernetes, and waits until it runs.
+//! Changes the image of one Kubernetes component on a machine, and waits until the new image runs.
 
 use super::images::Installed;
 use crate::cluster::etcd::Etcd;
@@ -20,17 +20,18 @@ use ichor_crds::conditions::machine::TRYING_NETWORK;
 use ichor_crds::conditions::operation::UPGRADING;
 use ichor_machineconfig::Component;
 
-/// Updates one component.
+/// Updates one Kubernetes component on one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Update {
-    /// The component.
+    /// The component to update.
     pub component: Component,
-    /// The version of Kubernetes that it must run afterwards.
+    /// The version of Kubernetes that the component must run afterwards.
     pub version: String,
 }
 
+/// What the step reads from the machine, both before and after its call.
 pub struct Machine {
-    /// Why it does not pass the health check.
+    /// Why the machine fails the health check; `None` if it is healthy.
     problem: Option<String>,
     installed: Installed,
 }
@@ -68,10 +69,11 @@ impl CallingStep for Update {
 
     fn decide<F: Proof>(&self, task: &Task, (machine, fresh): (Machine, F)) -> Decision<F> {
         let Some(image) = self.missing_image(task, &machine.installed)? else {
-            return Ok(self.awaited(task, &machine)?.into());
+            return Ok(self.await_ready(task, &machine)?.into());
         };
         if is_trying(&task.machine) {
-            // Any other configuration would make the try permanent.
+            // The machine has a change in try mode. Sending it any configuration now would cancel
+            // the rollback, and make that unconfirmed change permanent [try-network-changes].
             return Err(StepError::wait(
                 TRYING_NETWORK,
                 "the machine tries a change of its network, its API server or its kubelet",
@@ -80,7 +82,9 @@ impl CallingStep for Update {
         if let Some(progress) = Baseline::of(machine.problem.as_deref()).progress(task) {
             return Ok(progress.into());
         }
-        // From now on, no other configuration is sent to the machine, so the next reading stays valid [one-actor-per-machine].
+        // Store the start of the task before the call. From then on, Ichor sends no other
+        // configuration to the machine [one-actor-per-machine]. Otherwise, a change could arrive
+        // between the reading and the call, and the call would overwrite it.
         if !task.has_begun() {
             return Ok(task.in_progress(State::Advanced).into());
         }
@@ -108,7 +112,7 @@ impl CallingStep for Update {
 
     fn judge<F>(&self, task: &Task, machine: Machine) -> Result<Progress<F>, StepError> {
         let Some(image) = self.missing_image(task, &machine.installed)? else {
-            return self.awaited(task, &machine);
+            return self.await_ready(task, &machine);
         };
         if task.waited >= task.limits.observe {
             return Err(StepError::Fail(format!(
@@ -118,53 +122,60 @@ impl CallingStep for Update {
         Ok(task.watching("the request is recorded"))
     }
 
-    /// The call reboots nothing, and Talos answers when it has the configuration.
+    /// Talos responds when it has the configuration, and nothing reboots, so the response is
+    /// enough.
     fn has_had_effect(entry: &MachineOperationStatus, _: &Presence, _: &Etcd) -> bool {
         entry.accepted_at.is_some()
     }
 }
 
 impl Update {
-    /// Returns the image that the configuration does not have yet. Fails if that of an earlier stage is missing, too.
+    /// Returns the new image of this step's component; `None` if the configuration already has it.
+    ///
+    /// Components are upgraded in the order of `Component::ALL`. Fails if an earlier component
+    /// still has its old image on this machine.
     fn missing_image(
         &self,
         task: &Task,
         installed: &Installed,
     ) -> Result<Option<String>, StepError> {
         let images = installed.new_images(task, &self.version)?;
-        let mut earlier = Component::ALL
+        let skipped = Component::ALL
             .into_iter()
-            .take_while(|component| *component != self.component);
-        if let Some(left) =
-            earlier.find(|earlier| images.iter().any(|(component, _)| component == earlier))
-        {
+            .take_while(|component| *component != self.component)
+            .find(|earlier| images.iter().any(|(component, _)| component == earlier));
+        if let Some(skipped) = skipped {
             return Err(StepError::Fail(format!(
                 "{} was not upgraded, because the machine has joined or changed since that stage. Cancel the operation, and upgrade again",
-                left.name()
+                skipped.name()
             )));
         }
-        let own = images
+        Ok(images
             .into_iter()
-            .find(|(component, _)| *component == self.component);
-        Ok(own.map(|(_, image)| image))
+            .find(|(component, _)| *component == self.component)
+            .map(|(_, image)| image))
     }
 
-    /// Waits until the component runs the version of its configuration, and the machine is as healthy as before.
-    fn awaited<F>(&self, task: &Task, machine: &Machine) -> Result<Progress<F>, StepError> {
+    /// Waits until the component is ready with the new version, and the machine is as healthy as
+    /// before the update. Fails after `limits.overdue`.
+    fn await_ready<F>(&self, task: &Task, machine: &Machine) -> Result<Progress<F>, StepError> {
         let Self { component, version } = self;
         let name = component.name();
         let installed = &machine.installed;
-        let why =
-            if installed.has(*component) && installed.runs(*component, version) != Some(true) {
-                format!("{name} is not ready with {version}")
-            } else if task.entry.was_healthy == Some(true) && machine.problem.is_some() {
-                format!("the machine is not healthy with {name} {version}")
-            } else if self.may_restart_api_server(task, installed) {
-                return Ok(task
-                    .watching("Ichor watches the API server, which the new kubelet may restart"));
-            } else {
-                return Ok(task.finished(None));
-            };
+        let is_unready =
+            installed.has(*component) && installed.runs(*component, version) != Some(true);
+        let has_become_unhealthy =
+            task.entry.was_healthy == Some(true) && machine.problem.is_some();
+        let why = if is_unready {
+            format!("{name} is not ready with {version}")
+        } else if has_become_unhealthy {
+            format!("the machine is not healthy with {name} {version}")
+        } else if self.may_restart_api_server(task, installed) {
+            let text = "Ichor watches the API server, which the new kubelet may restart";
+            return Ok(task.watching(text));
+        } else {
+            return Ok(task.finished(None));
+        };
         if task.waited < task.limits.overdue {
             return Ok(task.watching(&why));
         }
@@ -179,7 +190,10 @@ impl Update {
         )))
     }
 
-    /// A new minor release of the kubelet recreates all static Pods about 20 seconds after its start. Until then, nothing shows that it will.
+    /// Whether the kubelet that this step has just updated may still restart the API server.
+    ///
+    /// A new minor release of the kubelet recreates all static Pods about 20 seconds after it
+    /// starts. Until then, the control plane looks healthy, so the step waits for `limits.settle`.
     fn may_restart_api_server(&self, task: &Task, installed: &Installed) -> bool {
         self.component == Component::Kubelet
             && installed.report.is_control_plane
