@@ -1,6 +1,6 @@
-//! Deletes the TalosMachine.
+//! Deletes the TalosMachine of a machine that was removed from its cluster.
 
-use super::clean_up::changed;
+use super::clean_up::after_change;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
 use crate::operations::steps::error::StepError;
@@ -29,9 +29,10 @@ impl PlainStep for DeleteMachine {
     }
 
     fn decide<F: Proof>(&self, _: &Task, (): ()) -> Decision<F> {
-        // The message of an earlier step says what is left to do.
+        // Keep the message of an earlier step, which tells the user what is left to do.
         Ok(Action::DeleteMachine(Box::new(|task, change| {
-            changed(task, change, false, task.entry.message.as_deref())
+            let gives_up = false;
+            after_change(task, change, gives_up, task.entry.message.as_deref())
         })))
     }
 }

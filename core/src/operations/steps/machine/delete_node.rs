@@ -1,7 +1,7 @@
-//! Deletes the Kubernetes Node.
+//! Deletes the Kubernetes Node of a machine that is wiped or gone.
 
 use super::absence::require_gone;
-use super::clean_up::{changed, is_late};
+use super::clean_up::{after_change, has_waited_too_long};
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
 use crate::operations::steps::error::StepError;
@@ -15,9 +15,9 @@ pub(in crate::operations::steps) struct DeleteNode;
 
 /// Why the machine no longer runs its Pods.
 pub(in crate::operations::steps) enum Facts {
-    /// The steps before have seen it wiped.
+    /// Earlier steps have verified that the machine is wiped.
     Wiped,
-    /// A person says that it is gone.
+    /// The user says that the machine is gone. The step still checks for signs of life.
     Gone(Absence),
 }
 
@@ -54,8 +54,8 @@ impl PlainStep for DeleteNode {
             Facts::Gone(absence) => require_gone(&absence)?,
         }
         Ok(Action::DeleteNode(Box::new(|task, deletion| {
-            let gives_up = task.terms.awaits_bootstrap || is_late(task);
-            changed(
+            let gives_up = task.terms.awaits_bootstrap || has_waited_too_long(task);
+            after_change(
                 task,
                 deletion.change,
                 gives_up,

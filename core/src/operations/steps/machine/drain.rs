@@ -1,6 +1,8 @@
 //! Cordons the Node, and evicts its Pods.
+//!
+//! The step first checks that the machine may stop afterwards, so that no Node is drained in vain.
 
-use super::returned::{has_returned, returned};
+use super::returned::{after_return, has_returned};
 use super::stop::{require_staged_boot, require_stoppable};
 use super::upgrade::Software;
 use super::wipe::{Whereabouts, find, lacks_cluster};
@@ -22,18 +24,18 @@ use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 pub(in crate::operations::steps) struct DrainNode;
 
 pub(in crate::operations::steps) enum Facts {
+    /// The machine is in maintenance mode, so it counts as wiped [maintenance-is-wiped].
     Wiped,
+    /// The machine is in maintenance mode at this other address [follow-moved-machines].
     Moved(NodeAddress),
-    /// The machine has rebooted already.
-    Returned {
-        report: Report,
-        is_healthy: bool,
-    },
+    /// The machine has already rebooted, while the operation was paused or had failed.
+    Returned { report: Report, is_healthy: bool },
+    /// The machine runs with its configuration.
     Running {
         report: Report,
         baseline: Baseline,
         etcd: Option<Etcd>,
-        /// Only an upgrade of Talos has this.
+        /// `None` unless the task upgrades Talos.
         software: Option<Box<Software>>,
     },
 }
@@ -81,19 +83,20 @@ impl PlainStep for DrainNode {
             Facts::Wiped => Ok(task.finished(None).into()),
             Facts::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
             Facts::Returned { report, is_healthy } => {
-                Ok(returned(task, &report, is_healthy)?.into())
+                Ok(after_return(task, &report, is_healthy)?.into())
             }
             Facts::Running {
                 report,
                 baseline,
                 etcd,
                 software,
-            } => running(task, report, &baseline, etcd.as_ref(), software.as_deref()),
+            } => drain_running_machine(task, report, &baseline, etcd.as_ref(), software.as_deref()),
         }
     }
 }
 
-fn running<F: Proof>(
+/// Checks that the machine may stop, and then drains its Node, unless the drain is skipped.
+fn drain_running_machine<F: Proof>(
     task: &Task,
     report: Report,
     baseline: &Baseline,
@@ -102,7 +105,7 @@ fn running<F: Proof>(
 ) -> Decision<F> {
     require_staged_boot(task, &report)?;
     if let Some(software) = software
-        && let Some(progress) = software.pull_again(task)?
+        && let Some(progress) = software.back_to_pull_if_outdated(task)?
     {
         return Ok(progress.into());
     }
@@ -115,17 +118,21 @@ fn running<F: Proof>(
     } else {
         task.terms.skips_drain
     };
-    Ok(match report.node_name.filter(|_| !is_skipped) {
+    if is_skipped {
+        return Ok(task.finished(None).into());
+    }
+    Ok(match report.node_name {
         Some(node) => Action::Drain {
             node,
             boot_id: report.boot_id,
-            then: Box::new(drained),
+            then: Box::new(after_drain),
         },
         None => task.finished(None).into(),
     })
 }
 
-fn drained<F>(task: &Task, result: Result<Drained, String>) -> Progress<F> {
+/// Returns the progress after one round of evictions. An error says why Kubernetes is unavailable.
+fn after_drain<F>(task: &Task, result: Result<Drained, String>) -> Progress<F> {
     let halted = |halt: Halt| task.in_progress(State::Halted(halt));
     let Drained { cordoned, drain } = match result {
         Ok(drained) => drained,

@@ -1,4 +1,7 @@
-//! Waits for the confirmation of the claims that a wipe destroys, and lets Longhorn move its replicas [name-lost-claims].
+//! Protects the data on a machine's volumes before the machine is wiped.
+//!
+//! The step waits until the user has confirmed each PVC that would lose its data
+//! [name-lost-claims]. It then lets Longhorn move its replicas to other Nodes.
 
 use super::stop::require_stoppable;
 use super::wipe::{Whereabouts, find, lacks_cluster};
@@ -23,8 +26,11 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub(in crate::operations::steps) struct Evacuate;
 
 pub(in crate::operations::steps) enum Facts {
+    /// The machine is in maintenance mode, so it counts as wiped [maintenance-is-wiped].
     Wiped,
+    /// The machine is in maintenance mode at this other address [follow-moved-machines].
     Moved(NodeAddress),
+    /// The machine runs with its configuration.
     Running {
         report: Box<Report>,
         etcd: Option<Etcd>,
@@ -36,11 +42,13 @@ pub(in crate::operations::steps) enum Facts {
 pub(in crate::operations::steps) enum Storage {
     /// The machine has no Node, or its cluster has no Kubernetes API yet.
     WithoutNode,
-    /// The volumes cannot be listed. If that is an outage of the API servers, the step waits for them instead of a person.
+    /// The volumes cannot be listed. The value is an error if the API servers were found to be
+    /// down. The step then waits for them, instead of asking the user to confirm an unknown loss.
     Unknown(Read<()>),
-    /// No replica has to move.
+    /// No Longhorn replica has to move.
     InPlace(Impact),
-    /// Replicas have to move from this node of Longhorn, if that still exists.
+    /// Replicas have to move off the machine's Longhorn node, which is `None` if it no longer
+    /// exists.
     Moving(Impact, Option<Box<LonghornNode>>),
 }
 
@@ -65,9 +73,8 @@ impl PlainStep for Evacuate {
         };
         let report = connection.report().clone();
         let etcd = connection.etcd().await?;
-        let node = report.node_name.as_ref();
-        let storage = match node.filter(|_| !lacks_cluster(&report, etcd.as_ref())) {
-            Some(node) => {
+        let storage = match &report.node_name {
+            Some(node) if !lacks_cluster(&report, etcd.as_ref()) => {
                 let mut wipe = Wipe::of(node, fate(task));
                 wipe.add(node.clone(), connection.kept_mounts().await?);
                 match reader.impact(&wipe).await {
@@ -75,19 +82,19 @@ impl PlainStep for Evacuate {
                     Some(impact) => {
                         Storage::Moving(impact, reader.longhorn_node(node).await?.map(Box::new))
                     }
-                    None if task.begins_alone() => Storage::Unknown(StepError::as_fact(
-                        reader.require_api_servers(task).await,
-                    )?),
+                    None if task.begins_alone() => {
+                        let api_servers = reader.require_api_servers(task).await;
+                        Storage::Unknown(StepError::as_fact(api_servers)?)
+                    }
                     None => Storage::Unknown(Ok(())),
                 }
             }
-            None => Storage::WithoutNode,
+            _ => Storage::WithoutNode,
         };
-        let storage = Box::new(storage);
         Ok(Facts::Running {
             report: Box::new(report),
             etcd,
-            storage,
+            storage: Box::new(storage),
         })
     }
 
@@ -108,13 +115,14 @@ impl PlainStep for Evacuate {
             Storage::WithoutNode => task.finished(None).into(),
             Storage::Unknown(api_servers) => {
                 api_servers?;
-                checked(&volumes::unlisted(task), None, false).into()
+                await_evacuation(&volumes::unlisted(task), None, false).into()
             }
             Storage::InPlace(impact) | Storage::Moving(impact, None) => {
-                checked(task, Some(&impact), false).into()
+                await_evacuation(task, Some(&impact), false).into()
             }
             Storage::Moving(impact, Some(node)) => {
-                let progress = Box::new(checked(task, Some(&impact), node.allows_scheduling()));
+                let is_schedulable = node.allows_scheduling();
+                let progress = Box::new(await_evacuation(task, Some(&impact), is_schedulable));
                 if matches!(progress.state, State::Watching) {
                     Action::MoveReplicas { node, progress }
                 } else {
@@ -125,8 +133,10 @@ impl PlainStep for Evacuate {
     }
 }
 
+/// Returns what becomes of the machine's disks, which determines the data that the wipe destroys.
 fn fate(task: &Task) -> Fate {
-    // The replicas could not be moved, and a person has resumed the operation.
+    // The step has failed because the replicas could not be moved, and the user has resumed the
+    // operation. The wipe now goes ahead without moving them.
     if task.entry.warned == Some(true) {
         Fate::Abrupt
     } else if task.steps.contains(&Step::DeleteMachine) {
@@ -136,36 +146,43 @@ fn fate(task: &Task) -> Fate {
     }
 }
 
-/// `is_schedulable` says whether Longhorn may put replicas on the machine now. If the step watches, Longhorn must be asked to move them.
-fn checked<F>(task: &Task, impact: Option<&Impact>, is_schedulable: bool) -> Progress<F> {
+/// Records the impact of the wipe, and waits for the user's confirmation and for Longhorn.
+///
+/// `impact` is `None` if the volumes cannot be listed. `is_schedulable` says whether Longhorn may
+/// currently put replicas on the machine. If the returned state is `Watching`, the caller asks
+/// Longhorn to move the replicas.
+fn await_evacuation<F>(task: &Task, impact: Option<&Impact>, is_schedulable: bool) -> Progress<F> {
     let task = volumes::noted(task, impact);
     if let Some(wait) = volumes::awaited_confirmation(&task) {
         return wait;
     }
-    let has_asked = volumes::evacuation(&task.entry).is_some();
+    let is_request_recorded = volumes::evacuation(&task.entry).is_some();
     let text = match impact {
         Some(impact) if !impact.moved.is_empty() => {
             format!("Longhorn moves the replicas of {}", listed(&impact.moved))
         }
-        None if has_asked && task.entry.warned.is_none() => {
+        None if is_request_recorded && task.entry.warned.is_none() => {
             "Kubernetes does not say where the replicas are".to_owned()
         }
         Some(_) | None => {
             let mut progress = task.finished(None);
-            // It takes no time from the drain.
+            // Restart the clock, so that the time spent in this step does not count against the
+            // time limit of the drain.
             progress.entry.started_at = Some(Time(task.now));
             return progress;
         }
     };
     let mut progress = task.watching(&text);
-    if !has_asked {
-        // The record comes first, so that a deletion can take the request back.
+    if !is_request_recorded {
+        // Store the request before Longhorn gets it. If the operation is deleted, Ichor needs this
+        // record to withdraw the request and restore the node's scheduling setting.
         let check = progress.entry.volumes.get_or_insert_default();
         check.evacuates = Some(true);
         check.was_schedulable = Some(is_schedulable);
         progress.state = State::Advanced;
     } else if impact.is_some_and(|impact| impact.is_rebuilding) {
-        // A replica may take hours, so only the time without one counts [every-wait-ends].
+        // Rebuilding a replica may take hours. Keep restarting the clock meanwhile, so that the
+        // time limit only counts time without a rebuild [every-wait-ends].
         if task.waited >= task.limits.observe {
             progress.entry.started_at = Some(Time(task.now));
         }

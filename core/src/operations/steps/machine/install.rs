@@ -1,8 +1,11 @@
-//! Installs the image beside the running version. With the older call, the step `Reboot` does that instead.
+//! Installs the new Talos image beside the running version, without a reboot.
+//!
+//! This needs the `LifecycleService` of Talos v1.13. Where Ichor must use the older `Upgrade` call,
+//! this step installs nothing, and the step `Reboot` sends that call.
 
-use super::returned::{has_returned, returned};
+use super::returned::{after_return, has_returned};
 use super::stop::{require_stoppable, required_boot_id};
-use super::upgrade::{Software, installation};
+use super::upgrade::{Software, install_order};
 use crate::cluster::etcd::Etcd;
 use crate::common::time::{elapsed, in_words};
 use crate::operations::steps::Step;
@@ -28,9 +31,10 @@ pub(in crate::operations::steps) struct Facts<F> {
     fresh: F,
 }
 
+/// What the step reads from the machine, both before and after its call.
 pub(in crate::operations::steps) struct Machine {
     report: Report,
-    /// Why it does not pass the health check.
+    /// Why the machine fails the health check; `None` if it is healthy.
     problem: Option<String>,
     software: Software,
 }
@@ -65,10 +69,10 @@ impl CallingStep for Install {
             etcd,
             fresh,
         } = facts;
-        if let Some(progress) = machine.progress(task)? {
+        if let Some(progress) = machine.progress_if_installed(task)? {
             return Ok(progress.into());
         }
-        if let Some(progress) = machine.software.pull_again(task)? {
+        if let Some(progress) = machine.software.back_to_pull_if_outdated(task)? {
             return Ok(progress.into());
         }
         require_stoppable(task, &machine.report, etcd.as_ref())?;
@@ -79,7 +83,7 @@ impl CallingStep for Install {
             return Ok(task.finished(None).into());
         }
         let boot_id = required_boot_id(&machine.report)?;
-        let order = installation(task, &machine.report, fresh, InstallCall::Lifecycle);
+        let order = install_order(task, &machine.report, fresh, InstallCall::Lifecycle);
         let mut progress = self.record(task, order)?;
         progress.entry.boot_id = Some(boot_id);
         Ok(progress.into())
@@ -95,10 +99,12 @@ impl CallingStep for Install {
     }
 
     fn judge<F>(&self, task: &Task, machine: Machine) -> Result<Progress<F>, StepError> {
-        if let Some(progress) = machine.progress(task)? {
+        if let Some(progress) = machine.progress_if_installed(task)? {
             return Ok(progress);
         }
-        // The record in the TalosMachine is written before the request is sent, and removed if the machine refuses it.
+        // The TalosMachine has no installation record for this boot. Ichor writes that record
+        // before it sends the request, and removes it if the machine refuses. So the request was
+        // either not sent yet, or refused.
         if task.waited >= task.limits.observe {
             return Err(StepError::fail(
                 "recorded, not observed: the machine has not installed the image",
@@ -107,7 +113,8 @@ impl CallingStep for Install {
         Ok(task.watching("the request is recorded"))
     }
 
-    /// Only the next boot shows what the installer has done.
+    /// Only the next boot shows what the installer has done, so wait until the machine has
+    /// rebooted.
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, _: &Etcd) -> bool {
         is_back(entry, presence)
     }
@@ -122,21 +129,26 @@ impl Machine {
         })
     }
 
-    /// Decides about what the machine has installed or booted; `None` if it has yet to install the image.
-    fn progress<F>(&self, task: &Task) -> Result<Option<Progress<F>>, StepError> {
+    /// Returns the progress if the machine has already rebooted, needs no installation, or has an
+    /// installation record for this boot. Returns `None` if the image must still be installed.
+    fn progress_if_installed<F>(&self, task: &Task) -> Result<Option<Progress<F>>, StepError> {
         if has_returned(task, &self.report) {
-            return returned(task, &self.report, self.problem.is_none()).map(Some);
+            return after_return(task, &self.report, self.problem.is_none()).map(Some);
         }
-        if self.software.needs_nothing()? {
+        if self.software.is_up_to_date()? {
             return Ok(Some(task.after(Step::Verify.id(), None)));
         }
         let installed = self.software.installed.as_ref();
-        Ok(installed.map(|record| awaited(task, record)))
+        Ok(installed.map(|record| await_installer(task, record)))
     }
 }
 
-/// The installer outlives a broken connection. Without its answer, it gets all the time that it may need, and the next boot shows the result.
-fn awaited<F>(task: &Task, record: &InstallationRecord) -> Progress<F> {
+/// Waits until the recorded installation has completed.
+///
+/// The installer keeps running if the connection breaks. So if its response is missing, the step
+/// waits for `limits.overdue` and then continues. The next boot shows whether the installation has
+/// worked.
+fn await_installer<F>(task: &Task, record: &InstallationRecord) -> Progress<F> {
     let age = record
         .recorded_at
         .as_ref()

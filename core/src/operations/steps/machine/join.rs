@@ -1,5 +1,8 @@
-//! Waits until a new control plane votes in etcd, and is healthy. The reconciler of its TalosMachine gives it its configuration.
+//! Waits until a new control plane is healthy, and is a voting member of etcd.
+//!
+//! The step only watches. The TalosMachine reconciler sends the machine its configuration.
 
+use crate::HasConditions as _;
 use crate::cluster::etcd::Etcd;
 use crate::common::time::in_words;
 use crate::operations::steps::action::Decision;
@@ -22,7 +25,9 @@ pub(in crate::operations::steps) struct Member {
 
 #[async_trait]
 impl PlainStep for Join {
-    /// A machine cannot be read until it has installed Talos. Its own status then says more than the failure.
+    /// A failed read does not halt the step, because a machine cannot be read until it has
+    /// installed Talos. Meanwhile, the step reports the `Ready` condition of the TalosMachine,
+    /// which says more than the read error.
     type Facts<F: Proof> = Read<Member>;
 
     fn declaration(&self) -> Declaration {
@@ -45,16 +50,17 @@ impl PlainStep for Join {
     }
 
     fn decide<F: Proof>(&self, task: &Task, member: Read<Member>) -> Decision<F> {
-        if member.is_ok_and(|member| member.is_healthy && member.etcd.as_ref().is_some_and(votes)) {
+        if let Ok(member) = member
+            && member.is_healthy
+            && member.etcd.as_ref().is_some_and(is_healthy_voter)
+        {
             return Ok(task.finished(None).into());
         }
-        let mut conditions = task
+        let unready = task
             .machine
-            .status
+            .conditions()
             .iter()
-            .flat_map(|status| &status.conditions);
-        let unready =
-            conditions.find(|condition| condition.type_ == READY && condition.status != "True");
+            .find(|condition| condition.type_ == READY && condition.status != "True");
         let why = unready.map_or(
             "it is not a healthy voting member of etcd yet",
             |condition| &condition.message,
@@ -71,7 +77,9 @@ impl PlainStep for Join {
     }
 }
 
-fn votes(etcd: &Etcd) -> bool {
-    let mut members = etcd.members.iter();
-    members.any(|member| Some(&member.id) == etcd.own.as_ref() && member.healthy && !member.learner)
+/// Whether the machine's own etcd member is healthy, and is no longer a learner.
+fn is_healthy_voter(etcd: &Etcd) -> bool {
+    etcd.members
+        .iter()
+        .any(|member| Some(&member.id) == etcd.own.as_ref() && member.healthy && !member.learner)
 }

@@ -1,4 +1,6 @@
-//! Removes the machine from etcd through another member, unless it can leave by itself in its reset.
+//! Removes a control plane from etcd through another member.
+//!
+//! If the machine can leave etcd by itself in a graceful reset, this step removes nothing.
 
 use super::absence::require_gone;
 use super::members::member_to_remove;
@@ -26,12 +28,15 @@ pub(in crate::operations::steps) struct Facts {
 }
 
 enum Machine {
-    /// A person says that it is gone.
+    /// The user says that the machine is gone. The step still checks for signs of life.
     Gone(Absence),
-    /// It is in maintenance mode, and the other control planes list these members.
+    /// The machine is in maintenance mode, so it counts as wiped. The value has the etcd members
+    /// that the other control planes list.
     Wiped(Etcd),
+    /// The machine is in maintenance mode at this other address [follow-moved-machines].
     Moved(NodeAddress),
-    /// It runs. It has no etcd if it reports that it is a worker.
+    /// The machine runs with its configuration. The `Etcd` is `None` if the machine reports that it
+    /// is a worker.
     Running(Report, Option<Etcd>),
 }
 
@@ -78,23 +83,22 @@ impl CallingStep for LeaveEtcd {
     }
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
-        facts
-            .volumes
-            .guard(task, facts.machine, |task, machine| match machine {
-                Machine::Gone(absence) => {
-                    require_gone(&absence)?;
-                    remove_member(task, &absence.etcd)
+        let Facts { volumes, machine } = facts;
+        volumes.guard(task, machine, |task, machine| match machine {
+            Machine::Gone(absence) => {
+                require_gone(&absence)?;
+                remove_member(task, &absence.etcd)
+            }
+            Machine::Wiped(etcd) => remove_member(task, &etcd),
+            Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
+            Machine::Running(report, etcd) => {
+                require_stoppable(task, &report, etcd.as_ref())?;
+                match etcd {
+                    Some(etcd) if !leaves_in_reset(task, &etcd) => remove_member(task, &etcd),
+                    _ => Ok(task.finished(None).into()),
                 }
-                Machine::Wiped(etcd) => remove_member(task, &etcd),
-                Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
-                Machine::Running(report, etcd) => {
-                    require_stoppable(task, &report, etcd.as_ref())?;
-                    match etcd.filter(|etcd| !leaves_in_reset(task, etcd)) {
-                        Some(etcd) => remove_member(task, &etcd),
-                        None => Ok(task.finished(None).into()),
-                    }
-                }
-            })
+            }
+        })
     }
 
     async fn read_effect<F: Proof>(
@@ -102,8 +106,7 @@ impl CallingStep for LeaveEtcd {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Evidence, StepError> {
-        let member = task.entry.etcd_member_id.as_deref();
-        let member = member.ok_or_else(|| {
+        let member = task.entry.etcd_member_id.as_deref().ok_or_else(|| {
             StepError::fail("the status does not say which member of etcd was removed")
         })?;
         Ok(reader.cluster()?.is_member_known_gone(task, member).await)
@@ -119,9 +122,12 @@ impl CallingStep for LeaveEtcd {
                  removal, because it needs the member for its quorum",
             ));
         }
-        Ok(task.watching("Ichor waits until the other control planes no longer list the machine as a member of etcd"))
+        let text = "Ichor waits until the other control planes no longer list the machine as a member of etcd";
+        Ok(task.watching(text))
     }
 
+    /// The member is gone when the other control planes no longer list it. An empty list proves
+    /// nothing, because it means that no control plane has reported the members.
     fn has_had_effect(entry: &MachineOperationStatus, _: &Presence, etcd: &Etcd) -> bool {
         let removed = entry.etcd_member_id.as_ref();
         !etcd.members.is_empty()
@@ -132,7 +138,8 @@ impl CallingStep for LeaveEtcd {
     }
 }
 
-/// Records the removal of the machine's member through another one, or continues after this step if there is none.
+/// Records the call that removes the machine's member from etcd through another member. If there is
+/// no member to remove, continues with the step after `LeaveEtcd`.
 pub(super) fn remove_member<F>(task: &Task, etcd: &Etcd) -> Decision<F> {
     let Some(member) = member_to_remove(etcd, &task.terms)? else {
         return Ok(task.after(Step::LeaveEtcd.id(), None).into());

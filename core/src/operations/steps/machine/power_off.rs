@@ -1,4 +1,4 @@
-//! Switches the machine off.
+//! Shuts a machine down, and waits until it has stopped responding.
 
 use super::stop::{require_stoppable, required_boot_id};
 use crate::cluster::etcd::Etcd;
@@ -23,10 +23,12 @@ pub(in crate::operations::steps) struct PowerOff;
 
 #[expect(clippy::large_enum_variant, reason = "there is one, for a moment")]
 pub(in crate::operations::steps) enum Facts<F> {
+    /// The machine is unreachable, so it may be off already.
     Silent {
         failure: ReadFailure,
         silent_for: Duration,
     },
+    /// The machine responds, and runs with its configuration.
     Running {
         report: Report,
         etcd: Option<Etcd>,
@@ -71,12 +73,13 @@ impl CallingStep for PowerOff {
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
         match facts {
-            // The request of an earlier attempt was carried out later than expected.
+            // An earlier attempt has requested the shutdown, and the machine has carried it out
+            // after that attempt gave up.
             Facts::Silent { silent_for, .. }
                 if silent_for.min(task.waited) >= task.limits.silence
                     && Step::PowerOff.was_requested(&task.entry) =>
             {
-                Ok(finished(task).into())
+                Ok(finish_powered_off(task).into())
             }
             Facts::Silent { failure, .. } => Err(failure.into()),
             Facts::Running {
@@ -86,7 +89,8 @@ impl CallingStep for PowerOff {
             } => {
                 require_stoppable(task, &report, etcd.as_ref())?;
                 let boot_id = required_boot_id(&report)?;
-                // Its Pods were evicted before.
+                // `force` skips Talos's own drain, because draining is the job of Ichor's earlier
+                // step.
                 let order = Order::Power(fresh, Power::Shutdown { force: true });
                 let mut progress = self.record(task, order)?;
                 progress.entry.boot_id = Some(boot_id);
@@ -105,15 +109,17 @@ impl CallingStep for PowerOff {
 
     fn judge<F>(&self, task: &Task, sighting: Sighting) -> Result<Progress<F>, StepError> {
         let pending = match Call::from(&task.entry).judge(&sighting.presence) {
-            // Talos turns a shutdown that fails into a reboot, and somebody may be about to pull the plug.
+            // Talos reboots the machine if its shutdown fails. Report that as a failure, because
+            // the user may be about to unplug a machine that is running.
             Effect::Rebooted { .. } | Effect::Wiped => {
                 return Err(StepError::fail(
                     "the machine runs again on a new boot, so it is not powered off. Resume the operation to power it off again, or cancel the operation",
                 ));
             }
-            // "a brief network loss does not count" (record 0067).
+            // A short network outage must not count as a shutdown, so the machine has to stay
+            // silent for `limits.silence` (record 0067).
             Effect::Away if sighting.silent_for >= task.limits.silence => {
-                return Ok(finished(task));
+                return Ok(finish_powered_off(task));
             }
             Effect::NotBegun => Pending::NotBegun,
             Effect::Begun(_) => Pending::Stopping,
@@ -127,9 +133,11 @@ impl CallingStep for PowerOff {
     }
 }
 
-fn finished<F>(task: &Task) -> Progress<F> {
+/// Ends the step, with a warning if the machine will boot a staged configuration.
+fn finish_powered_off<F>(task: &Task) -> Progress<F> {
     let note = staged_warning(&task.machine).map(|warning| format!("But {warning}"));
     let mut progress = task.finished(note.as_deref());
+    // For a power-off, `warned` means that rollouts may skip the machine [off-on-purpose].
     progress.entry.warned = Some(true);
     progress
 }

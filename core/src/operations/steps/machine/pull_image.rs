@@ -1,7 +1,11 @@
-//! Pulls the installer image, so that a wrong one costs no drain.
+//! Pulls the installer image of a Talos upgrade onto the machine.
+//!
+//! The step comes before the drain, so that a wrong image fails the upgrade before any Pod is
+//! evicted.
 
 use super::stop::require_stoppable;
 use super::upgrade::Software;
+use crate::MachineExt as _;
 use crate::cluster::etcd::Etcd;
 use crate::common::version::{Minor, is_older};
 use crate::operations::steps::action::{Action, Decision, Pull};
@@ -56,16 +60,21 @@ impl PlainStep for PullImage {
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
         let software = &facts.software;
-        if software.needs_nothing()? {
-            let note = software.lack();
+        if software.is_up_to_date()? {
+            let note = software.describe_missing_arguments();
             return Ok(task.after(Step::Verify.id(), note.as_deref()).into());
         }
+        // An earlier pull has failed [a-failed-pull-waits]. Repeat it if the machine still needs
+        // the same image.
         if pull::is_repeated(&task.entry) {
             return Ok(match software.installer() {
                 Ok(image) if task.entry.image.as_ref() == Some(&image) => {
-                    pull::given_up(task).map_or_else(|| action(task, facts, image), Action::from)
+                    match pull::given_up(task) {
+                        Some(failure) => failure.into(),
+                        None => pull_action(task, facts, image),
+                    }
                 }
-                Ok(_) | Err(_) => anew(task).into(),
+                Ok(_) | Err(_) => start_over(task).into(),
             });
         }
         require_stoppable(task, &facts.report, facts.etcd.as_ref())?;
@@ -74,47 +83,53 @@ impl PlainStep for PullImage {
         if let Some(progress) = facts.baseline.progress(task) {
             return Ok(progress.into());
         }
-        // The status names the image first, because the pull may take minutes.
+        // Store the image in the status before the pull starts, because the pull may take minutes.
         if task.entry.image.as_ref() != Some(&image) {
             let mut progress = task.in_progress(State::Advanced);
             progress.entry.kernel_arguments = software.expected_arguments(&image);
             progress.entry.image = Some(image);
             return Ok(progress.into());
         }
-        Ok(action(task, facts, image))
+        Ok(pull_action(task, facts, image))
     }
 }
 
-fn anew<F>(task: &Task) -> Progress<F> {
+/// Forgets the failed pulls, so that the step begins again with all its checks.
+fn start_over<F>(task: &Task) -> Progress<F> {
     let mut progress = task.unchanged(State::Advanced);
     pull::forget(&mut progress.entry);
     progress
 }
 
-fn action<F: Proof>(task: &Task, facts: Facts<F>, image: String) -> Action<F> {
+fn pull_action<F: Proof>(task: &Task, facts: Facts<F>, image: String) -> Action<F> {
     let software = &facts.software;
-    let goal = task.terms.upgrade.iter();
     let pull = Pull {
         fresh: facts.fresh,
         version: software.goal.version.clone(),
         has_lifecycle: software.has_lifecycle(),
-        checked: goal.flat_map(|goal| goal.schematics.clone()).collect(),
+        checked: task
+            .terms
+            .upgrade
+            .iter()
+            .flat_map(|goal| goal.schematics.clone())
+            .collect(),
         registration: software.goal.registration(&image, &software.image).cloned(),
         image,
     };
-    Action::PullInstaller(Box::new(pull), Box::new(pulled))
+    Action::PullInstaller(Box::new(pull), Box::new(after_pull))
 }
 
-/// The machine may have changed since the request was admitted.
+/// Fails unless the machine may go from its running version to `image`. Admission has checked the
+/// versions, too, but the machine may have changed since then.
 fn require_upgradable(task: &Task, software: &Software, image: &str) -> Result<(), StepError> {
     let running = &software.version;
     let wanted = &software.goal.version;
-    // The preflight has judged a downgrade by the status.
-    let status = task.machine.status.as_ref();
-    let judged = status.and_then(|status| Minor::of(status.talos_version.as_deref()?));
-    if let Some((own, target)) = Minor::of(running).zip(Minor::of(wanted))
-        && (target < own || own.skips_minor(target))
-        && !(task.terms.may_go_back && target.next() == own && judged == Some(own))
+    // The preflight check of a downgrade has used the version in the machine's status. Its result
+    // holds only if the machine really runs that minor release [go-back-one-minor].
+    let in_status = task.machine.talos_version().and_then(Minor::of);
+    if let Some((current, target)) = Minor::of(running).zip(Minor::of(wanted))
+        && (target < current || current.skips_minor(target))
+        && !(task.terms.may_go_back && target.next() == current && in_status == Some(current))
     {
         return Err(StepError::Fail(format!(
             "the machine runs {running}, so {wanted} is an older minor release or skips one. Cancel the operation"
@@ -125,28 +140,28 @@ fn require_upgradable(task: &Task, software: &Software, image: &str) -> Result<(
             "the machine runs {running}, and the upgrade policy never downgrades. Cancel the operation"
         )));
     }
-    if let Some(other) = software
-        .installed
-        .as_ref()
-        .filter(|record| record.image != image)
+    if let Some(record) = &software.installed
+        && record.image != image
     {
         return Err(StepError::Fail(format!(
             "the machine may have installed {} since its last boot. Reboot it, and resume the operation",
-            other.image
+            record.image
         )));
     }
     Ok(())
 }
 
-fn pulled<F>(task: &Task, result: Result<(), Halt>) -> Progress<F> {
+fn after_pull<F>(task: &Task, result: Result<(), Halt>) -> Progress<F> {
     if let Err(halt) = result {
         return pull::failed(task, halt);
     }
+    // The repeated pull has skipped the checks and held no lock. Run the whole step again, now
+    // that the machine has the image.
     if pull::is_repeated(&task.entry) {
-        return anew(task);
+        return start_over(task);
     }
     let mut progress = task.finished(None);
-    // A slow registry takes no time from the drain.
+    // Restart the clock, so that a slow registry does not use up the time limit of the drain.
     progress.entry.started_at = Some(Time(task.now));
     progress
 }

@@ -1,8 +1,11 @@
-//! Reboots the machine. With the older call of an upgrade, Talos installs the image in the same request.
+//! Reboots the machine.
+//!
+//! The step ends when the machine is back, and is as healthy as before. In an upgrade that must use
+//! Talos's older `Upgrade` call, the same request also installs the image.
 
-use super::returned::{has_returned, returned, unhealthy};
+use super::returned::{after_return, await_health, has_returned};
 use super::stop::{cycles_power, require_staged_boot, require_stoppable, required_boot_id};
-use super::upgrade::{IF_A_SERVICE_WAITS, IF_IT_HANGS, IF_IT_STAYS_DOWN, Software, installation};
+use super::upgrade::{IF_A_SERVICE_WAITS, IF_IT_HANGS, IF_IT_STAYS_DOWN, Software, install_order};
 use crate::cluster::etcd::Etcd;
 use crate::common::time::elapsed;
 use crate::operations::steps::action::Decision;
@@ -24,13 +27,12 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 pub(in crate::operations::steps) struct Reboot;
 
 pub(in crate::operations::steps) enum Facts<F> {
-    /// The objects no longer ask for the staged configuration. The status of the machine may be seconds behind a revert.
+    /// The reboot was meant to activate a staged configuration, which is no longer wanted. This is
+    /// read from the API server, because the machine's status may lag seconds behind a revert.
     Unwanted,
-    /// The machine has rebooted already.
-    Returned {
-        report: Report,
-        is_healthy: bool,
-    },
+    /// The machine has already rebooted, while the operation was paused or had failed.
+    Returned { report: Report, is_healthy: bool },
+    /// The machine has yet to reboot.
     Running(Box<Machine<F>>),
 }
 
@@ -38,19 +40,21 @@ pub(in crate::operations::steps) struct Machine<F> {
     report: Report,
     baseline: Baseline,
     etcd: Option<Etcd>,
-    /// Only an upgrade of Talos has this.
+    /// `None` unless the task upgrades Talos.
     software: Option<Software>,
     fresh: F,
 }
 
 pub(in crate::operations::steps) enum Evidence {
-    /// The machine runs on a new boot, with this result of the health check.
+    /// The machine has finished its new boot. `problem` says why it fails the health check.
     Back { problem: Option<String> },
-    /// The machine is on a new boot, and has not finished it for this reason.
+    /// The machine is on a new boot, but is still starting. The text says why it is not healthy
+    /// yet.
     Booting(String),
-    /// Something answers, but its identity or a certificate is wrong. The text has the remedy.
+    /// Something responds at the machine's address, but its identity or a certificate is wrong. The
+    /// text includes the remedy.
     Unusable(String),
-    /// It is not back yet, and this answers at its address.
+    /// The machine is not back yet. The value says what responds at its address, if anything.
     Awaited(Presence),
 }
 
@@ -84,7 +88,8 @@ impl CallingStep for Reboot {
         }
         Ok(Facts::Running(Box::new(Machine {
             report,
-            // This may wait for the Kubernetes API, so it comes before the members of etcd.
+            // The health check may wait for the Kubernetes API. It comes first, so that the etcd
+            // members are still current when the reboot is sent.
             baseline: Baseline::read(task, &*connection).await?,
             etcd: connection.etcd().await?,
             software: Software::read_if_upgraded(task, &*connection).await?,
@@ -99,7 +104,7 @@ impl CallingStep for Reboot {
                 "its configuration or the reboot policy has just changed",
             )),
             Facts::Returned { report, is_healthy } => {
-                Ok(returned(task, &report, is_healthy)?.into())
+                Ok(after_return(task, &report, is_healthy)?.into())
             }
             Facts::Running(machine) => reboot(task, *machine),
         }
@@ -128,8 +133,10 @@ impl CallingStep for Reboot {
             Contact::Made(connection) => connection.problem().await?,
             Contact::Failed(failure) => Some(failure.message),
         };
+        if stage == Stage::Running {
+            return Ok(Evidence::Back { problem });
+        }
         Ok(match problem {
-            _ if stage == Stage::Running => Evidence::Back { problem },
             Some(why) => Evidence::Booting(why),
             None => Evidence::Awaited(presence),
         })
@@ -143,24 +150,11 @@ impl CallingStep for Reboot {
         let presence = match evidence {
             Evidence::Back {
                 problem: Some(problem),
-            } => return unhealthy(task, &problem),
-            Evidence::Back { problem: None } => return Ok(settled(task)),
-            Evidence::Booting(why) => {
-                let remedy = if task.terms.upgrade.is_some() {
-                    IF_A_SERVICE_WAITS
-                } else {
-                    ""
-                };
-                let text = Pending::Starting.text(task, &format!(": {why}{remedy}"));
-                let text = text.map_err(StepError::Fail)?;
-                // In a usual boot, the reason changes every few seconds.
-                return Ok(task.watching(if task.waited < task.limits.observe {
-                    text
-                } else {
-                    &why
-                }));
-            }
-            // A machine that starts may not have found its time server yet.
+            } => return await_health(task, &problem),
+            Evidence::Back { problem: None } => return Ok(finish_when_settled(task)),
+            Evidence::Booting(why) => return await_boot(task, &why),
+            // Keep waiting: a machine that is starting may not have reached its time server yet,
+            // and a wrong clock makes valid certificates fail.
             Evidence::Unusable(why) if task.waited < task.limits.overdue => {
                 return Ok(task.watching(&why));
             }
@@ -176,11 +170,10 @@ impl CallingStep for Reboot {
             Effect::Away | Effect::Unknown => Pending::Away,
             Effect::Rebooted { .. } => Pending::Starting,
         };
-        let remedy = match task.terms.upgrade {
-            _ if !presence.is_silent() => String::new(),
-            Some(_) => format!(". {IF_IT_STAYS_DOWN}. {IF_IT_HANGS}"),
-            None if cycles_power(task) => String::new(),
-            None => format!(". {IF_IT_STAYS_DOWN}"),
+        let remedy = if presence.is_silent() {
+            remedy_for_silence(task)
+        } else {
+            String::new()
         };
         pending.progress(task, &presence, &remedy)
     }
@@ -190,6 +183,7 @@ impl CallingStep for Reboot {
     }
 }
 
+/// Checks that the machine may stop, and records the call that reboots it.
 fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     let Machine {
         report,
@@ -200,7 +194,7 @@ fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     } = machine;
     require_staged_boot(task, &report)?;
     if let Some(software) = &software
-        && let Some(progress) = software.pull_again(task)?
+        && let Some(progress) = software.back_to_pull_if_outdated(task)?
     {
         return Ok(progress.into());
     }
@@ -209,15 +203,20 @@ fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     if let Some(progress) = baseline.progress(task) {
         return Ok(progress.into());
     }
-    let installs =
+    let uses_upgrade_call =
         software.is_some_and(|software| software.installed.is_none() && !software.has_lifecycle());
-    let order = if installs {
-        let members = etcd.iter().flat_map(|etcd| &etcd.members);
+    let order = if uses_upgrade_call {
+        let voters = etcd
+            .iter()
+            .flat_map(|etcd| &etcd.members)
+            .filter(|member| !member.learner)
+            .count();
         let call = InstallCall::Upgrade {
             power_cycle: cycles_power(task),
-            force: members.filter(|member| !member.learner).count() == 2,
+            // Talos's own check of etcd refuses every cluster with two members.
+            force: voters == 2,
         };
-        installation(task, &report, fresh, call)
+        install_order(task, &report, fresh, call)
     } else {
         let power = Power::Reboot {
             cycle: cycles_power(task),
@@ -230,20 +229,55 @@ fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     Ok(progress.into())
 }
 
-/// Whether the machine could be the leader of other members.
+/// Whether the machine could be the leader of an etcd with other members. Such a machine gives up
+/// the leadership before it reboots [talos-etcd].
 fn may_lead_others(etcd: &Etcd) -> bool {
     etcd.answer == EtcdAnswer::Answers && etcd.members.len() > 1
 }
 
-/// After a change of its configuration, a machine must stay healthy for a while before others follow.
-fn settled<F>(task: &Task) -> Progress<F> {
-    let since = task.entry.healthy_since.clone().unwrap_or(Time(task.now));
+/// Ends the step for a machine that is back and healthy.
+///
+/// A machine that has rebooted for the reboot policy or into a staged configuration must first stay
+/// healthy for `limits.settle`, before other machines follow.
+fn finish_when_settled<F>(task: &Task) -> Progress<F> {
+    let healthy_since = task.entry.healthy_since.clone().unwrap_or(Time(task.now));
     let must_settle = task.terms.must_settle || task.terms.staged.is_some();
-    if !must_settle || elapsed(since.0, task.now) >= task.limits.settle {
+    if !must_settle || elapsed(healthy_since.0, task.now) >= task.limits.settle {
         return task.finished(None);
     }
     let mut progress =
         task.watching("the machine has rebooted, and must stay healthy before others follow");
-    progress.entry.healthy_since = Some(since);
+    progress.entry.healthy_since = Some(healthy_since);
     progress
+}
+
+/// Waits for a machine that is on a new boot, but is not healthy yet because of `problem`.
+fn await_boot<F>(task: &Task, problem: &str) -> Result<Progress<F>, StepError> {
+    let remedy = if task.terms.upgrade.is_some() {
+        IF_A_SERVICE_WAITS
+    } else {
+        ""
+    };
+    let general_text = Pending::Starting
+        .text(task, &format!(": {problem}{remedy}"))
+        .map_err(StepError::Fail)?;
+    // During a normal boot, the problem changes every few seconds. Report it only if the boot
+    // takes long.
+    let text = if task.waited < task.limits.observe {
+        general_text
+    } else {
+        problem
+    };
+    Ok(task.watching(text))
+}
+
+/// Returns the advice to append to the failure if the machine does not respond after its reboot.
+fn remedy_for_silence(task: &Task) -> String {
+    if task.terms.upgrade.is_some() {
+        format!(". {IF_IT_STAYS_DOWN}. {IF_IT_HANGS}")
+    } else if cycles_power(task) {
+        String::new()
+    } else {
+        format!(". {IF_IT_STAYS_DOWN}")
+    }
 }

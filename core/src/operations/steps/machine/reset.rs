@@ -1,4 +1,4 @@
-//! Wipes the machine, which returns in maintenance mode.
+//! Wipes a machine, and waits until it is back in maintenance mode.
 
 use super::leave_etcd::remove_member;
 use super::members::{has_rejoined, member_to_remove};
@@ -19,7 +19,8 @@ use async_trait::async_trait;
 use ichor_crds::conditions::reclaim::RESETTING;
 use ichor_crds::{MachineOperationStatus, NodeAddress};
 
-/// Discovery does not follow a machine that had a configuration (record 0086, amendment).
+/// The advice for a wiped machine that does not come back. The user must enter its new address,
+/// because discovery does not follow a machine that had a configuration (record 0086, amendment).
 const MAY_HAVE_MOVED: &str = ". A wiped machine may get another address. If it is in maintenance mode there, set spec.endpoint of its TalosMachine to this address";
 
 pub(in crate::operations::steps) struct Reset;
@@ -30,21 +31,27 @@ pub(in crate::operations::steps) struct Facts<F> {
 }
 
 enum Machine<F> {
-    /// It is in maintenance mode, and the other control planes list these members.
+    /// The machine is in maintenance mode, so it counts as wiped. The value has the etcd members
+    /// that the other control planes list.
     Wiped(Etcd),
+    /// The machine is in maintenance mode at this other address [follow-moved-machines].
     Moved(NodeAddress),
+    /// The machine runs with its configuration.
     Running(Box<Configured<F>>),
 }
 
 struct Configured<F> {
     report: Report,
     etcd: Option<Etcd>,
+    /// The labels of the partitions to wipe together with EPHEMERAL [name-what-is-wiped].
     partitions: Vec<String>,
     fresh: F,
 }
 
 pub(in crate::operations::steps) enum Evidence {
+    /// What responds at the machine's known address, if anything.
     AtAddress(Presence),
+    /// The machine is in maintenance mode at this other address [follow-moved-machines].
     Moved(NodeAddress),
 }
 
@@ -71,13 +78,12 @@ impl CallingStep for Reset {
     }
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
-        facts
-            .volumes
-            .guard(task, facts.machine, |task, machine| match machine {
-                Machine::Wiped(etcd) => already_wiped(task, &etcd),
-                Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
-                Machine::Running(machine) => wipe(task, *machine),
-            })
+        let Facts { volumes, machine } = facts;
+        volumes.guard(task, machine, |task, machine| match machine {
+            Machine::Wiped(etcd) => already_wiped(task, &etcd),
+            Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
+            Machine::Running(machine) => wipe(task, *machine),
+        })
     }
 
     async fn read_effect<F: Proof>(
@@ -102,7 +108,9 @@ impl CallingStep for Reset {
         };
         let pending = match Call::from(&task.entry).judge(&presence) {
             Effect::Wiped => return Ok(task.finished(None)),
-            Effect::Rebooted { wiped, .. } => return Err(StepError::fail(configured_again(wiped))),
+            Effect::Rebooted { wiped, .. } => {
+                return Err(StepError::fail(explain_configured_return(wiped)));
+            }
             Effect::NotBegun => Pending::NotBegun,
             Effect::Begun(_) => Pending::Stopping,
             Effect::Away | Effect::Unknown | Effect::StillInMaintenance => Pending::Away,
@@ -110,6 +118,8 @@ impl CallingStep for Reset {
         pending.progress(task, &presence, MAY_HAVE_MOVED)
     }
 
+    /// The reset has had its effect when the machine is on a new boot. A silent machine may have
+    /// moved to another address, so it is enough that it has left etcd.
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd: &Etcd) -> bool {
         let has_left = !etcd.members.is_empty() && etcd.own.is_none();
         has_booted(entry, presence) || (presence.is_silent() && has_left)
@@ -131,7 +141,10 @@ impl<F> Machine<F> {
     }
 }
 
-/// The machine was to leave etcd by itself, and may have been wiped in another way.
+/// Ends the step for a machine that is already in maintenance mode.
+///
+/// A control plane normally leaves etcd during its graceful reset. If it was wiped in another way,
+/// its member may remain, and is removed first.
 fn already_wiped<F>(task: &Task, etcd: &Etcd) -> Decision<F> {
     let may_be_member = etcd.own.is_some() && task.entry.etcd_member_id.is_none();
     if may_be_member && member_to_remove(etcd, &task.terms)?.is_some() {
@@ -140,6 +153,10 @@ fn already_wiped<F>(task: &Task, etcd: &Etcd) -> Decision<F> {
     Ok(task.finished(None).into())
 }
 
+/// Records the call that resets the machine.
+///
+/// A control plane that is still an etcd member leaves etcd in a graceful reset if it can.
+/// Otherwise, its member is first removed through another control plane.
 fn wipe<F>(task: &Task, machine: Configured<F>) -> Decision<F> {
     require_stage(&machine.report)?;
     let mut graceful = false;
@@ -164,8 +181,9 @@ fn wipe<F>(task: &Task, machine: Configured<F>) -> Decision<F> {
     Ok(progress.into())
 }
 
-/// Explains a machine that has come back with a configuration. `wiped` says whether that is a new one.
-fn configured_again(wiped: Option<bool>) -> &'static str {
+/// Returns the failure for a machine that has come back from its reset with a configuration.
+/// `wiped` says whether the machine was wiped in between; `None` if that is not known.
+fn explain_configured_return(wiped: Option<bool>) -> &'static str {
     match wiped {
         Some(true) => {
             "the machine was wiped and came back with a configuration. A wiped machine configures itself if its kernel argument talos.config or the \

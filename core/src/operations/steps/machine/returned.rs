@@ -1,20 +1,24 @@
-//! Decides about a machine that has rebooted.
+//! Decides how a task continues after its machine has rebooted.
 
 use crate::operations::steps::Step;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::Report;
 use crate::operations::steps::task::{Progress, Task};
 
-/// Whether the machine has rebooted while its step was failed or paused.
+/// Whether the machine has already made the reboot that its task needs. That happens if the machine
+/// comes back while the operation is paused or has failed.
 pub(super) fn has_returned(task: &Task, report: &Report) -> bool {
     let boots = task.entry.boot_id.as_ref().zip(report.boot_id.as_ref());
     let is_new_boot = boots.is_some_and(|(recorded, current)| recorded != current);
-    let was_asked = Step::Reboot.was_requested(&task.entry) || task.terms.upgrade.is_some();
-    is_new_boot && was_asked
+    let needs_reboot = Step::Reboot.was_requested(&task.entry) || task.terms.upgrade.is_some();
+    is_new_boot && needs_reboot
 }
 
-/// Decides about such a machine. A resume accepts it as it is, unless other machines follow.
-pub(super) fn returned<F>(
+/// Decides how to continue after a resume, for a machine that has already rebooted.
+///
+/// Outside a rollout, the resume accepts the machine even if it is unhealthy. In a rollout, other
+/// machines follow, so the machine must be as healthy as before its reboot.
+pub(super) fn after_return<F>(
     task: &Task,
     report: &Report,
     is_healthy: bool,
@@ -25,14 +29,17 @@ pub(super) fn returned<F>(
     if !report.is_at("running") && task.waited < task.limits.overdue {
         return Ok(task.watching_at(Step::Reboot.id(), "the machine is starting"));
     }
-    unhealthy(
+    await_health(
         task,
         "it does not pass the health check; ichor machine show says why",
     )
 }
 
-/// Waits until a machine that has rebooted is as healthy as before [one-health-check].
-pub(super) fn unhealthy<F>(task: &Task, problem: &str) -> Result<Progress<F>, StepError> {
+/// Handles a machine that fails the health check after its reboot [one-health-check].
+///
+/// If the machine was healthy before, the step waits for it, and fails after `limits.overdue`.
+/// Otherwise, the task continues with a note.
+pub(super) fn await_health<F>(task: &Task, problem: &str) -> Result<Progress<F>, StepError> {
     if task.entry.was_healthy != Some(true) {
         let note = format!("It is not healthy yet: {problem}");
         return Ok(task.after(Step::Reboot.id(), Some(&note)));

@@ -1,4 +1,7 @@
-//! The rules that hold before a machine is stopped. They also apply to the steps before the call, so that no machine is drained for nothing.
+//! The checks that must pass before a machine is rebooted, powered off or wiped.
+//!
+//! The steps that lead up to the call run these checks, too, so that no Node is drained for a
+//! machine that may not stop.
 
 use super::members::{may_power_off, may_reboot, member_to_remove};
 use crate::cluster::etcd::Etcd;
@@ -10,14 +13,16 @@ use ichor_crds::MachineRole;
 use ichor_crds::conditions::machine::TRYING_NETWORK;
 use ichor_crds::conditions::reclaim::NOT_READY;
 
-/// Fails unless the stage of the machine and etcd allow that it stops. A worker has no `etcd`.
+/// Returns an error unless the machine may stop now, judged by its stage, a change in try mode, and
+/// the quorum of etcd. `etcd` is `None` for a worker.
 pub(super) fn require_stoppable(
     task: &Task,
     report: &Report,
     etcd: Option<&Etcd>,
 ) -> Result<(), StepError> {
     require_stage(report)?;
-    // A reboot would undo a good try. A person may want that for one machine.
+    // A reboot discards a change that is in try mode, even if the change works. So a rollout waits.
+    // An operation on a single machine goes ahead, because the user may want that effect.
     if task.terms.is_rollout && is_trying(&task.machine) {
         return Err(StepError::wait(
             TRYING_NETWORK,
@@ -27,7 +32,8 @@ pub(super) fn require_stoppable(
     etcd.map_or(Ok(()), |etcd| require_quorum(task, etcd))
 }
 
-/// At other stages, Talos ignores a request [reset-when-booting-or-running].
+/// Waits unless the machine is at the stage `running` or `booting`. At other stages, Talos drops
+/// the request [reset-when-booting-or-running].
 pub(super) fn require_stage(report: &Report) -> Result<(), StepError> {
     if report.is_at("running") || report.is_at("booting") {
         return Ok(());
@@ -37,29 +43,35 @@ pub(super) fn require_stage(report: &Report) -> Result<(), StepError> {
     Err(StepError::wait(NOT_READY, text))
 }
 
-/// Returns the boot ID for the record of a call.
+/// Returns the boot ID to store with the record of a call. A different boot ID later shows that the
+/// machine has rebooted [verify-the-effect].
 pub(super) fn required_boot_id(report: &Report) -> Result<String, StepError> {
     let text = "the machine does not report its boot ID, which is needed to verify the request";
-    let boot_id = report.boot_id.clone();
-    boot_id.ok_or_else(|| StepError::wait(NOT_READY, text))
+    report
+        .boot_id
+        .clone()
+        .ok_or_else(|| StepError::wait(NOT_READY, text))
 }
 
-/// The reboot policy reboots a machine only from the boot on which it got its staged configuration.
+/// Waits if the task reboots the machine into a staged configuration, but the machine has rebooted
+/// since that configuration was staged. The reboot policy must not reboot it a second time.
 pub(super) fn require_staged_boot(task: &Task, report: &Report) -> Result<(), StepError> {
-    let staged = task.terms.staged.as_ref();
-    if staged.is_some_and(|staged| staged.boot_id != report.boot_id) {
+    if let Some(staged) = &task.terms.staged
+        && staged.boot_id != report.boot_id
+    {
         let text = "the machine has rebooted since its configuration was staged";
         return Err(StepError::wait(NOT_READY, text));
     }
     Ok(())
 }
 
-/// Whether the request or the machine's spec rules out kexec.
+/// Whether the machine must reboot through its firmware instead of with kexec. The operation or the
+/// machine's spec can ask for that.
 pub(super) fn cycles_power(task: &Task) -> bool {
     task.terms.cycles_power || task.machine.spec.power_cycle == Some(true)
 }
 
-/// Fails unless etcd allows that a control plane stops or leaves.
+/// Returns an error unless etcd can do without this control plane [keep-quorum].
 fn require_quorum(task: &Task, etcd: &Etcd) -> Result<(), StepError> {
     let namespace = task.machine.metadata.namespace.as_deref();
     if task.terms.is_rollout && task.machine.spec.role == Some(MachineRole::Worker) {
@@ -68,12 +80,15 @@ fn require_quorum(task: &Task, etcd: &Etcd) -> Result<(), StepError> {
         ));
     }
     if task.wipes() {
-        // This wait has a limit, so that the repair of that member does not start the wipe weeks later [consent-expires].
+        // A replacement waits until all other members are healthy. A wait with the reason
+        // `NOT_READY` has a time limit [consent-expires]. Without the limit, repairing the other
+        // member weeks later would start the wipe.
         if task.terms.is_replaced
             && let Some(why) = etcd.unhealthy_other(namespace)
         {
             return Err(StepError::wait(NOT_READY, why));
         }
+        // Only the refusal matters here. The step `LeaveEtcd` or `Reset` removes the member.
         member_to_remove(etcd, &task.terms)?;
     } else if task.reboots() {
         may_reboot(etcd, task.terms.is_unasked, namespace)?;

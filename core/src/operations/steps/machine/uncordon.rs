@@ -1,6 +1,6 @@
-//! Takes back the cordon.
+//! Uncordons the machine's Node if Ichor has cordoned it.
 
-use super::clean_up::{changed, is_late};
+use super::clean_up::{after_change, has_waited_too_long};
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
 use crate::operations::steps::error::StepError;
@@ -29,9 +29,10 @@ impl PlainStep for Uncordon {
     }
 
     fn decide<F: Proof>(&self, _: &Task, (): ()) -> Decision<F> {
-        // The message of an earlier step says what is left to do.
+        // Keep the message of an earlier step, which tells the user what is left to do.
         Ok(Action::Uncordon(Box::new(|task, change| {
-            changed(task, change, is_late(task), task.entry.message.as_deref())
+            let gives_up = has_waited_too_long(task);
+            after_change(task, change, gives_up, task.entry.message.as_deref())
         })))
     }
 }

@@ -1,8 +1,11 @@
-//! What the steps of an upgrade of Talos share.
+//! The facts and rules that the steps of a Talos upgrade share.
 //!
-//! Talos has two slots, and an installation writes the one that is not the default. A second installation on the same boot would overwrite the
-//! running version, to which Talos falls back. So the TalosMachine keeps the record of each installation, which outlives its operation.
+//! Talos has two boot slots, and an installation writes the slot that is not the default. A second
+//! installation on the same boot would overwrite the running version, which Talos needs as its
+//! fallback. To prevent that, the TalosMachine keeps a record of each installation, even after the
+//! operation is deleted.
 
+use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::common::version::Minor;
 use crate::config::image::Upgrade;
@@ -16,48 +19,59 @@ use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_crds::{BootImage, InstallationRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-/// The first version with the `LifecycleService`.
+/// The first version of Talos with the `LifecycleService`, which installs without a reboot.
 const LIFECYCLE: Minor = Minor::new(1, 13);
-/// Maximum number of kernel arguments in a status, and the length of each.
-const ARGUMENTS_MAX: usize = 64;
-const ARGUMENT_MAX: usize = 256;
+/// The maximum number of kernel arguments that the status of an operation stores for a machine.
+const ARGUMENT_COUNT_MAX: usize = 64;
+/// The maximum length of a kernel argument in the status of an operation, in bytes.
+const ARGUMENT_LENGTH_MAX: usize = 256;
 
-/// The way out of a board that hangs after kexec. It comes first, because it also keeps an upgrade.
+/// Advice for a machine that hangs after kexec. Messages put it before [`IF_IT_HANGS`], because a
+/// power cycle keeps the upgrade, and a rollback does not.
 pub const IF_IT_STAYS_DOWN: &str = "If the machine stays down, switch it off and on. If that helps, set spec.powerCycle: true in its \
                                     TalosMachine, because some boards hang after kexec";
 
-/// The way out of a new Talos that hangs before it can fall back. Its slot is still the default, so the next installer would write the other one.
+/// Advice for a new Talos version that hangs before it can fall back by itself.
+///
+/// The slot of the new version is then still the default. Without a rollback, the next installation
+/// would overwrite the other slot, which has the version that works.
 pub const IF_IT_HANGS: &str = "If its console then shows that the new Talos hangs, restart the machine, and choose the previous entry of its boot menu. \
                                Then run talosctl rollback, which switches the default entry and reboots. Resume only when the machine boots \
                                the old version by itself, or the installer overwrites the Talos that works";
 
-/// The way out of a new image whose boot does not end.
+/// Advice for a machine that starts its new image, but never finishes booting.
 pub(super) const IF_A_SERVICE_WAITS: &str = ". If an extension causes this, configure it, and resume the operation. Or revert the schematic, and cancel the operation, so that a \
     new upgrade removes it";
 
-/// Whether this version of Talos has only the older call, which always drains the Node.
+/// Whether an upgrade from this version of Talos always drains the Node. Before v1.13, Talos has
+/// only the `Upgrade` call, which cannot skip the drain.
 pub fn always_drains(version: &str) -> bool {
     Minor::of(version).is_some_and(|minor| minor < LIFECYCLE)
 }
 
-/// What a machine runs and has installed, and what it must run afterwards.
+/// The Talos that a machine runs and has installed, and the Talos that it must run after the
+/// upgrade.
 pub(in crate::operations::steps) struct Software {
+    /// What the machine must run after the upgrade.
     pub(super) goal: Upgrade,
+    /// The version of Talos that the machine runs.
     pub(super) version: String,
+    /// The image that the machine runs.
     pub(super) image: BootImage,
-    /// The installation that may have finished on this boot.
+    /// The record of an installation that was requested on the current boot, whatever its result.
     pub(super) installed: Option<InstallationRecord>,
     settings: InstallSettings,
-    /// Whether the machine starts, and would be mistaken for one without a schematic.
+    /// Whether the machine is still booting, and does not report its schematic yet. It would be
+    /// mistaken for a machine without extensions.
     lacks_extensions: bool,
-    /// The command line of its kernel. It is read only if an image has kernel arguments.
+    /// The command line of the running kernel. It is read only if there are arguments to look for.
     command_line: Option<String>,
-    /// The kernel arguments that it must have after the upgrade, and lacks now.
+    /// The kernel arguments that the machine must have after the upgrade, and lacks now.
     missing_arguments: Vec<String>,
 }
 
 impl Software {
-    /// Reads it for a step that only an upgrade has.
+    /// Reads the software of the machine. Fails if the task does not upgrade Talos.
     pub(super) async fn read<F>(
         task: &Task,
         connection: &dyn Connection<F>,
@@ -66,7 +80,7 @@ impl Software {
         software.ok_or_else(|| StepError::fail("the operation is no upgrade"))
     }
 
-    /// Reads it if the task upgrades Talos.
+    /// Reads the software of the machine; `None` if the task does not upgrade Talos.
     pub(super) async fn read_if_upgraded<F>(
         task: &Task,
         connection: &dyn Connection<F>,
@@ -79,13 +93,13 @@ impl Software {
         let report = connection.report();
         let status = task.machine.status.as_ref();
         let last_installed = status.and_then(|status| status.installation.as_deref());
-        let last_image = status.and_then(|status| status.running_image.as_deref());
-        // While the machine boots, its status has an image only if that has a schematic.
-        let record = status.and_then(|status| status.image_record.as_ref());
-        let had_schematic = last_image.map_or_else(
-            || record.is_some_and(|record| record.installed_schematic.is_some()),
-            |image| image.schematic.is_some(),
-        );
+        let image_record = status.and_then(|status| status.image_record.as_ref());
+        // The status of a booting machine may lack the running image. In that case, use the
+        // schematic that was recorded after the last installation.
+        let had_schematic = match task.machine.running_image() {
+            Some(last_image) => last_image.schematic.is_some(),
+            None => image_record.is_some_and(|record| record.installed_schematic.is_some()),
+        };
         let mut software = Self {
             goal: goal.upgrade.clone(),
             version: report.version.clone(),
@@ -102,57 +116,75 @@ impl Software {
         if !expected.is_empty() || !software.image_arguments().is_empty() {
             software.command_line = Some(connection.kernel_command_line().await?);
         }
-        let missing = expected.iter().filter(|word| !software.has_argument(word));
-        software.missing_arguments = missing.cloned().collect();
+        software.missing_arguments = expected
+            .iter()
+            .filter(|argument| !software.has_argument(argument))
+            .cloned()
+            .collect();
         Ok(Some(software))
     }
 
+    /// Returns the kernel arguments that the new image adds; none if no installer can be chosen.
     fn image_arguments(&self) -> Vec<String> {
-        let image = self.installer().into_iter();
-        image
-            .flat_map(|image| self.goal.kernel_arguments(&image, &self.image))
-            .collect()
+        match self.installer() {
+            Ok(installer) => self.goal.kernel_arguments(&installer, &self.image),
+            Err(_) => Vec::new(),
+        }
     }
 
+    /// Whether the running kernel has this argument.
     fn has_argument(&self, argument: &str) -> bool {
-        let mut words = self.command_line.iter().flat_map(|line| line.split(' '));
         // Talos may write an argument without a value as `name=`.
-        words.any(|word| word.trim_end_matches('=') == argument.trim_end_matches('='))
+        self.command_line
+            .iter()
+            .flat_map(|line| line.split(' '))
+            .any(|word| word.trim_end_matches('=') == argument.trim_end_matches('='))
     }
 
-    /// Returns the kernel arguments by which the upgrade is judged. One that the machine has ignored before does not fail it.
+    /// Returns the kernel arguments of `image` that the machine must have after the upgrade.
+    ///
+    /// An argument that the old image had, too, but that the machine has ignored so far, is left
+    /// out. Its absence must not fail the upgrade.
     pub(super) fn expected_arguments(&self, image: &str) -> Vec<String> {
         let exchange = self.goal.exchange(image, &self.image);
-        let is_new = |word: &String| {
+        let is_new = |argument: &String| {
             exchange.as_ref().is_some_and(|exchange| {
-                let mut old = exchange.old.iter();
-                old.all(|old| !old.added_arguments().contains(word))
+                exchange
+                    .old
+                    .iter()
+                    .all(|old| !old.added_arguments().contains(argument))
             })
         };
         let mut arguments = self.image_arguments();
-        arguments.retain(|word| {
-            let is_owed = is_new(word) || self.missing_arguments.contains(word);
-            word.len() <= ARGUMENT_MAX && (is_owed || self.has_argument(word))
+        arguments.retain(|argument| {
+            let must_be_added = is_new(argument) || self.missing_arguments.contains(argument);
+            argument.len() <= ARGUMENT_LENGTH_MAX && (must_be_added || self.has_argument(argument))
         });
-        arguments.truncate(ARGUMENTS_MAX);
+        arguments.truncate(ARGUMENT_COUNT_MAX);
         arguments
     }
 
-    /// Names the missing kernel arguments.
-    pub(super) fn lack(&self) -> Option<String> {
+    /// Returns a message that lists the missing kernel arguments; `None` if none is missing.
+    pub(super) fn describe_missing_arguments(&self) -> Option<String> {
+        if self.missing_arguments.is_empty() {
+            return None;
+        }
         let missing = listed(&self.missing_arguments);
-        (!self.missing_arguments.is_empty())
-            .then(|| format!("the kernel runs without these arguments of the image: {missing}"))
+        Some(format!(
+            "the kernel runs without these arguments of the image: {missing}"
+        ))
     }
 
-    /// Whether a person has changed the configuration, so that another installation adds the missing kernel arguments.
-    fn gains_arguments(&self) -> bool {
+    /// Whether another installation would add a missing kernel argument. That is the case after the
+    /// user has corrected the install settings in the configuration.
+    fn would_gain_arguments(&self) -> bool {
         let takes_all = !self.settings.ignores_image_args(&self.version, &self.image);
-        let mut missing = self.missing_arguments.iter();
-        missing.any(|argument| takes_all || self.settings.adds(argument))
+        self.missing_arguments
+            .iter()
+            .any(|argument| takes_all || self.settings.adds(argument))
     }
 
-    /// Waits until the machine says which extensions it has.
+    /// Waits while a booting machine does not report its extensions yet.
     pub(super) fn require_extensions(&self) -> Result<(), StepError> {
         if self.lacks_extensions {
             let text = "the machine is starting, and does not list its extensions yet";
@@ -161,45 +193,64 @@ impl Software {
         Ok(())
     }
 
-    /// Whether the machine needs no installation. Fails if it may not get one on this boot.
-    pub(super) fn needs_nothing(&self) -> Result<bool, StepError> {
+    /// Whether the machine already runs the goal of the upgrade, and so needs no installation.
+    ///
+    /// Fails if the installer has failed on this boot, because the machine must reboot before it
+    /// gets another installation.
+    pub(super) fn is_up_to_date(&self) -> Result<bool, StepError> {
         self.require_extensions()?;
         match &self.installed {
             Some(record) if record.failed.is_some() => Err(StepError::fail(
                 "the installer has failed on this boot, and may have written a part of the image. Reboot the machine, and resume the operation",
             )),
             Some(_) => Ok(false),
-            None => Ok(self.goal.is_reached(&self.version, &self.image) && !self.gains_arguments()),
+            None => {
+                let is_reached = self.goal.is_reached(&self.version, &self.image);
+                Ok(is_reached && !self.would_gain_arguments())
+            }
         }
     }
 
-    /// Returns the way back to the pull, if the machine has pulled another image than it would get now. The specs have changed, or an earlier
-    /// release of Ichor has chosen it.
-    pub(super) fn pull_again<F>(&self, task: &Task) -> Result<Option<Progress<F>>, StepError> {
+    /// Goes back to the step `PullImage` if the machine has pulled another image than it needs now,
+    /// and has not installed it yet. Returns `None` otherwise.
+    ///
+    /// The images differ if the specs have changed since the pull, or if an earlier release of
+    /// Ichor has chosen the pulled image.
+    pub(super) fn back_to_pull_if_outdated<F>(
+        &self,
+        task: &Task,
+    ) -> Result<Option<Progress<F>>, StepError> {
         self.require_extensions()?;
         let pulled = task.entry.image.as_ref();
         let is_outdated = pulled.is_some_and(|pulled| self.installer().as_ref() != Ok(pulled));
-        Ok((self.installed.is_none() && is_outdated).then(|| Progress {
+        if self.installed.is_some() || !is_outdated {
+            return Ok(None);
+        }
+        Ok(Some(Progress {
             entry: task.entry_at(Step::PullImage.id(), None),
             state: State::Advanced,
         }))
     }
 
-    /// Chooses the installer, with the configuration that was just read.
+    /// Chooses the installer image, using the configuration that was just read from the machine.
+    /// The error says why no image can be chosen.
     pub(super) fn installer(&self) -> Result<String, String> {
         let mut goal = self.goal.clone();
         goal.configured.clone_from(&self.settings.image);
         goal.choose(&self.image).map(|choice| choice.image)
     }
 
-    /// Whether the machine installs with the calls of v1.13. Only the older call passes `machine.install.extraKernelArgs` to the installer.
+    /// Whether Ichor installs through the `LifecycleService` instead of the older `Upgrade` call.
+    ///
+    /// A machine with `machine.install.extraKernelArgs` needs the older call on any version,
+    /// because only that call passes these arguments to the installer.
     pub(super) fn has_lifecycle(&self) -> bool {
         !self.settings.has_kernel_args && !always_drains(&self.version)
     }
 }
 
 /// Returns the order that installs the pulled image on this boot.
-pub(super) fn installation<F>(
+pub(super) fn install_order<F>(
     task: &Task,
     report: &Report,
     fresh: F,

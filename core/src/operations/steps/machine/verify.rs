@@ -1,4 +1,4 @@
-//! Checks that the machine runs the installed version, with the kernel arguments of its image.
+//! Checks after an upgrade that the machine runs the new Talos, with the image's kernel arguments.
 
 use super::upgrade::Software;
 use crate::config::image::{EMPTY_SCHEMATIC, Installer, Upgrade};
@@ -40,33 +40,42 @@ impl PlainStep for Verify {
     fn decide<F: Proof>(&self, task: &Task, software: Software) -> Decision<F> {
         software.require_extensions()?;
         let is_reached = match &task.entry.image {
-            // The specs may have changed since the installation.
+            // Compare with the image that was installed, because the specs may name another
+            // schematic by now.
             Some(image) => {
                 software.version == software.goal.version && has_schematic(image, &software)
             }
             None => software.goal.is_reached(&software.version, &software.image),
         };
         if !is_reached {
-            return Ok(fallen_back(task, &software).into());
+            return Ok(fail_for_wrong_image(task, &software).into());
         }
-        Ok(match software.lack() {
-            // The machine works, so it takes Pods while the operation is paused.
-            Some(lack) => Action::Uncordon(Box::new(move |task, change| {
-                without_arguments(task, &lack, &change)
+        Ok(match software.describe_missing_arguments() {
+            // The step fails, but the machine works. Uncordon its Node, so that it runs Pods while
+            // the operation is paused.
+            Some(missing) => Action::Uncordon(Box::new(move |task, change| {
+                fail_for_missing_arguments(task, &missing, &change)
             })),
             None => task.finished(task.entry.message.as_deref()).into(),
         })
     }
 }
 
-/// A resume installs the image once more, if the configuration has changed for that. Otherwise, it accepts the lack.
-fn without_arguments<F>(task: &Task, lack: &str, uncordon: &Change) -> Progress<F> {
+/// Fails because kernel arguments are missing. `uncordon` is the result of uncordoning the Node.
+///
+/// A resume installs the image again if the user has changed the configuration to add the
+/// arguments. Otherwise, the resume accepts the machine without them.
+fn fail_for_missing_arguments<F>(task: &Task, missing: &str, uncordon: &Change) -> Progress<F> {
     let why = format!(
-        "{lack}. With GRUB, the installer ignores them. {}. Then resume the operation. Without such a patch, a resume goes on without them",
+        "{missing}. With GRUB, the installer ignores them. {}. Then resume the operation. Without such a patch, a resume goes on without them",
         Upgrade::FOR_GRUB
     );
-    let mut progress = from_the_start(task, why);
-    if progress.entry.warned.replace(true).is_some() {
+    let mut progress = fail_and_start_over(task, why);
+    let has_warned_before = progress.entry.warned.is_some();
+    progress.entry.warned = Some(true);
+    // If a second installation has not helped, stop expecting the arguments. Otherwise, every
+    // resume would install the image again.
+    if has_warned_before {
         progress.entry.kernel_arguments.clear();
     }
     if *uncordon == Change::Done {
@@ -75,19 +84,21 @@ fn without_arguments<F>(task: &Task, lack: &str, uncordon: &Change) -> Progress<
     progress
 }
 
+/// Whether the machine runs the schematic of `installer`. An installer whose name has no schematic
+/// matches every machine.
 fn has_schematic(installer: &str, software: &Software) -> bool {
     let running = software
         .image
         .schematic
         .as_deref()
         .unwrap_or(EMPTY_SCHEMATIC);
-    let installer = Installer::parse(installer);
-    installer
+    Installer::parse(installer)
         .schematic()
         .is_none_or(|installed| installed == running)
 }
 
-fn fallen_back<F>(task: &Task, software: &Software) -> Progress<F> {
+/// Fails because the machine runs another version or schematic than the upgrade has installed.
+fn fail_for_wrong_image<F>(task: &Task, software: &Software) -> Progress<F> {
     let wanted = &software.goal.version;
     let running = if software.version == *wanted {
         format!("{wanted} with another schematic than the new image has")
@@ -99,11 +110,12 @@ fn fallen_back<F>(task: &Task, software: &Software) -> Progress<F> {
          If you had to choose this version in the boot menu, run talosctl rollback first, so that the machine boots it by itself. Otherwise, \
          the installer overwrites it. Then resume the operation to install the image again"
     );
-    from_the_start(task, why)
+    fail_and_start_over(task, why)
 }
 
-/// Fails, so that a resume begins again on this boot.
-fn from_the_start<F>(task: &Task, why: String) -> Progress<F> {
+/// Fails, and forgets the recorded image and call. A resume then repeats the upgrade from the step
+/// `PullImage`, on the current boot.
+fn fail_and_start_over<F>(task: &Task, why: String) -> Progress<F> {
     let entry = MachineOperationStatus {
         image: None,
         boot_id: None,

@@ -1,4 +1,7 @@
-//! What the steps of a wipe share. Their machine may be wiped already, and its volumes may have changed since the first check.
+//! Helpers for the steps that wipe a machine.
+//!
+//! Each of these steps must expect that the machine is already wiped, and that its volumes have
+//! changed since the step `Evacuate` checked them.
 
 use super::members::leaves_by_itself;
 use crate::cluster::etcd::Etcd;
@@ -15,15 +18,18 @@ use std::slice::from_ref;
 
 /// Where the machine of a task is.
 pub(super) enum Whereabouts<'a, F> {
-    /// It runs with its configuration.
+    /// The machine runs with its configuration.
     Running(Box<dyn Connection<F> + 'a>),
-    /// It is in maintenance mode, so it runs no Pods and has no configuration, as after a wipe [maintenance-is-wiped].
+    /// The machine is in maintenance mode. It runs no Pods and has no configuration, so it counts
+    /// as wiped [maintenance-is-wiped].
     Wiped,
-    /// It is not at its address, but in maintenance mode at this one.
+    /// The machine is in maintenance mode at this other address [follow-moved-machines].
     Moved(NodeAddress),
 }
 
-/// Looks for the machine. Unless the task wipes it, it must run.
+/// Connects to the machine, or finds it in maintenance mode.
+///
+/// Maintenance mode is an error unless the task wipes the machine.
 pub(super) async fn find<'a, F>(
     task: &Task,
     reader: &'a dyn ClusterReader<F>,
@@ -45,37 +51,49 @@ pub(super) async fn find<'a, F>(
     Err(failure.into())
 }
 
-/// Whether a control plane boots while etcd runs nowhere, as the first one of a cluster does. No Kubernetes API could drain it. Only `force`
-/// wipes such a machine.
+/// Whether the machine is a booting control plane of a cluster in which etcd runs nowhere, as
+/// before the bootstrap. There is then no Kubernetes API to drain it. Only an operation with
+/// `force` wipes such a machine.
 pub(super) fn lacks_cluster(report: &Report, etcd: Option<&Etcd>) -> bool {
     let is_silent =
         etcd.is_some_and(|etcd| etcd.answer == EtcdAnswer::Silent && etcd.members.is_empty());
     is_silent && report.is_at("booting")
 }
 
-/// Whether a control plane leaves etcd in its reset. If its own attempt has failed, it may fail in the same way again.
+/// Whether the control plane can leave etcd by itself, in a graceful reset.
+///
+/// It gets only one try, because a graceful reset that has failed may fail in the same way again.
 pub(super) fn leaves_in_reset(task: &Task, etcd: &Etcd) -> bool {
     leaves_by_itself(etcd) && !Step::Reset.was_requested(&task.entry)
 }
 
-/// The second check of the volumes, before a call that cannot be taken back. Replicas may have failed since the first one.
+/// The second check of the volumes, just before a call that cannot be undone [name-lost-claims].
+///
+/// Replicas on other machines may have failed since the first check, in the step `Evacuate`.
 pub(in crate::operations::steps) enum Recheck {
-    /// The task has had no first check, because its machine has no Node or is gone, or because an earlier release has begun it.
+    /// There was no first check to repeat: the machine has no Node or is gone, or an earlier
+    /// release of Ichor has started the task.
     NotDue,
-    /// What the wipe does now; `None` if Kubernetes does not say.
+    /// What the wipe would destroy now; `None` if the volumes cannot be listed.
     Made(Option<Impact>),
 }
 
 impl Recheck {
     pub(super) async fn read<F>(task: &Task, reader: &dyn ClusterReader<F>) -> Self {
-        match node_of(&task.machine).filter(|_| task.entry.volumes.is_some()) {
+        if task.entry.volumes.is_none() {
+            return Self::NotDue;
+        }
+        match node_of(&task.machine) {
             Some(node) => Self::Made(reader.impact(&Wipe::of(&node, Fate::Abrupt)).await),
             None => Self::NotDue,
         }
     }
 
-    /// Calls `decide` with the result in the entry of the task, unless a loss waits for its confirmation. The result is stored even if the
-    /// machine could not be read, because Kubernetes may not answer at the next look.
+    /// Waits if the check has found a loss that the user has not confirmed. Otherwise, calls
+    /// `decide` with a task whose entry has the result of the check.
+    ///
+    /// The result is stored even if the machine could not be read, because Kubernetes may not
+    /// respond in the next reconcile.
     pub(super) fn guard<M, F>(
         self,
         task: &Task,
@@ -90,23 +108,30 @@ impl Recheck {
         if let Some(wait) = volumes::awaited_confirmation(&task) {
             return Ok(wait.into());
         }
-        let decision = machine
+        machine
             .map_err(StepError::from)
-            .and_then(|machine| decide(&task, machine));
-        decision.or_else(|error| Ok(task.halted(error.into_halt()?).into()))
+            .and_then(|machine| decide(&task, machine))
+            .or_else(|error| Ok(task.halted(error.into_halt()?).into()))
     }
 }
 
-/// Adds the claims that the first check has found, and a person has confirmed. Only that check asks the machine about its volumes.
+/// Adds to `impact` the PVCs that the first check has found, and that the user has confirmed. The
+/// second check can miss them, because only the first check asks the machine about its volumes.
 fn with_confirmed(task: &Task, mut impact: Impact) -> Impact {
-    let earlier = task.entry.volumes.iter().flat_map(|check| &check.lost);
-    let earlier = earlier.filter(|claim| *claim != UNKNOWN);
     let is_confirmed =
-        |claim: &&String| unconfirmed(from_ref(*claim), &task.terms.confirmed_losses).is_empty();
-    let doubts = task.entry.volumes.iter().flat_map(|check| &check.uncertain);
-    let doubts = doubts.filter(|claim| is_confirmed(claim) && !impact.lost.contains(claim));
-    impact.uncertain.extend(doubts.cloned());
-    impact.lost.extend(earlier.filter(is_confirmed).cloned());
+        |claim: &String| unconfirmed(from_ref(claim), &task.terms.confirmed_losses).is_empty();
+    if let Some(first_check) = &task.entry.volumes {
+        for claim in &first_check.uncertain {
+            if is_confirmed(claim) && !impact.lost.contains(claim) {
+                impact.uncertain.push(claim.clone());
+            }
+        }
+        for claim in &first_check.lost {
+            if claim != UNKNOWN && is_confirmed(claim) {
+                impact.lost.push(claim.clone());
+            }
+        }
+    }
     for list in [&mut impact.lost, &mut impact.uncertain] {
         list.sort_unstable();
         list.dedup();
