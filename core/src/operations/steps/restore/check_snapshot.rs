@@ -1,6 +1,6 @@
-//! Checks the snapshot, the volumes, and that the control plane answers.
+//! Checks the snapshot, the volumes and a control plane before a restore wipes anything.
 
-use super::{IS_WORKER, failed, open, unreadable};
+use super::{IS_WORKER, fail, read_error, restore_reader};
 use crate::machines::is_joining;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -24,6 +24,7 @@ pub struct CheckSnapshot {
 
 pub struct Facts {
     impact: RestoreImpact,
+    /// An error unless this process has a verified copy of the snapshot [verify-before-wiping].
     snapshot: Read<()>,
     contact: Contact<EtcdHost>,
 }
@@ -41,7 +42,7 @@ impl PlainStep for CheckSnapshot {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
-        let reader = open(reader).await?;
+        let reader = restore_reader(reader).await?;
         Ok(Facts {
             impact: reader.restore_impact(&self.restore).await,
             snapshot: StepError::as_fact(reader.require_snapshot(&self.restore).await)?,
@@ -52,25 +53,33 @@ impl PlainStep for CheckSnapshot {
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
         let impact = match facts.impact {
             RestoreImpact::Confirmed => {
-                return Ok(checked(task, facts.snapshot, facts.contact)?.into());
+                return Ok(check_control_plane(task, facts.snapshot, facts.contact)?.into());
             }
             RestoreImpact::Known(impact) => Some(impact),
-            // The record of the backup counts only if the restore knows nothing newer.
-            RestoreImpact::Unknown { recorded } => recorded
-                .filter(|recorded| task.entry.volumes.is_none() && !recorded.lost.is_empty()),
+            // Kubernetes does not respond. Use the losses that the backup has recorded, unless this
+            // restore has already stored a newer check of the volumes.
+            RestoreImpact::Unknown { recorded } => {
+                if task.entry.volumes.is_none() {
+                    recorded.filter(|impact| !impact.lost.is_empty())
+                } else {
+                    None
+                }
+            }
         };
         let task = volumes::noted(task, impact.as_ref());
         if let Some(wait) = volumes::awaited_confirmation(&task) {
             return Ok(wait.into());
         }
-        Ok(task
-            .settle(checked(&task, facts.snapshot, facts.contact))?
-            .into())
+        let result = check_control_plane(&task, facts.snapshot, facts.contact);
+        Ok(task.settle(result)?.into())
     }
 }
 
-/// A control plane that keeps its data never joins, and could revive the old etcd. So none is wiped until all of them answer.
-fn checked<F>(
+/// Ends the step if the snapshot is verified, and the control plane responds and can be restored.
+///
+/// The restore wipes no control plane until all of them have passed this check. A control plane
+/// that kept its data would never join the restored etcd, and could revive the old etcd.
+fn check_control_plane<F>(
     task: &Task,
     snapshot: Read<()>,
     contact: Contact<EtcdHost>,
@@ -96,12 +105,12 @@ fn checked<F>(
             );
             return Err(StepError::wait(NOT_READY, text));
         }
-        Contact::Failed(failure) => return Err(unreadable(task, failure)),
+        Contact::Failed(failure) => return Err(read_error(task, failure)),
     };
     Ok(if host.etcd == EtcdData::Worker {
-        failed(task, IS_WORKER)
+        fail(task, IS_WORKER)
     } else if host.is_init {
-        failed(
+        fail(
             task,
             "machine.type is init, so it would start an empty etcd after the wipe. Change that to controlplane",
         )

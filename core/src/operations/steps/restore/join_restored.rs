@@ -1,6 +1,7 @@
-//! Waits until the control plane votes in the restored etcd.
+//! Waits until a control plane is a voting member of the restored etcd, and its API server is
+//! ready.
 
-use super::{awaited, open};
+use super::{restore_reader, wait_or_fail};
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
@@ -15,11 +16,10 @@ pub(in crate::operations::steps) struct JoinRestored;
 pub(in crate::operations::steps) enum Facts {
     /// The machine cannot be read, for this reason.
     Unreadable(String),
+    /// The machine is not a healthy voting member of etcd yet.
     NotVoting,
-    /// It votes, and this is wrong with its API server.
-    Voting {
-        problem: Option<String>,
-    },
+    /// The machine is a voting member. `problem` says what is wrong with its API server.
+    Voting { problem: Option<String> },
 }
 
 #[async_trait]
@@ -35,7 +35,7 @@ impl PlainStep for JoinRestored {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
-        let reader = open(reader).await?;
+        let reader = restore_reader(reader).await?;
         let contact = reader.etcd_host(task).await?.map(|(host, _)| host.etcd);
         Ok(match contact {
             Contact::Made(EtcdData::Voting) => Facts::Voting {
@@ -48,15 +48,16 @@ impl PlainStep for JoinRestored {
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
         let progress = match facts {
-            Facts::Unreadable(why) => awaited(task, &why),
-            Facts::NotVoting => awaited(
+            Facts::Unreadable(why) => wait_or_fail(task, &why),
+            Facts::NotVoting => wait_or_fail(
                 task,
                 "it is not a voting member of etcd yet. After 30 minutes, Talos tries again only after a reboot",
             ),
             Facts::Voting {
                 problem: Some(problem),
             } if task.waited < task.limits.overdue => task.watching(&problem),
-            // An API server that stays down needs a patch, which the restore would hold back.
+            // Finish even if the API server is still down after the time limit. It then needs a
+            // patch, and Ichor holds patches back until the restore has ended.
             Facts::Voting { .. } => task.finished(None),
         };
         Ok(progress.into())

@@ -1,6 +1,9 @@
-//! Waits for Kubernetes, and tells an Ichor that runs in the cluster about the restore.
+//! Marks the cluster as restored, as soon as its Kubernetes API is back.
+//!
+//! An Ichor that runs in the restored cluster finds the mark, and pauses the old requests that the
+//! snapshot has brought back [restores-start-nothing].
 
-use super::{awaited, open};
+use super::{restore_reader, wait_or_fail};
 use crate::operations::steps::action::{Action, Decision, RestoreAction};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
@@ -21,17 +24,17 @@ impl PlainStep for MarkRestore {
     }
 
     async fn read<F: Proof>(&self, _: &Task, reader: &dyn Reader<F>) -> Result<(), StepError> {
-        open(reader).await.map(drop)
+        restore_reader(reader).await.map(drop)
     }
 
     fn decide<F: Proof>(&self, _: &Task, (): ()) -> Decision<F> {
-        Ok(Action::Restore(RestoreAction::Mark, Box::new(marked)))
+        Ok(Action::Restore(RestoreAction::Mark, Box::new(after_mark)))
     }
 }
 
-fn marked<F>(task: &Task, result: Result<(), String>) -> Progress<F> {
+fn after_mark<F>(task: &Task, result: Result<(), String>) -> Progress<F> {
     match result {
         Ok(()) => task.finished(None),
-        Err(why) => awaited(task, &why),
+        Err(why) => wait_or_fail(task, &why),
     }
 }

@@ -1,4 +1,7 @@
-//! The steps that restore etcd. They read only through a [`RestoreReader`], so the command line runs them as well.
+//! The steps that restore etcd from a snapshot.
+//!
+//! They read only through a [`RestoreReader`], which needs no API server. So the command line can
+//! run them as well as the controller.
 
 mod check_snapshot;
 mod join_restored;
@@ -40,8 +43,9 @@ const UNLISTED: &str =
 const HAS_DATA: &str = "the machine has data of etcd again. A control plane that is not part of the restore may still run: switch it off, \
                         make sure that the store has the snapshot, delete this restore, and start another";
 
-/// Returns the reads of a restore, unless this process would be lost with etcd.
-async fn open<F>(reader: &dyn Reader<F>) -> Result<&dyn RestoreReader<F>, StepError> {
+/// Returns the reader for a restore. Fails if this process runs in the cluster to restore, because
+/// its operation would be lost with etcd.
+async fn restore_reader<F>(reader: &dyn Reader<F>) -> Result<&dyn RestoreReader<F>, StepError> {
     let reader = reader.restore();
     if reader.is_own_cluster().await? {
         return Err(StepError::fail(OWN_CLUSTER));
@@ -49,8 +53,8 @@ async fn open<F>(reader: &dyn Reader<F>) -> Result<&dyn RestoreReader<F>, StepEr
     Ok(reader)
 }
 
-/// Says why the restore waits for a control plane that cannot be read.
-fn unreadable(task: &Task, failure: ReadFailure) -> StepError {
+/// Returns the error for a control plane that cannot be read.
+fn read_error(task: &Task, failure: ReadFailure) -> StepError {
     if failure.cause == Cause::Maintenance {
         let text = format!(
             "{} is in maintenance mode, and must get its configuration first",
@@ -61,44 +65,47 @@ fn unreadable(task: &Task, failure: ReadFailure) -> StepError {
     failure.into()
 }
 
-/// Calls `decide` for a machine whose etcd can start from the snapshot.
+/// Calls `decide` if the machine's etcd has no data, and so can start from the snapshot. In any
+/// other state, the step waits, fails or is skipped.
 fn when_blank<F>(
     task: &Task,
     contact: Contact<(EtcdHost, F)>,
     decide: impl FnOnce(EtcdHost, F) -> Decision<F>,
 ) -> Decision<F> {
     let (host, fresh) = match contact {
-        Contact::Made(read) => read,
-        Contact::Failed(failure) => return Err(unreadable(task, failure)),
+        Contact::Made(reading) => reading,
+        Contact::Failed(failure) => return Err(read_error(task, failure)),
     };
     let progress = match host.etcd {
         EtcdData::Blank => return decide(host, fresh),
-        // The Bootstrap of an earlier attempt was carried out later than expected.
+        // An earlier attempt has sent the Bootstrap, and etcd has started after that attempt gave
+        // up.
         EtcdData::Voting if Step::RecoverEtcd.was_requested(&task.entry) => {
             task.after(Step::RecoverEtcd.id(), None)
         }
-        EtcdData::Voting | EtcdData::NotVoting => failed(task, HAS_DATA),
-        EtcdData::Starting => awaited(task, "the machine is starting"),
-        EtcdData::Unlisted => awaited(task, UNLISTED),
-        EtcdData::Worker => failed(task, IS_WORKER),
+        EtcdData::Voting | EtcdData::NotVoting => fail(task, HAS_DATA),
+        EtcdData::Starting => wait_or_fail(task, "the machine is starting"),
+        EtcdData::Unlisted => wait_or_fail(task, UNLISTED),
+        EtcdData::Worker => fail(task, IS_WORKER),
     };
     Ok(progress.into())
 }
 
-fn failed<F>(task: &Task, why: &str) -> Progress<F> {
+/// Fails the step, with the name of the machine before the reason.
+fn fail<F>(task: &Task, why: &str) -> Progress<F> {
     let why = format!("{}: {why}", task.machine.label());
     task.in_progress(State::Halted(Halt::Fail(why)))
 }
 
-/// Waits, but not without end [every-wait-ends].
-fn awaited<F>(task: &Task, why: &str) -> Progress<F> {
-    // The time of the step includes that of the steps before it.
+/// Reports `why` the step waits, and fails when the time limit is reached [every-wait-ends].
+fn wait_or_fail<F>(task: &Task, why: &str) -> Progress<F> {
+    // Allow twice the usual time, because `task.waited` includes the task's earlier steps.
     let limit = task.limits.overdue * 2;
     if task.waited < limit {
         return task.watching(why);
     }
     let label = task.step().map_or("the step", Step::label);
-    failed(
+    fail(
         task,
         &format!("{label} has not ended within {}: {why}", in_words(limit)),
     )

@@ -1,7 +1,7 @@
-//! Starts etcd from the uploaded snapshot.
+//! Starts etcd on one control plane from the snapshot that was uploaded to it.
 
 use super::upload_snapshot::UploadSnapshot;
-use super::{failed, open, when_blank};
+use super::{fail, restore_reader, when_blank};
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -33,7 +33,7 @@ impl CallingStep for RecoverEtcd {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
-        open(reader).await?.etcd_host(task).await
+        restore_reader(reader).await?.etcd_host(task).await
     }
 
     fn decide<F: Proof>(&self, task: &Task, contact: Contact<(EtcdHost, F)>) -> Decision<F> {
@@ -53,24 +53,26 @@ impl CallingStep for RecoverEtcd {
     }
 
     fn judge<F>(&self, task: &Task, contact: Contact<EtcdHost>) -> Result<Progress<F>, StepError> {
-        let is_lost = match contact {
+        let is_request_lost = match contact {
             Contact::Made(host) if host.etcd == EtcdData::Voting => return Ok(task.finished(None)),
+            // The machine has rebooted without starting etcd, so it has lost the Bootstrap.
             Contact::Made(host) => {
                 host.etcd == EtcdData::Blank && host.boot_id != task.entry.boot_id
             }
             Contact::Failed(_) => false,
         };
-        if !is_lost && task.waited < task.limits.overdue {
+        if !is_request_lost && task.waited < task.limits.overdue {
             return Ok(task.watching("the Bootstrap is recorded, and Ichor waits until etcd runs"));
         }
         let why = "etcd has not started from the snapshot; talosctl service etcd says why. Resume the restore to upload it and start etcd again";
-        let mut progress = failed(task, why);
-        // A reboot loses the request, so a resume begins with the upload.
+        let mut progress = fail(task, why);
+        // The machine may have rebooted and lost the request, so a resume starts again with the
+        // upload of the snapshot.
         progress.entry.step = Some(UploadSnapshot::ID.to_owned());
         Ok(progress)
     }
 
-    /// A Bootstrap stops no machine.
+    /// A Bootstrap stops no machine, so a deleted operation can release its lock at once.
     fn has_had_effect(_: &MachineOperationStatus, _: &Presence, _: &Etcd) -> bool {
         true
     }

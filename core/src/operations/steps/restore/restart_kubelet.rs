@@ -1,6 +1,9 @@
-//! Restarts the kubelet, whose watches are ahead of the restored etcd.
+//! Restarts the kubelet of a machine after a restore.
+//!
+//! The kubelet's watches are at resource versions that are newer than the restored etcd, so it
+//! would miss changes.
 
-use super::open;
+use super::restore_reader;
 use crate::operations::steps::action::{Action, Decision, RestoreAction};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
@@ -25,22 +28,24 @@ impl PlainStep for RestartKubelet {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
-        let contact = open(reader).await?.etcd_host(task).await?;
+        let contact = restore_reader(reader).await?.etcd_host(task).await?;
         Ok(contact.map(|(_, fresh)| fresh))
     }
 
     fn decide<F: Proof>(&self, task: &Task, contact: Contact<F>) -> Decision<F> {
         Ok(match contact {
-            Contact::Made(fresh) => {
-                Action::Restore(RestoreAction::RestartKubelet(fresh), Box::new(restarted))
-            }
-            Contact::Failed(failure) => restarted(task, Err(failure.message)).into(),
+            Contact::Made(fresh) => Action::Restore(
+                RestoreAction::RestartKubelet(fresh),
+                Box::new(after_restart),
+            ),
+            Contact::Failed(failure) => after_restart(task, Err(failure.message)).into(),
         })
     }
 }
 
-/// A machine that is off must not hold up the restore, so the result names it.
-fn restarted<F>(task: &Task, result: Result<(), String>) -> Progress<F> {
+/// Ends the step, even if the restart has failed: a machine that is off must not hold up the
+/// restore. The result then asks the user to reboot that machine.
+fn after_restart<F>(task: &Task, result: Result<(), String>) -> Progress<F> {
     let note = result
         .err()
         .map(|why| format!("its kubelet was not restarted, so reboot it: {why}"));

@@ -1,6 +1,9 @@
-//! For the whole cluster: replaces the Pods of kube-proxy, the pod network and the cluster's DNS, whose watches are ahead of the restored etcd.
+//! Replaces the Pods of kube-proxy, the pod network and the cluster's DNS after a restore.
+//!
+//! Their watches are at resource versions that are newer than the restored etcd, so they would miss
+//! changes. The step runs once for the whole cluster.
 
-use super::{awaited, open};
+use super::{restore_reader, wait_or_fail};
 use crate::common::text::listed;
 use crate::operations::steps::action::{Action, Decision, RestoreAction};
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -32,30 +35,35 @@ impl PlainStep for RestartNetwork {
             .started_at
             .as_ref()
             .map_or(task.now, |time| time.0);
-        StepError::as_fact(open(reader).await?.silent_nodes(since).await)
+        StepError::as_fact(restore_reader(reader).await?.silent_nodes(since).await)
     }
 
-    fn decide<F: Proof>(&self, task: &Task, silent: Read<Vec<String>>) -> Decision<F> {
-        let silent = match silent {
-            Ok(silent) => silent,
-            Err(halt) => return Ok(awaited(task, halt.text()).into()),
+    fn decide<F: Proof>(&self, task: &Task, silent_nodes: Read<Vec<String>>) -> Decision<F> {
+        let silent_nodes = match silent_nodes {
+            Ok(silent_nodes) => silent_nodes,
+            Err(halt) => return Ok(wait_or_fail(task, halt.text()).into()),
         };
-        let problem = (!silent.is_empty())
-            .then(|| format!("the kubelets of {} have not reconnected", listed(&silent)));
-        // A kubelet that has not reconnected would miss the deletion.
-        if let Some(problem) = problem
-            .as_ref()
-            .filter(|_| task.waited < task.limits.settle * 2)
+        let problem = (!silent_nodes.is_empty()).then(|| {
+            format!(
+                "the kubelets of {} have not reconnected",
+                listed(&silent_nodes)
+            )
+        });
+        // Give the kubelets time to reconnect first. A kubelet that has not reconnected would miss
+        // the deletion of its Pods.
+        if let Some(problem) = &problem
+            && task.waited < task.limits.settle * 2
         {
-            return Ok(awaited(task, problem).into());
+            return Ok(wait_or_fail(task, problem).into());
         }
-        // The snapshot may have brought back the Nodes of machines that were removed since.
+        // Go on without the kubelets that are still silent, and name them in the result. They may
+        // never return, because the snapshot can bring back the Nodes of removed machines.
         let note = problem.map(|problem| {
             format!("{problem}. Reboot these machines. If one was removed after the snapshot, delete its Node: kubectl delete node NAME")
         });
         let then = move |task: &Task, result: Result<(), String>| match result {
             Ok(()) => task.finished(note.as_deref()),
-            Err(why) => awaited(task, &why),
+            Err(why) => wait_or_fail(task, &why),
         };
         Ok(Action::Restore(
             RestoreAction::RestartNetwork,

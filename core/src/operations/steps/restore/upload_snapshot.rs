@@ -1,6 +1,8 @@
-//! Sends the snapshot to the machine. This may be repeated.
+//! Uploads the etcd snapshot to the control plane from which etcd will be restored.
+//!
+//! An upload is safe to repeat, so the step does not record it first.
 
-use super::{failed, open, when_blank};
+use super::{fail, restore_reader, when_blank};
 use crate::operations::steps::action::{Action, Decision, RestoreAction};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
@@ -14,7 +16,7 @@ use ichor_crds::conditions::operation::RESTORING;
 /// Uploads the snapshot to one control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UploadSnapshot {
-    /// The snapshot.
+    /// The snapshot to upload.
     pub restore: Box<EtcdRestore>,
 }
 
@@ -35,7 +37,7 @@ impl PlainStep for UploadSnapshot {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
-        let reader = open(reader).await?;
+        let reader = restore_reader(reader).await?;
         reader.require_snapshot(&self.restore).await?;
         reader.etcd_host(task).await
     }
@@ -43,14 +45,14 @@ impl PlainStep for UploadSnapshot {
     fn decide<F: Proof>(&self, task: &Task, contact: Contact<(EtcdHost, F)>) -> Decision<F> {
         when_blank(task, contact, |_, fresh| {
             let upload = RestoreAction::Upload(fresh, self.restore.clone());
-            Ok(Action::Restore(upload, Box::new(uploaded)))
+            Ok(Action::Restore(upload, Box::new(after_upload)))
         })
     }
 }
 
-fn uploaded<F>(task: &Task, result: Result<(), String>) -> Progress<F> {
+fn after_upload<F>(task: &Task, result: Result<(), String>) -> Progress<F> {
     match result {
         Ok(()) => task.finished(None),
-        Err(why) => failed(task, &format!("the snapshot could not be uploaded: {why}")),
+        Err(why) => fail(task, &format!("the snapshot could not be uploaded: {why}")),
     }
 }

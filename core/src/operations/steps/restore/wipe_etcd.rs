@@ -1,6 +1,6 @@
-//! Wipes the data of etcd, and keeps the configuration.
+//! Wipes etcd's data on a control plane before a restore, and keeps the machine's configuration.
 
-use super::{HAS_DATA, IS_WORKER, UNLISTED, awaited, failed, open, unreadable};
+use super::{HAS_DATA, IS_WORKER, UNLISTED, fail, read_error, restore_reader, wait_or_fail};
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -19,9 +19,12 @@ use ichor_crds::{EtcdRestore, MachineOperationStatus};
 /// Wipes etcd on one control plane.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WipeEtcd {
-    /// The snapshot, of which a verified copy must exist first [verify-before-wiping].
+    /// The snapshot to restore. Nothing is wiped without a verified copy of it
+    /// [verify-before-wiping].
     pub restore: Box<EtcdRestore>,
-    /// Whether this is the second round. A machine that came back while others still had a quorum has joined them again.
+    /// Whether this is the second round, which wipes only the machines that have etcd data again. A
+    /// machine that comes back from the first round while the others still have a quorum rejoins
+    /// the old etcd.
     pub is_second: bool,
 }
 
@@ -46,23 +49,24 @@ impl CallingStep for WipeEtcd {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
-        let reader = open(reader).await?;
+        let reader = restore_reader(reader).await?;
         reader.require_snapshot(&self.restore).await?;
         reader.etcd_host(task).await
     }
 
     fn decide<F: Proof>(&self, task: &Task, contact: Contact<(EtcdHost, F)>) -> Decision<F> {
         let (host, fresh) = match contact {
-            Contact::Made(read) => read,
-            Contact::Failed(failure) => return Err(unreadable(task, failure)),
+            Contact::Made(reading) => reading,
+            Contact::Failed(failure) => return Err(read_error(task, failure)),
         };
         if host.etcd == EtcdData::Worker {
-            return Ok(failed(task, IS_WORKER).into());
+            return Ok(fail(task, IS_WORKER).into());
         }
         if host.etcd == EtcdData::Unlisted && self.is_second {
-            return Ok(awaited(task, UNLISTED).into());
+            return Ok(wait_or_fail(task, UNLISTED).into());
         }
-        // The first wipe also reboots a blank machine, because Talos gives up joining etcd after 30 minutes.
+        // The first round resets a machine even if its etcd has no data. Talos stops trying to join
+        // etcd after 30 minutes, and the reboot makes it try again.
         let has_rebooted =
             was_requested(Self::METHODS, &task.entry) && host.boot_id != task.entry.boot_id;
         if host.etcd == EtcdData::Blank && (has_rebooted || self.is_second) {
@@ -70,7 +74,7 @@ impl CallingStep for WipeEtcd {
         }
         // At other stages, Talos ignores the request [reset-when-booting-or-running].
         if !matches!(host.stage, Stage::Running | Stage::Booting) || host.boot_id.is_none() {
-            return Ok(awaited(task, "the machine is stopping or starting").into());
+            return Ok(wait_or_fail(task, "the machine is stopping or starting").into());
         }
         let mut progress = self.record(task, Order::WipeEtcd(fresh, host.has_etcd_partition))?;
         progress.entry.boot_id = host.boot_id;
@@ -82,7 +86,7 @@ impl CallingStep for WipeEtcd {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Evidence, StepError> {
-        let contact = open(reader).await?.etcd_host(task).await?;
+        let contact = restore_reader(reader).await?.etcd_host(task).await?;
         Ok(contact.map(|(host, _)| host))
     }
 
@@ -90,9 +94,9 @@ impl CallingStep for WipeEtcd {
         let host = match contact {
             Contact::Made(host) => host,
             Contact::Failed(failure) if failure.cause == Cause::Maintenance => {
-                return Ok(failed(task, LOST_CONFIGURATION));
+                return Ok(fail(task, LOST_CONFIGURATION));
             }
-            Contact::Failed(_) => return Ok(watched(task, Pending::Away)),
+            Contact::Failed(_) => return Ok(await_reset(task, Pending::Away)),
         };
         let presence = Presence::Running {
             boot_id: host.boot_id,
@@ -101,31 +105,33 @@ impl CallingStep for WipeEtcd {
         };
         Ok(match Call::from(&task.entry).judge(&presence) {
             Effect::Rebooted { .. } if host.etcd == EtcdData::Starting => {
-                watched(task, Pending::Starting)
+                await_reset(task, Pending::Starting)
             }
             Effect::Rebooted { .. } if self.is_second && host.etcd == EtcdData::Unlisted => {
-                awaited(task, UNLISTED)
+                wait_or_fail(task, UNLISTED)
             }
             Effect::Rebooted { .. } if self.is_second && host.etcd != EtcdData::Blank => {
-                failed(task, HAS_DATA)
+                fail(task, HAS_DATA)
             }
             Effect::Rebooted { .. } => task.finished(None),
-            Effect::NotBegun => watched(task, Pending::NotBegun),
-            Effect::Begun(_) => watched(task, Pending::Stopping),
-            Effect::Away | Effect::Unknown => watched(task, Pending::Away),
-            Effect::Wiped | Effect::StillInMaintenance => failed(task, LOST_CONFIGURATION),
+            Effect::NotBegun => await_reset(task, Pending::NotBegun),
+            Effect::Begun(_) => await_reset(task, Pending::Stopping),
+            Effect::Away | Effect::Unknown => await_reset(task, Pending::Away),
+            Effect::Wiped | Effect::StillInMaintenance => fail(task, LOST_CONFIGURATION),
         })
     }
 
-    /// A wiped control plane stays at stage booting until it has an etcd.
+    /// A new boot is enough, because a wiped control plane stays at the stage `booting` until etcd
+    /// runs again.
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, _: &Etcd) -> bool {
         has_booted(entry, presence)
     }
 }
 
-fn watched<F>(task: &Task, pending: Pending) -> Progress<F> {
+/// Waits for the effect of the recorded reset, and fails when that takes too long.
+fn await_reset<F>(task: &Task, pending: Pending) -> Progress<F> {
     match pending.text(task, "") {
         Ok(text) => task.watching(text),
-        Err(why) => failed(task, &why),
+        Err(why) => fail(task, &why),
     }
 }
