@@ -1,6 +1,9 @@
-//! For the whole cluster: checks the new CAs, and takes over those that a control plane has already.
+//! Checks the new CAs before a rotation changes any machine.
+//!
+//! The step runs once for the whole cluster. If the control plane already uses a new CA, as after
+//! `talosctl rotate-ca`, the step records that in the status of the cluster.
 
-use super::{parse, require_unshared};
+use super::{parse_trust, require_unshared};
 use crate::config::configuration::Rendered;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -13,7 +16,7 @@ use async_trait::async_trait;
 use ichor_crds::CaRotation;
 use ichor_crds::conditions::operation::ROTATING;
 
-/// Checks the new CAs.
+/// Compares the new CAs with those that one control plane uses.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CheckCas {
     /// The CAs to rotate.
@@ -22,7 +25,7 @@ pub struct CheckCas {
 
 pub struct Facts {
     cas: NewCas,
-    /// What the control plane runs.
+    /// The configuration that the control plane runs.
     configuration: Option<Rendered>,
 }
 
@@ -42,25 +45,27 @@ impl PlainStep for CheckCas {
         let keychain = reader.cluster()?.keychain(&self.rotation).await?;
         require_unshared(&*keychain).await?;
         let cas = keychain.new_cas().clone();
-        // After talosctl rotate-ca, the machine accepts only the new CA, and the Secret of the last rotation may be gone.
-        let both = cas.with(cas.wanted().map(|wanted| (wanted.ca, wanted.both())));
-        let new = keychain.credentials(both).await?;
-        let current;
-        let connection = match new.connect(task).await? {
+        // Try credentials from the new CAs first. After `talosctl rotate-ca`, the machine accepts
+        // only the new CA, and the Secret of the last rotation may be gone. If the machine responds
+        // but the connection fails, fall back to the current credentials.
+        let trusting_both = cas.records_with(cas.wanted().map(|wanted| (wanted.ca, wanted.both())));
+        let new_credentials = keychain.credentials(trusting_both).await?;
+        let current_credentials;
+        let contact = match new_credentials.connect(task).await? {
             Contact::Failed(failure) if failure.cause != Cause::Unreachable => {
-                current = keychain.credentials(cas.with([])).await?;
-                current.connect(task).await?
+                current_credentials = keychain.credentials(cas.records_with([])).await?;
+                current_credentials.connect(task).await?
             }
             contact => contact,
         };
-        let configuration = connection.required()?.configuration().await?;
+        let configuration = contact.required()?.configuration().await?;
         Ok(Facts { cas, configuration })
     }
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
         let mut taken_over = Vec::new();
         for wanted in facts.cas.wanted() {
-            let (_, trust) = parse(facts.configuration.as_ref(), wanted.ca)?;
+            let (_, trust) = parse_trust(facts.configuration.as_ref(), wanted.ca)?;
             let record = wanted.check(&trust).map_err(StepError::Fail)?;
             taken_over.extend(record.map(|record| (wanted.ca, record)));
         }

@@ -1,4 +1,6 @@
-//! For the whole cluster: records the end of the rotation, and takes a snapshot.
+//! Records the end of a CA rotation, and waits for an etcd snapshot that was taken after it.
+//!
+//! The step runs once for the whole cluster.
 
 use super::{is_overdue, started_at};
 use crate::operations::steps::action::{Action, Decision};
@@ -12,7 +14,7 @@ use async_trait::async_trait;
 use ichor_crds::CaRotation;
 use ichor_crds::conditions::operation::ROTATING;
 
-/// Ends a rotation.
+/// Ends the rotation of the CAs.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct FinishRotation {
     /// The CAs to rotate.
@@ -20,9 +22,9 @@ pub struct FinishRotation {
 }
 
 pub enum Facts {
-    /// The start of the step is not stored yet.
+    /// The start of the step is not stored yet, so the end of the rotation must still be recorded.
     NotStarted(Box<NewCas>),
-    /// Whether a snapshot was begun since then.
+    /// The end of the rotation is recorded. The value says whether a snapshot was taken since then.
     Started(LastSnapshot),
 }
 
@@ -50,11 +52,11 @@ impl PlainStep for FinishRotation {
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
         Ok(match facts {
             Facts::NotStarted(cas) => {
-                let mut ended = Vec::new();
-                for new in &cas.cas {
-                    ended.push((new.ca, cas.record_at(new.ca, None)?));
+                let mut final_records = Vec::new();
+                for new_ca in &cas.cas {
+                    final_records.push((new_ca.ca, cas.record_at(new_ca.ca, None)?));
                 }
-                cas.store(ended, task.in_progress(State::Advanced))
+                cas.store(final_records, task.in_progress(State::Advanced))
             }
             Facts::Started(LastSnapshot::WithoutBackup) => task.finished(None).into(),
             Facts::Started(LastSnapshot::Taken(name)) => task
@@ -62,14 +64,17 @@ impl PlainStep for FinishRotation {
                 .into(),
             Facts::Started(LastSnapshot::Missing { idle, why }) => Action::RequestSnapshots {
                 backups: idle,
-                progress: Box::new(awaited(task, &why)),
+                progress: Box::new(await_snapshot(task, &why)),
             },
         })
     }
 }
 
-/// Awaits the snapshot without a pause, because that would start the step again, and ask for a newer snapshot each time.
-fn awaited<F>(task: &Task, why: &str) -> Progress<F> {
+/// Waits for the snapshot, and fails when the attempt is overdue.
+///
+/// The step watches instead of pausing the operation. A pause would start the step again, and each
+/// start would require a newer snapshot.
+fn await_snapshot<F>(task: &Task, why: &str) -> Progress<F> {
     if is_overdue(task) {
         return task.halted(Halt::Fail(format!("the CAs are rotated, but {why}")));
     }

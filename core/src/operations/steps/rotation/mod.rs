@@ -1,4 +1,4 @@
-//! The steps of a rotation of CAs [rotate-in-passes].
+//! The steps that rotate the CAs of a cluster, and their shared helpers [rotate-in-passes].
 
 mod check_cas;
 mod finish_rotation;
@@ -25,6 +25,7 @@ use ichor_machineconfig::{Config, Trust};
 use k8s_openapi::jiff::Timestamp;
 
 impl NewCas {
+    /// Returns the requested rotation of each CA.
     fn wanted(&self) -> impl Iterator<Item = Wanted<'_>> {
         self.cas.iter().map(|new| Wanted {
             ca: new.ca,
@@ -35,16 +36,22 @@ impl NewCas {
         })
     }
 
-    /// Returns the record of one CA for the machines of a pass, or with `None` for the end.
+    /// Returns the record that the cluster's status must have for `ca` during `pass`. With `None`,
+    /// returns the record for the end of the rotation.
     fn record_at(&self, ca: ClusterCa, pass: Option<RotationPass>) -> Result<RotatedCa, StepError> {
-        let wanted = self.wanted().find(|wanted| wanted.ca == ca);
-        let wanted = wanted
+        let wanted = self
+            .wanted()
+            .find(|wanted| wanted.ca == ca)
             .ok_or_else(|| StepError::Fail(format!("the operation does not rotate the {ca}")))?;
         wanted.at(pass).map_err(StepError::Fail)
     }
 
-    /// Returns the records in the status of the cluster, with these in their places.
-    fn with(&self, records: impl IntoIterator<Item = (ClusterCa, RotatedCa)>) -> RotatedCas {
+    /// Returns the rotation records from the cluster's status, in which `records` replace those of
+    /// the same CA.
+    fn records_with(
+        &self,
+        records: impl IntoIterator<Item = (ClusterCa, RotatedCa)>,
+    ) -> RotatedCas {
         let mut rotated = self.cluster.rotated_cas().clone();
         for (ca, record) in records {
             rotated.set(ca, record);
@@ -52,9 +59,10 @@ impl NewCas {
         rotated
     }
 
-    /// Stores the progress after these records are in the status of the cluster.
+    /// Returns the action that writes `records` into the cluster's status, and then stores
+    /// `progress`. If the status already has the records, the action only stores `progress`.
     fn store<F>(self, records: Vec<(ClusterCa, RotatedCa)>, progress: Progress<F>) -> Action<F> {
-        let rotated = self.with(records);
+        let rotated = self.records_with(records);
         if rotated == *self.cluster.rotated_cas() {
             return progress.into();
         }
@@ -66,7 +74,8 @@ impl NewCas {
     }
 }
 
-/// Refuses a CA of another cluster: it decides to which cluster a machine belongs [ca-decides].
+/// Fails if another cluster has one of the new CAs. A CA must be unique, because it decides to
+/// which cluster a machine belongs [ca-decides].
 async fn require_unshared<F>(keychain: &dyn Keychain<F>) -> Result<(), StepError> {
     let Some((ca, other)) = keychain.shared_ca().await? else {
         return Ok(());
@@ -77,8 +86,11 @@ async fn require_unshared<F>(keychain: &dyn Keychain<F>) -> Result<(), StepError
     )))
 }
 
-/// Parses the configuration of a machine, and finds its certificates for one API.
-fn parse(configuration: Option<&Rendered>, ca: ClusterCa) -> Result<(Config, Trust), StepError> {
+/// Parses a machine's configuration, and returns it with the certificates that it has for `ca`.
+fn parse_trust(
+    configuration: Option<&Rendered>,
+    ca: ClusterCa,
+) -> Result<(Config, Trust), StepError> {
     let config = configuration.and_then(|rendered| Config::parse(rendered.text()).ok());
     let trust = config.as_ref().and_then(|config| config.trust(ca));
     config.zip(trust).ok_or_else(|| {
@@ -88,12 +100,13 @@ fn parse(configuration: Option<&Rendered>, ca: ClusterCa) -> Result<(Config, Tru
     })
 }
 
-/// Returns the start of a step; `None` until that is stored.
+/// Returns when the task has started; `None` until the start is stored.
 fn started_at(task: &Task) -> Option<Timestamp> {
     task.entry.started_at.as_ref().map(|time| time.0)
 }
 
-/// Whether the attempt has lasted too long, however often its request was repeated.
+/// Whether the attempt has lasted for `limits.overdue`. Unlike `task.waited`, this time does not
+/// start again when a request is repeated.
 fn is_overdue(task: &Task) -> bool {
     started_at(task).is_some_and(|start| elapsed(start, task.now) >= task.limits.overdue)
 }

@@ -1,9 +1,14 @@
-//! Gives the machine the CAs of a pass, and reaches it with the credentials of the next one.
+//! Takes one machine through one pass of a CA rotation [rotate-in-passes].
 //!
-//! A pass changes only the CAs in the configuration that a machine runs, so it also works for a cluster that Ichor only watches. The status of
-//! the cluster records the pass before any machine gets it.
+//! The step sends the machine the CAs of the pass. It then verifies that the machine accepts the
+//! credentials of the next pass. The status of the cluster records the pass before any machine gets
+//! it.
+//!
+//! A pass changes only the CAs in the configuration that the machine runs. So it also works in a
+//! cluster whose configurations Ichor does not manage.
 
-use super::{is_overdue, parse, require_unshared};
+use super::{is_overdue, parse_trust, require_unshared};
+use crate::MachineExt as _;
 use crate::cluster::etcd::Etcd;
 use crate::common::time::{elapsed, in_words};
 use crate::config::configuration::Rendered;
@@ -28,12 +33,14 @@ use ichor_crds::conditions::machine::TRYING_NETWORK;
 use ichor_crds::conditions::operation::ROTATING;
 use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_crds::{CaRotation, ClusterCa, MachineOperationStatus, RotatedCa, RotationPass};
+use ichor_machineconfig::Config;
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
-/// Time after a request within which Talos has changed its configuration, and has stopped the old kubelet.
-const EFFECT: Duration = Duration::from_secs(10);
+/// The time that Talos needs after a request to apply the configuration and stop the old kubelet.
+const APPLY_TIME: Duration = Duration::from_secs(10);
 
+/// The note for a machine on which Ichor could not test that the old Talos CA is refused.
 const UNTRIED: &str = "Ichor could not try whether it refuses the old Talos CA, which has expired or whose key is gone";
 
 /// One pass of one CA on one machine.
@@ -43,20 +50,24 @@ pub struct Pass {
     pub rotation: CaRotation,
     /// The CA of this pass.
     pub ca: ClusterCa,
-    /// The pass.
+    /// Which of the three passes this is.
     pub pass: RotationPass,
 }
 
 pub enum Facts<F> {
-    /// The status of the cluster lacks this record of the pass.
+    /// The status of the cluster does not record this pass yet. The `RotatedCa` is the record to
+    /// write.
     Unrecorded(Box<NewCas>, RotatedCa),
-    /// An earlier operation has finished this pass. Its stage would give the machines a later pass in the wrong order.
+    /// An earlier operation has finished this pass, so the step is skipped. Otherwise, it would
+    /// send the CAs of a later pass, to the machines in an order that is wrong for that pass.
     Past,
+    /// The machine is in maintenance mode, and so has no CAs.
     Maintenance,
+    /// The machine cannot be read, or its configuration cannot be changed.
     Unreadable(Halt),
-    /// The machine has the CAs of the pass.
+    /// The machine already has the CAs of the pass.
     Changed(Checks),
-    /// It needs this configuration.
+    /// The machine lacks the CAs of the pass, and must get `configuration`.
     Outdated {
         configuration: Box<Rendered>,
         checks: Checks,
@@ -64,31 +75,36 @@ pub enum Facts<F> {
     },
 }
 
-/// Whether a machine is ready for the next pass.
+/// The checks that show whether a machine is ready for the next pass.
 pub struct Checks {
-    /// Why the credentials of the next pass do not work on it.
-    unproven: Option<String>,
+    /// Why the credentials of the next pass do not work on the machine; `None` if they work.
+    credentials_problem: Option<String>,
     api: Api,
 }
 
+/// The checks that depend on whether the pass is for the Talos CA or the Kubernetes CA.
 enum Api {
     Talos(OldClient),
     Kubernetes {
         is_control_plane: bool,
-        /// The last heartbeat of its kubelet, if it has sent one; or why the machine is not healthy.
+        /// For a healthy machine, the last heartbeat of its kubelet, if there is one. The error
+        /// says why the machine is not healthy.
         health: Result<Option<Timestamp>, String>,
     },
 }
 
-/// What the machine does with a client of the old Talos CA.
+/// How the machine responds to a client certificate from the old Talos CA.
 enum OldClient {
-    /// It must still accept it in this pass.
+    /// Not tested, because the machine must accept the old CA until the pass `Drop`.
     NotDue,
-    /// Ichor cannot be such a client, because the CA has expired or its key is gone.
+    /// Not tested, because the old CA has expired or its key is gone, so Ichor cannot issue a
+    /// certificate from it.
     Untried,
+    /// The machine refuses the certificate, as it should.
     Refused,
+    /// The machine still accepts the certificate.
     Accepted,
-    /// The attempt has failed for this other reason.
+    /// The connection has failed for this reason, which is not a refusal of the certificate.
     Unknown(String),
 }
 
@@ -118,7 +134,8 @@ impl CallingStep for Pass {
     ) -> Result<Self::Facts<F>, StepError> {
         let reader = reader.cluster()?;
         let facts = self.read_pass(task, reader, into_fresh).await?;
-        // The change restarts the kubelet, and on a control plane the API server [ask-the-api-server].
+        // A new Kubernetes CA restarts the kubelet, and on a control plane also the API server. So
+        // do not begin while the endpoint or another API server is down [ask-the-api-server].
         if self.ca == Kubernetes && !task.has_begun() && matches!(facts, Facts::Outdated { .. }) {
             reader.require_api_servers(task).await?;
         }
@@ -131,25 +148,26 @@ impl CallingStep for Pass {
                 Ok(cas.store(vec![(self.ca, record)], task.unchanged(State::Advanced)))
             }
             Facts::Past => Ok(task.finished(None).into()),
-            Facts::Maintenance => Ok(in_maintenance(task)?.into()),
-            Facts::Unreadable(halt) => Ok(self.unreadable(task, halt)?.into()),
-            Facts::Changed(checks) => Ok(self.awaited(task, &checks)?.into()),
+            Facts::Maintenance => Ok(when_in_maintenance(task)?.into()),
+            Facts::Unreadable(halt) => Ok(self.when_unreadable(task, halt)?.into()),
+            Facts::Changed(checks) => Ok(self.await_checks(task, &checks)?.into()),
             Facts::Outdated {
                 configuration,
                 checks,
                 fresh,
             } => {
-                require_no_try(task)?;
+                require_no_try_mode(task)?;
                 if let Some(progress) = checks.api.baseline().progress(task) {
                     return Ok(progress.into());
                 }
-                // From now on, no other configuration is sent to the machine, so the next reading stays valid [one-actor-per-machine].
+                // Store the start of the task before the call. From then on, Ichor sends no other
+                // configuration to the machine [one-actor-per-machine]. Otherwise, a change could
+                // arrive between the reading and the call, and the call would overwrite it.
                 if !task.has_begun() {
                     return Ok(task.in_progress(State::Advanced).into());
                 }
-                Ok(self
-                    .record(task, Order::Configure(fresh, configuration))?
-                    .into())
+                let order = Order::Configure(fresh, configuration);
+                Ok(self.record(task, order)?.into())
             }
         }
     }
@@ -168,11 +186,11 @@ impl CallingStep for Pass {
                 "the status of the TalosCluster has lost the record of this pass. Resume the operation to write it again",
             )),
             Facts::Past => Ok(task.finished(None)),
-            Facts::Maintenance => in_maintenance(task),
-            Facts::Unreadable(halt) => self.unreadable(task, halt),
-            Facts::Changed(checks) => self.awaited(task, &checks),
+            Facts::Maintenance => when_in_maintenance(task),
+            Facts::Unreadable(halt) => self.when_unreadable(task, halt),
+            Facts::Changed(checks) => self.await_checks(task, &checks),
             Facts::Outdated { .. } => {
-                require_no_try(task)?;
+                require_no_try_mode(task)?;
                 let is_ignored =
                     task.entry.accepted_at.is_some() && task.waited >= task.limits.observe;
                 if is_ignored || is_overdue(task) {
@@ -186,21 +204,26 @@ impl CallingStep for Pass {
         }
     }
 
-    /// The call reboots nothing, and Talos answers when it has the configuration.
+    /// Talos responds when it has the configuration, and nothing reboots, so the response is
+    /// enough.
     fn has_had_effect(entry: &MachineOperationStatus, _: &Presence, _: &Etcd) -> bool {
         entry.accepted_at.is_some()
     }
 
-    /// Sending the same CAs again does no harm, so a request that got no answer is repeated.
+    /// A request that got no response is sent again, because applying the same CAs twice does no
+    /// harm.
     fn may_repeat(&self, task: &Task) -> bool {
         task.entry.accepted_at.is_none()
-            && task.waited >= EFFECT.min(task.limits.observe)
+            && task.waited >= APPLY_TIME.min(task.limits.observe)
             && !is_overdue(task)
     }
 }
 
 impl Pass {
-    /// Reads the cluster, and then the machine if the cluster is at this pass. `finish` turns the connection into the proof.
+    /// Reads the cluster, and then the machine if the cluster's status records this pass.
+    ///
+    /// `finish` consumes the connection. Before the call, it returns the proof that the call needs.
+    /// After the call, it drops the connection.
     async fn read_pass<F, P>(
         &self,
         task: &Task,
@@ -211,15 +234,18 @@ impl Pass {
         let keychain = reader.keychain(&self.rotation).await?;
         let cas = keychain.new_cas();
         let record = cas.record_at(ca, Some(self.pass))?;
-        // This also proves that Ichor has the keys for the pass, before it is recorded.
+        // Build the credentials of this pass before the pass is recorded. That fails if Ichor lacks
+        // a key, and a recorded pass cannot be taken back.
         let current = keychain
-            .credentials(cas.with([(ca, record.clone())]))
+            .credentials(cas.records_with([(ca, record.clone())]))
             .await?;
         if cas.cluster.rotated_cas().get(ca) != Some(&record) {
             if record.pass == Some(Accept) {
                 require_unshared(&*keychain).await?;
             }
             if ca == Kubernetes {
+                // Test that the Kubernetes API accepts the credentials of this pass. Any request
+                // will do, so the Node does not have to exist.
                 current.heartbeat("any").await?;
             }
             return Ok(Facts::Unrecorded(Box::new(cas.clone()), record));
@@ -228,10 +254,11 @@ impl Pass {
             return Ok(Facts::Past);
         }
         let next = keychain
-            .credentials(cas.with([(ca, next_pass(&record))]))
+            .credentials(cas.records_with([(ca, next_pass(&record))]))
             .await?;
-        let key = keychain.key(ca, in_use(&record).0);
-        let key = key
+        let (issuing_certificate, _) = in_use(&record);
+        let key = keychain
+            .key(ca, issuing_certificate)
             .ok_or_else(|| StepError::wait(NOT_READY, format!("the key of the {ca} is missing")))?;
         let machine = async {
             let connection = match current.connect(task).await? {
@@ -244,21 +271,15 @@ impl Pass {
                 Talos => Checks::of_talos(task, &*next, &*keychain, &record).await?,
                 Kubernetes => Checks::of_kubernetes(task, &*next, &*current, &*connection).await?,
             };
-            // The configuration is read last [same-connection].
-            let (running, trust) = parse(connection.configuration().await?.as_ref(), ca)?;
+            // Read the configuration last, so that it is still current when its changed copy is
+            // sent on this connection [same-connection].
+            let (running, trust) = parse_trust(connection.configuration().await?.as_ref(), ca)?;
             let mut config = running.clone();
             config.set_trust(ca, &needed(&record, &trust), &key);
             if config == running {
                 return Ok(Facts::Changed(checks));
             }
-            let kept = config.unknown_settings();
-            let mut unknown = running.unknown_settings().into_iter();
-            if let Some(lost) = unknown.find(|setting| !kept.contains(setting)) {
-                return Err(StepError::Fail(format!(
-                    "the machine would lose {}, which Ichor does not know. Upgrade Ichor, or remove it with talosctl edit machineconfig",
-                    lost.path
-                )));
-            }
+            require_unknown_settings_kept(&running, &config)?;
             let configuration = Box::new(Rendered::of_text(config.to_yaml()));
             Ok(Facts::Outdated {
                 configuration,
@@ -269,8 +290,10 @@ impl Pass {
         Ok(StepError::as_fact(machine.await)?.unwrap_or_else(Facts::Unreadable))
     }
 
-    fn unreadable<F>(&self, task: &Task, halt: Halt) -> Result<Progress<F>, StepError> {
-        // Its API restarts with the new certificate.
+    /// Handles a machine that cannot be read. The pass cannot end without that machine.
+    fn when_unreadable<F>(&self, task: &Task, halt: Halt) -> Result<Progress<F>, StepError> {
+        // Just after the call, a failed read is expected: the machine's API restarts with the new
+        // certificate.
         if self.is_recorded(task) && task.waited < task.limits.observe {
             return Ok(task.watching(halt.text()));
         }
@@ -286,30 +309,19 @@ impl Pass {
         })
     }
 
-    /// Waits until a machine that has the CAs of the pass accepts the credentials of the next one, and is as healthy as before.
-    fn awaited<F>(&self, task: &Task, checks: &Checks) -> Result<Progress<F>, StepError> {
-        require_no_try(task)?;
-        let unproven = checks.unproven.as_ref();
-        let unproven = unproven
-            .map(|why| format!("the credentials of the new {} do not work: {why}", self.ca));
-        let Some(why) = unproven.or_else(|| checks.api.problem(task)) else {
-            let is_restarting =
-                task.entry.recorded_at.is_some() && task.waited < task.limits.settle;
-            if is_restarting
-                && matches!(
-                    checks.api,
-                    Api::Kubernetes {
-                        is_control_plane: true,
-                        ..
-                    }
-                )
-            {
-                return Ok(
-                    task.watching("Ichor watches the API server, which restarts with the new CAs")
-                );
-            }
-            let is_untried = matches!(checks.api, Api::Talos(OldClient::Untried));
-            return Ok(task.finished(is_untried.then_some(UNTRIED)));
+    /// Waits until the machine accepts the credentials of the next pass, and is as healthy as
+    /// before. Fails after `limits.overdue`.
+    fn await_checks<F>(&self, task: &Task, checks: &Checks) -> Result<Progress<F>, StepError> {
+        require_no_try_mode(task)?;
+        let problem = match &checks.credentials_problem {
+            Some(why) => Some(format!(
+                "the credentials of the new {} do not work: {why}",
+                self.ca
+            )),
+            None => checks.api.problem(task),
+        };
+        let Some(why) = problem else {
+            return Ok(checks.api.finish_when_settled(task));
         };
         if task.waited < task.limits.overdue {
             return Ok(task.watching(&why));
@@ -328,12 +340,15 @@ impl Checks {
         keychain: &dyn Keychain<F>,
         record: &RotatedCa,
     ) -> Result<Self, StepError> {
-        let unproven = match next.connect(task).await? {
+        let credentials_problem = match next.connect(task).await? {
             Contact::Made(_) => None,
             Contact::Failed(failure) => Some(failure.message),
         };
         let api = Api::Talos(OldClient::read(task, keychain, record).await?);
-        Ok(Self { unproven, api })
+        Ok(Self {
+            credentials_problem,
+            api,
+        })
     }
 
     async fn of_kubernetes<F>(
@@ -343,7 +358,7 @@ impl Checks {
         connection: &dyn Connection<F>,
     ) -> Result<Self, StepError> {
         let report = connection.report();
-        let unproven = next.api_server_problem(task).await?;
+        let credentials_problem = next.api_server_problem(task).await?;
         let health = match (connection.problem().await?, &report.node_name) {
             (Some(problem), _) => Err(problem),
             (None, None) => Err("the machine does not report the name of its Node".to_owned()),
@@ -355,7 +370,10 @@ impl Checks {
             is_control_plane,
             health,
         };
-        Ok(Self { unproven, api })
+        Ok(Self {
+            credentials_problem,
+            api,
+        })
     }
 }
 
@@ -371,11 +389,12 @@ impl OldClient {
         if !keychain.can_issue(Talos, &record.previous) {
             return Ok(Self::Untried);
         }
-        let first = RotatedCa {
+        // The credentials of the first pass are issued by the old CA.
+        let first_pass = RotatedCa {
             pass: Some(Accept),
             ..record.clone()
         };
-        let rotated = keychain.new_cas().with([(Talos, first)]);
+        let rotated = keychain.new_cas().records_with([(Talos, first_pass)]);
         let retired = keychain.credentials(rotated).await?;
         Ok(match retired.connect(task).await? {
             Contact::Failed(failure) if failure.cause == Cause::Rejected => Self::Refused,
@@ -386,7 +405,8 @@ impl OldClient {
 }
 
 impl Api {
-    /// A new Talos CA restarts nothing of Kubernetes.
+    /// Returns the health of the machine before the change. A pass for the Talos CA needs no health
+    /// check, because it restarts no Kubernetes component.
     fn baseline(&self) -> Baseline {
         match self {
             Self::Talos(_) => Baseline::Unneeded,
@@ -396,7 +416,24 @@ impl Api {
         }
     }
 
-    /// Says why the machine has not finished the pass, although the next credentials work.
+    /// Ends the step for a machine that has passed all checks. A control plane that has just got
+    /// new Kubernetes CAs is first watched for `limits.settle`, because its API server restarts.
+    fn finish_when_settled<F>(&self, task: &Task) -> Progress<F> {
+        let is_restarting = task.entry.recorded_at.is_some() && task.waited < task.limits.settle;
+        match self {
+            Self::Kubernetes {
+                is_control_plane: true,
+                ..
+            } if is_restarting => {
+                task.watching("Ichor watches the API server, which restarts with the new CAs")
+            }
+            Self::Talos(OldClient::Untried) => task.finished(Some(UNTRIED)),
+            Self::Talos(_) | Self::Kubernetes { .. } => task.finished(None),
+        }
+    }
+
+    /// Returns why the machine has not finished the pass, even though the credentials of the next
+    /// pass work; `None` if it has finished.
     fn problem(&self, task: &Task) -> Option<String> {
         match self {
             Self::Talos(OldClient::NotDue | OldClient::Untried | OldClient::Refused) => None,
@@ -416,9 +453,10 @@ impl Api {
                 ..
             } => {
                 let restarted_at = task.entry.recorded_at.as_ref()?.0;
-                let last = (*heartbeat)?;
-                let is_silent = last <= restarted_at
-                    || elapsed(restarted_at, last) < EFFECT.min(task.limits.settle);
+                let last_heartbeat = (*heartbeat)?;
+                // A heartbeat shortly after the request may still come from the old kubelet.
+                let is_silent = last_heartbeat <= restarted_at
+                    || elapsed(restarted_at, last_heartbeat) < APPLY_TIME.min(task.limits.settle);
                 is_silent.then(|| {
                     "the kubelet has not reported to Kubernetes since its restart".to_owned()
                 })
@@ -431,14 +469,31 @@ fn into_fresh<F>(connection: Box<dyn Connection<F> + '_>) -> F {
     connection.into_fresh()
 }
 
-/// A machine in maintenance mode has no CA, and its first configuration will have those of the current pass.
-fn in_maintenance<F>(task: &Task) -> Result<Progress<F>, StepError> {
-    let applied_at = task
-        .machine
-        .status
-        .as_ref()
-        .and_then(|status| status.applied_at.as_ref());
-    if applied_at.is_some_and(|time| elapsed(time.0, task.now) < task.limits.observe) {
+/// Fails if the `changed` configuration lacks a setting that the `running` one has, and that Ichor
+/// does not know [keep-unknown-documents].
+fn require_unknown_settings_kept(running: &Config, changed: &Config) -> Result<(), StepError> {
+    let kept = changed.unknown_settings();
+    let lost = running
+        .unknown_settings()
+        .into_iter()
+        .find(|setting| !kept.contains(setting));
+    if let Some(lost) = lost {
+        return Err(StepError::Fail(format!(
+            "the machine would lose {}, which Ichor does not know. Upgrade Ichor, or remove it with talosctl edit machineconfig",
+            lost.path
+        )));
+    }
+    Ok(())
+}
+
+/// Skips a machine in maintenance mode. It has no CAs, and its first configuration will have those
+/// of the current pass.
+///
+/// A machine that has just got its first configuration is not skipped, because that configuration
+/// may have the CAs of an earlier pass.
+fn when_in_maintenance<F>(task: &Task) -> Result<Progress<F>, StepError> {
+    let applied_at = task.machine.applied_at();
+    if applied_at.is_some_and(|time| elapsed(time, task.now) < task.limits.observe) {
         return Err(StepError::wait(
             NOT_READY,
             "the machine has just got its first configuration",
@@ -447,8 +502,11 @@ fn in_maintenance<F>(task: &Task) -> Result<Progress<F>, StepError> {
     Ok(task.finished(None))
 }
 
-/// The rollback of a try would bring back the CAs of an earlier pass, and any other configuration would make the try permanent.
-fn require_no_try(task: &Task) -> Result<(), StepError> {
+/// Waits while the machine has a change in try mode [try-network-changes].
+///
+/// A rollback of that change would bring back the CAs of an earlier pass. And sending a
+/// configuration now would cancel the rollback, and make the unconfirmed change permanent.
+fn require_no_try_mode(task: &Task) -> Result<(), StepError> {
     if is_trying(&task.machine) {
         return Err(StepError::wait(
             TRYING_NETWORK,

@@ -1,4 +1,7 @@
-//! For the whole cluster: waits until Pods get the new Kubernetes CA, and restarts those of the network.
+//! Restarts kube-proxy, the pod network and the cluster's DNS with the new Kubernetes CA.
+//!
+//! The step runs once for the whole cluster. It first waits until `kube-root-ca.crt`, from which
+//! Pods get the CA, has the new certificate in every namespace.
 
 use super::started_at;
 use crate::common::text::listed;
@@ -25,8 +28,10 @@ pub struct RestartPods {
 pub enum Facts {
     /// An earlier operation has finished this rotation.
     Rotated,
-    /// The start of the step is not stored yet. It marks the workloads, so that each is restarted once.
+    /// The start time of the step is not stored yet. The step marks each restarted workload with
+    /// that time, so that no workload is restarted twice.
     NotStarted,
+    /// The start time is stored, and is the value of `restarted_at`.
     Started {
         restarted_at: Timestamp,
         pods: Read<Pods>,
@@ -71,7 +76,7 @@ impl PlainStep for RestartPods {
             Facts::NotStarted => task.in_progress(State::Advanced).into(),
             Facts::Started {
                 pods: Err(halt), ..
-            } => awaited(task, halt.text()).into(),
+            } => wait_or_fail(task, halt.text()).into(),
             Facts::Started {
                 restarted_at,
                 pods: Ok(pods),
@@ -80,19 +85,21 @@ impl PlainStep for RestartPods {
     }
 }
 
-/// Restarts one workload after the other. After a resume, it restarts all of them at once, and waits for none.
+/// Restarts the workloads one at a time, and waits until each has replaced its Pods.
+///
+/// If that wait has failed and the user has resumed the operation, restarts all workloads at once,
+/// and waits for none.
 fn restart<F: Proof>(task: &Task, pods: Pods, restarted_at: Timestamp) -> Action<F> {
     let mut workloads = pods.workloads;
     let mut unfinished = None;
     if task.entry.warned.is_none() {
         if !pods.outdated_namespaces.is_empty() {
             let namespaces = listed(&pods.outdated_namespaces);
-            return awaited(
-                task,
-                &format!("kube-root-ca.crt still has the old CA in the namespaces {namespaces}"),
-            )
-            .into();
+            let why =
+                format!("kube-root-ca.crt still has the old CA in the namespaces {namespaces}");
+            return wait_or_fail(task, &why).into();
         }
+        // Keep only the first unfinished workload, because each workload needs those before it.
         workloads.retain(|workload| !(workload.is_restarted && workload.is_rolled_out));
         workloads.truncate(1);
         unfinished = workloads.first().map(|workload| {
@@ -104,7 +111,7 @@ fn restart<F: Proof>(task: &Task, pods: Pods, restarted_at: Timestamp) -> Action
     }
     workloads.retain(|workload| !workload.is_restarted);
     let then = move |task: &Task, result: Result<(), String>| match result.err().or(unfinished) {
-        Some(why) => awaited(task, &why),
+        Some(why) => wait_or_fail(task, &why),
         None => task.finished(None),
     };
     Action::RestartWorkloads {
@@ -114,8 +121,11 @@ fn restart<F: Proof>(task: &Task, pods: Pods, restarted_at: Timestamp) -> Action
     }
 }
 
-/// A Node without a TalosMachine can keep a DaemonSet from ever finishing, so a person may go on.
-fn awaited<F>(task: &Task, why: &str) -> Progress<F> {
+/// Reports `why` the step waits, and fails after `limits.overdue`.
+///
+/// The failure sets `warned`, so that a resume skips the wait. The user needs that way out, because
+/// a Node without a TalosMachine can keep a DaemonSet from ever finishing.
+fn wait_or_fail<F>(task: &Task, why: &str) -> Progress<F> {
     if task.waited < task.limits.overdue {
         return task.watching(why);
     }
