@@ -1,4 +1,4 @@
-//! Recognises the `PodDisruptionBudgets` that never let a drain end.
+//! Finds out which Pods a `PodDisruptionBudget` covers, and whether it would block a drain forever.
 
 use super::volumes::objects::qualified;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::LabelSelector;
@@ -8,7 +8,7 @@ use serde::Deserialize;
 use serde::de::IgnoredAny;
 use std::collections::BTreeMap;
 
-/// A `PodDisruptionBudget`.
+/// The fields of a `PodDisruptionBudget` that Ichor reads.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Budget {
@@ -40,22 +40,25 @@ struct Status {
 }
 
 impl Budget {
-    /// Returns its name.
+    /// Returns the name of the budget.
     pub fn name(&self) -> &str {
         &self.metadata.name
     }
 
-    /// Returns its name with its namespace.
+    /// Returns `namespace/name`.
     pub fn qualified_name(&self) -> String {
         qualified(&self.metadata.namespace, &self.metadata.name)
     }
 
-    /// Whether it selects a Pod of its namespace with these labels.
+    /// Whether the budget's selector matches these Pod labels. The namespace is not checked.
     pub fn selects(&self, labels: &BTreeMap<String, String>) -> bool {
         covers(self.spec.selector.clone(), labels)
     }
 
-    /// Whether it allows no eviction even when all its Pods are ready. One with an owner is left to its operator, which opens it in a drain.
+    /// Whether the budget allows no eviction even when all its Pods are ready.
+    ///
+    /// A budget with an owner never counts as closed, because its operator is expected to relax it
+    /// during a drain.
     pub fn is_closed(&self) -> bool {
         let expected = u64::from(self.status.expected_pods.max(1));
         let allows_none = match (&self.spec.max_unavailable, &self.spec.min_available) {
@@ -68,20 +71,21 @@ impl Budget {
         allows_none && self.metadata.owner_references.is_empty()
     }
 
-    /// Whether it is over a Pod in this namespace with these labels.
+    /// Whether the budget covers a Pod with this namespace and these labels.
     pub fn is_over(&self, namespace: &str, labels: &BTreeMap<String, String>) -> bool {
         namespace == self.metadata.namespace && self.selects(labels)
     }
 }
 
-/// Whether a `PodDisruptionBudget` with this selector applies to a pod with these labels. An empty selector applies to every pod of its
-/// namespace, and a missing one to none.
+/// Whether a `PodDisruptionBudget` with this selector covers a Pod with these labels. An empty
+/// selector covers every Pod of the namespace, and a missing selector covers no Pod.
 pub fn covers(selector: Option<LabelSelector>, labels: &BTreeMap<String, String>) -> bool {
     let selector = selector.map(Selector::try_from);
-    selector.is_some_and(|selector| selector.is_ok_and(|it| it.matches(labels)))
+    selector.is_some_and(|selector| selector.is_ok_and(|selector| selector.matches(labels)))
 }
 
-/// Returns a number of Pods. Kubernetes rounds a percentage up.
+/// Converts a count, or a percentage of the `expected` Pods, to a number of Pods. A percentage is
+/// rounded up, as in Kubernetes. Returns `None` for an invalid value.
 fn scaled(value: &IntOrString, expected: u64) -> Option<u64> {
     match value {
         IntOrString::Int(pods) => u64::try_from(*pods).ok(),

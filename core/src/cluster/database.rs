@@ -1,30 +1,35 @@
-//! Interprets the sizes of the database of etcd, rounds them for statuses, and puts them in words.
+//! Rounds, compares and formats the sizes of etcd's database.
 
 pub use crate::config::etcd_quota::{DEFAULT_QUOTA, quota};
+use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::conditions::{READY, machine::CURRENT_CONFIG_UNAVAILABLE};
 use ichor_crds::{EtcdAlarm, EtcdDatabase, TalosMachine};
 
 pub(crate) const MIB: i64 = 1 << 20;
-/// A status has sizes in multiples of this fraction of the quota.
+/// A status stores sizes in steps. One step is the quota divided by this number.
 const STEPS: i64 = 64;
-/// Share of the quota from which a database is nearly full, as in the alert.
+/// Percentage of the quota from which a database is nearly full. The alert uses the same threshold.
 const NEARLY_FULL_PERCENT: i64 = 80;
 
-/// Returns a database for the status of its machine. A size keeps its `stored` value until it differs by a whole step, because even an idle
-/// etcd grows and shrinks with each compaction [steady-state-writes-nothing].
+/// Rounds the sizes of a database for the status of its machine.
+///
+/// A size keeps its `stored` value until it differs by a whole step. Even an idle etcd grows and
+/// shrinks with each compaction, so exact sizes would cause constant writes of the status
+/// [steady-state-writes-nothing].
 pub fn round(
     exact: &EtcdDatabase,
     quota: Option<i64>,
     stored: Option<&EtcdDatabase>,
 ) -> EtcdDatabase {
     let step = (quota.unwrap_or(DEFAULT_QUOTA) / STEPS).max(1);
-    let round = |bytes: i64, stored: Option<i64>| {
+    let round_size = |bytes: i64, stored_bytes: Option<i64>| {
         let nearest = (bytes.saturating_add(step / 2) / step).max(1) * step;
-        let kept = stored.filter(|it| it.abs_diff(bytes) < step.unsigned_abs());
-        kept.unwrap_or(nearest)
+        stored_bytes
+            .filter(|old| old.abs_diff(bytes) < step.unsigned_abs())
+            .unwrap_or(nearest)
     };
-    let size_bytes = round(exact.size_bytes, stored.map(|it| it.size_bytes));
-    let used_bytes = round(exact.used_bytes, stored.map(|it| it.used_bytes));
+    let size_bytes = round_size(exact.size_bytes, stored.map(|old| old.size_bytes));
+    let used_bytes = round_size(exact.used_bytes, stored.map(|old| old.used_bytes));
     EtcdDatabase {
         size_bytes,
         used_bytes: used_bytes.min(size_bytes),
@@ -33,18 +38,32 @@ pub fn round(
     }
 }
 
-/// Returns the database for the status of a cluster: the fullest one, with the alarms of all. The status of a machine that does not answer is stale.
+/// Returns the database for the status of a cluster: the sizes of the fullest member, with the
+/// alarms of all members. Machines that do not respond are ignored, because their status is stale.
 pub fn of_cluster(control_planes: &[&TalosMachine]) -> Option<EtcdDatabase> {
-    let statuses = control_planes.iter().filter_map(|it| it.status.as_ref());
-    let current = statuses.filter(|status| {
-        let mut conditions = status.conditions.iter();
-        !conditions.any(|it| it.type_ == READY && it.reason == CURRENT_CONFIG_UNAVAILABLE)
-    });
-    let all: Vec<_> = current.filter_map(|it| it.etcd.as_deref()).collect();
-    let fullest = all
+    let is_stale = |machine: &TalosMachine| {
+        machine.conditions().iter().any(|condition| {
+            condition.type_ == READY && condition.reason == CURRENT_CONFIG_UNAVAILABLE
+        })
+    };
+    let databases: Vec<&EtcdDatabase> = control_planes
         .iter()
-        .max_by_key(|it| (percent_of_quota(it), it.size_bytes, it.used_bytes))?;
-    let is_raised = |alarm: &EtcdAlarm| all.iter().any(|it| it.alarms.contains(alarm));
+        .copied()
+        .filter(|machine| !is_stale(machine))
+        .filter_map(TalosMachine::etcd_database)
+        .collect();
+    let fullest = databases.iter().max_by_key(|database| {
+        (
+            percent_of_quota(database),
+            database.size_bytes,
+            database.used_bytes,
+        )
+    })?;
+    let is_raised = |alarm: &EtcdAlarm| {
+        databases
+            .iter()
+            .any(|database| database.alarms.contains(alarm))
+    };
     Some(EtcdDatabase {
         alarms: EtcdAlarm::ALL.into_iter().filter(is_raised).collect(),
         leader: false,
@@ -57,24 +76,27 @@ pub fn unused(database: &EtcdDatabase) -> i64 {
     database.size_bytes.saturating_sub(database.used_bytes)
 }
 
-/// Returns the size of the file in percent of the quota; 0 without a quota.
+/// Returns the size of the database file in percent of the quota, or 0 if there is no quota.
 pub fn percent_of_quota(database: &EtcdDatabase) -> i64 {
     let size = database.size_bytes.saturating_mul(100);
-    let percent = database.quota_bytes.and_then(|it| size.checked_div(it));
-    percent.unwrap_or_default()
+    database
+        .quota_bytes
+        .and_then(|quota| size.checked_div(quota))
+        .unwrap_or_default()
 }
 
-/// Whether the file is close to the quota.
+/// Whether the database file is close to the quota.
 pub fn is_nearly_full(database: &EtcdDatabase) -> bool {
     percent_of_quota(database) >= NEARLY_FULL_PERCENT
 }
 
-/// `640 MiB of a quota of 2.0 GiB, 256 MiB in use`
+/// Describes exact sizes, as in `640 MiB of a quota of 2.0 GiB, 256 MiB in use`.
 pub fn describe(database: &EtcdDatabase) -> String {
     describe_with(database, format_bytes)
 }
 
-/// Does the same for the rounded sizes in a status.
+/// Describes the rounded sizes from a status, as in
+/// `about 640 MiB of a quota of 2.0 GiB, about 256 MiB in use`.
 pub fn describe_rounded(database: &EtcdDatabase) -> String {
     describe_with(database, |bytes| format_rounded(database, bytes))
 }
@@ -82,13 +104,14 @@ pub fn describe_rounded(database: &EtcdDatabase) -> String {
 fn describe_with(database: &EtcdDatabase, format: impl Fn(i64) -> String) -> String {
     let quota = database.quota_bytes.map_or_else(
         || "without a quota".to_owned(),
-        |it| format!("of a quota of {}", format_bytes(it)),
+        |bytes| format!("of a quota of {}", format_bytes(bytes)),
     );
     let size = format(database.size_bytes);
     format!("{size} {quota}, {} in use", format(database.used_bytes))
 }
 
-/// Formats a size in a status. The first step stands for everything below the second one.
+/// Formats a rounded size from a status. [`round`] stores even a tiny size as one step, so one step
+/// is shown as less than two steps.
 pub fn format_rounded(database: &EtcdDatabase, bytes: i64) -> String {
     let step = database.quota_bytes.unwrap_or(DEFAULT_QUOTA) / STEPS;
     if bytes <= step {

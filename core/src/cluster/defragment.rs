@@ -1,4 +1,5 @@
-//! The rules of a defragmentation of etcd, which the controller and the command line share [disarm-only-nospace].
+//! Decides when an etcd member may be defragmented, and when etcd's alarms may be disarmed
+//! [disarm-only-nospace]. The controller and the command line share these rules.
 
 use super::database::{describe, is_nearly_full, percent_of_quota};
 use crate::talos::halt::Halt;
@@ -7,44 +8,47 @@ use ichor_crds::{EtcdAlarm, EtcdDatabase, TalosMachine};
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 
-/// What to do if a defragmentation releases too little. Deleting objects does not help a full etcd, because it is not compacted.
+/// The remedy if a defragmentation releases too little space. Deleting objects does not help,
+/// because a full etcd is no longer compacted.
 pub const RAISE_QUOTA: &str = "Raise cluster.etcd.extraArgs.quota-backend-bytes on the control planes, and reboot them one at a time";
 /// What the alarm CORRUPT means, and its remedy.
 pub const CORRUPT: &str = "etcd has the alarm CORRUPT: the data of its members differs. Replace the member that talosctl etcd alarm list names, \
     or restore a snapshot";
 
-/// What one control plane says about its member.
+/// What one control plane reports about its etcd member.
 #[derive(Clone, Debug, Default)]
 pub struct Member {
-    /// The [`name`] or the address of its machine.
+    /// The [`name`] or the address of the member's machine.
     pub name: String,
-    /// Its ID.
+    /// The member's ID in etcd.
     pub id: u64,
-    /// Whether it votes, and has a leader.
+    /// Whether the member votes and has a leader.
     pub is_healthy: bool,
-    /// Number of members that it lists; 0 if it did not list them.
+    /// The length of the member list that this member returned, or 0 if it returned no list.
     pub listed: usize,
-    /// Its database, with exact sizes.
+    /// The member's database, with exact sizes.
     pub database: EtcdDatabase,
 }
 
 impl Member {
-    /// Whether another member must lead before this one is defragmented. A leader that does not answer would stall all writes.
+    /// Whether this member must hand over etcd's leadership before it is defragmented. A member
+    /// does not respond during its defragmentation, so a leader would stall all writes.
     pub fn must_hand_over(&self) -> bool {
         self.database.leader && self.listed > 1
     }
 }
 
-/// What all control planes of a cluster say.
+/// What the control planes of a cluster report about their etcd members.
 #[derive(Clone, Debug, Default)]
 pub struct Members {
-    /// Those that have answered.
+    /// The members whose control planes have responded.
     pub answers: Vec<Member>,
-    /// The names of the others, each with the cause.
+    /// The name of each control plane that has not responded, with the cause.
     pub failures: Vec<String>,
 }
 
-/// Returns the name of a machine among [`Members`].
+/// Returns the name that identifies a machine in [`Members`]: its host name, or else the name of
+/// its TalosMachine.
 pub fn name(machine: &TalosMachine) -> String {
     let hostname = machine.spec.hostname.clone();
     hostname.unwrap_or_else(|| machine.name_any())
@@ -53,27 +57,30 @@ pub fn name(machine: &TalosMachine) -> String {
 impl Members {
     /// Whether a member reports this alarm.
     pub fn has(&self, alarm: EtcdAlarm) -> bool {
-        let mut all = self.answers.iter();
-        all.any(|it| it.database.alarms.contains(&alarm))
+        self.answers
+            .iter()
+            .any(|member| member.database.alarms.contains(&alarm))
     }
 
-    /// Returns the member with this name if it may be defragmented now. It does not answer meanwhile, so all others must.
+    /// Returns the member with this name if it may be defragmented now. All members must be
+    /// healthy, because this member does not respond during its defragmentation.
     pub fn ready(&self, name: &str) -> Result<&Member, Halt> {
         self.check()?;
-        let member = self.answers.iter().find(|it| it.name == name);
+        let member = self.answers.iter().find(|member| member.name == name);
         member.ok_or_else(|| self.wait(&format!("etcd on {name} does not respond")))
     }
 
-    /// Whether the alarms are to be disarmed after the defragmentation. Fails if etcd would raise NOSPACE again at its next write.
+    /// Whether the alarm NOSPACE must be disarmed after the defragmentation. Fails if a member is
+    /// still at its quota, because etcd would raise the alarm again at the next write.
     pub fn needs_disarming(&self) -> Result<bool, Halt> {
         self.check()?;
         let is_armed = self.has(EtcdAlarm::NoSpace);
         match self.fullest() {
-            Some(it) if is_armed && percent_of_quota(&it.database) >= 100 => {
+            Some(member) if is_armed && percent_of_quota(&member.database) >= 100 => {
                 Err(Halt::Fail(format!(
                     "too little was released, so the alarm NOSPACE stays: etcd on {} still has {}. {RAISE_QUOTA}. Then defragment it again",
-                    it.name,
-                    describe(&it.database)
+                    member.name,
+                    describe(&member.database)
                 )))
             }
             _ => Ok(is_armed),
@@ -97,15 +104,21 @@ impl Members {
         sentences.join(". ")
     }
 
-    /// Fails unless every member is known to be healthy [unknown-is-unhealthy], and none has the alarm CORRUPT.
+    /// Fails unless every member is known to be healthy [unknown-is-unhealthy], and no member has
+    /// the alarm CORRUPT.
     pub fn check(&self) -> Result<(), Halt> {
         if self.has(EtcdAlarm::Corrupt) {
             let text = format!("{CORRUPT}. Until then, Ichor defragments and disarms nothing");
             return Err(Halt::Fail(text));
         }
-        let healthy = self.answers.iter().filter(|it| it.is_healthy);
-        let healthy = healthy.map(|it| it.id).collect::<BTreeSet<_>>().len();
-        match self.answers.iter().map(|it| it.listed).max() {
+        let healthy_ids: BTreeSet<u64> = self
+            .answers
+            .iter()
+            .filter(|member| member.is_healthy)
+            .map(|member| member.id)
+            .collect();
+        let healthy = healthy_ids.len();
+        match self.answers.iter().map(|member| member.listed).max() {
             None | Some(0) => Err(self.wait("no control plane lists the members of etcd")),
             Some(listed) if healthy < listed => Err(self.wait(&format!(
                 "only {healthy} of the {listed} members of etcd are known to be healthy. Start the others, or remove them"
@@ -115,14 +128,19 @@ impl Members {
     }
 
     fn fullest(&self) -> Option<&Member> {
-        let all = self.answers.iter();
-        all.max_by_key(|it| (percent_of_quota(&it.database), it.database.size_bytes))
+        self.answers.iter().max_by_key(|member| {
+            (
+                percent_of_quota(&member.database),
+                member.database.size_bytes,
+            )
+        })
     }
 
+    /// Returns a wait whose message also names the control planes that have not responded.
     fn wait(&self, text: &str) -> Halt {
         match self.failures.as_slice() {
             [] => Halt::wait(NOT_READY, text),
-            all => Halt::wait(NOT_READY, format!("{text} ({})", all.join("; "))),
+            failures => Halt::wait(NOT_READY, format!("{text} ({})", failures.join("; "))),
         }
     }
 }

@@ -1,19 +1,22 @@
-//! Decides whether machines can go back one minor release of Talos [go-back-one-minor]. Admission and the preflight both ask.
+//! Decides whether machines can be downgraded by one minor release of Talos [go-back-one-minor].
+//! Admission and the preflight checks share these rules.
 
 use super::skew::{Product, Running};
+use crate::MachineExt as _;
 use crate::common::version::{Minor, is_older};
 use crate::config::patch_text::contract_of;
 use crate::last_change::reboot_record;
 use ichor_crds::{MachineRole, SettingsRecord, TalosClusterSpec, TalosMachine, UpgradePolicy};
 
-/// The first release of Talos with each minor release of etcd (`DefaultEtcdVersion` in `pkg/machinery/constants`).
+/// Each minor release of etcd, with the first release of Talos that ships it. The source is
+/// `DefaultEtcdVersion` in Talos's `pkg/machinery/constants`.
 const ETCD: [(Minor, &str); 3] = [
     (Minor::new(1, 9), "3.5"),
     (Minor::new(1, 11), "3.6"),
     (Minor::new(1, 14), "3.7"),
 ];
 
-/// A request to go back.
+/// A request to downgrade Talos.
 #[derive(Clone, Copy, Debug)]
 pub struct Downgrade<'a> {
     /// The version of Talos to go back to.
@@ -25,29 +28,31 @@ pub struct Downgrade<'a> {
 }
 
 impl Downgrade<'_> {
-    /// Says why the `selected` machines cannot go back; empty if they can. Each reason names the first machine that it applies to.
+    /// Returns the reasons why the `selected` machines cannot be downgraded, or an empty list if
+    /// they can. A reason that applies to several machines names only the first of them.
     pub fn refusals(&self, selected: &[&TalosMachine]) -> Vec<String> {
         let Some(target) = Minor::of(self.version) else {
             return vec![format!("{} is no version of Talos", self.version)];
         };
-        let mut reasons: Vec<(String, String)> = Vec::new();
+        let mut refusals = self.cluster_refusals(target);
+        let mut reported: Vec<String> = Vec::new();
         for machine in selected {
-            let own = match Running::of(machine).talos.and_then(Minor::of) {
+            let reasons = match Running::of(machine).talos.and_then(Minor::of) {
                 None => vec!["has not reported its version of Talos".to_owned()],
-                Some(runs) if runs > target => self.of_machine(machine, runs, target),
+                Some(runs) if runs > target => self.machine_refusals(machine, runs, target),
                 Some(_) => Vec::new(),
             };
-            for why in own {
-                if reasons.iter().all(|(_, known)| *known != why) {
-                    reasons.push((machine.label(), why));
+            for reason in reasons {
+                if !reported.contains(&reason) {
+                    refusals.push(format!("{} {reason}", machine.label()));
+                    reported.push(reason);
                 }
             }
         }
-        let named = reasons.iter().map(|(name, why)| format!("{name} {why}"));
-        self.of_cluster(target).into_iter().chain(named).collect()
+        refusals
     }
 
-    fn of_cluster(&self, target: Minor) -> Vec<String> {
+    fn cluster_refusals(&self, target: Minor) -> Vec<String> {
         let contract = contract_of(self.cluster);
         let is_too_new = Minor::of_release(contract).is_none_or(|contract| contract > target);
         let is_undone = self.cluster.upgrade_policy == Some(UpgradePolicy::Automatic)
@@ -66,33 +71,40 @@ impl Downgrade<'_> {
         reasons.into_iter().flatten().collect()
     }
 
-    /// Each text follows the name of the machine.
-    fn of_machine(&self, machine: &TalosMachine, runs: Minor, target: Minor) -> Vec<String> {
+    /// Returns the reasons against the downgrade of one machine. Each is a sentence without its
+    /// subject, because the caller puts the machine's name in front.
+    fn machine_refusals(&self, machine: &TalosMachine, runs: Minor, target: Minor) -> Vec<String> {
         if runs != target.next() {
             return vec![format!(
                 "runs Talos {runs}, and can go back only one minor release"
             )];
         }
-        let is_control_plane = machine.spec.role == Some(MachineRole::ControlPlane);
-        let is_staged = reboot_record(machine).is_some();
-        let reasons = [
-            older_etcd(runs, target).filter(|_| is_control_plane),
-            kubernetes(machine, target),
-            configuration(machine, target),
-            is_staged.then(|| {
-                "has another configuration for its next boot: reboot it first, or revert that change".to_owned()
-            }),
-            is_control_plane.then(|| self.newer_worker(target)).flatten(),
-        ];
-        reasons.into_iter().flatten().collect()
+        let mut reasons = Vec::new();
+        if machine.is_control_plane() {
+            reasons.extend(etcd_refusal(runs, target));
+        }
+        reasons.extend(kubernetes_refusal(machine, target));
+        reasons.extend(configuration_refusal(machine, target));
+        if reboot_record(machine).is_some() {
+            let staged = "has another configuration for its next boot: reboot it first, or revert that change";
+            reasons.push(staged.to_owned());
+        }
+        if machine.is_control_plane() {
+            reasons.extend(self.worker_refusal(target));
+        }
+        reasons
     }
 
-    /// Such a setting may depend on the control planes, as `trustdCheckExtKeyUsage` does.
-    fn newer_worker(&self, target: Minor) -> Option<String> {
-        let machines = self.machines.iter();
-        let mut workers = machines.filter(|it| it.spec.role == Some(MachineRole::Worker));
+    /// Refuses the downgrade of a control plane while a worker has a setting that is too new for
+    /// `target`. The setting may need support from the control planes, as `trustdCheckExtKeyUsage`
+    /// does.
+    fn worker_refusal(&self, target: Minor) -> Option<String> {
+        let mut workers = self
+            .machines
+            .iter()
+            .filter(|machine| machine.spec.role == Some(MachineRole::Worker));
         workers.find_map(|worker| {
-            let setting = too_new(settings(worker)?, target)?;
+            let setting = too_new_setting(settings(worker)?, target)?;
             Some(format!(
                 "must stay while worker {} has {setting}, which may depend on the control planes: remove that first",
                 worker.label()
@@ -101,16 +113,20 @@ impl Downgrade<'_> {
     }
 }
 
-fn etcd(talos: Minor) -> Option<&'static str> {
-    let mut releases = ETCD.iter().rev().filter(|_| talos.is_known_talos());
-    let (_, etcd) = releases.find(|(first, _)| *first <= talos)?;
+fn etcd_version(talos: Minor) -> Option<&'static str> {
+    if !talos.is_known_talos() {
+        return None;
+    }
+    let (_, etcd) = ETCD.iter().rev().find(|(first, _)| *first <= talos)?;
     Some(etcd)
 }
 
-/// Keeping the newer image of etcd is no remedy, because the older Talos passes flags that it has removed.
-fn older_etcd(runs: Minor, target: Minor) -> Option<String> {
+/// Refuses the downgrade of a control plane unless both releases of Talos are known to ship the
+/// same minor release of etcd. Keeping the newer etcd image would not help: the older Talos passes
+/// flags that the newer etcd has removed.
+fn etcd_refusal(runs: Minor, target: Minor) -> Option<String> {
     let remedy = "only workers can go back, with --role worker";
-    match (etcd(runs), etcd(target)) {
+    match (etcd_version(runs), etcd_version(target)) {
         (Some(now), Some(then)) => (now != then).then(|| {
             format!(
                 "is a control plane, and Talos {target} has etcd {then}, which does not start on the data of etcd {now}: {remedy}"
@@ -122,7 +138,7 @@ fn older_etcd(runs: Minor, target: Minor) -> Option<String> {
     }
 }
 
-fn kubernetes(machine: &TalosMachine, target: Minor) -> Option<String> {
+fn kubernetes_refusal(machine: &TalosMachine, target: Minor) -> Option<String> {
     let version = Running::of(machine).version(Product::Kubernetes);
     let Some(runs) = version.and_then(Minor::of) else {
         return Some("has not reported its version of Kubernetes".to_owned());
@@ -133,11 +149,11 @@ fn kubernetes(machine: &TalosMachine, target: Minor) -> Option<String> {
     })
 }
 
-fn configuration(machine: &TalosMachine, target: Minor) -> Option<String> {
+fn configuration_refusal(machine: &TalosMachine, target: Minor) -> Option<String> {
     let Some(settings) = settings(machine) else {
         return Some("has not reported the settings in its configuration".to_owned());
     };
-    if let Some(setting) = too_new(settings, target) {
+    if let Some(setting) = too_new_setting(settings, target) {
         return Some(format!(
             "has {setting}, which Talos {target} cannot read: remove it first"
         ));
@@ -153,7 +169,8 @@ fn settings(machine: &TalosMachine) -> Option<&SettingsRecord> {
     machine.status.as_ref()?.settings.as_deref()
 }
 
-fn too_new(settings: &SettingsRecord, target: Minor) -> Option<&str> {
+/// Returns the newest of the settings, if it needs a newer Talos than `target`.
+fn too_new_setting(settings: &SettingsRecord, target: Minor) -> Option<&str> {
     let minimum = Minor::of_release(settings.minimum_talos.as_ref()?);
     let is_too_new = minimum.is_none_or(|minimum| minimum > target);
     is_too_new.then(|| settings.newest.as_deref().unwrap_or("a newer setting"))

@@ -1,4 +1,5 @@
-//! Reports in the status of a cluster how many of its machines are healthy, and which versions they run.
+//! Reports in the status of a cluster how many of its machines are healthy, and which versions they
+//! run.
 
 use super::versions::{VERSIONS_MAX, versions};
 use crate::common::text::listed;
@@ -7,6 +8,11 @@ use ichor_crds::conditions::{HEALTHY, health as reason};
 use ichor_crds::{TalosCluster, TalosClusterStatus, TalosMachine, condition};
 use k8s_openapi::jiff::Timestamp;
 use std::collections::BTreeSet;
+
+/// Position of the Talos version in the result of [`versions()`].
+const TALOS: usize = 0;
+/// Position of the Kubernetes version in the result of [`versions()`].
+const KUBERNETES: usize = 1;
 
 /// Returns whether an approved machine is healthy; `None` if that is not known.
 fn is_healthy(machine: &TalosMachine) -> Option<bool> {
@@ -18,32 +24,25 @@ pub fn affects_health(before: &TalosMachine, now: &TalosMachine) -> bool {
     before.is_approved() != now.is_approved() || is_healthy(before) != is_healthy(now)
 }
 
-/// Sets the condition `Healthy`, and the fields for the columns of kubectl.
+/// Sets the condition `Healthy`, and the status fields that `kubectl get` shows as columns. Only
+/// approved machines count.
 pub fn add_health(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
     machines: &[&TalosMachine],
     now: Timestamp,
 ) {
-    let approved = machines.iter().copied().filter(|it| it.is_approved());
-    let running = |product: usize| {
-        let all = approved.clone().filter_map(|it| versions(it)[product]);
-        let distinct: BTreeSet<&str> = all.collect();
-        let distinct: Vec<&str> = distinct.into_iter().take(VERSIONS_MAX).collect();
-        (!distinct.is_empty()).then(|| distinct.join(","))
-    };
-    status.running_talos = running(0);
-    status.running_kubernetes = running(1);
+    let approved: Vec<&TalosMachine> = machines
+        .iter()
+        .copied()
+        .filter(|machine| machine.is_approved())
+        .collect();
+    status.running_talos = running_versions(&approved, TALOS);
+    status.running_kubernetes = running_versions(&approved, KUBERNETES);
 
-    let labels = |state: Option<bool>| {
-        let found = approved.clone().filter(|it| is_healthy(it) == state);
-        let mut labels: Vec<_> = found.map(TalosMachine::label).collect();
-        labels.sort_unstable();
-        labels
-    };
-    let sick = labels(Some(false));
-    let unread = labels(None);
-    let total = approved.clone().count();
+    let sick = labels_with_health(&approved, Some(false));
+    let unread = labels_with_health(&approved, None);
+    let total = approved.len();
     let healthy = total - sick.len() - unread.len();
     status.healthy_machines = Some(format!("{healthy}/{total}"));
 
@@ -68,10 +67,36 @@ pub fn add_health(
         cluster.metadata.generation,
         now,
     );
-    let mut conditions = status.conditions.iter_mut();
-    if let Some(unknown) = conditions.find(|it| it.reason == reason::NOT_KNOWN) {
+    // `condition` writes only `True` or `False`.
+    if let Some(unknown) = status
+        .conditions
+        .iter_mut()
+        .find(|condition| condition.reason == reason::NOT_KNOWN)
+    {
         "Unknown".clone_into(&mut unknown.status);
     }
+}
+
+/// Lists the distinct versions of [`TALOS`] or [`KUBERNETES`] that the machines run.
+fn running_versions(machines: &[&TalosMachine], product: usize) -> Option<String> {
+    let distinct: BTreeSet<&str> = machines
+        .iter()
+        .filter_map(|machine| versions(machine)[product])
+        .collect();
+    let shown: Vec<&str> = distinct.into_iter().take(VERSIONS_MAX).collect();
+    (!shown.is_empty()).then(|| shown.join(","))
+}
+
+/// Returns the sorted labels of the machines for which [`is_healthy`] returns `wanted`.
+fn labels_with_health(machines: &[&TalosMachine], wanted: Option<bool>) -> Vec<String> {
+    let mut labels: Vec<String> = machines
+        .iter()
+        .copied()
+        .filter(|machine| is_healthy(machine) == wanted)
+        .map(TalosMachine::label)
+        .collect();
+    labels.sort_unstable();
+    labels
 }
 
 #[cfg(test)]

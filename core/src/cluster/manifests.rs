@@ -1,5 +1,7 @@
-//! Compares the objects of a cluster with the bootstrap manifests of Talos, which creates them but never updates or deletes them.
+//! Compares the Kubernetes objects of a cluster with the bootstrap manifests of Talos. Talos
+//! creates these objects, but never updates or deletes them.
 
+use crate::MachineExt as _;
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::common::version::numbers;
 use crate::talos::membership::is_running;
@@ -29,7 +31,7 @@ const MARKS: [&str; 5] = [
     "argocd.argoproj.io/instance",
     "argocd.argoproj.io/tracking-id",
 ];
-/// Their field managers.
+/// The field managers of Helm, Flux and Argo CD.
 const MANAGERS: [&str; 5] = [
     "helm",
     "helm-controller",
@@ -38,33 +40,38 @@ const MANAGERS: [&str; 5] = [
     "argocd-application-controller",
 ];
 
-/// Identifies an object.
+/// Identifies a Kubernetes object.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Id {
-    /// Its API group; empty for the core group.
+    /// The API group, which is empty for the core group.
     pub group: String,
-    /// Its kind.
+    /// The kind, such as `DaemonSet`.
     pub kind: String,
-    /// Its namespace; empty if the kind has none.
+    /// The namespace, which is empty for a cluster-scoped object.
     pub namespace: String,
-    /// Its name.
+    /// The name of the object.
     pub name: String,
 }
 
 impl Id {
-    /// Returns the identity in a manifest.
+    /// Returns the ID of the object that a manifest describes.
     pub fn of(manifest: &Value) -> Self {
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
         let version = text(&manifest["apiVersion"]);
         Self {
-            group: version.rsplit_once('/').map_or("", |it| it.0).to_owned(),
+            group: version
+                .rsplit_once('/')
+                .map_or("", |(group, _)| group)
+                .to_owned(),
             kind: text(&manifest["kind"]),
             namespace: text(&manifest["metadata"]["namespace"]),
             name: text(&manifest["metadata"]["name"]),
         }
     }
 
-    /// Parses a key of the inventory, such as `_system__coredns_rbac.authorization.k8s.io_ClusterRole`.
+    /// Parses a key of the inventory, which has the form `namespace_name_group_kind`. Two
+    /// underscores in the name stand for a colon, as in
+    /// `_system__coredns_rbac.authorization.k8s.io_ClusterRole`.
     pub fn from_key(key: &str) -> Option<Self> {
         let (namespace, rest) = key.split_once('_')?;
         let (rest, kind) = rest.rsplit_once('_')?;
@@ -77,11 +84,18 @@ impl Id {
         })
     }
 
-    /// Whether this is the object of a manifest, whose namespace may be missing, or set although its kind has none.
+    /// Whether this object is the one that `manifest` describes. A manifest without a namespace
+    /// means `default`. The namespace in the manifest of a cluster-scoped object is ignored.
     pub fn is_of(&self, manifest: &Self) -> bool {
-        let namespace = Some(manifest.namespace.as_str()).filter(|it| !it.is_empty());
-        (&self.group, &self.kind, &self.name) == (&manifest.group, &manifest.kind, &manifest.name)
-            && (self.namespace.is_empty() || self.namespace == namespace.unwrap_or("default"))
+        let namespace = if manifest.namespace.is_empty() {
+            "default"
+        } else {
+            manifest.namespace.as_str()
+        };
+        self.group == manifest.group
+            && self.kind == manifest.kind
+            && self.name == manifest.name
+            && (self.namespace.is_empty() || self.namespace == namespace)
     }
 }
 
@@ -98,48 +112,45 @@ impl fmt::Display for Id {
     }
 }
 
-/// Returns the control plane whose manifests count: one that runs, that no upgrade has skipped, and that has the newest Talos.
+/// Chooses the control plane from which the manifests are read. In this order, it prefers a machine
+/// that is running, that has no upgrade hold, and that has the newest Talos.
 pub fn source<'a>(
     control_planes: impl Iterator<Item = &'a TalosMachine>,
 ) -> Option<&'a TalosMachine> {
-    control_planes.min_by_key(|it| {
-        let is_held = it
-            .spec
-            .upgrade_hold
-            .as_ref()
-            .is_some_and(|why| !why.is_empty());
-        let talos = it
-            .status
-            .as_ref()
-            .and_then(|it| numbers(it.talos_version.as_ref()?));
+    control_planes.min_by_key(|machine| {
+        let talos = machine.talos_version().and_then(numbers);
         (
-            !is_running(it),
-            is_held,
+            !is_running(machine),
+            machine.has_upgrade_hold(),
             Reverse(talos),
-            &it.spec.hostname,
-            &it.metadata.name,
+            &machine.spec.hostname,
+            &machine.metadata.name,
         )
     })
 }
 
-/// Returns the managed fields of an object with those that Talos before v1.13 and talosctl have written as applied ones; `None` if there are none.
-/// Otherwise, a field that leaves the manifest would stay in the object.
+/// Returns new `managedFields` for an object, in which Talos's field manager owns its fields
+/// through server-side apply. Returns `None` if there is nothing to convert.
+///
+/// talosctl, and Talos before v1.13, write objects with the operation `Update`. Without the
+/// conversion, a field that is removed from the manifest would stay in the object.
 pub fn as_applied(live: &Value) -> Option<Vec<Value>> {
-    let all = live["metadata"]["managedFields"]
-        .as_array()?
+    let entries = live["metadata"]["managedFields"].as_array()?;
+    let is_of_talos = |entry: &Value| {
+        let manager = &entry["manager"];
+        [MANAGER, "talosctl"].iter().any(|name| *manager == *name) && entry["subresource"].is_null()
+    };
+    let (of_talos, mut others): (Vec<Value>, Vec<Value>) =
+        entries.iter().cloned().partition(is_of_talos);
+    let mut applied = of_talos
         .iter()
-        .cloned();
-    let (own, mut others): (Vec<_>, Vec<_>) = all.partition(|it| {
-        [MANAGER, "talosctl"]
-            .iter()
-            .any(|name| it["manager"] == *name)
-            && it["subresource"].is_null()
-    });
-    let mut applied = own.iter().find(|it| it["operation"] == "Update")?.clone();
-    for entry in &own {
+        .find(|entry| entry["operation"] == "Update")?
+        .clone();
+    for entry in &of_talos {
         merge(&mut applied["fieldsV1"], &entry["fieldsV1"]);
     }
-    (applied["manager"], applied["operation"]) = (MANAGER.into(), "Apply".into());
+    applied["manager"] = MANAGER.into();
+    applied["operation"] = "Apply".into();
     others.push(applied);
     Some(others)
 }
@@ -153,39 +164,44 @@ fn merge(fields: &mut Value, more: &Value) {
     }
 }
 
-/// Whether another tool manages an object. The label `managed-by` proves nothing, because `helm template` writes it into inline manifests.
+/// Whether another tool manages an object. The label `managed-by` is ignored, because
+/// `helm template` also writes it into Talos's inline manifests.
 pub fn is_taken_over(live: &Value) -> bool {
     let metadata = &live["metadata"];
-    let mut managers = metadata["managedFields"].as_array().into_iter().flatten();
+    let owner = metadata["annotations"][OWNER].as_str();
     MARKS.iter().any(|mark| is_marked(metadata, mark))
-        || metadata["annotations"][OWNER]
-            .as_str()
-            .is_some_and(|it| it != INVENTORY)
-        || managers.any(|it| MANAGERS.iter().any(|name| it["manager"] == *name))
+        || owner.is_some_and(|inventory| inventory != INVENTORY)
+        || field_managers(metadata).any(|manager| MANAGERS.contains(&manager))
 }
 
-/// Whether Flux or Argo CD has marked an object. By default, Argo CD 2 only sets a label that charts use as well, so its field manager counts too.
+/// Whether Flux or Argo CD manages an object. By default, Argo CD 2 sets only the label
+/// `app.kubernetes.io/instance`. Helm charts set that label, too, so it counts only together with a
+/// field manager of Argo CD.
 pub(crate) fn is_of_git(live: &Value) -> bool {
     let metadata = &live["metadata"];
-    let mut managers = metadata["managedFields"]
-        .as_array()
-        .into_iter()
-        .flatten()
-        .filter_map(|it| it["manager"].as_str());
+    // The first mark is Helm's own.
     MARKS[1..].iter().any(|mark| is_marked(metadata, mark))
         || (is_marked(metadata, "app.kubernetes.io/instance")
-            && managers.any(|it| it.starts_with("argocd-")))
+            && field_managers(metadata).any(|manager| manager.starts_with("argocd-")))
+}
+
+fn field_managers(metadata: &Value) -> impl Iterator<Item = &str> {
+    let entries = metadata["managedFields"].as_array().into_iter().flatten();
+    entries.filter_map(|entry| entry["manager"].as_str())
 }
 
 fn is_marked(metadata: &Value, mark: &str) -> bool {
     !(metadata["annotations"][mark].is_null() && metadata["labels"][mark].is_null())
 }
 
-/// Whether the result of a dry run has other settings than the object.
+/// Whether applying a manifest would change the `live` object. `applied` is the result of a dry
+/// run.
 pub fn differs(live: Value, applied: Value) -> bool {
     settings(live) != settings(applied)
 }
 
+/// Reduces an object to what [`differs`] compares. Drops the status, the annotation [`OWNER`], and
+/// all metadata except labels and annotations.
 fn settings(mut object: Value) -> Option<Value> {
     let fields = object.as_object_mut()?;
     fields.remove("status");
@@ -195,31 +211,32 @@ fn settings(mut object: Value) -> Option<Value> {
         .cloned()
         .unwrap_or_default();
     annotations.remove(OWNER);
-    fields.insert(
-        "labels".to_owned(),
-        metadata
-            .get_mut("labels")
-            .map(Value::take)
-            .unwrap_or_default(),
-    );
+    let labels = metadata
+        .get_mut("labels")
+        .map(Value::take)
+        .unwrap_or_default();
+    fields.insert("labels".to_owned(), labels);
     fields.insert("annotations".to_owned(), annotations.into());
     Some(object)
 }
 
-/// Lists the objects of some states, as in `outdated: A, B; obsolete: C`; `None` if there are none.
+/// Lists the objects by state, as in `updated A, B; deleted C`. `words` has the states to list,
+/// each with its heading. Returns `None` if no object has one of these states.
 fn summary(objects: &[ManifestObject], words: &[(ManifestState, &str)]) -> Option<String> {
     let parts = words.iter().filter_map(|(state, word)| {
         let names: Vec<_> = objects
             .iter()
-            .filter(|it| it.state == *state)
-            .map(|it| it.name.clone())
+            .filter(|object| object.state == *state)
+            .map(|object| object.name.clone())
             .collect();
         (!names.is_empty()).then(|| format!("{word} {}", listed(&names)))
     });
-    Some(parts.collect::<Vec<_>>().join("; ")).filter(|it| !it.is_empty())
+    let text = parts.collect::<Vec<_>>().join("; ");
+    (!text.is_empty()).then_some(text)
 }
 
-/// Says what applying the manifests has done with these objects. The error names those that were `rejected`.
+/// Summarizes what applying the manifests has done, or returns `None` if there is nothing to
+/// report. Fails with a message if the API server has `rejected` any object.
 pub fn result(
     objects: &[ManifestObject],
     rejected: &[String],
@@ -242,10 +259,11 @@ pub fn result(
     Ok(summary(objects, &words)
         .into_iter()
         .chain(skipped)
-        .reduce(|one, other| format!("{one}; {other}")))
+        .reduce(|first, second| format!("{first}; {second}")))
 }
 
-/// Adds the objects that differ to the status of their cluster.
+/// Stores the objects that differ from their manifests in the cluster's status, and sets or removes
+/// the condition `ManifestsDiffer`.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
@@ -262,18 +280,19 @@ pub fn report(
         let text = format!(
             "Talos does not update the objects of its manifests, but a TalosOperation applyManifests does. {list}"
         );
-        let (text, generation) = (shorten(&text, LINE_MAX), cluster.metadata.generation);
         condition(
             &mut status.conditions,
             MANIFESTS_DIFFER,
             true,
             reason::MANIFESTS_DIFFER,
-            &text,
-            generation,
+            &shorten(&text, LINE_MAX),
+            cluster.metadata.generation,
             now,
         );
     } else {
-        status.conditions.retain(|it| it.type_ != MANIFESTS_DIFFER);
+        status
+            .conditions
+            .retain(|condition| condition.type_ != MANIFESTS_DIFFER);
     }
     status.manifests = objects;
 }

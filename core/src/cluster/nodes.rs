@@ -1,4 +1,5 @@
-//! The few fields of a Kubernetes Node that say what can run on it.
+//! Reads from Kubernetes Nodes where Pods can run, and matches Nodes against the node affinity of a
+//! volume.
 
 use crate::talos::membership::{is_powered_off, node_of};
 use ichor_crds::TalosMachine;
@@ -7,16 +8,17 @@ use serde::Deserialize;
 use std::collections::BTreeMap;
 
 const HOSTNAME: &str = "kubernetes.io/hostname";
-/// The only field that a selector can name.
+/// The only field that `matchFields` of a node selector can name.
 const NAME: &str = "metadata.name";
-/// Kubernetes, a cloud provider and Cilium set taints that begin so while a Node is not well.
+/// Prefixes of the taints that Kubernetes, a cloud provider or Cilium sets while a Node is
+/// unhealthy.
 const CONDITION_TAINTS: [&str; 3] = [
     "node.kubernetes.io/",
     "node.cloudprovider.kubernetes.io/",
     "node.cilium.io/agent-not-ready",
 ];
 
-/// A Node.
+/// The fields of a Kubernetes Node that Ichor reads.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct KubernetesNode {
@@ -62,37 +64,41 @@ pub(super) struct Condition {
 }
 
 pub(super) fn is_true(conditions: Option<&[Condition]>, kind: &str) -> bool {
-    let mut all = conditions.into_iter().flatten();
-    all.any(|condition| condition.kind == kind && condition.status == "True")
+    conditions
+        .into_iter()
+        .flatten()
+        .any(|condition| condition.kind == kind && condition.status == "True")
 }
 
 impl KubernetesNode {
-    /// Returns its name.
+    /// Returns the name of the Node.
     pub fn name(&self) -> &str {
         &self.metadata.name
     }
 
-    /// Whether it has this name or host name.
+    /// Whether `name` is the Node's name, or its label `kubernetes.io/hostname`.
     pub fn is_called(&self, name: &str) -> bool {
         self.name() == name || self.label(HOSTNAME) == Some(name)
     }
 
-    /// Whether its kubelet reports that it is ready.
+    /// Whether the kubelet reports that the Node is ready.
     pub fn is_ready(&self) -> bool {
         is_true(Some(&self.status.conditions), "Ready")
     }
 
-    /// Whether its kubelet is short of disk space, and admits no new Pods.
+    /// Whether the Node is short of disk space, so that the kubelet admits no new Pods.
     pub fn has_disk_pressure(&self) -> bool {
         is_true(Some(&self.status.conditions), DISK_PRESSURE)
     }
 
-    /// Whether Pods without tolerations may run on it when it is well.
+    /// Whether Pods without tolerations may run on the Node when it is healthy. Taints that only
+    /// mark an unhealthy Node are ignored.
     pub fn is_schedulable(&self) -> bool {
         let repels = |taint: &Taint| {
-            let mut prefixes = CONDITION_TAINTS.iter();
-            taint.effect != "PreferNoSchedule"
-                && !prefixes.any(|prefix| taint.key.starts_with(prefix))
+            let is_temporary = CONDITION_TAINTS
+                .iter()
+                .any(|prefix| taint.key.starts_with(prefix));
+            taint.effect != "PreferNoSchedule" && !is_temporary
         };
         !self.spec.unschedulable && !self.spec.taints.iter().any(repels)
     }
@@ -102,57 +108,66 @@ impl KubernetesNode {
     }
 }
 
-/// What the status of a cluster needs of all its Nodes.
+/// The facts about all Nodes that the status of a cluster needs.
 #[derive(Debug, Default)]
 pub struct NodeList {
-    /// Their names and system UUIDs.
+    /// The name and the system UUID of each Node.
     pub identities: Vec<(String, String)>,
-    /// The names of those that have `DiskPressure`.
+    /// The names of the Nodes that have `DiskPressure`.
     pub full: Vec<String>,
 }
 
-/// The schedulable Nodes of a cluster. If there are more healthy ones than are drained at once, the lists may be incomplete.
+/// The schedulable Nodes of a cluster, which could take the Pods of a drained Node.
+///
+/// The lists may be incomplete: Ichor stops listing Nodes when it has found more healthy Nodes than
+/// it drains at once.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Capacity {
-    /// The names of those that are ready.
+    /// The names of the Nodes that are ready.
     pub healthy: Vec<String>,
-    /// The names of the others.
+    /// The names of the Nodes that are not ready.
     pub sick: Vec<String>,
-    /// The names of the ready ones that have `DiskPressure`.
+    /// The names of the ready Nodes that have `DiskPressure`. They are also in `healthy`.
     pub full: Vec<String>,
 }
 
 impl Capacity {
-    /// Leaves out the Nodes of workers that Ichor has powered off. Nobody repairs them, so no drain waits for them [off-on-purpose].
+    /// Removes the workers that Ichor has powered off from `sick`. They are off on purpose, so a
+    /// drain must not wait for them to recover [off-on-purpose].
     #[must_use]
     pub fn without_off<'a>(mut self, machines: impl IntoIterator<Item = &'a TalosMachine>) -> Self {
-        let off = machines
+        let powered_off: Vec<String> = machines
             .into_iter()
-            .filter(|machine| is_powered_off(machine));
-        let nodes: Vec<String> = off.filter_map(node_of).collect();
-        self.sick.retain(|node| !nodes.contains(node));
+            .filter(|machine| is_powered_off(machine))
+            .filter_map(node_of)
+            .collect();
+        self.sick.retain(|node| !powered_off.contains(node));
         self
     }
 
-    /// Whether another Node could take the Pods of these now.
+    /// Whether a Node other than `nodes` is ready and has disk space for more Pods.
     pub fn has_room_beside(&self, nodes: &[String]) -> bool {
         self.healthy
             .iter()
             .any(|node| !nodes.contains(node) && !self.full.contains(node))
     }
 
-    /// Whether another Node is ready.
+    /// Whether a Node other than `nodes` is ready.
     pub fn has_healthy_beside(&self, nodes: &[String]) -> bool {
         self.healthy.iter().any(|node| !nodes.contains(node))
     }
 
-    /// Returns the other Nodes that could take their Pods when they are well again.
+    /// Returns the Nodes other than `nodes` that are not ready. They could take Pods once they
+    /// recover.
     pub fn sick_beside(&self, nodes: &[String]) -> Vec<String> {
-        let others = self.sick.iter().filter(|node| !nodes.contains(node));
-        others.cloned().collect()
+        self.sick
+            .iter()
+            .filter(|node| !nodes.contains(node))
+            .cloned()
+            .collect()
     }
 
-    /// Whether there is another Node, ready or not.
+    /// Whether there is a schedulable Node other than `nodes`, ready or not.
     pub fn has_any_beside(&self, nodes: &[String]) -> bool {
         self.has_healthy_beside(nodes) || !self.sick_beside(nodes).is_empty()
     }
@@ -181,27 +196,29 @@ struct Requirement {
 }
 
 impl NodeSelector {
-    /// Matches a Node as the scheduler does.
+    /// Whether the selector matches a Node, by the rules of the Kubernetes scheduler.
     pub(super) fn matches(&self, node: &KubernetesNode) -> bool {
         self.node_selector_terms.iter().any(|term| {
             let has_label = |wanted: &Requirement| wanted.accepts(node.label(&wanted.key));
             let has_name = |wanted: &Requirement| wanted.accepts(Some(node.name()));
+            // An empty term matches no Node.
             term.requirements().next().is_some()
                 && term.match_expressions.iter().all(has_label)
                 && term.match_fields.iter().all(has_name)
         })
     }
 
-    /// Whether it lists one of these names, under whichever key.
+    /// Whether any `In` requirement has a value that `is_wanted` accepts, regardless of its key.
     pub(super) fn lists(&self, is_wanted: impl Fn(&str) -> bool) -> bool {
-        let requirements = self.node_selector_terms.iter().flat_map(Term::requirements);
-        let lists = requirements.filter(|requirement| requirement.operator == "In");
-        lists
-            .flat_map(|list| &list.values)
+        self.node_selector_terms
+            .iter()
+            .flat_map(Term::requirements)
+            .filter(|requirement| requirement.operator == "In")
+            .flat_map(|requirement| &requirement.values)
             .any(|value| is_wanted(value))
     }
 
-    /// Whether only Nodes that it lists by name can match.
+    /// Whether the selector can match only Nodes that it lists by name or host name.
     pub(super) fn is_by_name(&self) -> bool {
         let is_list = |wanted: &Requirement| {
             wanted.operator == "In" && [HOSTNAME, NAME].contains(&wanted.key.as_str())
@@ -219,7 +236,8 @@ impl Term {
 }
 
 impl Requirement {
-    /// An operator that Ichor does not know accepts every Node, so that no data is overlooked.
+    /// Whether a Node's label or field meets the requirement. An unknown operator accepts every
+    /// Node, so that no Node with data of the volume is overlooked.
     fn accepts(&self, value: Option<&str>) -> bool {
         let is_listed = self
             .values

@@ -1,5 +1,9 @@
-//! Reports the Nodes of a cluster that are short of disk space. Talos does not know that condition, and one list serves all machines.
+//! Reports the Nodes of a cluster that are short of disk space.
+//!
+//! Talos does not know the Node condition `DiskPressure`, so Ichor reads it from Kubernetes. The
+//! result is stored in the TalosCluster, because one list of Nodes covers all machines.
 
+use crate::HasConditions as _;
 use ichor_crds::conditions::DISK_PRESSURE;
 use ichor_crds::{TalosCluster, TalosClusterStatus, condition};
 use k8s_openapi::jiff::Timestamp;
@@ -7,7 +11,8 @@ use k8s_openapi::jiff::Timestamp;
 /// Maximum number of Nodes in the condition.
 const NODES_MAX: usize = 32;
 
-/// Sets or removes the condition `DiskPressure`.
+/// Lists these Nodes in the cluster's condition `DiskPressure`, or removes the condition if there
+/// are none.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
@@ -15,7 +20,10 @@ pub fn report(
     now: Timestamp,
 ) {
     if nodes.is_empty() {
-        return status.conditions.retain(|one| one.type_ != DISK_PRESSURE);
+        status
+            .conditions
+            .retain(|condition| condition.type_ != DISK_PRESSURE);
+        return;
     }
     let list = nodes.get(..NODES_MAX).unwrap_or(nodes).join(", ");
     condition(
@@ -29,12 +37,13 @@ pub fn report(
     );
 }
 
-/// Returns the names of the Nodes in that condition.
+/// Returns the names of the Nodes in the cluster's condition `DiskPressure`.
 pub(crate) fn nodes(cluster: &TalosCluster) -> Vec<String> {
-    let conditions = cluster.status.iter().flat_map(|status| &status.conditions);
-    let lists = conditions.filter(|one| one.type_ == DISK_PRESSURE);
-    lists
-        .flat_map(|list| list.message.split(", "))
+    cluster
+        .conditions()
+        .iter()
+        .filter(|condition| condition.type_ == DISK_PRESSURE)
+        .flat_map(|condition| condition.message.split(", "))
         .map(str::to_owned)
         .collect()
 }

@@ -1,13 +1,17 @@
-//! Which upgrades the machines of a cluster can take [no-skipped-minors].
+//! Decides to which versions of Talos and Kubernetes the machines of a cluster can be upgraded
+//! [no-skipped-minors].
 //!
-//! An upgrade leaves machines alone that run a newer minor release than its target. So a cluster whose machines differ can always go on: with the
-//! next minor release of its oldest machines.
+//! An upgrade skips the machines that already run a newer minor release than its target. So a
+//! cluster with mixed versions can always continue with the next minor release of its oldest
+//! machines.
 
+use crate::MachineExt as _;
 use crate::common::version::{Minor, is_older, numbers};
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::without_variant;
 
-/// The newest known patch release of each Talos that a machine may pass on its way to a newer one.
+/// The newest known patch release of each minor release of Talos that can be an intermediate step
+/// of an upgrade.
 const TALOS_STEPS: [&str; 4] = ["v1.10.9", "v1.11.6", "v1.12.11", "v1.13.9"];
 
 /// The versions that a machine runs, as far as they are known.
@@ -15,7 +19,7 @@ const TALOS_STEPS: [&str; 4] = ["v1.10.9", "v1.11.6", "v1.12.11", "v1.13.9"];
 pub struct Running<'a> {
     /// The version of Talos.
     pub talos: Option<&'a str>,
-    /// The version of its kubelet.
+    /// The version of the kubelet.
     pub kubernetes: Option<&'a str>,
 }
 
@@ -29,22 +33,19 @@ pub enum Product {
 }
 
 impl<'a> Running<'a> {
-    /// Reads the status of a machine.
+    /// Reads the versions from the status of a machine.
     pub fn of(machine: &'a TalosMachine) -> Self {
-        let status = machine.status.as_ref();
-        let kubernetes = status.and_then(|it| it.kubernetes_version.as_deref());
         Self {
-            talos: status.and_then(|it| it.talos_version.as_deref()),
-            kubernetes: kubernetes.map(without_variant),
+            talos: machine.talos_version(),
+            kubernetes: machine.kubernetes_version().map(without_variant),
         }
     }
 
-    /// Does the same for a machine that has joined its cluster. Any other reports the version that it has booted.
+    /// Reads the versions of a machine that has joined its cluster. Returns `None` for any other
+    /// machine, because its status has only the version that it happened to boot.
     pub fn joined(machine: &'a TalosMachine) -> Option<Self> {
-        let status = machine.status.as_ref()?;
-        let has_joined =
-            status.node_name.is_some() && status.stage.as_deref() != Some("maintenance");
-        (has_joined && status.talos_version.is_some()).then(|| Self::of(machine))
+        let has_joined = machine.node_name().is_some() && machine.stage() != Some("maintenance");
+        (has_joined && machine.talos_version().is_some()).then(|| Self::of(machine))
     }
 
     /// Returns the version of a product.
@@ -59,7 +60,8 @@ impl<'a> Running<'a> {
         Minor::of(self.version(product)?)
     }
 
-    /// Whether an upgrade to this version leaves the machine alone.
+    /// Whether the machine runs a newer minor release than `version`, so that an upgrade to
+    /// `version` skips the machine.
     pub fn is_beyond(&self, product: Product, version: &str) -> bool {
         let both = self.minor(product).zip(Minor::of(version));
         both.is_some_and(|(own, target)| own > target)
@@ -67,7 +69,7 @@ impl<'a> Running<'a> {
 }
 
 impl Product {
-    /// Returns its name.
+    /// Returns the name of the product for messages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Talos => "Talos",
@@ -76,11 +78,12 @@ impl Product {
     }
 }
 
-/// Says why these machines cannot be upgraded to a release; empty if they can.
+/// Returns the reasons why these machines cannot be upgraded to `target`, or an empty list if they
+/// can.
 pub fn refusals(product: Product, machines: &[Running<'_>], target: Minor) -> Vec<String> {
     let name = product.name();
-    let oldest = machines.iter().filter_map(|it| it.minor(product)).min();
-    let step = oldest.and_then(|oldest| {
+    let oldest = oldest_minor(product, machines);
+    let wrong_step = oldest.and_then(|oldest| {
         if target < oldest {
             return Some(downgrade(name, oldest));
         }
@@ -88,15 +91,23 @@ pub fn refusals(product: Product, machines: &[Running<'_>], target: Minor) -> Ve
     });
     let mut upgraded = machines
         .iter()
-        .filter(|it| it.minor(product) <= Some(target));
-    let support = upgraded.find_map(|machine| match product {
-        Product::Talos => unsupported_by(target, machine),
-        Product::Kubernetes => unsupported_on(target, machine),
+        .filter(|machine| machine.minor(product) <= Some(target));
+    let incompatibility = upgraded.find_map(|machine| match product {
+        Product::Talos => kubelet_too_old(target, machine),
+        Product::Kubernetes => unsupported_kubernetes(target, machine),
     });
-    step.into_iter().chain(support).collect()
+    wrong_step.into_iter().chain(incompatibility).collect()
 }
 
-/// Says that a version is older than the minor release that runs.
+fn oldest_minor(product: Product, machines: &[Running<'_>]) -> Option<Minor> {
+    machines
+        .iter()
+        .filter_map(|machine| machine.minor(product))
+        .min()
+}
+
+/// Returns the refusal for a version that is older than the running minor release. `name` is the
+/// name of the product. The text has no subject, and begins with "is older".
 pub fn downgrade(name: &str, runs: Minor) -> String {
     let rule = if name == Product::Talos.name() {
         "a downgrade goes back one minor release at most, and needs ichor upgrade talos --downgrade"
@@ -106,7 +117,8 @@ pub fn downgrade(name: &str, runs: Minor) -> String {
     format!("is older than the running {name} {runs}: {rule}")
 }
 
-/// Says that a version is too far ahead of the minor release that runs.
+/// Returns the refusal for a version that skips a minor release. `name` is the name of the product.
+/// The text has no subject, and begins with "skips".
 pub fn skip(name: &str, runs: Minor) -> String {
     let next = runs.next();
     let known = TALOS_STEPS
@@ -118,8 +130,11 @@ pub fn skip(name: &str, runs: Minor) -> String {
     )
 }
 
-/// A machine that has joined with an old Talos may have a kubelet that is too new for it. Each upgrade of Talos makes that better.
-fn unsupported_by(talos: Minor, machine: &Running<'_>) -> Option<String> {
+/// Refuses an upgrade to a Talos that no longer supports the machine's kubelet.
+///
+/// A kubelet that is too new is not refused. A machine that has joined with an old Talos can have
+/// such a kubelet, and each upgrade of Talos narrows the gap.
+fn kubelet_too_old(talos: Minor, machine: &Running<'_>) -> Option<String> {
     let kubernetes = machine.minor(Product::Kubernetes)?;
     let (oldest, newest) = talos.kubernetes();
     (kubernetes < oldest).then(|| {
@@ -129,81 +144,90 @@ fn unsupported_by(talos: Minor, machine: &Running<'_>) -> Option<String> {
     })
 }
 
-fn unsupported_on(kubernetes: Minor, machine: &Running<'_>) -> Option<String> {
+/// Refuses an upgrade to a Kubernetes that the machine's Talos does not support.
+fn unsupported_kubernetes(kubernetes: Minor, machine: &Running<'_>) -> Option<String> {
     let talos = machine
         .minor(Product::Talos)
-        .filter(|it| !it.runs(kubernetes))?;
+        .filter(|talos| !talos.runs(kubernetes))?;
     let (oldest, newest) = talos.kubernetes();
-    let first = if kubernetes > newest {
+    let remedy = if kubernetes > newest {
         "upgrade Talos first"
     } else {
         "choose a newer Kubernetes"
     };
     Some(format!(
-        "the cluster runs Talos {talos}, which supports Kubernetes {oldest} to {newest}: {first}"
+        "the cluster runs Talos {talos}, which supports Kubernetes {oldest} to {newest}: {remedy}"
     ))
 }
 
-/// Returns the version to which the oldest machines go first, if `target` would skip a minor release for them. No machine runs a newer patch
-/// release of it.
+/// Returns the intermediate version for the oldest machines, if `target` would skip a minor release
+/// for them. It is the newest patch release of their next minor release that Ichor knows or that a
+/// machine already runs.
 pub fn next_step(product: Product, machines: &[Running<'_>], target: &str) -> Option<String> {
-    let oldest = machines.iter().filter_map(|it| it.minor(product)).min()?;
+    let oldest = oldest_minor(product, machines)?;
     let target = Minor::of(target)?;
     if target < oldest || !oldest.skips_minor(target) {
         return None;
     }
-    let running = machines.iter().filter_map(|it| it.version(product));
-    let known = TALOS_STEPS
-        .into_iter()
-        .filter(|_| product == Product::Talos);
-    let releases = running.chain(known);
-    let releases = releases.filter(|it| Minor::of(it) == Some(oldest.next()) && !it.contains('-'));
-    let newest = releases.max_by_key(|it| numbers(it));
-    Some(newest.map_or_else(|| format!("{}.0", oldest.next()), str::to_owned))
+    let next = oldest.next();
+    let known_steps: &[&str] = match product {
+        Product::Talos => &TALOS_STEPS,
+        Product::Kubernetes => &[],
+    };
+    let newest = machines
+        .iter()
+        .filter_map(|machine| machine.version(product))
+        .chain(known_steps.iter().copied())
+        .filter(|version| Minor::of(version) == Some(next) && !version.contains('-'))
+        .max_by_key(|version| numbers(version));
+    Some(newest.map_or_else(|| format!("{next}.0"), str::to_owned))
 }
 
-/// Returns those of the `offered` versions of Talos that upgrade one of these machines and downgrade none, the newest first. Previews are left out.
+/// Returns the `offered` versions of Talos that would upgrade at least one machine and downgrade
+/// none, newest first. Pre-releases are left out.
 pub fn talos_choices(machines: &[Running<'_>], mut offered: Vec<String>) -> Vec<String> {
     offered.retain(|version| {
         let is_release = version
             .chars()
-            .all(|it| it.is_ascii_digit() || "v.".contains(it));
-        let Some(target) = Minor::of(version).filter(|it| is_release && it.is_known_talos()) else {
+            .all(|character| character.is_ascii_digit() || "v.".contains(character));
+        let Some(target) = Minor::of(version).filter(|minor| is_release && minor.is_known_talos())
+        else {
             return false;
         };
-        let upgraded = machines
+        let running: Vec<&str> = machines
             .iter()
-            .filter(|it| !it.is_beyond(Product::Talos, version));
-        let running: Vec<&str> = upgraded.filter_map(|it| it.talos).collect();
-        running.iter().any(|it| it != version)
-            && !running.iter().any(|it| is_older(version, it))
+            .filter(|machine| !machine.is_beyond(Product::Talos, version))
+            .filter_map(|machine| machine.talos)
+            .collect();
+        running.iter().any(|current| current != version)
+            && !running.iter().any(|current| is_older(version, current))
             && refusals(Product::Talos, machines, target).is_empty()
     });
-    offered.sort_by_key(|it| std::cmp::Reverse(numbers(it)));
+    offered.sort_by_key(|version| std::cmp::Reverse(numbers(version)));
     offered
 }
 
-/// A minor release of Kubernetes.
+/// A minor release of Kubernetes, as a candidate for an upgrade.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Release {
-    /// Its numbers.
+    /// The minor release, such as v1.36.
     pub minor: Minor,
-    /// Why the cluster cannot be upgraded to it; empty if it fits.
+    /// The reasons why the cluster cannot be upgraded to this release. Empty if it can.
     pub refusals: Vec<String>,
 }
 
-/// Returns the next minor release of Kubernetes, and the one that the oldest kubelet runs. No other can fit [no-skipped-minors].
+/// Returns the only two candidates for an upgrade of Kubernetes [no-skipped-minors]: the minor
+/// release after that of the oldest kubelet, and that kubelet's own. Machines with an upgrade hold
+/// are ignored.
 pub fn kubernetes_releases<'a>(
     machines: impl IntoIterator<Item = &'a TalosMachine>,
 ) -> Option<[Release; 2]> {
-    let free = machines
+    let running: Vec<_> = machines
         .into_iter()
-        .filter(|machine| !machine.has_upgrade_hold());
-    let running: Vec<_> = free.filter_map(Running::joined).collect();
-    let oldest = running
-        .iter()
-        .filter_map(|machine| machine.minor(Product::Kubernetes))
-        .min()?;
+        .filter(|machine| !machine.has_upgrade_hold())
+        .filter_map(Running::joined)
+        .collect();
+    let oldest = oldest_minor(Product::Kubernetes, &running)?;
     Some([oldest.next(), oldest].map(|minor| Release {
         minor,
         refusals: refusals(Product::Kubernetes, &running, minor),
@@ -242,7 +266,7 @@ mod tests {
     fn advance(mixture: &mut Mixture, spec: [u32; 2]) -> bool {
         let texts: Vec<_> = mixture
             .iter()
-            .map(|it| it.map(|it| format!("v1.{it}.1")))
+            .map(|minors| minors.map(|minor| format!("v1.{minor}.1")))
             .collect();
         let machines: Vec<_> = texts
             .iter()
@@ -259,9 +283,9 @@ mod tests {
             let version = next_step(product, &machines, &wanted).unwrap_or(wanted);
             let target = Minor::of(&version).expect("a version");
             let number = Minor::new(1, 0).behind(target);
-            let is_needed = mixture.iter().any(|it| it[at] < number);
+            let is_needed = mixture.iter().any(|minors| minors[at] < number);
             if is_needed && refusals(product, &machines, target).is_empty() {
-                for machine in mixture.iter_mut().filter(|it| it[at] < number) {
+                for machine in mixture.iter_mut().filter(|minors| minors[at] < number) {
                     assert_eq!(machine[at] + 1, number, "a minor release is skipped");
                     machine[at] = number;
                 }
@@ -271,15 +295,17 @@ mod tests {
         false
     }
 
-    /// A machine that was on hold has a Kubernetes that its Talos supports. One that joins late has the Kubernetes of the cluster.
+    /// A machine that was on hold runs a Kubernetes that its Talos supports. A machine that joins
+    /// late runs the Kubernetes of the cluster.
     #[test]
     fn admitted_upgrades_lead_from_every_mixture_to_the_spec() {
-        let pairs = (9..=14).flat_map(|talos| (talos + 18..=talos + 23).map(move |it| [talos, it]));
+        let pairs = (9..=14)
+            .flat_map(|talos| (talos + 18..=talos + 23).map(move |kubernetes| [talos, kubernetes]));
         let pairs: Vec<[u32; 2]> = pairs.collect();
         for &spec in &pairs {
             let older = pairs
                 .iter()
-                .filter(|it| it[0] <= spec[0] && it[1] <= spec[1]);
+                .filter(|pair| pair[0] <= spec[0] && pair[1] <= spec[1]);
             for &held in older {
                 for late in 9..=spec[0] {
                     let start = vec![spec, held, [late, spec[1]]];

@@ -1,4 +1,5 @@
-//! Reports the Nodes of a cluster that have no approved TalosMachine. They get no patch and no upgrade, and no shutdown reaches them.
+//! Reports the Nodes of a cluster that have no approved TalosMachine. Ichor does not patch, upgrade
+//! or shut down their machines.
 
 use crate::common::text::{listed, namespace_flag};
 use crate::talos::identity::has_uuid_of;
@@ -9,8 +10,9 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 
-/// Returns the names of the Nodes that no approved machine has. `nodes` are names with system UUIDs. As in discovery, a Node without a UUID is
-/// no orphan (record 0136).
+/// Returns the names of the Nodes that match no approved machine, neither by name nor by UUID.
+/// `nodes` holds the name and the system UUID of each Node. A Node without a UUID is not reported,
+/// because discovery does not count it as an orphan either (record 0136).
 pub fn strays(nodes: &[(String, String)], machines: &[&TalosMachine]) -> Vec<String> {
     let approved = || machines.iter().filter(|machine| machine.is_approved());
     let names: BTreeSet<String> = approved().filter_map(|machine| node_of(machine)).collect();
@@ -26,7 +28,8 @@ pub fn strays(nodes: &[(String, String)], machines: &[&TalosMachine]) -> Vec<Str
         .collect()
 }
 
-/// Updates the condition `UnmanagedNodes`.
+/// Lists the `strays` in the condition `UnmanagedNodes`, or removes the condition if there are
+/// none.
 pub fn report(
     status: &mut TalosClusterStatus,
     cluster: &TalosCluster,
@@ -34,7 +37,10 @@ pub fn report(
     now: Timestamp,
 ) {
     if strays.is_empty() {
-        return status.conditions.retain(|one| one.type_ != UNMANAGED_NODES);
+        status
+            .conditions
+            .retain(|condition| condition.type_ != UNMANAGED_NODES);
+        return;
     }
     let flags = format!(
         "--cluster {}{}",

@@ -1,13 +1,14 @@
-//! What a UPS reports through NUT's server, in the protocol of RFC 9271.
+//! Builds the requests to a Network UPS Tools (NUT) server, and parses its responses (RFC 9271).
 
 use std::time::Duration;
 
-/// The variable with the flags of a UPS.
+/// The NUT variable with the status flags of a UPS, such as `OL` (on line) and `OB` (on battery).
 pub const STATUS: &str = "ups.status";
-/// The variable with the seconds that the battery lasts. Not every UPS has it.
+/// The NUT variable with the remaining runtime of the battery, in seconds. Not every UPS has it.
 pub const RUNTIME: &str = "battery.runtime";
 
-/// The variable with the runtime at which the battery counts as low, so that NUT begins its own shutdown.
+/// The NUT variable with the runtime at which the battery counts as low. NUT then begins its own
+/// shutdown.
 pub const LOW_RUNTIME: &str = "battery.runtime.low";
 
 /// The state of a UPS.
@@ -19,26 +20,27 @@ pub struct UpsReading {
     pub runtime: Option<Duration>,
     /// The runtime at which the battery counts as low, if the UPS reports it.
     pub low_runtime: Option<Duration>,
-    /// Whether its flags agree.
+    /// Any unusual combination of status flags.
     pub flags: Flags,
 }
 
 /// What the flags of a UPS say beyond its supply.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Flags {
-    /// They agree.
+    /// The flags show nothing unusual.
     Plain,
     /// `CAL`: the UPS empties its battery on purpose.
     Calibrating,
-    /// `OL DISCHRG LB`, which some models report in an outage, and others in a calibration.
+    /// `OL DISCHRG LB`: the battery is low and discharging, although the UPS reports mains power.
+    /// Some models report this in an outage, and others in a calibration.
     EmptyOnMains,
-    /// `FSD OL`
+    /// `FSD OL`: a forced shutdown is set, although the UPS has mains power.
     ForcedOnMains,
-    /// `OL OB`
+    /// `OL OB`: the UPS reports mains power and battery power at once.
     BothSupplies,
-    /// `OL BYPASS`
+    /// `OL BYPASS`: the mains bypass the UPS, so the battery does not protect the load.
     Bypassed,
-    /// `OL RB`
+    /// `OL RB`: the battery must be replaced.
     WornOut,
 }
 
@@ -49,11 +51,13 @@ pub enum Supply {
     Mains,
     /// The battery.
     Battery,
-    /// The battery, which is low. Or NUT has begun a forced shutdown, after which the UPS cuts its outlets.
+    /// The battery, which is either low or subject to a forced shutdown by NUT. After a forced
+    /// shutdown, the UPS turns off its outlets.
     LowBattery,
 }
 
-/// Why a UPS cannot be read. The texts repeat nothing of an answer, because the server may be another program [never-show-secrets].
+/// Why a UPS cannot be read. The messages never quote a response, because the server may be another
+/// program that sends confidential data [never-show-secrets].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[allow(missing_docs, reason = "each has its text")]
 pub enum UpsError {
@@ -85,11 +89,12 @@ pub fn request(ups: &str, variable: &str) -> String {
 }
 
 impl UpsReading {
-    /// Reads the answers for [`STATUS`], [`RUNTIME`] and [`LOW_RUNTIME`]. Only the first one must have a value.
+    /// Parses the responses for [`STATUS`], [`RUNTIME`] and [`LOW_RUNTIME`]. Only the status is
+    /// required.
     pub fn parse(status: &str, runtime: &str, low_runtime: &str) -> Result<Self, UpsError> {
         let flags: Vec<_> = value(status, STATUS)?.split_whitespace().collect();
         let has = |flag: &str| flags.contains(&flag);
-        // A calibration empties the battery while the mains are there.
+        // A calibration drains the battery although mains power is available, so it is no outage.
         let supply = if has("CAL") {
             Supply::Mains
         } else if has("OB") && (has("LB") || has("FSD")) {
@@ -130,15 +135,14 @@ fn seconds(line: &str, variable: &str) -> Option<Duration> {
     Duration::try_from_secs_f64(number).ok()
 }
 
-/// Returns the value in `VAR rack ups.status "OB LB"`.
+/// Returns the quoted value in a response such as `VAR rack ups.status "OB LB"`.
 fn value<'a>(line: &'a str, variable: &str) -> Result<&'a str, UpsError> {
     let words: Vec<_> = line.trim_end().splitn(4, ' ').collect();
     match words[..] {
-        ["VAR", _, name, quoted] if name == variable => {
-            let opened = quoted.strip_prefix('"');
-            let value = opened.and_then(|rest| rest.strip_suffix('"'));
-            value.ok_or(UpsError::NotNut)
-        }
+        ["VAR", _, name, quoted] if name == variable => quoted
+            .strip_prefix('"')
+            .and_then(|rest| rest.strip_suffix('"'))
+            .ok_or(UpsError::NotNut),
         ["ERR", "UNKNOWN-UPS", ..] => Err(UpsError::UnknownUps),
         ["ERR", "ACCESS-DENIED", ..] => Err(UpsError::Denied),
         ["ERR", ..] => Err(UpsError::NoData),

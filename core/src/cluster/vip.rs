@@ -1,6 +1,8 @@
-//! Keeps a control plane that can hold the virtual IP address (VIP) of the endpoint [endpoint-survives].
+//! Tracks which control planes can hold the virtual IP address (VIP) of the cluster's endpoint, so
+//! that the last of them is not removed [endpoint-survives].
 //!
-//! The status of the cluster remembers the address, because no machine shows it after the last control plane that had it is gone.
+//! The status of the cluster remembers the VIP. Once the last control plane with the VIP is gone,
+//! no machine reports it any more.
 
 use crate::common::text::host_of;
 use crate::talos::membership::is_in_maintenance;
@@ -13,26 +15,32 @@ use std::net::IpAddr;
 /// Maximum number of control planes in the status.
 const NAMES_MAX: usize = 64;
 
-/// Finds the VIP of the endpoint in the statuses of the approved `control_planes`. Any VIP may be behind a host name, so the one that most of
-/// them have is taken.
+/// Finds the VIP of the endpoint in the statuses of the approved `control_planes`, or else keeps
+/// the remembered VIP. If the endpoint is a host name, it could resolve to any VIP, so Ichor takes
+/// the VIP that most control planes have.
 pub fn observe(cluster: &TalosCluster, control_planes: &[&TalosMachine]) -> Option<EndpointVip> {
-    let host = host_of(&cluster.spec.endpoint);
-    let host: Option<IpAddr> = host.parse().ok();
+    let host: Option<IpAddr> = host_of(&cluster.spec.endpoint).parse().ok();
     let serves_endpoint = |address: &&String| host.is_none() || address.parse().ok() == host;
     let holders = |address: &str| {
-        let holders = control_planes.iter().filter(|it| can_hold(it, address));
-        let mut names: Vec<String> = holders.map(|it| it.name_any()).collect();
+        let mut names: Vec<String> = control_planes
+            .iter()
+            .filter(|machine| can_hold(machine, address))
+            .map(|machine| machine.name_any())
+            .collect();
         names.sort();
         names.truncate(NAMES_MAX);
         names
     };
-    let statuses = control_planes.iter().flat_map(|it| &it.status);
-    let configured = statuses
-        .flat_map(|it| &it.virtual_addresses)
+    let configured = control_planes
+        .iter()
+        .flat_map(|machine| &machine.status)
+        .flat_map(|status| &status.virtual_addresses)
         .filter(serves_endpoint)
         .max_by_key(|address| (holders(address).len(), *address));
-    let remembered = of(cluster).filter(|it| !is_given_up(cluster, it, control_planes));
-    let remembered = remembered.map(|it| &it.address).filter(serves_endpoint);
+    let remembered = stored_vip(cluster)
+        .filter(|vip| !is_given_up(cluster, vip, control_planes))
+        .map(|vip| &vip.address)
+        .filter(serves_endpoint);
     let address = configured.or(remembered)?;
     Some(EndpointVip {
         address: address.clone(),
@@ -40,41 +48,51 @@ pub fn observe(cluster: &TalosCluster, control_planes: &[&TalosMachine]) -> Opti
     })
 }
 
-/// Whether a person has removed the VIP from a control plane that still has a configuration. An old acceptance alone says nothing about one that
-/// is gone or wiped.
+/// Whether a person has removed the VIP on purpose: `spec.accept` allows the removal, and a control
+/// plane that had the VIP still has a configuration. The acceptance alone is not enough. It may be
+/// old, and the VIP may have vanished only because its control plane was removed or wiped.
 fn is_given_up(
     cluster: &TalosCluster,
     vip: &EndpointVip,
     control_planes: &[&TalosMachine],
 ) -> bool {
     let removal = Acceptance::new(Acceptance::REMOVE_ADDRESS, &vip.address);
-    let mut configured = control_planes.iter().filter(|it| !is_in_maintenance(it));
+    let mut configured = control_planes
+        .iter()
+        .filter(|machine| !is_in_maintenance(machine));
     cluster.spec.accept.contains(&removal)
-        && configured.any(|it| vip.control_planes.contains(&it.name_any()))
+        && configured.any(|machine| vip.control_planes.contains(&machine.name_any()))
 }
 
-/// Returns the VIP that control planes must be able to hold, unless a person has accepted that some cannot.
+/// Returns the VIP that control planes must be able to hold. Returns `None` if the endpoint has no
+/// VIP, or if `spec.accept` waives the requirement.
 pub(crate) fn required(cluster: &TalosCluster) -> Option<&str> {
-    let address = &of(cluster)?.address;
+    let address = &stored_vip(cluster)?.address;
     let waiver = Acceptance::new(Acceptance::WITHOUT_VIP, address);
     (!cluster.spec.accept.contains(&waiver)).then_some(address)
 }
 
-/// Returns the VIP if this is the only one of several control planes that can hold it.
+/// Returns the required VIP if the cluster would lose it without `machine`: other control planes
+/// remain, but none of them can hold the VIP.
 pub(crate) fn lost_without<'a>(cluster: &'a TalosCluster, machine: &str) -> Option<&'a str> {
-    let (vip, address) = of(cluster).zip(required(cluster))?;
+    let vip = stored_vip(cluster)?;
+    let address = required(cluster)?;
     let others_remain = cluster.status.as_ref()?.control_planes? > 1;
     (others_remain && vip.control_planes == [machine]).then_some(address)
 }
 
 /// Whether the machine runs a configuration with this VIP.
 pub(crate) fn can_hold(machine: &TalosMachine, address: &str) -> bool {
-    let mut own = machine.status.iter().flat_map(|it| &it.virtual_addresses);
-    own.any(|it| it == address)
+    machine
+        .status
+        .iter()
+        .flat_map(|status| &status.virtual_addresses)
+        .any(|vip| vip == address)
 }
 
-/// Says why a restore without a controller must not begin: the `patches` give a control plane the VIP of the endpoint, and none of those that
-/// remain has it. Saved objects have no status that would remember the VIP.
+/// Refuses a restore without a controller if none of the remaining `control_planes` can hold the
+/// VIP of the endpoint. The saved objects have no status that remembers the VIP, so the `patches`
+/// show whether the endpoint is a VIP.
 pub fn missing_in_restore(
     cluster: &TalosCluster,
     patches: &[TalosConfigPatch],
@@ -82,12 +100,14 @@ pub fn missing_in_restore(
 ) -> Option<String> {
     let host: IpAddr = host_of(&cluster.spec.endpoint).parse().ok()?;
     let address = host.to_string();
-    let mut configs = patches
+    let is_vip = patches
         .iter()
-        .filter_map(|it| Config::parse(&it.spec.patch).ok());
-    let is_vip = configs.any(|config| virtual_addresses(&config).contains(&host));
+        .filter_map(|patch| Config::parse(&patch.spec.patch).ok())
+        .any(|config| virtual_addresses(&config).contains(&host));
     let waiver = Acceptance::new(Acceptance::WITHOUT_VIP, &address);
-    let is_held = control_planes.iter().any(|it| can_hold(it, &address));
+    let is_held = control_planes
+        .iter()
+        .any(|machine| can_hold(machine, &address));
     (is_vip && !is_held && !cluster.spec.accept.contains(&waiver)).then(|| {
         format!(
             "none of these control planes can hold the VIP {address} of the endpoint, so the restore could not finish. Add the VIP to one with \
@@ -96,7 +116,7 @@ pub fn missing_in_restore(
     })
 }
 
-/// Says how control planes get a VIP.
+/// Returns the remedy for control planes that lack the VIP.
 pub(crate) fn remedy(address: &str) -> String {
     let waiver = Acceptance::new(Acceptance::WITHOUT_VIP, address);
     format!(
@@ -104,7 +124,7 @@ pub(crate) fn remedy(address: &str) -> String {
     )
 }
 
-fn of(cluster: &TalosCluster) -> Option<&EndpointVip> {
+fn stored_vip(cluster: &TalosCluster) -> Option<&EndpointVip> {
     cluster.status.as_ref()?.endpoint_vip.as_ref()
 }
 
@@ -122,7 +142,8 @@ mod tests {
             "machine: {network: {interfaces: [{interface: eth0, vip: {ip: 10.5.0.9}}]}}";
         let mut cluster = snapshot(OperationKind::Reboot).cluster.expect("a cluster");
         cluster.spec.endpoint = "https://10.5.0.9:6443".to_owned();
-        // The patch, whether the control plane has the VIP, whether its loss is accepted, and whether the restore is refused.
+        // Columns: the patch, whether the control plane has the VIP, whether the loss of the VIP is
+        // accepted, and whether the restore is refused.
         for (text, holds, is_waived, want) in [
             (DOCUMENT, false, false, true),
             (INTERFACE, false, false, true),
@@ -145,7 +166,8 @@ mod tests {
     #[test]
     fn the_vip_of_the_endpoint_is_remembered_until_a_person_gives_it_up() {
         let mut cluster = snapshot(OperationKind::Reboot).cluster.expect("a cluster");
-        // The host of the endpoint, the VIPs of two control planes, whether the removal is accepted, and the VIP with its control planes.
+        // Columns: the host of the endpoint, the VIPs of two control planes, whether the removal is
+        // accepted, and the expected VIP with its control planes.
         for (host, addresses, is_removed, want) in [
             ("10.5.0.9", ["", ""], false, ""),
             ("10.5.0.9", ["10.5.0.8", "10.5.0.8"], false, ""),
@@ -176,7 +198,7 @@ mod tests {
             let vip = observe(&cluster, &machines.each_ref());
             let found = vip
                 .iter()
-                .flat_map(|it| [&it.address].into_iter().chain(&it.control_planes));
+                .flat_map(|vip| [&vip.address].into_iter().chain(&vip.control_planes));
             let found: Vec<&str> = found.map(String::as_str).collect();
             assert_eq!(found.join(" "), want, "{host} {addresses:?}");
             cluster.status.get_or_insert_default().endpoint_vip = vip;

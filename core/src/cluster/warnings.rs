@@ -1,8 +1,11 @@
-//! The warnings of admission that a command also gives in its own plan. Kubernetes passes on only their texts, so both sides take them from here.
+//! The admission warnings that the command line also prints in its own plan.
+//!
+//! Kubernetes passes on only the text of a warning. The webhook and the command line both take the
+//! texts from here, so that the command line can recognize a warning that it has already printed.
 
 use ichor_crds::ABANDON;
 
-/// A warning that the command line does not print twice.
+/// An admission warning that the plan of a command already contains.
 #[derive(Clone, Copy, Debug)]
 pub enum Planned {
     /// One of two control planes reboots.
@@ -14,14 +17,14 @@ pub enum Planned {
 }
 
 impl Planned {
-    /// All of them.
+    /// Every variant.
     pub const ALL: [Self; 3] = [
         Self::NoQuorum,
         Self::AbandonedCluster,
         Self::AbandonedMachine,
     ];
 
-    /// Returns the warning.
+    /// Returns the text of the warning.
     pub fn text(self) -> String {
         match self {
             Self::NoQuorum => "the cluster has two control planes, so etcd has no quorum and the Kubernetes API is down while one of them reboots".to_owned(),

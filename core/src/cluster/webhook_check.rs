@@ -33,7 +33,8 @@ pub fn probe() -> Value {
     })
 }
 
-/// Returns the cause in the message of an API server that has failed to call Ichor's webhook.
+/// Extracts the cause from an API server's message that it has failed to call Ichor's webhook.
+/// Returns `None` for any other message.
 pub fn failed_call(message: &str) -> Option<&str> {
     let (_, rest) = message.split_once("failed calling webhook \"")?;
     let (webhook, cause) = rest.split_once("\": ")?;
@@ -73,7 +74,7 @@ impl Reach {
 pub struct Outage {
     /// The time of the first failed check.
     pub since: Timestamp,
-    /// The error of the API server at that time.
+    /// The API server's error in the first failed check.
     pub cause: String,
     /// The holder of the Lease that has made the last check.
     pub checked_by: String,
@@ -97,7 +98,7 @@ pub struct Checks {
     leader: String,
     /// The number of checks that have failed since the last one that reached the webhook.
     failures: u32,
-    /// The first of these failures.
+    /// The first check that has failed since the webhook was last reached.
     first_failure: Option<Outage>,
 }
 
@@ -146,6 +147,7 @@ impl Checks {
 
     /// Returns the Lease with the current outage, or `None` if the Lease needs no change.
     pub fn update(&self, lease: &Lease) -> Option<Lease> {
+        // A failure that has not lasted yet neither starts nor ends an outage.
         let is_undecided = self.first_failure.is_some() && self.outage().is_none();
         if is_undecided || holder(lease) != Some(self.leader.as_str()) {
             return None;

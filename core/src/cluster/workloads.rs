@@ -1,5 +1,7 @@
-//! Judges the rollout of a Deployment or a DaemonSet from the bootstrap manifests. Its status is not enough, because that counts the Pods
-//! of Nodes that are down.
+//! Judges the rollout of a Deployment or a DaemonSet from the bootstrap manifests.
+//!
+//! Ichor reads the Pods as well, because the status of a workload also counts the Pods on Nodes
+//! that are down.
 
 use super::manifests::Id;
 use crate::common::time::elapsed;
@@ -11,18 +13,20 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// The label with the operation that waits for a workload. It is set before the change, because a restarted controller could not find out
-/// afterwards what has changed, or whether it was available.
+/// The label on a workload that names the operation that waits for its rollout. Ichor sets the
+/// label before it changes the workload. Afterwards, a restarted controller could not find out
+/// which workloads have changed, or whether they were available before.
 pub const AWAITED_BY: &str = "ichor.maesh.dev/awaited-by";
-/// The kinds in the group `apps` that are judged, with their resources.
+/// The kinds of workloads in the API group `apps` that are judged, each with its resource name.
 pub const KINDS: [(&str, &str); 2] = [(DAEMON_SET, "daemonsets"), ("Deployment", "deployments")];
 
 const DAEMON_SET: &str = "DaemonSet";
-/// Time for which a Pod must be ready. Without a probe, it is ready for a moment before each crash.
+/// How long a Pod must stay ready before it counts as working. A crashing Pod without a readiness
+/// probe is ready for a moment after each start.
 const STEADY: Duration = Duration::from_secs(10);
-/// Maximum age of a new Pod. It includes the pull of its image.
+/// Maximum age at which a Pod counts as new. It leaves time to pull the image.
 const NEW: Duration = Duration::from_mins(5);
-/// Time for which a new Pod that has begun to work shows that a rollout advances.
+/// After a new Pod has begun to work, the rollout counts as advancing for this long.
 const RECENT: Duration = Duration::from_mins(2);
 
 /// A Deployment or a DaemonSet whose Pods Kubernetes replaces after a change.
@@ -30,29 +34,34 @@ const RECENT: Duration = Duration::from_mins(2);
 pub struct Rollout {
     /// The workload.
     pub id: Id,
-    /// The label selector of its Pods.
+    /// The label selector of the workload's Pods.
     pub selector: String,
-    /// Its Pods. They must be read after the workload, so that they include those in its status.
+    /// The workload's Pods. They must be read after the workload, so that the list has every Pod
+    /// that the workload's status counts.
     pub pods: Vec<Pod>,
+    /// Whether the workload's status describes its current generation.
     is_observed: bool,
+    /// The desired number of Pods.
     wanted: usize,
+    /// The number of Pods with the current template.
     updated: usize,
+    /// The workload's `minReadySeconds`.
     min_ready: Duration,
 }
 
 /// A Pod of a workload.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pod {
-    /// It is ready.
+    /// The Pod is ready.
     Ready {
-        /// The time of its creation.
+        /// When the Pod was created.
         created: Timestamp,
-        /// The time at which it last became ready.
+        /// When the Pod last became ready.
         since: Timestamp,
     },
-    /// It is not ready, or has no Node yet.
+    /// The Pod is not ready, or has no Node yet.
     Unready,
-    /// Its Node is not ready, so it says nothing about the workload.
+    /// The Pod's Node is not ready, so the Pod says nothing about the workload.
     OnUnreadyNode,
 }
 
@@ -61,16 +70,19 @@ pub enum Pod {
 pub enum RolloutState {
     /// All Pods are new, and those on ready Nodes work.
     Complete,
-    /// The Pods on ready Nodes work. Kubernetes replaces no more of them, because the other Nodes use up `maxUnavailable`.
+    /// The Pods on ready Nodes work. Kubernetes replaces no more Pods, because the Pods on unready
+    /// Nodes use up `maxUnavailable`.
     AwaitsNodes,
-    /// It is unfinished, but a recent Pod works.
+    /// The rollout is unfinished, but a new Pod has recently begun to work.
     Advancing,
-    /// It is unfinished, and no recent Pod works.
+    /// The rollout is unfinished, and no new Pod has recently begun to work.
     Unready,
 }
 
 impl Rollout {
-    /// Reads an object without its Pods. The items of a list have no kind. `None` if a change of the object replaces no Pod.
+    /// Reads a workload, without its Pods. `kind` is an argument because the items of a list have
+    /// no kind. Returns `None` if a change of the object replaces no Pods, as with a paused
+    /// Deployment.
     pub fn of(kind: &str, object: &Value) -> Option<Self> {
         let spec = &object["spec"];
         let status = &object["status"];
@@ -101,7 +113,8 @@ impl Rollout {
         })
     }
 
-    /// Reads a Pod that the selector matches; `None` if it has another owner, or has ended.
+    /// Reads a Pod that the selector matches. Returns `None` if the Pod has another owner, or is an
+    /// ended or terminating Pod of a Deployment.
     pub fn pod(&self, object: &Value, ready_nodes: &BTreeSet<String>) -> Option<Pod> {
         let metadata = &object["metadata"];
         let status = &object["status"];
@@ -112,10 +125,8 @@ impl Rollout {
         if !is_own {
             return None;
         }
-        if object["spec"]["nodeName"]
-            .as_str()
-            .is_some_and(|node| !ready_nodes.contains(node))
-        {
+        let node = object["spec"]["nodeName"].as_str();
+        if node.is_some_and(|node| !ready_nodes.contains(node)) {
             return Some(Pod::OnUnreadyNode);
         }
         if matches!(status["phase"].as_str(), Some("Succeeded" | "Failed"))
@@ -125,8 +136,10 @@ impl Rollout {
             return (self.id.kind == DAEMON_SET).then_some(Pod::Unready);
         }
         let time = |value: &Value| value.as_str()?.parse::<Timestamp>().ok();
-        let mut conditions = status["conditions"].as_array().into_iter().flatten();
-        let ready = conditions
+        let ready = status["conditions"]
+            .as_array()
+            .into_iter()
+            .flatten()
             .find(|condition| condition["type"] == "Ready" && condition["status"] == "True");
         Some(match ready.zip(time(&metadata["creationTimestamp"])) {
             Some((ready, created)) => Pod::Ready {
@@ -137,12 +150,15 @@ impl Rollout {
         })
     }
 
-    /// Whether the workload works now, so that it must work after a change. The old Pods of a stuck rollout still serve, so its correction is
-    /// checked, too.
+    /// Whether the workload works now, and so must also work after a change. A stuck rollout counts
+    /// as available while its old Pods still serve, so that the change that corrects it is checked,
+    /// too.
     pub fn is_available(&self) -> bool {
-        self.pods.len() >= self.wanted
-            && (!self.pods.contains(&Pod::Unready) || self.updated < self.pods.len())
-            && self.pods.iter().any(|pod| matches!(pod, Pod::Ready { .. }))
+        let has_all_pods = self.pods.len() >= self.wanted;
+        let has_old_pods = self.updated < self.pods.len();
+        let has_unready_pod = self.pods.contains(&Pod::Unready);
+        let has_ready_pod = self.pods.iter().any(|pod| matches!(pod, Pod::Ready { .. }));
+        has_all_pods && has_ready_pod && (has_old_pods || !has_unready_pod)
     }
 
     /// Returns how far the rollout is.

@@ -1,4 +1,5 @@
-//! Reads from a PersistentVolume where the data of its claim can be. Whatever Ichor does not recognize may be on any Node that can use the volume.
+//! Reads from a PersistentVolume where the data of its PVC can be. If Ichor does not recognize the
+//! storage, it assumes that the data may be on any Node that can use the volume.
 
 use super::objects::{Metadata, qualified};
 use crate::cluster::nodes::{KubernetesNode, NodeSelector};
@@ -6,11 +7,13 @@ use ichor_crds::text::bounded;
 use serde::Deserialize;
 use serde::de::IgnoredAny;
 
-/// The CSI driver of Longhorn, whose replicas say more than the affinity of its volumes.
+/// The CSI driver of Longhorn. Its replicas, and not the node affinity of a volume, show where the
+/// data is.
 const LONGHORN: &str = "driver.longhorn.io";
-/// The end of the names of Ceph's CSI drivers. Rook puts its namespace before it.
+/// The suffix of the names of Ceph's CSI drivers. Rook uses its namespace as the prefix.
 const CEPH: &str = ".csi.ceph.com";
-/// CSI drivers that keep no data on the machines: those for NFS, SMB and iSCSI, and those of hypervisors and clouds.
+/// CSI drivers that keep no data on the machines: the drivers for NFS, SMB and iSCSI, and for
+/// hypervisors and clouds.
 const EXTERNAL_DRIVERS: [&str; 21] = [
     "nfs.csi.k8s.io",
     "smb.csi.k8s.io",
@@ -35,7 +38,7 @@ const EXTERNAL_DRIVERS: [&str; 21] = [
     "blockvolume.csi.oraclecloud.com",
 ];
 
-/// A PersistentVolume.
+/// The fields of a PersistentVolume that say where its data is.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct PersistentVolume {
@@ -94,10 +97,10 @@ struct Attributes {
 /// A claim whose data may be on machines of the cluster.
 #[derive(Debug)]
 pub struct Claim {
-    /// Its namespace and name.
+    /// The PVC, as `namespace/name`.
     pub(super) name: String,
     pub(super) place: Place,
-    /// The Nodes that can use it; `None` for all.
+    /// Selects the Nodes that can use the volume. `None` means all Nodes.
     pub(super) affinity: Option<NodeSelector>,
 }
 
@@ -108,18 +111,21 @@ pub(super) enum Place {
     Path(String),
     /// In the replicas of this volume of Longhorn.
     Longhorn(String),
-    /// In the Ceph with this ID, which is usually the namespace of Rook.
+    /// In the Ceph cluster with this ID, which is usually the namespace of Rook.
     Ceph(String),
-    /// Only its driver knows. A CSI driver has a name.
+    /// Ichor does not recognize the storage. Holds the name of the CSI driver, if there is one.
     Unknown(Option<String>),
 }
 
 impl PersistentVolume {
-    /// Returns its claim, unless it has none, or the data is known to be outside the machines. `external_drivers` are those that the cluster names.
+    /// Returns the volume's claim. Returns `None` if the volume is unbound, or if its data is known
+    /// to be outside the machines. `external_drivers` is `spec.externalStorageDrivers` of the
+    /// TalosCluster.
     pub fn into_claim(self, external_drivers: &[String]) -> Option<Claim> {
         let name = self.claim()?;
         let affinity = self.spec.node_affinity.required;
-        // A volume that only named Nodes can use contradicts the spec.
+        // A volume that is pinned to named Nodes may have its data there, even if the TalosCluster
+        // lists its driver as external.
         let is_pinned = affinity.as_ref().is_some_and(NodeSelector::is_by_name);
         let is_external = |driver: &String| {
             EXTERNAL_DRIVERS.contains(&driver.as_str())
@@ -142,7 +148,7 @@ impl PersistentVolume {
         })
     }
 
-    /// Returns the name of its claim if a CSI driver mounts it.
+    /// Returns the PVC as `namespace/name`, if a CSI driver mounts the volume.
     pub fn csi_claim(&self) -> Option<String> {
         self.spec.csi.as_ref().and(self.claim())
     }

@@ -1,7 +1,9 @@
-//! Recognises what an operator guards with a budget that no drain opens.
+//! Finds the Longhorn replicas and CloudNativePG databases whose `PodDisruptionBudget` would block
+//! a drain forever.
 //!
-//! The sources are `canDeleteInstanceManagerPDB` in longhorn-manager, and `reconcilePodDisruptionBudget` in cloudnative-pg. Where the budget may
-//! open in time, there is no guard, because such a cluster drains without a person.
+//! The rules follow `canDeleteInstanceManagerPDB` in longhorn-manager, and
+//! `reconcilePodDisruptionBudget` in cloudnative-pg. A budget that may allow the eviction after a
+//! while is not reported, because that drain finishes without manual action.
 
 use super::Inventory;
 use super::objects::{Metadata, Replica};
@@ -9,9 +11,11 @@ use ichor_crds::is_object_name;
 use serde::Deserialize;
 use std::collections::HashMap;
 
-/// The default of Longhorn's `node-drain-policy`.
+/// The default of Longhorn's `node-drain-policy`, which blocks the drain of a Node with the last
+/// replica of a volume.
 const BLOCKS: &str = "block-if-contains-last-replica";
-/// Blocks while the last replica runs. A drain stops the replica only if it evicts the Pod that uses the volume.
+/// The `node-drain-policy` that blocks a drain only while the last replica runs. A drain stops the
+/// replica only if it also evicts the Pod that uses the volume.
 const ALLOWS_STOPPED: &str = "allow-if-replica-is-stopped";
 
 /// What keeps a Node from being drained.
@@ -23,12 +27,12 @@ pub struct Guard {
     pub object: Guarded,
 }
 
-/// An object, with its namespace.
+/// The object that a budget protects. Each variant holds `namespace/name`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Guarded {
     /// The only instance of this Cluster of CloudNativePG.
     Database(String),
-    /// The last replica of this claim of Longhorn.
+    /// The last Longhorn replica of this PVC.
     LastReplica(String),
 }
 
@@ -36,7 +40,7 @@ pub enum Guarded {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct Database {
-    /// Its name and namespace.
+    /// The name and the namespace of the Cluster.
     pub metadata: Metadata,
     spec: DatabaseSpec,
     status: DatabaseStatus,
@@ -55,7 +59,9 @@ struct DatabaseStatus {
 }
 
 impl Database {
-    /// Returns the Pod of its only instance. With more instances, the operator moves the primary away from a cordoned Node.
+    /// Returns the name of the database's Pod, if the database has only one instance. With more
+    /// instances, the operator moves the primary away from a cordoned Node, so the drain can
+    /// finish.
     pub fn only_pod(&self) -> Option<&str> {
         let names = [
             &self.metadata.namespace,
@@ -66,40 +72,45 @@ impl Database {
             .then_some(&self.status.current_primary)
     }
 
-    /// Returns the name of the budget of a database. The operator deletes it for `enablePDB: false`, and in its own maintenance window.
+    /// Returns the name of a database's `PodDisruptionBudget`. The budget may not exist: the
+    /// operator deletes it for `enablePDB: false`, and during the operator's own maintenance
+    /// window.
     pub fn budget(name: &str) -> String {
         format!("{name}-primary")
     }
 }
 
-/// Finds the volumes whose replicas are all on the Nodes of one batch. A failed replica elsewhere counts, because Longhorn rebuilds it after a
-/// reboot. With the data locality `best-effort`, the replica follows its Pod.
+/// Finds the Longhorn volumes that would block a drain, because all their replicas are on one batch
+/// of Nodes that are drained together.
+///
+/// A failed replica on another Node is enough to clear a volume, because Longhorn rebuilds that
+/// replica after a reboot. Attached volumes with the data locality `best-effort` are skipped,
+/// because their replica follows the Pod.
 pub fn last_replicas(inventory: &Inventory, batches: &[Vec<String>]) -> Vec<Guard> {
-    let mut settings = inventory.settings.iter();
-    let policy = settings
+    let policy = inventory
+        .settings
+        .iter()
         .find(|setting| setting.metadata.name == "node-drain-policy")
         .map_or(BLOCKS, |setting| setting.value.as_str());
     // Each other policy allows the drain, or moves the replica.
     if !matches!(policy, BLOCKS | ALLOWS_STOPPED) {
         return Vec::new();
     }
-    let mut placed: HashMap<&String, Vec<&Replica>> = HashMap::new();
-    for replica in inventory
-        .replicas
-        .iter()
-        .filter(|replica| !replica.node().is_empty())
-    {
-        placed
-            .entry(&replica.spec.volume_name)
-            .or_default()
-            .push(replica);
+    let mut replicas_by_volume: HashMap<&String, Vec<&Replica>> = HashMap::new();
+    for replica in &inventory.replicas {
+        if !replica.node().is_empty() {
+            replicas_by_volume
+                .entry(&replica.spec.volume_name)
+                .or_default()
+                .push(replica);
+        }
     }
-    let fixed = inventory
+    let stationary = inventory
         .volumes
         .iter()
         .filter(|volume| !volume.follows_its_pod());
-    let guards = fixed.filter_map(|volume| {
-        let replicas = placed.get(&volume.metadata.name)?;
+    let guards = stationary.filter_map(|volume| {
+        let replicas = replicas_by_volume.get(&volume.metadata.name)?;
         let last = replicas.iter().find(|replica| replica.is_healthy())?;
         let is_blocked = |nodes: &Vec<String>| {
             let has_all = replicas

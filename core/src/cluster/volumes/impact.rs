@@ -1,4 +1,4 @@
-//! Compares the places of data with what is wiped.
+//! Works out which PVCs a wipe destroys, moves or leaves with fewer replicas.
 
 use super::claims::{Claim, Place};
 use super::objects::{CephDaemon, LonghornVolume, Replica};
@@ -8,9 +8,10 @@ use crate::common::text::listed;
 use ichor_crds::Snapshot;
 use std::collections::{BTreeSet, HashMap};
 
-/// Confirms, or stands for, all claims.
+/// The entry that stands for all claims, in a confirmation or in a list of lost claims.
 pub const ALL: &str = "*";
-/// Confirms, or says, that the claims cannot be listed.
+/// The entry that says that the claims cannot be listed. In a confirmation, it accepts the wipe
+/// despite that.
 pub const UNKNOWN: &str = "unknown";
 /// Maximum number of claims in a spec or a status.
 const CLAIMS_MAX: usize = 1024;
@@ -18,9 +19,10 @@ const CLAIMS_MAX: usize = 1024;
 /// What a wipe does to the data of a cluster. Each list is sorted.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Impact {
-    /// The claims that lose their last copy, or may. If a Ceph cluster loses its quorum, its monitors count as such.
+    /// The claims that lose their last copy, or may lose it. If a Ceph cluster loses its quorum,
+    /// its wiped monitors are listed here, too.
     pub lost: Vec<String>,
-    /// Those of them of which Ichor does not know it.
+    /// The entries of `lost` for which Ichor cannot tell whether the data is really lost.
     pub uncertain: Vec<String>,
     /// The claims whose replicas are moved first.
     pub moved: Vec<String>,
@@ -28,15 +30,17 @@ pub struct Impact {
     pub weakened: Vec<String>,
     /// The claims whose only data stays on the kept disks of a machine that leaves.
     pub stranded: Vec<String>,
-    /// The monitors and OSDs on the machines.
+    /// The Ceph monitors and OSDs on the wiped machines.
     pub ceph: Vec<String>,
-    /// The CSI drivers of the uncertain claims whose place Ichor does not know.
+    /// The CSI drivers that make claims uncertain, because Ichor does not know where they keep
+    /// data.
     pub unknown_drivers: Vec<String>,
-    /// The claims whose last replica stays on the machine, so that Longhorn keeps the budget of its instance manager closed.
+    /// The claims whose last Longhorn replica stays on a wiped machine. The `PodDisruptionBudget`
+    /// of Longhorn's instance manager then allows no eviction.
     pub last_replicas: Vec<String>,
     /// Whether Longhorn is building a replica for one of the claims that are moved.
     pub is_rebuilding: bool,
-    /// Whether Longhorn has a replica on what is wiped.
+    /// Whether any Longhorn replica is destroyed, or leaves the cluster with its machine.
     pub has_replicas: bool,
 }
 
@@ -67,14 +71,15 @@ impl Impact {
                 Place::Unknown(driver) => {
                     let may_be_there =
                         !holders(wipe, &inventory.kubernetes_nodes, claim).is_empty();
-                    let driver = driver.clone().filter(|_| may_be_there);
-                    impact.unknown_drivers.extend(driver);
+                    if may_be_there {
+                        impact.unknown_drivers.extend(driver.clone());
+                    }
                     may_be_there
                 }
             };
-            impact
-                .uncertain
-                .extend(is_at_risk.then(|| claim.name.clone()));
+            if is_at_risk {
+                impact.uncertain.push(claim.name.clone());
+            }
         }
         for volume in &inventory.volumes {
             let own = replicas.get(volume.metadata.name.as_str());
@@ -97,6 +102,7 @@ impl Impact {
         impact
     }
 
+    /// Classifies a claim whose data is at `path` on a Node.
     fn add_directory(&mut self, wipe: &Wipe, nodes: &[KubernetesNode], claim: &Claim, path: &str) {
         let holders = holders(wipe, nodes, claim);
         if holders.is_empty() {
@@ -112,12 +118,13 @@ impl Impact {
         let list = match destroyed {
             0 if wipe.fate == Fate::Removed && is_only_there => &mut self.stranded,
             0 => return,
-            all if all == holders.len() && is_only_there => &mut self.lost,
+            count if count == holders.len() && is_only_there => &mut self.lost,
             _ => &mut self.uncertain,
         };
         list.push(claim.name.clone());
     }
 
+    /// Classifies a Longhorn volume by what happens to its `replicas`.
     fn add_longhorn(
         &mut self,
         wipe: &Wipe,
@@ -125,33 +132,36 @@ impl Impact {
         volume: &LonghornVolume,
         replicas: &[&Replica],
     ) {
-        let is_destroyed = |it: &Replica| wipe.destroys(it.node(), &it.spec.disk_path);
-        let is_leaving = |it: &Replica| {
-            is_destroyed(it) || (wipe.fate == Fate::Removed && wipe.has_node(it.node()))
+        let is_destroyed =
+            |replica: &Replica| wipe.destroys(replica.node(), &replica.spec.disk_path);
+        let is_leaving = |replica: &Replica| {
+            is_destroyed(replica) || (wipe.fate == Fate::Removed && wipe.has_node(replica.node()))
         };
-        // A failed replica may be stale, so it counts only if the volume has no other one.
-        let is_faulted = !replicas.iter().any(|it| it.is_healthy());
-        let copies = replicas
+        // A failed replica may be stale, and counts as a copy only if no replica is healthy.
+        let is_faulted = !replicas.iter().any(|replica| replica.is_healthy());
+        let (leaving, mut staying): (Vec<&Replica>, Vec<&Replica>) = replicas
             .iter()
             .copied()
-            .filter(|it| it.is_healthy() || (is_faulted && it.has_data()));
-        let (leaving, mut staying): (Vec<&Replica>, Vec<&Replica>) =
-            copies.partition(|it| is_leaving(it));
-        // The replica of a detached volume still looks healthy after its machine was wiped.
-        staying.retain(|replica| inventory.nodes.iter().any(|it| it.has_disk_of(replica)));
-        self.has_replicas |= replicas.iter().any(|it| is_leaving(it));
+            .filter(|replica| replica.is_healthy() || (is_faulted && replica.has_data()))
+            .partition(|replica| is_leaving(replica));
+        // The replica of a detached volume still looks healthy after its machine was wiped. So a
+        // replica counts only if its disk still exists.
+        staying.retain(|replica| inventory.nodes.iter().any(|node| node.has_disk_of(replica)));
+        self.has_replicas |= replicas.iter().any(|replica| is_leaving(replica));
         if leaving.is_empty() {
             return;
         }
         let has_place = inventory.nodes.iter().any(|node| {
             let name = &node.metadata.name;
-            let is_free = !wipe.has_node(name) && staying.iter().all(|it| it.node() != name);
+            let is_free =
+                !wipe.has_node(name) && staying.iter().all(|replica| replica.node() != name);
             is_free && volume.fits(node, &inventory.settings)
         });
-        // Longhorn may count a disk as full because of the very replica that it builds there.
+        // A rebuild on another Node also shows that the replica can move. `has_place` may be false
+        // meanwhile, because the new replica itself can make its disk count as full.
         let is_rebuilding = replicas
             .iter()
-            .any(|it| it.is_rebuilding() && !wipe.has_node(it.node()));
+            .any(|replica| replica.is_rebuilding() && !wipe.has_node(replica.node()));
         let is_evictable =
             |replica: &&Replica| inventory.nodes.iter().any(|node| node.can_evict(replica));
         let can_move = wipe.fate != Fate::Abrupt && !is_faulted && leaving.iter().all(is_evictable);
@@ -164,7 +174,7 @@ impl Impact {
             &mut self.moved
         } else if !staying.is_empty() {
             &mut self.weakened
-        } else if leaving.iter().all(|it| is_destroyed(it)) {
+        } else if leaving.iter().all(|replica| is_destroyed(replica)) {
             &mut self.lost
         } else {
             &mut self.stranded
@@ -172,8 +182,11 @@ impl Impact {
         list.push(volume.claim());
     }
 
-    /// Monitors keep their data on EPHEMERAL, and OSDs on disks of their own. Without a quorum of monitors, Ceph cannot read its OSDs. Returns the
-    /// namespaces of the Cephs that lose it.
+    /// Records the Ceph daemons on wiped Nodes, and returns the namespaces of the Ceph clusters
+    /// that lose their quorum of monitors.
+    ///
+    /// Monitors keep their data on EPHEMERAL, so a wipe destroys it. OSDs have their own disks, but
+    /// Ceph cannot read them without a quorum of monitors.
     fn add_ceph(&mut self, wipe: &Wipe, inventory: &Inventory) -> BTreeSet<String> {
         let is_wiped = |daemon: &CephDaemon| daemon.node().is_some_and(|node| wipe.has_node(node));
         let is_ready = |name: &str| {
@@ -205,12 +218,14 @@ impl Impact {
         without_quorum
     }
 
-    /// Returns the impact of a restore as the newest of these snapshots has recorded it.
+    /// Returns the impact of a restore, from the newest snapshot that has a record of it.
+    /// `snapshots` must be sorted newest first.
     pub fn as_recorded(snapshots: &[Snapshot]) -> Option<Self> {
         let record = snapshots
             .iter()
-            .find_map(|it| it.lost_in_restore.as_ref())?;
-        let claims = record.iter().filter(|it| it.contains('/'));
+            .find_map(|snapshot| snapshot.lost_in_restore.as_ref())?;
+        // Skips entries that name no claim, such as "and 3 more".
+        let claims = record.iter().filter(|entry| entry.contains('/'));
         // The record does not say which losses are certain.
         Some(Self {
             lost: claims.clone().cloned().collect(),
@@ -219,7 +234,7 @@ impl Impact {
         })
     }
 
-    /// Returns the lost claims for a spec or a status.
+    /// Returns the lost claims for a spec or a status. A list that is too long becomes [`ALL`].
     pub fn confirmation(&self) -> Vec<String> {
         if self.lost.len() > CLAIMS_MAX {
             return vec![ALL.to_owned()];
@@ -235,7 +250,8 @@ impl Impact {
         self.uncertain.clone()
     }
 
-    /// Returns the lost claims for the record of a snapshot, which must stay small. The last entry may count the rest.
+    /// Returns the lost claims for the record of a snapshot, which must stay small. A long list is
+    /// cut, and ends with an entry such as "and 3 more".
     pub fn for_record(&self) -> Vec<String> {
         const BYTES_MAX: usize = 6 << 10;
         let mut bytes = 0;
@@ -251,11 +267,13 @@ impl Impact {
             .cloned()
             .collect();
         let rest = self.lost.len() - names.len();
-        names.extend((rest > 0).then(|| format!("and {rest} more")));
+        if rest > 0 {
+            names.push(format!("and {rest} more"));
+        }
         names
     }
 
-    /// Describes all but the lost claims, one sentence for each kind.
+    /// Returns one sentence for each effect of the wipe, except for the lost claims.
     pub fn notes(&self) -> Vec<String> {
         let notes = [
             (
@@ -284,15 +302,19 @@ impl Impact {
                  spec.externalStorageDrivers of the TalosCluster",
             ),
         ];
-        let notes = notes.into_iter().filter(|(names, _)| !names.is_empty());
         notes
+            .into_iter()
+            .filter(|(names, _)| !names.is_empty())
             .map(|(names, text)| format!("{text}: {}", listed(names)))
             .collect()
     }
 }
 
-/// Returns the wiped Nodes that may have the data of a claim. Of one that no longer exists, only the name is known.
+/// Returns the wiped Nodes that may hold the data of a claim. If a Node no longer exists, its
+/// labels are unknown, so the affinity can be compared only with its name.
 fn holders<'a>(wipe: &'a Wipe, nodes: &[KubernetesNode], claim: &Claim) -> Vec<&'a str> {
+    // A deleted Node may have matched, unless the affinity clearly points elsewhere: it lists
+    // other Nodes by name, or matches exactly one existing Node.
     let may_have_matched = || {
         let is_elsewhere = claim.affinity.as_ref().is_some_and(|selector| {
             selector.is_by_name() || nodes.iter().filter(|node| selector.matches(node)).count() == 1
@@ -316,7 +338,8 @@ fn is_listed(wipe: &Wipe, claim: &Claim) -> bool {
     selector.is_some_and(|selector| selector.lists(|name| wipe.has_node(name)))
 }
 
-/// Splits the claims that need a confirmation into those that are lost, and those that may be.
+/// Splits the `lost` claims into those that are certainly lost and those that may be lost, in this
+/// order.
 pub fn by_certainty(lost: &[String], uncertain: &[String]) -> (Vec<String>, Vec<String>) {
     let uncertain: BTreeSet<_> = uncertain.iter().collect();
     let is_certain =
@@ -326,6 +349,10 @@ pub fn by_certainty(lost: &[String], uncertain: &[String]) -> (Vec<String>, Vec<
 
 /// Returns the claims that are lost, but not confirmed.
 pub fn unconfirmed(lost: &[String], confirmed: &[String]) -> Vec<String> {
-    let is_open = |claim: &&String| !confirmed.iter().any(|it| it == ALL || it == *claim);
-    lost.iter().filter(is_open).cloned().collect()
+    let is_unconfirmed = |claim: &&String| {
+        !confirmed
+            .iter()
+            .any(|entry| entry == ALL || entry == *claim)
+    };
+    lost.iter().filter(is_unconfirmed).cloned().collect()
 }

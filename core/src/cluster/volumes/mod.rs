@@ -1,6 +1,8 @@
-//! Determines what a wipe does to the data of a cluster: claims, replicas of Longhorn, and daemons of Ceph [name-lost-claims].
+//! Determines what a wipe does to the data of a cluster: its PVCs, Longhorn replicas and Ceph
+//! daemons [name-lost-claims].
 //!
-//! A claim is safe only on evidence: storage outside the machines, a disk that is not wiped, or a copy on a ready Node.
+//! A PVC (in the code, a claim) counts as safe only with evidence: its storage is outside the
+//! machines, its disk is not wiped, or a ready Node has a copy.
 
 mod claims;
 pub mod guards;
@@ -13,8 +15,9 @@ pub use claims::{Claim, PersistentVolume};
 pub use impact::{ALL, Impact, UNKNOWN, by_certainty, unconfirmed};
 
 use super::nodes::KubernetesNode;
+use crate::MachineExt as _;
 use crate::talos::membership::node_of;
-use ichor_crds::{MachineRole, TalosMachine};
+use ichor_crds::TalosMachine;
 use objects::{CephDaemon, LonghornNode, LonghornVolume, Replica, Setting};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,9 +27,10 @@ const USER_VOLUMES: &str = "/var/mnt/";
 /// What an operation wipes.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Wipe {
-    /// The Nodes whose EPHEMERAL is wiped.
+    /// The Nodes whose partition EPHEMERAL is wiped.
     pub nodes: BTreeSet<String>,
-    /// For each of them that was asked, the volumes in `/var/mnt` that are kept. For the others, all there count as kept.
+    /// For each wiped Node whose machine was read, the volumes in `/var/mnt` that survive the wipe.
+    /// On a Node without an entry, all volumes in `/var/mnt` count as kept.
     pub kept_mounts: BTreeMap<String, Vec<String>>,
     /// What becomes of the machines.
     pub fate: Fate,
@@ -35,12 +39,12 @@ pub struct Wipe {
 /// What becomes of wiped machines.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Fate {
-    /// They may join again, with their other disks.
+    /// The machines may join the cluster again, with their other disks.
     #[default]
     Reset,
-    /// They leave the cluster with all their disks.
+    /// The machines leave the cluster with all their disks.
     Removed,
-    /// Nothing is moved before: they are gone, or etcd is restored.
+    /// No data can be moved away first, because the machines are already gone or etcd is restored.
     Abrupt,
 }
 
@@ -54,14 +58,13 @@ impl Wipe {
         }
     }
 
-    /// Describes a restore. It spares a control plane whose etcd has its own partition.
+    /// Describes the wipe in a restore of etcd, which covers the approved control planes. A control
+    /// plane whose etcd has its own partition keeps EPHEMERAL, and is left out.
     pub fn of_restore<'a>(machines: impl IntoIterator<Item = &'a TalosMachine>) -> Self {
-        let is_wiped = |it: &&TalosMachine| {
-            let is_spared = it
-                .status
-                .as_ref()
-                .is_some_and(|it| it.has_etcd_partition == Some(true));
-            it.is_approved() && it.spec.role == Some(MachineRole::ControlPlane) && !is_spared
+        let is_wiped = |machine: &&TalosMachine| {
+            let status = machine.status.as_ref();
+            let is_spared = status.is_some_and(|status| status.has_etcd_partition == Some(true));
+            machine.is_approved() && machine.is_control_plane() && !is_spared
         };
         Self {
             nodes: machines
@@ -74,16 +77,17 @@ impl Wipe {
         }
     }
 
-    /// Adds a Node whose machine has said which of its volumes in `/var/mnt` are kept.
+    /// Adds a wiped Node, with the volumes in `/var/mnt` that its machine keeps.
     pub fn add(&mut self, node: String, kept_mounts: Vec<String>) {
         self.kept_mounts.insert(node.clone(), kept_mounts);
         self.nodes.insert(node);
     }
 
-    /// Finds a Node that is wiped. Its label `kubernetes.io/hostname` may lack the domain of its name.
+    /// Returns the full name of the wiped Node that `name` refers to. `name` may lack the domain,
+    /// as the label `kubernetes.io/hostname` can.
     fn node(&self, name: &str) -> Option<&String> {
-        self.nodes.iter().find(|it| {
-            let rest = it.strip_prefix(name);
+        self.nodes.iter().find(|node| {
+            let rest = node.strip_prefix(name);
             rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
         })
     }
@@ -100,11 +104,13 @@ impl Wipe {
         };
         let is_kept = match path.strip_prefix(USER_VOLUMES) {
             Some(rest) => {
-                let has_it = |it: &String| rest.split('/').next() == Some(it);
-                let kept = self.kept_mounts.get(node);
-                kept.is_none_or(|all| all.iter().any(has_it))
+                let volume = rest.split('/').next();
+                self.kept_mounts
+                    .get(node)
+                    .is_none_or(|kept| kept.iter().any(|name| volume == Some(name.as_str())))
             }
-            // A block device, or the PCI address of one.
+            // Outside `/var/mnt`, only a block device survives. It is named by its path in `/dev`,
+            // or by its PCI address.
             None => path.starts_with("/dev/") || (!path.is_empty() && !path.starts_with('/')),
         };
         !is_kept

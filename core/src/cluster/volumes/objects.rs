@@ -1,11 +1,12 @@
-//! The few fields of Longhorn's and Rook's objects that say where data is. A cluster may have ten thousand of each.
+//! The fields of Longhorn's and Rook's objects that say where data is. Ichor decodes nothing else,
+//! because a cluster may have ten thousand objects of each kind.
 
 use crate::cluster::nodes::{Condition, is_true};
 use ichor_crds::text::bounded;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
-/// Returns the name of a namespaced object for people, and for `spec.confirmDataLoss`.
+/// Returns `namespace/name`, as used in messages and in `spec.confirmDataLoss`.
 pub fn qualified(namespace: &str, name: &str) -> String {
     bounded(&format!("{namespace}/{name}"), 317)
 }
@@ -14,9 +15,9 @@ pub fn qualified(namespace: &str, name: &str) -> String {
 #[derive(Clone, Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 pub struct Metadata {
-    /// Its name.
+    /// The name of the object.
     pub name: String,
-    /// Its namespace.
+    /// The namespace of the object.
     pub namespace: String,
     deletion_timestamp: Option<String>,
 }
@@ -43,7 +44,7 @@ pub(super) struct ReplicaSpec {
 }
 
 impl Replica {
-    /// Returns the name of its Node; empty if it has none yet.
+    /// Returns the name of the replica's Node, which is empty until the replica is scheduled.
     pub fn node(&self) -> &str {
         &self.spec.node
     }
@@ -60,7 +61,8 @@ impl Replica {
         self.is_alive() && self.spec.healthy_at.is_empty() && !self.spec.node.is_empty()
     }
 
-    /// Whether it has had all data. Longhorn salvages a volume from such a replica if all have failed.
+    /// Whether the replica was once complete, even if it has failed since. When all replicas have
+    /// failed, Longhorn salvages the volume from such a replica.
     pub(super) fn has_data(&self) -> bool {
         !self.spec.healthy_at.is_empty()
     }
@@ -78,7 +80,7 @@ pub struct LonghornVolume {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Placement {
-    /// A number of bytes.
+    /// The size of the volume in bytes, as a decimal number.
     size: String,
     data_locality: String,
     data_engine: String,
@@ -104,31 +106,35 @@ struct ClaimStatus {
 }
 
 impl LonghornVolume {
-    /// Returns the name of its claim, or else its own.
+    /// Returns the volume's PVC as `namespace/name`. A volume without a PVC returns its own name.
     pub(super) fn claim(&self) -> String {
-        match &self.status.kubernetes_status {
-            claim if claim.pvc_name.is_empty() => {
-                qualified(&self.metadata.namespace, &self.metadata.name)
-            }
-            claim => qualified(&claim.namespace, &claim.pvc_name),
+        let claim = &self.status.kubernetes_status;
+        if claim.pvc_name.is_empty() {
+            qualified(&self.metadata.namespace, &self.metadata.name)
+        } else {
+            qualified(&claim.namespace, &claim.pvc_name)
         }
     }
 
-    /// Whether it is attached to a Node that is not one of these.
+    /// Whether the volume is attached to a Node other than `nodes`.
     pub(super) fn is_attached_outside(&self, nodes: &[String]) -> bool {
         !self.status.node.is_empty() && !nodes.contains(&self.status.node)
     }
 
+    /// Whether Longhorn moves a replica to the Node of the Pod that uses the volume.
     pub(super) fn follows_its_pod(&self) -> bool {
         self.spec.data_locality == "best-effort" && self.status.state != "detached"
     }
 
-    /// Whether a disk has room for a replica, by the two limits of Longhorn's scheduler.
-    fn has_room(&self, (disk, status): (&NodeSpec, &NodeStatus), settings: &[Setting]) -> bool {
+    /// Whether a disk has room for a replica of this volume. Like Longhorn's scheduler, this checks
+    /// the minimum of free space and the limit on over-provisioning.
+    fn has_room(&self, disk: &NodeSpec, status: &NodeStatus, settings: &[Setting]) -> bool {
         let percent = |name: &str, default: i128| {
-            let setting = settings.iter().find(|it| it.metadata.name == name);
-            let value = setting.and_then(|it| it.value.parse::<u32>().ok());
-            value.map_or(default, i128::from)
+            settings
+                .iter()
+                .find(|setting| setting.metadata.name == name)
+                .and_then(|setting| setting.value.parse::<u32>().ok())
+                .map_or(default, i128::from)
         };
         let maximum = i128::from(status.storage_maximum);
         let left = i128::from(status.storage_available) - i128::from(self.status.actual_size);
@@ -139,21 +145,26 @@ impl LonghornVolume {
             && promised * 100 <= usable * percent("storage-over-provisioning-percentage", 100)
     }
 
-    /// Whether Longhorn could build a replica on a node.
+    /// Whether Longhorn could build a replica of this volume on `node`.
     pub(super) fn fits(&self, node: &LonghornNode, settings: &[Setting]) -> bool {
         let has_tags = |wanted: &Option<Vec<String>>, own: &Option<Vec<String>>| {
             wanted
                 .iter()
                 .flatten()
-                .all(|tag| own.iter().flatten().any(|it| it == tag))
+                .all(|tag| own.iter().flatten().any(|own_tag| own_tag == tag))
         };
         let mut disks = node.spec.disks.iter().flatten();
         let has_disk = disks.any(|(name, disk)| {
-            let status = node.status.disk_status.as_ref().and_then(|it| it.get(name));
-            let has_room = status.is_some_and(|it| {
-                is_true(it.conditions.as_deref(), "Schedulable")
-                    && self.has_room((disk, it), settings)
+            let status = node
+                .status
+                .disk_status
+                .as_ref()
+                .and_then(|statuses| statuses.get(name));
+            let has_room = status.is_some_and(|status| {
+                is_true(status.conditions.as_deref(), "Schedulable")
+                    && self.has_room(disk, status, settings)
             });
+            // The data engine v2 needs a block device, and v1 needs a file system.
             let has_type = (disk.disk_type == "block") == (self.spec.data_engine == "v2");
             disk.allow_scheduling
                 && has_type
@@ -174,30 +185,32 @@ impl LonghornVolume {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub struct LonghornNode {
-    /// Its name and namespace.
+    /// The name and the namespace of the node.
     pub metadata: Metadata,
     spec: NodeSpec,
     status: NodeStatus,
 }
 
 impl LonghornNode {
-    /// Whether Longhorn may put replicas on it.
+    /// Whether Longhorn may schedule replicas on this node.
     pub fn allows_scheduling(&self) -> bool {
         self.spec.allow_scheduling
     }
 
-    /// Whether it is the ready node of a replica. Longhorn evicts nothing from one that is down.
+    /// Whether the replica is on this node, and the node is ready. Longhorn cannot move a replica
+    /// away from a node that is down.
     pub(super) fn can_evict(&self, replica: &Replica) -> bool {
         self.metadata.name == replica.spec.node
             && is_true(self.status.conditions.as_deref(), "Ready")
     }
 
-    /// Whether it is ready, and so is the very disk on which a replica was built.
+    /// Whether this node is ready, and still has the disk on which the replica was built. The disk
+    /// is identified by its UUID, and must be ready, too.
     pub(super) fn has_disk_of(&self, replica: &Replica) -> bool {
-        let is_ready = |it: &NodeStatus| is_true(it.conditions.as_deref(), "Ready");
+        let is_ready = |disk: &NodeStatus| is_true(disk.conditions.as_deref(), "Ready");
         let mut disks = self.status.disk_status.iter().flatten();
         self.can_evict(replica)
-            && disks.any(|(_, it)| it.disk_uuid == replica.spec.disk && is_ready(it))
+            && disks.any(|(_, disk)| disk.disk_uuid == replica.spec.disk && is_ready(disk))
     }
 }
 
@@ -209,7 +222,7 @@ pub struct Setting {
     pub(super) value: String,
 }
 
-/// The spec of a node or of one of its disks.
+/// The spec of a Longhorn node, or of one of its disks.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct NodeSpec {
@@ -220,7 +233,7 @@ struct NodeSpec {
     disks: Option<BTreeMap<String, NodeSpec>>,
 }
 
-/// The status of a node or of one of its disks.
+/// The status of a Longhorn node, or of one of its disks.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct NodeStatus {
@@ -248,7 +261,8 @@ struct DaemonStatus {
     ready_replicas: u32,
 }
 
-/// The spec of a Deployment, its template, or the spec of that.
+/// Any level of the path `spec.template.spec` in a Deployment. Only the last level has a node
+/// selector.
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "camelCase")]
 struct Pod {
@@ -258,14 +272,15 @@ struct Pod {
 }
 
 impl CephDaemon {
-    /// The labels that select them.
+    /// The label selector for the Deployments of Rook's monitors and OSDs.
     pub const LABELS: &str = "app in (rook-ceph-mon,rook-ceph-osd)";
 
     pub(super) fn name(&self) -> String {
         qualified(&self.metadata.namespace, &self.metadata.name)
     }
 
-    /// A monitor whose Node was wiped and has joined again has no data, and never becomes ready.
+    /// Whether the daemon has a ready Pod. A ready Node is not enough: after its Node was wiped and
+    /// has joined again, a monitor has no data and never becomes ready.
     pub(super) fn is_ready(&self) -> bool {
         self.status.ready_replicas > 0
     }
@@ -274,7 +289,8 @@ impl CephDaemon {
         self.metadata.name.starts_with("rook-ceph-mon")
     }
 
-    /// Returns the Node to which it is bound. One that keeps its data in a claim has none.
+    /// Returns the host name of the Node to which the daemon is pinned. A daemon that keeps its
+    /// data in a PVC is not pinned.
     pub(super) fn node(&self) -> Option<&str> {
         let pod = self.spec.template.as_ref()?.spec.as_ref()?;
         pod.node_selector
