@@ -1,19 +1,22 @@
-//! The addresses of a machine, as its spec and its status name them.
+//! Reads the addresses of a machine from its spec and its status, and records where it was found.
 
 use crate::common::text::host_of;
 use ichor_crds::{NodeAddress, TalosMachine, TalosMachineStatus};
 
-/// Returns the addresses of a machine: its endpoint, those of its link, and the one where it was found.
+/// Returns all addresses of a machine: `spec.endpoint`, the static addresses in `spec.network`, and
+/// the address that Ichor dials.
 pub fn addresses(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
     declared(machine).chain(found_at(machine))
 }
 
 /// Returns the host of a URL, unless that is an IP address.
 pub fn dns_name(url: &str) -> Option<&str> {
-    Some(host_of(url)).filter(|host| host.parse::<std::net::IpAddr>().is_err())
+    let host = host_of(url);
+    host.parse::<std::net::IpAddr>().is_err().then_some(host)
 }
 
-/// Whether the host of a URL is an own address of the machine, or its host name. A VIP moves on to another machine.
+/// Whether the host of a URL is one of the machine's own addresses, or its host name. A VIP does
+/// not count, because it can move to another machine.
 pub fn is_host_of(machine: &TalosMachine, url: &str) -> bool {
     let mut vips = machine
         .status
@@ -24,20 +27,23 @@ pub fn is_host_of(machine: &TalosMachine, url: &str) -> bool {
     is_own && !vips.any(|vip| has_host(url, vip))
 }
 
-/// Whether a URL has this address or name as its host, in any spelling.
+/// Whether `host` is the host of a URL. Addresses are compared by value, and names without regard
+/// to case.
 pub(crate) fn has_host(url: &str, host: &str) -> bool {
     match [host_of(url), host].map(str::parse::<NodeAddress>) {
-        [Ok(one), Ok(other)] => one == other,
+        [Ok(in_url), Ok(wanted)] => in_url == wanted,
         [Err(_), _] | [_, Err(_)] => host_of(url).eq_ignore_ascii_case(host),
     }
 }
 
-/// Returns the addresses in its spec.
+/// Returns the addresses in `spec.endpoint` and `spec.network` of the machine.
 pub(crate) fn declared(machine: &TalosMachine) -> impl Iterator<Item = NodeAddress> {
     let spec = &machine.spec;
     let link = spec.network.iter().flat_map(|network| &network.addresses);
-    let all = spec.endpoint.iter().chain(link);
-    all.filter_map(|text| text.split('/').next()?.parse().ok())
+    spec.endpoint
+        .iter()
+        .chain(link)
+        .filter_map(|text| text.split('/').next()?.parse().ok())
 }
 
 /// Returns the address that Ichor dials.
@@ -51,13 +57,20 @@ pub fn is_spec_endpoint(machine: &TalosMachine, address: NodeAddress) -> bool {
     endpoint.and_then(|text| text.parse::<NodeAddress>().ok()) == Some(address)
 }
 
-/// Records where a machine was found. A machine that has returned to its `spec.endpoint` needs no observed address.
+/// Records the address at which a machine was found. If the machine is at its `spec.endpoint`, the
+/// observed address is cleared instead.
 pub(crate) fn record_address(
     status: &mut TalosMachineStatus,
     machine: &TalosMachine,
     address: NodeAddress,
 ) {
-    let is_away = !is_spec_endpoint(machine, address);
-    status.observed_endpoint = is_away.then(|| address.to_string());
-    status.observed_endpoint_for = machine.spec.endpoint.clone().filter(|_| is_away);
+    if is_spec_endpoint(machine, address) {
+        status.observed_endpoint = None;
+        status.observed_endpoint_for = None;
+    } else {
+        status.observed_endpoint = Some(address.to_string());
+        status
+            .observed_endpoint_for
+            .clone_from(&machine.spec.endpoint);
+    }
 }

@@ -1,25 +1,30 @@
-//! Judges the controllers of Talos by their log [ask-talos-about-use].
+//! Finds out from Talos's log which of its controllers fail [ask-talos-about-use].
 //!
-//! Talos validates little when it takes a configuration. A controller that cannot use a setting fails, and keeps its old output, so the machine
-//! stays healthy until its next boot. Talos restarts the controller after a pause that grows to 90 seconds, and logs no success.
+//! Talos validates little when it accepts a configuration. A controller that cannot use a setting
+//! fails and keeps its old output, so the machine stays healthy until its next boot. Talos restarts
+//! the controller after a backoff that grows to 90 seconds. The log shows starts and failures, but
+//! no successes.
 
 use crate::common::text::{listed, namespace_flag};
 use ichor_crds::TalosMachine;
 use ichor_machineconfig::{Concealed, Config, Difference};
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 
-/// Time in which a new configuration has reached the inputs of each controller. An earlier run may have failed with the old one.
+/// The time that a new configuration needs to reach the inputs of every controller. A run that
+/// starts earlier may still fail because of the old configuration.
 const PROPAGATION: SignedDuration = SignedDuration::from_secs(1);
 
 /// The controller that writes the files of the kubelet to `/etc/kubernetes`.
 pub(crate) const KUBELET_SERVICE: &str = "k8s.KubeletServiceController";
 
-/// What a controller works for.
+/// What depends on a controller.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Purpose {
-    /// The start of a part of the machine. The controller computes its output from the configuration alone.
+    /// A part of the machine needs the controller in order to start. The controller computes its
+    /// output from the configuration alone.
     Start(Part),
-    /// A setting that also depends on hardware or servers. The text names it, such as "a sysctl".
+    /// The controller applies a setting that also depends on hardware or on other servers. The text
+    /// names the setting, such as "a route".
     Setting(&'static str),
 }
 
@@ -34,8 +39,9 @@ pub enum Part {
     StaticPods,
 }
 
-/// The controllers that can fail because of a setting, from `internal/app/machined/pkg/controllers` of Talos 1.9 to 1.14. No name has two
-/// meanings, so one list serves all versions.
+/// The controllers that can fail because of a setting, from `internal/app/machined/pkg/controllers`
+/// of Talos 1.9 to 1.14. No name has changed its meaning between these versions, so one list serves
+/// them all.
 const CONTROLLERS: [(Purpose, &[&str]); 7] = [
     (
         Purpose::Start(Part::Kubelet),
@@ -90,7 +96,7 @@ const CONTROLLERS: [(Purpose, &[&str]); 7] = [
     ),
 ];
 
-/// A line of the log.
+/// A start or a failure of a controller, as Talos has logged it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Event {
     /// The name of the controller.
@@ -104,13 +110,14 @@ pub struct Event {
 /// A controller whose last run has failed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Failed {
-    /// Its name.
+    /// The name of the controller.
     pub name: &'static str,
-    /// What it works for.
+    /// What depends on the controller.
     pub purpose: Purpose,
-    /// Whether that run had the current configuration. If not, only the next start shows whether the controller can use it.
+    /// Whether the failed run used the current configuration. If not, only the controller's next
+    /// start shows whether it can use that configuration.
     pub is_current: bool,
-    /// Whether it had failed already when the machine got its current configuration.
+    /// Whether the controller was already failing when the machine got its current configuration.
     pub is_older: bool,
 }
 
@@ -119,35 +126,38 @@ pub struct Failed {
 pub struct NextBoot {
     /// The controllers that fail now.
     pub failed: Vec<Failed>,
-    /// How the configuration of that boot differs from the running one. `None` if Talos does not return it.
+    /// How the configuration of the next boot differs from the running configuration. `None` if
+    /// Talos does not return the configuration of the next boot.
     pub staged: Option<Vec<Difference>>,
-    /// Whether the service `cri` does not run. It is false if that was not read.
+    /// Whether the service `cri` is known not to run. It is false if the service was not read.
     pub lacks_cri: bool,
-    /// What the subnets of the kubelet and of etcd select after that boot.
+    /// Whether the subnets of the kubelet and of etcd select an address after the next boot.
     pub subnets: Subnets,
 }
 
-/// What the lists of subnets in a configuration select.
+/// Whether the lists of subnets in a configuration select an address of the machine.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Subnets {
     /// Each list that can be judged selects an address.
     #[default]
     NoProblemFound,
-    /// The lists in these fields select none.
+    /// The lists in these fields select no address.
     WithoutAddress(Vec<&'static str>),
     /// There are lists, but the addresses of the machine cannot be read.
     Unread,
 }
 
 impl NextBoot {
-    /// Whether a controller fails only because the current boot is stuck, for example at a user file. On Talos 1.10 to 1.13,
-    /// `/etc/kubernetes` is read-only until `cri` starts (`Volumes` in `services/cri.go`).
+    /// Whether a controller fails only because the current boot is stuck, for example at a user
+    /// file. On Talos 1.10 to 1.13, `/etc/kubernetes` is read-only until `cri` starts (`Volumes` in
+    /// Talos's `services/cri.go`).
     pub(crate) fn is_stuck_before(&self, controller: &Failed) -> bool {
         self.lacks_cri && controller.name == KUBELET_SERVICE
     }
 }
 
-/// Names the lists that select no address. The subnets are not quoted, because a Secret may have set them.
+/// Says which fields have subnets that select no address. The subnets themselves are not quoted,
+/// because they may come from a Secret.
 pub(crate) fn describe_subnets(fields: &[&str]) -> String {
     let verb = if fields.len() == 1 {
         "selects"
@@ -160,36 +170,44 @@ pub(crate) fn describe_subnets(fields: &[&str]) -> String {
     )
 }
 
-/// Returns how the configuration of the next boot differs from the running one. Of the files, only containerd's customization is read by a controller.
+/// Returns how the configuration of the next boot differs from the running configuration. Changes
+/// in `machine.files` are left out, except for containerd's customization, which is the only file
+/// there that a controller reads.
 pub fn staged(running: &Config, next: &Config) -> Vec<Difference> {
     let mut details = Concealed::default().details(running, next);
     details.retain(|detail| {
         detail.is_live_since_1_14 || !detail.difference.path.starts_with("machine.files")
     });
-    let details = details.into_iter();
-    details.map(|detail| detail.difference).collect()
+    details
+        .into_iter()
+        .map(|detail| detail.difference)
+        .collect()
 }
 
-/// Returns the controllers whose lines are read.
+/// Returns the names of the controllers that Ichor looks for in the log.
 pub fn names() -> Vec<&'static str> {
     known().map(|(name, _)| name).collect()
 }
 
-/// Returns each controller of the list with its purpose.
+/// Returns each controller in [`CONTROLLERS`] with its purpose.
 pub(crate) fn known() -> impl Iterator<Item = (&'static str, Purpose)> {
-    let rows = CONTROLLERS.into_iter();
-    rows.flat_map(|(purpose, names)| names.iter().map(move |name| (*name, purpose)))
+    CONTROLLERS
+        .into_iter()
+        .flat_map(|(purpose, names)| names.iter().map(move |name| (*name, purpose)))
 }
 
-/// Whether a controller has started after a failure, and has not failed again. It may be about to, so the log is read once more.
+/// Whether a controller has restarted after a failure, and has not failed again yet. The new run
+/// may be about to fail, so the caller reads the log once more.
 pub fn has_restart(events: &[Event]) -> bool {
     known().any(|(name, _)| {
-        let mut own = newest_first(events, name);
-        own.next().is_some_and(|last| !last.is_failure) && own.any(|event| event.is_failure)
+        let mut history = newest_first(events, name);
+        let has_started = history.next().is_some_and(|last| !last.is_failure);
+        has_started && history.any(|event| event.is_failure)
     })
 }
 
-/// Adds the failures that a later reading has. Its new starts are left out, because their outcome is just as open.
+/// Appends the new failures from a `later` reading of the log. New starts are left out: their
+/// outcome is not known yet, and they would hide the failure before them.
 pub fn add_failures(events: &mut Vec<Event>, later: &[Event]) {
     let last = events.last().copied();
     let new = later.iter().rev().take_while(|event| Some(**event) != last);
@@ -202,17 +220,20 @@ pub fn has_failure(events: &[Event]) -> bool {
     !failed(events, Timestamp::MIN).is_empty()
 }
 
-/// Returns the controllers whose last run has failed. The machine has got its configuration at `configured_at`, by its own clock.
+/// Returns the controllers whose last run has failed. `configured_at` is when the machine got its
+/// configuration, by the machine's own clock.
 pub fn failed(events: &[Event], configured_at: Timestamp) -> Vec<Failed> {
-    // The log has only milliseconds, and a controller may fail within the first one.
+    // Compare whole milliseconds, as the log does. Otherwise, a failure within the same millisecond
+    // as the configuration would seem to precede it.
     let is_before = |event: &&Event| event.at.as_millisecond() < configured_at.as_millisecond();
     let judge = |(name, purpose)| {
-        let own = || newest_first(events, name);
-        if !own().next()?.is_failure {
+        let history = || newest_first(events, name);
+        if !history().next()?.is_failure {
             return None;
         }
-        let last_start = own().find(|event| !event.is_failure);
-        // The order of the log counts, because a change of the time servers may set the clock back.
+        let last_start = history().find(|event| !event.is_failure);
+        // Stop at the first event after the configuration, instead of filtering by time. A change
+        // of the time servers may set the clock back, so later events can have earlier times.
         let oldest_first = events.iter().filter(|event| event.controller == name);
         let last_before = oldest_first.take_while(is_before).last();
         Some(Failed {
@@ -227,8 +248,10 @@ pub fn failed(events: &[Event], configured_at: Timestamp) -> Vec<Failed> {
 }
 
 fn newest_first<'a>(events: &'a [Event], name: &'a str) -> impl Iterator<Item = &'a Event> {
-    let all = events.iter().rev();
-    all.filter(move |event| event.controller == name)
+    events
+        .iter()
+        .rev()
+        .filter(move |event| event.controller == name)
 }
 
 impl Failed {
@@ -237,7 +260,8 @@ impl Failed {
         matches!(self.purpose, Purpose::Start(_))
     }
 
-    /// Whether these differences edit or remove a setting that the controller reads. Only the boot shows whether that is enough.
+    /// Whether these differences edit or remove a setting that the controller reads. Only the next
+    /// boot shows whether they correct the failure.
     pub fn may_be_corrected_by(&self, differences: &[Difference]) -> bool {
         let Purpose::Start(part) = self.purpose else {
             return false;
@@ -274,12 +298,14 @@ impl Part {
         }
     }
 
-    /// Whether a setting with this path is for the part.
+    /// Whether the setting at this path configures the part.
     pub(crate) fn has_setting(self, path: &str) -> bool {
-        self.settings().iter().any(|start| path.starts_with(start))
+        self.settings()
+            .iter()
+            .any(|prefix| path.starts_with(prefix))
     }
 
-    /// Returns the starts of the paths of its settings.
+    /// Returns the path prefixes of the settings that configure the part.
     fn settings(self) -> &'static [&'static str] {
         match self {
             Self::Kubelet => &[
@@ -311,14 +337,15 @@ impl Part {
     }
 }
 
-/// Says what these controllers break, and how to read their errors. Those are never repeated, because they quote values of the configuration
-/// [never-show-secrets].
+/// Says what these controllers break, and how to read their errors. The errors themselves are never
+/// shown, because they quote values of the configuration [never-show-secrets].
 pub(crate) fn describe(failed: &[Failed], machine: &TalosMachine) -> String {
     let texts: Vec<String> = failed.iter().map(Failed::describe).collect();
     format!("{}. {}", texts.join("; "), log_hint(machine))
 }
 
-/// Does the same for controllers that no longer fail, or whose log was not read.
+/// Says that these controllers could not use a change, and how to read their errors. It is for
+/// controllers that no longer fail, or whose log was not read.
 pub(crate) fn describe_earlier(names: &[String], machine: &TalosMachine) -> String {
     format!(
         "Talos's controller {} could not use it. {}",

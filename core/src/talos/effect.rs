@@ -1,5 +1,7 @@
-//! Judges what has become of a machine since a call to it was recorded [verify-the-effect]. An answer of Talos proves nothing: a reset that
-//! was accepted may wipe nothing, and a shutdown that fails becomes a reboot.
+//! Judges what has become of a machine since a call to it was recorded [verify-the-effect].
+//!
+//! Talos's response to the call proves nothing: an accepted reset may wipe nothing, and a shutdown
+//! that fails becomes a reboot.
 
 use super::calls::Stage;
 use super::presence::Presence;
@@ -8,7 +10,8 @@ use ichor_crds::{MachineOperationStatus, ResetRecord};
 /// What was known about a machine when a call to it was recorded.
 #[derive(Clone, Copy, Debug)]
 pub struct Call<'a> {
-    /// Its boot ID. Without one, the machine did not answer, and any answer is a new boot (record 0067, decision 4).
+    /// The machine's boot ID. `None` means that the machine did not respond, so any later response
+    /// counts as a new boot (record 0067, decision 4).
     pub boot_id: Option<&'a str>,
     /// The identity that Talos stored in STATE.
     pub node_identity: Option<&'a str>,
@@ -17,29 +20,30 @@ pub struct Call<'a> {
 /// What has become of the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Effect {
-    /// It runs on the same boot, and shows no sign of the call.
+    /// The machine has not rebooted, and shows no sign of the call.
     NotBegun,
-    /// It runs on the same boot, at a stage such as `resetting`.
+    /// The machine has not rebooted yet, but is at a stage such as `resetting`.
     Begun(Stage),
-    /// It does not answer. Another machine may have its address.
+    /// The machine does not respond. Another machine may have its address.
     Away,
-    /// Something answers, but does not show what it is.
+    /// Something responds at the address, but cannot be identified.
     Unknown,
-    /// It runs on a new boot, with a configuration.
+    /// The machine has rebooted, and has a configuration.
     Rebooted {
-        /// Its stage.
+        /// The machine's stage.
         stage: Stage,
-        /// Whether STATE was wiped, so that the configuration is a new one; `None` if this is unknown.
+        /// Whether the partition STATE was wiped, which means that the configuration is new. `None`
+        /// if this is unknown.
         wiped: Option<bool>,
     },
-    /// It is in maintenance mode, on a new boot.
+    /// The machine has rebooted into maintenance mode.
     Wiped,
-    /// It is in maintenance mode, but has not rebooted.
+    /// The machine is in maintenance mode, but has not rebooted.
     StillInMaintenance,
 }
 
 impl Call<'_> {
-    /// Compares the record with what answers now.
+    /// Compares what was known at the call with what responds at the machine's address now.
     pub fn judge(self, presence: &Presence) -> Effect {
         match presence {
             Presence::Running {
@@ -47,19 +51,22 @@ impl Call<'_> {
                 stage,
                 node_identity,
             } => {
-                let is_other = boot_id.is_some() && boot_id.as_deref() != self.boot_id;
+                let has_other_boot_id = boot_id.is_some() && boot_id.as_deref() != self.boot_id;
+                let is_new_boot = has_other_boot_id || self.boot_id.is_none();
                 let identities = self.node_identity.zip(node_identity.as_deref());
                 match stage {
-                    _ if is_other || self.boot_id.is_none() => Effect::Rebooted {
+                    _ if is_new_boot => Effect::Rebooted {
                         stage: *stage,
                         wiped: identities.map(|(before, now)| before != now),
                     },
-                    // Calls are recorded at these stages [reset-when-booting-or-running].
+                    // The machine was already at one of these stages when the call was recorded
+                    // [reset-when-booting-or-running].
                     Stage::Running | Stage::Booting => Effect::NotBegun,
                     stage => Effect::Begun(*stage),
                 }
             }
-            // Older versions of Talos do not report the boot ID in maintenance mode, which begins with a new boot.
+            // Entering maintenance mode takes a reboot, so only an unchanged boot ID shows that
+            // there was none. Older versions of Talos report no boot ID in maintenance mode.
             Presence::Maintenance {
                 boot_id: Some(boot),
             } if Some(boot.as_str()) == self.boot_id => Effect::StillInMaintenance,
@@ -71,7 +78,7 @@ impl Call<'_> {
 }
 
 impl Effect {
-    /// Whether the machine answers on another boot.
+    /// Whether the machine responds, and has rebooted since the call.
     pub fn is_new_boot(self) -> bool {
         matches!(self, Self::Rebooted { .. } | Self::Wiped)
     }

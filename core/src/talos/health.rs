@@ -1,38 +1,44 @@
-//! The health check of a running machine, which statuses, rollouts and operations all use [one-health-check].
+//! The one health check of a running machine, which statuses, rollouts and operations share
+//! [one-health-check].
 
 use crate::talos::readyz::{Answer, Probe};
 use ichor_crds::{Acceptance, EtcdAlarm, EtcdDatabase};
 
-/// The message of a control plane whose etcd has no quorum, or is cut off from it.
+/// The message for a control plane whose etcd has no quorum, or is cut off from the quorum.
 pub const NO_LEADER: &str = "the etcd member on the machine has no leader";
 
-/// The message of a control plane whose API server may never have started. The kubelet then cannot report, either.
+/// The message for a control plane whose API server may never have started. Without an API server,
+/// the kubelet cannot report its Node either.
 pub const API_SERVER_UNSEEN: &str = "nothing shows that the API server on the machine works: it does not respond, Talos has no status of it, and the Node has not reported";
 
 /// The remedy for an API server that does not start.
 pub const API_SERVER_LOG: &str = "If this lasts, find its container with talosctl containers -k, read its log with talosctl logs -k CONTAINER, and \
                                   correct its settings with a patch. When the machine has that, run talosctl service kubelet restart";
 
-/// What shows whether a machine works. The default is a healthy worker.
+/// The readings that show whether a machine works. The default is a healthy worker.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Health {
-    /// Its etcd member.
+    /// The state of the machine's etcd member.
     pub etcd: Etcd,
-    /// The database of that member, if it answers. It has exact sizes, and no quota.
+    /// The database of the etcd member, if the member responds. It has exact sizes, and no quota.
     pub database: Option<Box<EtcdDatabase>>,
-    /// Its API server, as Talos reports it. Without probes in the Pod, this shows only that the process runs.
+    /// The machine's API server, as Talos reports it. If the Pod has no probes, this shows only
+    /// that the process runs.
     pub api_server: ApiServer,
-    /// What its API server says itself. It is asked after Talos, so that the answer comes from the process that Talos reports.
+    /// The response of the machine's API server to `/readyz`. Ichor sends this request after it has
+    /// read `api_server`, so that the response comes from the process that Talos has reported.
     pub readyz: Option<Probe>,
-    /// What the endpoint of its cluster says. It is asked with each control plane.
+    /// The response of the cluster's endpoint to `/readyz`. Ichor sends this request whenever it
+    /// checks a control plane.
     pub endpoint: Option<Probe>,
-    /// The unmet conditions of Talos, in the form of a status.
+    /// The unmet conditions of Talos, as texts that are fit for a status.
     pub unmet: Vec<String>,
-    /// Its Kubernetes Node.
+    /// The state of the machine's Kubernetes Node.
     pub node: Node,
-    /// Why its first installation has failed, in the form of a status.
+    /// Why the machine's first installation has failed, as a text that is fit for a status.
     pub installation_error: Option<String>,
-    /// What its last change has broken, although Talos stays ready [ask-talos-about-use]. Only the reconciler of machines reads this.
+    /// What the machine's last change has broken, although Talos stays ready [ask-talos-about-use].
+    /// Only the machine reconciler reads this.
     pub defect: Option<String>,
 }
 
@@ -46,42 +52,45 @@ pub enum Etcd {
     Starting,
     /// etcd is not running. It is waiting for a Bootstrap, or to join the existing members.
     Absent,
-    /// It is a learner, which copies the data before it may vote.
+    /// The member is a learner, which copies the data before it may vote.
     Learner,
-    /// It has no leader, or does not answer.
+    /// The member has no leader, or does not respond.
     Unhealthy,
-    /// It is a voting member.
+    /// The member votes.
     Member,
 }
 
 /// The state of a machine's API server.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ApiServer {
-    /// It is ready with the current settings, or the machine is a worker.
+    /// The API server is ready with the current settings, or the machine is a worker.
     #[default]
     Ready,
-    /// It has not started, or fails its probes.
+    /// The API server has not started, or fails its probes.
     NotReady,
-    /// It has yet to restart with changed settings.
+    /// The API server has yet to restart with its changed settings.
     Outdated,
-    /// Talos has no current status of it. It cannot read the kubelet, which needs an API server that works and an approved certificate.
+    /// Talos has no current status of the API server, because it cannot query the kubelet. That
+    /// query needs a working API server and an approved certificate of the kubelet.
     Unknown,
 }
 
 /// The state of a machine's Kubernetes Node.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Node {
-    /// It is ready, or the kubelet registers none.
+    /// The Node is ready, or the kubelet does not register a Node.
     #[default]
     Ready,
     /// The kubelet has not reported to Kubernetes on this boot.
     Unreported,
-    /// It is not ready. The kubelet may have given a reason, which is in the form of a status.
+    /// The Node is not ready. Holds the kubelet's reason if there is one, as a text that is fit for
+    /// a status.
     NotReady(Option<String>),
 }
 
 impl Health {
-    /// Says why the machine does not work as a control plane. Others must not rely on it then.
+    /// Says why the machine does not work as a control plane, so that the cluster must not rely on
+    /// it. Returns `None` for a working control plane, and for a worker.
     pub fn outage(&self) -> Option<String> {
         let text = match (self.etcd, self.api_server) {
             (Etcd::Starting | Etcd::Absent, _) => "etcd is not running on the machine yet",
@@ -106,47 +115,54 @@ impl Health {
 
     /// Whether etcd has the alarm CORRUPT.
     pub fn is_corrupt(&self) -> bool {
-        let mut alarms = self.database.iter().flat_map(|database| &database.alarms);
-        alarms.any(|alarm| *alarm == EtcdAlarm::Corrupt)
+        self.database
+            .iter()
+            .flat_map(|database| &database.alarms)
+            .any(|alarm| *alarm == EtcdAlarm::Corrupt)
     }
 
-    /// Whether nothing shows that its API server works: neither the server itself, nor Talos, nor a Node that has reported on this boot.
+    /// Whether there is no sign that the machine's API server works: it has not responded as ready,
+    /// Talos has no status of it, and the Node has not reported since the boot.
     pub fn is_api_server_unseen(&self) -> bool {
         self.api_server == ApiServer::Unknown
             && !self.has_answered()
             && self.node == Node::Unreported
     }
 
-    /// Whether its API server has said that it is ready.
+    /// Whether the machine's API server has responded that it is ready.
     pub fn has_answered(&self) -> bool {
         self.readyz
             .as_ref()
             .is_some_and(|probe| probe.answer == Answer::Ready)
     }
 
-    /// Returns the requests to API servers that were sent.
+    /// Returns the `/readyz` requests that were sent, with their results.
     pub fn probes(&self) -> impl Iterator<Item = &Probe> {
         self.readyz.iter().chain(&self.endpoint)
     }
 
-    /// Returns what a person must accept if ports were closed on purpose. This is no explanation while Talos itself reports a fault.
+    /// Returns the entries of `spec.accept` with which a person confirms that the ports of
+    /// unreachable API servers were closed on purpose. The list is empty while Talos reports a
+    /// fault of etcd or of the API server, because a closed port would not explain that fault.
     pub fn closed_ports(&self) -> Vec<Acceptance> {
         let may_run = matches!(self.api_server, ApiServer::Ready | ApiServer::Unknown);
         if self.etcd != Etcd::Member || !may_run {
             return Vec::new();
         }
-        let lost = self.probes().filter(|it| it.is_lost());
-        lost.map(|it| it.question.server.acceptance()).collect()
+        self.probes()
+            .filter(|probe| probe.is_lost())
+            .map(|probe| probe.question.server.acceptance())
+            .collect()
     }
 
-    /// Says why the endpoint of its cluster does not work.
+    /// Says why the endpoint of the cluster does not work.
     pub fn endpoint_problem(&self) -> Option<String> {
         self.endpoint.as_ref()?.problem()
     }
 
     /// Says why the machine is not healthy.
     pub fn problem(&self) -> Option<String> {
-        let node = match &self.node {
+        let node_problem = match &self.node {
             Node::Ready => None,
             Node::Unreported if self.is_api_server_unseen() => {
                 Some(format!("{API_SERVER_UNSEEN}. {API_SERVER_LOG}"))
@@ -155,12 +171,18 @@ impl Health {
                 "the kubelet has not reported to Kubernetes since the machine booted".to_owned(),
             ),
             Node::NotReady(why) => {
-                let why = why.as_ref().map(|why| format!(": {why}"));
-                let why = why.unwrap_or_default();
-                Some(format!("the Kubernetes Node is not ready{why}"))
+                let suffix = why
+                    .as_ref()
+                    .map(|why| format!(": {why}"))
+                    .unwrap_or_default();
+                Some(format!("the Kubernetes Node is not ready{suffix}"))
             }
         };
-        let symptom = match self.outage().or_else(|| self.endpoint_problem()).or(node) {
+        let first_problem = self
+            .outage()
+            .or_else(|| self.endpoint_problem())
+            .or(node_problem);
+        let symptom = match first_problem {
             Some(text) => Some(self.with_unmet(&text)),
             None if self.unmet.is_empty() => None,
             None => Some(format!("Talos is not ready: {}", self.unmet.join("; "))),
@@ -171,18 +193,18 @@ impl Health {
         }
     }
 
-    /// Whether the machine passes the check, whatever the endpoint of its cluster does.
+    /// Whether the machine passes the health check. The endpoint of the cluster is ignored.
     pub fn is_good(&self) -> bool {
-        self.outage().is_none() && self.node == Node::Ready && self.is_whole()
+        self.outage().is_none() && self.node == Node::Ready && self.has_no_talos_fault()
     }
 
-    /// Whether everything works that does not need a pod network.
+    /// Whether the only problem is a Node that is not ready, as is usual without a pod network.
     pub fn may_lack_only_pod_network(&self) -> bool {
         let serves = self.outage().is_none() && self.endpoint_problem().is_none();
-        serves && self.is_whole() && matches!(self.node, Node::NotReady(_))
+        serves && self.has_no_talos_fault() && matches!(self.node, Node::NotReady(_))
     }
 
-    fn is_whole(&self) -> bool {
+    fn has_no_talos_fault(&self) -> bool {
         self.unmet.is_empty() && self.defect.is_none()
     }
 
@@ -194,8 +216,11 @@ impl Health {
         format!("{text} (unmet in Talos: {})", self.unmet.join("; "))
     }
 
-    /// Adds what Kubernetes reports: the boot ID in the Node, and why it is not ready. Talos does not compare boots, so after a short power
-    /// failure it may still see the Node of the boot before.
+    /// Adds what Kubernetes reports about the Node. `own_boot` is the boot ID from Talos, `boot` is
+    /// the boot ID in the Node, and `not_ready` is the reason why the Node is not ready.
+    ///
+    /// Talos does not compare boot IDs. After a short power failure, it may take the ready Node of
+    /// the previous boot for the current one.
     pub fn add_node(&mut self, own_boot: Option<&str>, boot: &str, not_ready: Option<String>) {
         if own_boot.is_some_and(|own| !boot.is_empty() && own != boot) {
             self.node = Node::Unreported;

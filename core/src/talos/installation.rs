@@ -1,19 +1,27 @@
-//! Finds the link that needs another selector in the first configuration of a machine. Only its spec determines the selector, so this never
-//! changes a configured machine [same-input-same-bytes].
+//! Finds a network link that the first configuration of a machine must select by its current MAC
+//! address.
+//!
+//! The rendered selector depends only on the machine's spec, so this check never changes a
+//! configured machine [same-input-same-bytes].
 
 use ichor_crds::{Hardware, HardwareLink, TalosMachineSpec};
 
-/// Returns the link of `spec.network` if it has no permanent MAC address. Talos then finds it only with `currentMAC`.
+/// Returns the link that `spec.network` configures, if the link has no permanent MAC address. Talos
+/// then finds the link only with `currentMAC`.
 pub fn link_with_current_mac<'a>(
     machine: &TalosMachineSpec,
     hardware: &'a Hardware,
 ) -> Option<&'a HardwareLink> {
-    let interface = &machine.network.as_ref()?.interface;
-    let ((Some(mac), _) | (None, [mac])) = (interface, machine.identity.macs.as_slice()) else {
-        return None;
+    // Without `spec.network.interface`, the link is known only if the machine has one MAC address.
+    let mac = match &machine.network.as_ref()?.interface {
+        Some(mac) => mac,
+        None if machine.identity.macs.len() == 1 => machine.identity.macs.first()?,
+        None => return None,
     };
-    let mut links = hardware.links.iter();
-    links.find(|link| link.current_mac == Some(true) && link.mac.eq_ignore_ascii_case(mac))
+    hardware
+        .links
+        .iter()
+        .find(|link| link.current_mac == Some(true) && link.mac.eq_ignore_ascii_case(mac))
 }
 
 #[cfg(test)]

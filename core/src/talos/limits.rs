@@ -2,15 +2,17 @@
 
 use std::time::Duration;
 
-/// The time limits of steps.
+/// The time limits for the steps of an operation.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Maximum time that a machine may keep running after the record of a request [at-most-once] [verify-the-effect].
+    /// How long a machine may keep running unchanged after a call to it was recorded. After that,
+    /// the call counts as not observed [at-most-once] [verify-the-effect].
     pub observe: Duration,
-    /// Time without an answer after which a machine counts as stopped (record 0067).
+    /// How long a machine must be unreachable before it counts as stopped (record 0067).
     pub silence: Duration,
-    /// Time after a change within which the kubelet has restarted the static Pods, if it does that.
+    /// How long a change may take to show its effects, such as the kubelet's restart of the static
+    /// Pods.
     pub settle: Duration,
-    /// Time that a machine has to come back.
+    /// How long a machine may take to come back before it is overdue.
     pub overdue: Duration,
 }

@@ -1,5 +1,6 @@
 //! Reads from the status of a machine whether it is part of its cluster.
 
+use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::conditions::{HEALTHY, LOCKED_OUT, POWERED_OFF, READY, machine as reason, reclaim};
 use ichor_crds::{TalosMachine, node_name};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -7,29 +8,27 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 /// The stage of a machine without a configuration.
 pub(crate) const MAINTENANCE: &str = "maintenance";
 
-/// Returns the name of the machine's Kubernetes Node: the one that the machine last reported, or else the one that Talos makes from its host name.
+/// Returns the name of the machine's Kubernetes Node. If the machine has not reported a name,
+/// returns the name that Talos derives from `spec.hostname`.
 pub fn node_of(machine: &TalosMachine) -> Option<String> {
-    let status = machine.status.as_ref();
-    let registered = status.and_then(|status| status.node_name.clone());
+    let registered = machine.node_name().map(str::to_owned);
     registered.or_else(|| node_name(machine.spec.hostname.as_deref()?))
 }
 
 /// Whether the machine was last seen without a configuration.
 pub(crate) fn is_in_maintenance(machine: &TalosMachine) -> bool {
-    let status = machine.status.as_ref();
-    status.is_some_and(|status| status.stage.as_deref() == Some(MAINTENANCE))
+    machine.stage() == Some(MAINTENANCE)
 }
 
 /// Whether a configuration was recorded for the machine.
 pub(crate) fn is_configured(machine: &TalosMachine) -> bool {
-    let status = machine.status.as_ref();
-    status.is_some_and(|status| status.applied_hash.is_some())
+    machine.applied_hash().is_some()
 }
 
-/// Whether the machine has joined its cluster since its first configuration. The name of its Kubernetes Node is recorded then.
+/// Whether the machine has joined its cluster since its first configuration. Ichor records the name
+/// of the Kubernetes Node when the machine joins.
 pub(crate) fn has_joined(machine: &TalosMachine) -> bool {
-    let status = machine.status.as_ref();
-    status.is_some_and(|status| status.node_name.is_some())
+    machine.node_name().is_some()
 }
 
 /// Whether the machine runs as part of its cluster, and has the desired configuration.
@@ -37,8 +36,9 @@ pub(crate) fn is_ready(machine: &TalosMachine) -> bool {
     ready(machine).is_some_and(|ready| ready.status == "True")
 }
 
-/// The reasons why a machine that runs as part of its cluster is not ready: it must change, cannot be compared, or has a fault on which no
-/// other machine depends.
+/// The reasons of the condition `Ready` with which a machine still runs as part of its cluster.
+/// Such a machine needs a change, cannot be compared with its desired configuration, or has a fault
+/// that affects no other machine.
 const OUTDATED: [&str; 24] = [
     reason::APPLY_FAILED,
     reason::AWAITING_ACCEPTANCE,
@@ -68,22 +68,18 @@ const OUTDATED: [&str; 24] = [
 
 /// Whether the machine runs as part of its cluster. Its configuration may be outdated.
 pub fn is_running(machine: &TalosMachine) -> bool {
-    let stage = machine.status.as_ref().and_then(|it| it.stage.as_deref());
-    let is_outdated = || {
-        let reason = ready(machine).map(|ready| ready.reason.as_str());
-        reason.is_some_and(|reason| OUTDATED.contains(&reason))
-    };
-    is_ready(machine) || (has_joined(machine) && stage == Some("running") && is_outdated())
+    let is_outdated = ready(machine).is_some_and(|ready| OUTDATED.contains(&ready.reason.as_str()));
+    is_ready(machine) || (has_joined(machine) && machine.stage() == Some("running") && is_outdated)
 }
 
-/// Whether the machine does not answer, although Ichor is neither installing nor rebooting it.
+/// Whether the machine does not respond, although Ichor is neither installing nor rebooting it.
 pub(crate) fn is_silent(machine: &TalosMachine) -> bool {
     let reasons = [
         reason::CURRENT_CONFIG_UNAVAILABLE,
         reason::TALOS_CONNECT_FAILED,
         reason::IDENTITY_MISMATCH,
     ];
-    ready(machine).is_some_and(|it| reasons.contains(&it.reason.as_str()))
+    ready(machine).is_some_and(|ready| reasons.contains(&ready.reason.as_str()))
 }
 
 /// Whether Ichor has powered off this worker, and has not seen it since [off-on-purpose].
@@ -91,12 +87,13 @@ pub fn is_powered_off(machine: &TalosMachine) -> bool {
     condition_of(machine, POWERED_OFF).is_some()
 }
 
-/// Whether the leader runs on the machine, and cannot reach it.
+/// Whether Ichor's leader runs on the machine, but cannot reach the machine's Talos API.
 pub fn is_locked_out(machine: &TalosMachine) -> bool {
     condition_of(machine, LOCKED_OUT).is_some()
 }
 
-/// Returns the condition `Ready`. A machine without one was never reconciled, or its status was lost.
+/// Returns the condition `Ready`. It is missing if the machine was never reconciled, or if its
+/// status was lost.
 pub(crate) fn ready(machine: &TalosMachine) -> Option<&Condition> {
     condition_of(machine, READY)
 }
@@ -108,6 +105,5 @@ pub fn health(machine: &TalosMachine) -> Option<&Condition> {
 
 /// Returns the condition of a type.
 pub fn condition_of<'a>(machine: &'a TalosMachine, kind: &str) -> Option<&'a Condition> {
-    let mut conditions = machine.status.as_ref()?.conditions.iter();
-    conditions.find(|condition| condition.type_ == kind)
+    machine.condition(kind)
 }

@@ -1,4 +1,8 @@
-//! One machine as Ichor sees it: its identity, addresses, disks and health, and the calls that change it.
+//! Decisions about a single Talos machine: its identity, addresses, disks and health, and the calls
+//! that change it.
+//!
+//! This folder is about Talos machines, not Kubernetes Nodes. For Nodes, see
+//! [`crate::cluster::nodes`].
 
 pub(crate) mod address;
 pub mod calls;

@@ -1,12 +1,12 @@
-//! The state of a step that Ichor watches.
+//! The result of checking on a step that takes time, such as a reboot.
 
-/// The state of a step.
+/// Whether a step is done, is still waiting, or has failed.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// It is done.
+    /// The step is done.
     Done,
-    /// It waits for this.
+    /// The step is not done yet. The text says what it waits for.
     Waiting(String),
-    /// It has failed, for this reason.
+    /// The step has failed. The text says why.
     Failed(String),
 }

@@ -1,20 +1,20 @@
-//! Judges the answers of API servers to `/readyz` [ask-the-api-server].
+//! Judges the responses of Kubernetes API servers to `/readyz` [ask-the-api-server].
 //!
-//! Ichor may be unable to reach an API server that works, for example behind a firewall. So a missing answer counts only where an answer came
-//! before. The status of each control plane records this.
+//! Ichor may be unable to reach an API server that works, for example behind a firewall. So a
+//! missing response is a fault only if the server has responded before. The status of each control
+//! plane records which servers have.
 
+use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::talos::address::dns_name;
 use crate::talos::membership::{has_joined, is_in_maintenance};
-use ichor_crds::{
-    Acceptance, MachineRole, NodeAddress, TalosCluster, TalosMachine, TalosMachineStatus,
-};
+use ichor_crds::{Acceptance, NodeAddress, TalosCluster, TalosMachine, TalosMachineStatus};
 use std::net::{IpAddr, SocketAddr};
 
 /// Maximum number of failed checks that a message names.
 const CHECKS_MAX: usize = 3;
 
-/// What Ichor asks.
+/// The target of a `/readyz` request.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Server {
     /// The API server of a control plane, at the address of its Talos API.
@@ -26,9 +26,10 @@ pub enum Server {
 /// A request that has yet to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// Where it goes.
+    /// The target of the request.
     pub server: Server,
-    /// Whether a missing answer is a fault: the server has answered before, and nobody has accepted that its port is closed.
+    /// Whether a missing response is a fault. That is the case if the server has responded before,
+    /// and `spec.accept` does not allow its port to be closed.
     pub needs_answer: bool,
 }
 
@@ -39,7 +40,8 @@ pub enum Answer {
     Ready,
     /// The API server says that it is not ready, and names the checks that fail.
     NotReady(Vec<String>),
-    /// No API server of the cluster has said whether it is ready. The text is the cause, in Ichor's own words.
+    /// No API server of the cluster has said whether it is ready. The text is the cause, in Ichor's
+    /// own words.
     Missing(String),
 }
 
@@ -48,12 +50,12 @@ pub enum Answer {
 pub struct Probe {
     /// The request.
     pub question: Question,
-    /// Its result.
+    /// The result of the request.
     pub answer: Answer,
 }
 
 impl Server {
-    /// Returns the entry of `spec.accept` that allows this server to stay silent.
+    /// Returns the entry of `spec.accept` that allows this server to be unreachable.
     pub fn acceptance(&self) -> Acceptance {
         let value = match self {
             Self::Machine(address) => address.port().to_string(),
@@ -71,13 +73,14 @@ impl Server {
 }
 
 impl Question {
-    /// Asks the API server of a control plane.
+    /// Builds the request to the API server of a control plane.
     pub fn machine(cluster: &TalosCluster, machine: &TalosMachine, address: SocketAddr) -> Self {
         let has_answered = known_port(machine).is_some();
         Self::new(cluster, Server::Machine(address), has_answered)
     }
 
-    /// Asks the API server of a control plane at the port where it has answered before. `None` if it never has.
+    /// Builds the request to the API server of a control plane, at the port where it has responded
+    /// before. Returns `None` if no such port is recorded.
     pub fn known_machine(
         cluster: &TalosCluster,
         machine: &TalosMachine,
@@ -87,29 +90,32 @@ impl Question {
         Some(Self::machine(cluster, machine, address))
     }
 
-    /// Asks the endpoint of a cluster. The statuses of the `control_planes` say whether it has answered before.
+    /// Builds the request to the endpoint of a cluster. The statuses of the `control_planes` say
+    /// whether the endpoint has responded before.
     pub fn endpoint<'a>(
         cluster: &TalosCluster,
         control_planes: impl IntoIterator<Item = &'a TalosMachine>,
     ) -> Self {
         let url = &cluster.spec.endpoint;
-        let mut statuses = control_planes.into_iter().flat_map(|it| &it.status);
-        let has_answered = statuses.any(|it| it.answering_endpoint.as_ref() == Some(url));
+        let has_answered = control_planes
+            .into_iter()
+            .flat_map(|machine| &machine.status)
+            .any(|status| status.answering_endpoint.as_ref() == Some(url));
         Self::new(cluster, Server::Endpoint(url.clone()), has_answered)
     }
 
-    /// Returns what must answer before an operation disrupts a machine: the endpoint, and for a control plane the API servers of the other
-    /// members. The result has the same order each time.
+    /// Returns the requests that must succeed before an operation disrupts a machine, in a stable
+    /// order. They go to the endpoint and, if the machine is a control plane, to the API servers of
+    /// the other control planes. Servers that need not respond are left out.
     pub fn before_disruption(
         cluster: &TalosCluster,
         machine: &TalosMachine,
         control_planes: &[&TalosMachine],
     ) -> Vec<Self> {
-        let is_control_plane = machine.spec.role == Some(MachineRole::ControlPlane);
         let mut others = control_planes.to_vec();
         others.retain(|other| {
             let is_member = other.is_approved() && has_joined(other) && !is_in_maintenance(other);
-            is_member && is_control_plane && other.metadata.name != machine.metadata.name
+            is_member && machine.is_control_plane() && other.metadata.name != machine.metadata.name
         });
         others.sort_by_key(|other| &other.metadata.name);
         let api_servers = others.into_iter().filter_map(|other| {
@@ -117,8 +123,10 @@ impl Question {
             Self::known_machine(cluster, other, address.ip())
         });
         let endpoint = Self::endpoint(cluster, control_planes.iter().copied());
-        let all = api_servers.chain([endpoint]);
-        all.filter(|it| it.needs_answer).collect()
+        api_servers
+            .chain([endpoint])
+            .filter(|question| question.needs_answer)
+            .collect()
     }
 
     fn new(cluster: &TalosCluster, server: Server, has_answered: bool) -> Self {
@@ -131,7 +139,8 @@ impl Question {
 }
 
 impl Answer {
-    /// Reads a response of a verified API server. A status such as 401 says nothing about its readiness.
+    /// Interprets the response of an API server whose certificate was verified. A status such as
+    /// 401 says nothing about readiness, so it counts as a missing response.
     pub fn of_response(status: u16, body: &str) -> Self {
         match status {
             200 => Self::Ready,
@@ -141,10 +150,11 @@ impl Answer {
     }
 }
 
-/// Returns the names in lines such as `[-]etcd failed: reason withheld`.
+/// Returns the names of the failed checks, from lines such as `[-]etcd failed: reason withheld`.
 fn failed_checks(body: &str) -> Vec<String> {
     let is_name = |name: &&str| {
-        let is_plain = |sign: char| sign.is_ascii_alphanumeric() || "-/_".contains(sign);
+        let is_plain =
+            |character: char| character.is_ascii_alphanumeric() || "-/_".contains(character);
         name.len() <= 80 && name.chars().all(is_plain)
     };
     body.lines()
@@ -155,7 +165,9 @@ fn failed_checks(body: &str) -> Vec<String> {
         .collect()
 }
 
-/// Warns before a person accepts a new endpoint with this answer. A VIP that the same change brings does not exist yet.
+/// Returns a warning for a person who is about to accept a new endpoint at which no API server
+/// responds. The endpoint may still be right: if the same change adds its VIP, the VIP does not
+/// exist yet.
 pub fn silence_warning(answer: &Answer) -> Option<String> {
     let Answer::Missing(cause) = answer else {
         return None;
@@ -189,18 +201,21 @@ impl Probe {
         }
     }
 
-    /// Whether the server has answered before and does not now, as if its port was closed.
+    /// Whether the server has responded before but does not now, as if its port had been closed.
     pub fn is_lost(&self) -> bool {
         self.question.needs_answer && matches!(self.answer, Answer::Missing(_))
     }
 
-    /// Names the server if nothing is known about it.
+    /// Returns the server's description if its readiness is unknown: it has not responded, and is
+    /// not required to.
     pub fn unchecked(&self) -> Option<String> {
         let is_unknown = !self.question.needs_answer && matches!(self.answer, Answer::Missing(_));
         is_unknown.then(|| self.question.server.describe())
     }
 
-    /// Records in the status of a control plane whether the server must answer from now on.
+    /// Records in the status of a control plane whether the server has responded, and so must
+    /// respond from now on. A server that has stopped responding keeps its record, so that it still
+    /// counts as a fault.
     pub fn record(&self, status: &mut TalosMachineStatus) {
         if self.is_lost() {
             return;
@@ -227,7 +242,8 @@ mod tests {
     fn a_missing_answer_counts_only_where_one_came_before() {
         let refused = || Answer::Missing("the connection was refused".to_owned());
         let starting = || Answer::NotReady(vec!["etcd".to_owned()]);
-        // The answer, whether one is needed, the problem, whether the server is unchecked, and the recorded port afterwards.
+        // Columns: the answer, whether an answer is needed, the problem, whether the server is
+        // unchecked, and the recorded port afterwards.
         for (answer, needs_answer, problem, is_unchecked, port) in [
             (Answer::Ready, false, None, false, Some(443)),
             (Answer::Ready, true, None, false, Some(443)),
@@ -253,7 +269,7 @@ mod tests {
                 needs_answer,
             };
             let probe = Probe { question, answer };
-            let problem = problem.map(|it| format!("the API server at [fd00::2]:443 {it}"));
+            let problem = problem.map(|text| format!("the API server at [fd00::2]:443 {text}"));
             assert_eq!(probe.problem(), problem, "{probe:?}");
             assert_eq!(probe.unchecked().is_some(), is_unchecked, "{probe:?}");
             let mut status = TalosMachineStatus {

@@ -1,9 +1,11 @@
-//! Judges the volumes that a configuration declares. Talos stays ready without them.
+//! Finds the volumes of a machine that its configuration declares, but that do not work. Talos
+//! reports the machine as ready even then.
 
 use crate::common::text::field;
 use ichor_machineconfig::Config;
 
-/// The kinds of their documents, each with the start of its IDs in Talos (`pkg/machinery/constants`).
+/// The kinds of documents that declare a volume, each with the prefix of its volume IDs in Talos
+/// (`pkg/machinery/constants`).
 const KINDS: [(&str, &str); 5] = [
     ("ExistingVolumeConfig", "e-"),
     ("ExternalVolumeConfig", "x-"),
@@ -12,58 +14,62 @@ const KINDS: [(&str, &str); 5] = [
     ("UserVolumeConfig", "u-"),
 ];
 
-/// What Talos reports about any of its volumes.
+/// What Talos reports about one volume, which may be a system volume.
 #[derive(Clone, Copy, Debug)]
 pub struct VolumeStatus<'a> {
-    /// Its ID, such as `u-data`.
+    /// The volume's ID, such as `u-data`.
     pub id: &'a str,
-    /// Its phase, such as `ready`.
+    /// The volume's phase, such as `ready`.
     pub phase: &'a str,
-    /// Why it has failed, in Ichor's own words.
+    /// Why the volume has failed, in Ichor's own words.
     pub failure: Option<&'static str>,
-    /// Its disk, such as `/dev/sdb`. Directories and external volumes have none.
+    /// The volume's disk, such as `/dev/sdb`. It is empty for directories and external volumes.
     pub disk: &'a str,
 }
 
 /// What was read about the declared volumes of a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Volumes {
-    /// They cannot be read.
+    /// The volumes cannot be read.
     Unreadable,
-    /// These do not work.
+    /// The volumes were read. Holds the volumes that do not work.
     Read(Vec<Unready>),
 }
 
 /// A declared volume that does not work.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Unready {
-    /// Its name in the configuration.
+    /// The volume's name in the configuration.
     pub name: String,
-    /// Why it does not work.
+    /// Why the volume does not work.
     pub problem: Problem,
 }
 
 /// Why a volume does not work.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Problem {
-    /// Talos is still creating, opening or closing it.
+    /// Talos is still creating, opening or closing the volume.
     Pending,
-    /// Talos has an error, which Ichor may know.
+    /// Talos reports an error. Holds Ichor's own description, if Ichor recognizes the error.
     Failed(Option<&'static str>),
-    /// Talos does not find it, and cannot create it.
+    /// Talos does not find the volume, and cannot create it.
     Missing,
-    /// Its disk has vanished on this boot. Talos never checks a volume again once it is ready (`controllers/block/volume_manager.go`).
+    /// The volume's disk has vanished since the boot. Talos still reports the volume as ready,
+    /// because it never checks a ready volume again (`controllers/block/volume_manager.go`).
     DiskGone,
 }
 
 /// Whether a configuration declares any volume besides Talos's own.
 pub fn declares_volumes(config: &Config) -> bool {
-    let mut documents = config.documents().iter();
-    documents.any(|document| KINDS.iter().any(|(kind, _)| *kind == document.kind()))
+    config
+        .documents()
+        .iter()
+        .any(|document| KINDS.iter().any(|(kind, _)| *kind == document.kind()))
 }
 
 impl Volumes {
-    /// Finds the declared volumes that do not work. `devices` has the names of the block devices that exist, such as `sdb`.
+    /// Finds the declared volumes that do not work. `devices` has the names of the block devices
+    /// that exist, such as `sdb`.
     pub fn of<'a>(
         statuses: impl IntoIterator<Item = VolumeStatus<'a>>,
         devices: &[String],
@@ -88,7 +94,8 @@ impl Volumes {
     }
 }
 
-/// A link such as `/dev/mapper/data` is not in the list of devices.
+/// Whether `disk` is missing from the block `devices`. A link such as `/dev/mapper/data` never
+/// counts as gone, because the list has no links.
 fn is_gone(disk: &str, devices: &[String]) -> bool {
     disk.strip_prefix("/dev/")
         .is_some_and(|name| !name.contains('/') && !devices.iter().any(|device| device == name))
