@@ -1,4 +1,6 @@
-//! The policies of a cluster, which create operations by themselves. Each is a pure function in [`POLICIES`].
+//! The policies that create operations for a cluster without a request: upgrades, reboots,
+//! defragmentations of etcd, and the installation of Cilium. Each is a pure function in
+//! [`POLICIES`].
 
 use crate::cilium::{self, ControlPlane, Found};
 use crate::cluster::add_versions;
@@ -15,19 +17,21 @@ use std::time::Duration;
 pub struct Facts<'a> {
     /// The cluster, with its stored status.
     pub cluster: &'a TalosCluster,
-    /// Whether its secrets can be used.
+    /// Whether the cluster's secrets bundle can be used.
     pub is_usable: bool,
-    /// Its machines.
+    /// The cluster's machines.
     pub machines: &'a [&'a TalosMachine],
-    /// Those that can be decoded completely. An operation leaves out the others.
+    /// The machines that can be decoded completely. An operation skips all other machines.
     pub complete_machines: &'a [&'a TalosMachine],
-    /// Its approved control planes.
+    /// The cluster's approved control planes.
     pub control_planes: &'a [&'a TalosMachine],
-    /// Its operations.
+    /// The cluster's operations.
     pub operations: &'a [&'a TalosOperation],
-    /// What it has of Cilium, or why that cannot be read; `None` while it is being read.
+    /// What was found of Cilium in the cluster, or why it cannot be read. `None` while the read is
+    /// in progress.
     pub cilium: Option<Result<&'a (Found, ControlPlane), &'a str>>,
-    /// See [`cilium::Facts::is_known`].
+    /// Whether this process has seen the cluster's creation, or has seen the cluster without an
+    /// automatic handover to Cilium. See [`cilium::Facts::is_known`].
     pub is_handover_known: bool,
     /// The current time.
     pub now: Timestamp,
@@ -36,11 +40,13 @@ pub struct Facts<'a> {
 /// What a policy does now, and what it will do.
 #[derive(Debug)]
 pub struct Outcome {
-    /// The operation to create. If it exists already, a process was killed before it wrote the status.
+    /// The operation to create. It may exist already, if an earlier process created it and was
+    /// killed before it wrote the status.
     pub start: Option<TalosOperation>,
-    /// The status of the cluster once that operation exists. The policy appends its later operations to `upcoming`.
+    /// The status to store for the cluster once `start` has been created. The policy appends the
+    /// operations that it will start later to `upcoming`.
     pub status: TalosClusterStatus,
-    /// The time after which it must decide again.
+    /// The delay after which the policy must decide again.
     pub again: Option<Duration>,
 }
 
@@ -54,7 +60,9 @@ impl Outcome {
     }
 }
 
-/// Decides with the status so far. If admission refuses its operation, it is asked again with that refusal, and then starts nothing.
+/// A policy gets the facts, and the status as the policies before it have left it. If admission
+/// refuses the policy's operation, the policy is called again with that `refusal`, and then starts
+/// nothing.
 pub type Policy = fn(&Facts<'_>, &TalosClusterStatus, refusal: Option<&str>) -> Outcome;
 
 /// All policies, in the order in which they decide.
@@ -114,9 +122,9 @@ fn defragment(facts: &Facts<'_>, status: &TalosClusterStatus, refusal: Option<&s
     match decision {
         Decision::Nothing => {}
         Decision::Later => outcome.status.upcoming.push(upcoming),
-        Decision::After(time) => {
+        Decision::After(delay) => {
             outcome.status.upcoming.push(upcoming);
-            outcome.again = Some(time);
+            outcome.again = Some(delay);
         }
         Decision::Start(operation) => {
             outcome.status.last_automatic_defragment = Some(Time(facts.now));
@@ -132,17 +140,20 @@ fn install_cilium(
     refusal: Option<&str>,
 ) -> Outcome {
     let mut outcome = Outcome::unchanged(status);
-    let read = cilium::Facts {
+    let cilium_facts = cilium::Facts {
         cluster: facts.cluster,
         unfinished: unfinished_cilium_upgrade(facts.operations),
         seen: facts.cilium,
         is_known: facts.is_handover_known,
     };
-    outcome.start = cilium::report(&mut outcome.status, read, facts.now);
+    outcome.start = cilium::report(&mut outcome.status, cilium_facts, facts.now);
     if let Some(why) = refusal {
         let why = format!("its operation is refused ({why})");
         let seen = Some(Err(why.as_str()));
-        let refused = cilium::Facts { seen, ..read };
+        let refused = cilium::Facts {
+            seen,
+            ..cilium_facts
+        };
         outcome.start = cilium::report(&mut outcome.status, refused, facts.now);
     }
     outcome
