@@ -70,6 +70,11 @@ pub(super) fn is_true(conditions: Option<&[Condition]>, kind: &str) -> bool {
         .any(|condition| condition.kind == kind && condition.status == "True")
 }
 
+/// Whether a condition of a Node says that its kubelet is short of disk space.
+pub fn is_disk_pressure(kind: &str, status: &str) -> bool {
+    kind == DISK_PRESSURE && status == "True"
+}
+
 impl KubernetesNode {
     /// Returns the name of the Node.
     pub fn name(&self) -> &str {
@@ -88,7 +93,10 @@ impl KubernetesNode {
 
     /// Whether the Node is short of disk space, so that the kubelet admits no new Pods.
     pub fn has_disk_pressure(&self) -> bool {
-        is_true(Some(&self.status.conditions), DISK_PRESSURE)
+        self.status
+            .conditions
+            .iter()
+            .any(|condition| is_disk_pressure(&condition.kind, &condition.status))
     }
 
     /// Whether Pods without tolerations may run on the Node when it is healthy. Taints that only

@@ -1,6 +1,7 @@
 //! The fields of a Node that are read. Everything else is skipped, because another cluster's API server could send data that needs many
 //! times its size in memory.
 
+use ichor_core::cluster::nodes::is_disk_pressure;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use serde::de::{IgnoredAny, MapAccess, Visitor};
 use serde::{Deserialize, Deserializer};
@@ -26,8 +27,10 @@ impl Node {
 
     /// Whether its kubelet is short of disk space.
     pub fn has_disk_pressure(&self) -> bool {
-        let mut conditions = self.status.conditions.iter();
-        conditions.any(|condition| condition.kind == "DiskPressure" && condition.status == "True")
+        self.status
+            .conditions
+            .iter()
+            .any(|condition| is_disk_pressure(&condition.kind, &condition.status))
     }
 
     /// Returns the message of the condition `Ready`, unless that is true or missing.

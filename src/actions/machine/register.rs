@@ -3,7 +3,8 @@
 
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::object::FIELD_MANAGER;
-use ichor_crds::{Cidr, Discovery, GROUP, NodeAddress, TalosCluster, VERSION};
+use ichor_core::setup::discovery::parse_network;
+use ichor_crds::{Discovery, GROUP, NodeAddress, TalosCluster, VERSION};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::ManagedFieldsEntry;
 use kube::api::{Patch, PatchParams};
 use kube::{Api, Client};
@@ -95,12 +96,7 @@ fn covered_by(address: NodeAddress, discovery: Option<&Discovery>) -> Option<&st
 
 /// Whether the network in CIDR notation contains the address. A network never contains addresses of the other family.
 fn network_contains(cidr: &str, address: IpAddr) -> bool {
-    let Some((network, length)) = cidr.trim().split_once('/') else {
-        return false;
-    };
-    let network = network.parse().ok().zip(length.parse().ok());
-    let network = network.and_then(|(network, length)| Cidr::around(network, length));
-    network.is_some_and(|network| network.contains(address))
+    parse_network(cidr).is_some_and(|network| network.contains(address))
 }
 
 /// Builds the object to apply: the addresses that this field manager already owns, and the new one.

@@ -17,7 +17,7 @@ pub use maintenance::{
     Decision, Incumbent, MAX_PENDING, Sighting, decide, expected_at, is_missing, missed,
 };
 pub use schedule::{LastRound, covers_all, next_round, settings};
-pub use targets::targets;
+pub use targets::{parse_network, targets};
 
 /// Annotation of a TalosCluster with which a user starts discovery at once. It is removed when the round has ended.
 pub const DISCOVER_NOW: &str = "ichor.maesh.dev/discover-now";

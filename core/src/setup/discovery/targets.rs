@@ -13,13 +13,17 @@ pub fn targets(discovery: &Discovery, allow_local: bool) -> HashSet<IpAddr> {
     let listed = discovery.addresses.iter();
     let listed = listed.filter_map(|text| text.parse::<NodeAddress>().ok());
     let listed = listed.filter(|address| allow_local || !address.is_local());
-    let networks = discovery.cidrs.iter().filter_map(|text| network(text));
+    let networks = discovery
+        .cidrs
+        .iter()
+        .filter_map(|text| parse_network(text));
     let networks = networks.filter(|network| allow_local || !is_local_network(*network));
     let all = listed.map(NodeAddress::ip).chain(networks.flat_map(hosts));
     all.take(MAX as usize).collect()
 }
 
-fn network(text: &str) -> Option<Cidr> {
+/// Parses an entry of `spec.discovery.cidrs`. As in Kubernetes, host bits do not change the network.
+pub fn parse_network(text: &str) -> Option<Cidr> {
     match text.parse::<Cidr>() {
         Ok(network) | Err(CidrError::HostBits(network)) => Some(network),
         Err(CidrError::NotCidr) => None,
