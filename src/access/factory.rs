@@ -1,4 +1,7 @@
-//! The client for an Image Factory. Machines pull their installers from it themselves, but it builds only schematics that it has been sent.
+//! The client for an Image Factory.
+//!
+//! Machines pull their installer images from the factory themselves. But the factory only builds
+//! images for schematics that it knows, so Ichor registers each schematic first.
 
 use super::http;
 use super::kubernetes::endpoint;
@@ -11,9 +14,10 @@ use std::time::Duration;
 
 /// Time limit for a request.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// Time for which an upgrade waits for a check that it can do without.
+/// Time limit for an optional check before an upgrade. When it expires, the upgrade goes on
+/// unchecked.
 const LOOK_AHEAD: Duration = Duration::from_secs(5);
-/// Maximum size of an answer. The list of extensions has about 40 KiB.
+/// Maximum size of a response, in bytes. The list of extensions has about 40 KiB.
 const ANSWER_MAX: usize = 1 << 20;
 
 /// An Image Factory.
@@ -23,49 +27,51 @@ pub struct Factory {
     client: reqwest::Client,
 }
 
-/// Why a factory did not help. The texts repeat nothing of its answer [never-show-secrets].
+/// Why a request to a factory failed. The messages never quote the body of the response
+/// [never-show-secrets].
 #[derive(Debug, thiserror::Error)]
 pub enum FactoryError {
-    /// It may answer later.
+    /// The factory cannot be reached or is overloaded. A later request may succeed.
     #[error("the Image Factory {url} is not available: {why}")]
     Unavailable {
-        /// Its URL.
+        /// The URL of the factory.
         url: String,
         /// The cause.
         why: String,
     },
-    /// A person must change something.
+    /// The request cannot succeed until a user changes the spec or a flag.
     #[error("the Image Factory {url} {why}")]
     Refused {
-        /// Its URL.
+        /// The URL of the factory.
         url: String,
         /// The cause and the remedy.
         why: String,
     },
 }
 
-/// An extension or an overlay that a factory offers. Its texts are not escaped.
+/// An extension or an overlay that a factory offers. The texts come unescaped from the factory.
 #[derive(Debug, Deserialize)]
 pub struct Offer {
-    /// Its name, such as `siderolabs/iscsi-tools`.
+    /// The name, such as `siderolabs/iscsi-tools`.
     pub name: String,
-    /// What it does. Overlays have no description.
+    /// What the extension does. Overlays have no description.
     #[serde(default)]
     pub description: String,
 }
 
+/// The response to the registration of a schematic.
 #[derive(Deserialize)]
 struct Registered {
     id: String,
 }
 
 impl Factory {
-    /// Creates the client for a URL without a slash at its end.
+    /// Creates a client for the factory at `url`, which must not end with a slash.
     pub fn new(url: &str, allow_local_addresses: bool) -> Result<Self, FactoryError> {
         let url = url.to_owned();
         let client = if endpoint::may_dial(host_of(&url), allow_local_addresses) {
-            let client = http::client(None, allow_local_addresses, TIMEOUT);
-            client.map_err(|why| format!("cannot be dialled: {why}"))
+            http::client(None, allow_local_addresses, TIMEOUT)
+                .map_err(|why| format!("cannot be dialled: {why}"))
         } else {
             Err("has a local address, which requires --allow-local-addresses".to_owned())
         };
@@ -75,18 +81,21 @@ impl Factory {
         }
     }
 
-    /// Makes sure that machines can pull the installer of a schematic for a version. Repeating it changes nothing.
+    /// Checks that the factory has all parts of a schematic for a Talos version, and registers the
+    /// schematic. Machines can then pull its installer. It is safe to repeat.
     pub async fn prepare(
         registration: &Registration,
         version: &str,
         allow_local_addresses: bool,
     ) -> Result<(), FactoryError> {
         let factory = Self::new(&registration.factory, allow_local_addresses)?;
-        factory.refuse_missing(&factory.missing(registration, version).await?, version)?;
+        let missing = factory.missing(registration, version).await?;
+        factory.refuse_missing(&missing, version)?;
         factory.register(registration).await
     }
 
-    /// Fails only if the factory says that a part of a schematic does not exist for a version. Machines may pull from a mirror while it is away.
+    /// Fails if the factory reports that it lacks a part of a schematic for a Talos version. An
+    /// unreachable factory is no error, because the machines may pull from a mirror.
     pub async fn look_ahead(
         registration: &Registration,
         version: &str,
@@ -101,7 +110,8 @@ impl Factory {
         }
     }
 
-    /// Fails only if the factory lists its versions without this one.
+    /// Fails if the factory's list of Talos versions lacks `version`. An unreachable factory is no
+    /// error.
     pub async fn look_for_version(
         url: &str,
         version: &str,
@@ -111,24 +121,24 @@ impl Factory {
             return Ok(());
         };
         match tokio::time::timeout(LOOK_AHEAD, factory.versions()).await {
-            Ok(Ok(offered)) if !offered.iter().any(|one| one == version) => {
+            Ok(Ok(offered)) if !offered.iter().any(|offer| offer == version) => {
                 Err(factory.refused(format!("has no Talos {version}. Choose another version")))
             }
             Ok(_) | Err(_) => Ok(()),
         }
     }
 
-    /// Returns the versions of Talos that it builds.
+    /// Returns the Talos versions for which the factory builds images.
     pub async fn versions(&self) -> Result<Vec<String>, FactoryError> {
         self.get("/versions", "list its versions").await
     }
 
-    /// Returns its `extensions` or its `overlays` for a version.
+    /// Returns what the factory offers for a Talos version. `kind` is `extensions` or `overlays`.
     pub async fn offers(&self, kind: &str, version: &str) -> Result<Vec<Offer>, FactoryError> {
         let path = format!("/version/{version}/{kind}/official");
         let what = format!("list the {kind} of Talos {version}");
-        let all: Option<Vec<Offer>> = self.get(&path, &what).await?;
-        Ok(all.unwrap_or_default())
+        let offers: Option<Vec<Offer>> = self.get(&path, &what).await?;
+        Ok(offers.unwrap_or_default())
     }
 
     /// Names the parts of a schematic that the factory does not have for a version.
@@ -138,8 +148,8 @@ impl Factory {
         version: &str,
     ) -> Result<Vec<String>, FactoryError> {
         let names = async |kind: &str| {
-            let all = self.offers(kind, version).await?;
-            Ok(all.into_iter().map(|it| it.name).collect())
+            let offers = self.offers(kind, version).await?;
+            Ok(offers.into_iter().map(|offer| offer.name).collect())
         };
         let schematic = &registration.schematic;
         let extensions: Vec<String> = names("extensions").await?;
@@ -161,8 +171,10 @@ impl Factory {
     }
 
     async fn register(&self, registration: &Registration) -> Result<(), FactoryError> {
-        let request = self.client.post(format!("{}/schematics", self.url));
-        let request = request.body(registration.schematic.text());
+        let request = self
+            .client
+            .post(format!("{}/schematics", self.url))
+            .body(registration.schematic.text());
         let answer: Registered = self.send(request, "register the schematic").await?;
         let id = registration.schematic.id();
         if answer.id != id {
@@ -178,6 +190,7 @@ impl Factory {
         self.send(request, what).await
     }
 
+    /// Sends a request and parses the JSON response. `what` completes "did not ..." in an error.
     async fn send<T: DeserializeOwned>(
         &self,
         request: reqwest::RequestBuilder,
@@ -216,12 +229,13 @@ impl Factory {
     }
 }
 
+/// Describes a failed request by its innermost error.
 fn cause(error: &reqwest::Error) -> String {
     if error.is_timeout() {
         return ichor_core::common::text::NO_RESPONSE.to_owned();
     }
     let first: &dyn Error = error;
-    let root = std::iter::successors(Some(first), |it| (*it).source()).last();
+    let root = std::iter::successors(Some(first), |cause| (*cause).source()).last();
     ichor_core::common::text::remote(&root.unwrap_or(first).to_string())
 }
 

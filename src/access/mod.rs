@@ -1,4 +1,5 @@
-//! Access to what Ichor manages: the secrets of clusters, their Kubernetes APIs, their machines, their Image Factories, their UPS, and the stores of their snapshots.
+//! Access to what Ichor manages: the secrets of clusters, their Kubernetes APIs, their machines,
+//! their Image Factories, their UPS, and the stores of their snapshots.
 
 mod clusters;
 mod factory;

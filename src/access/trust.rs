@@ -7,15 +7,19 @@ use rustls::server::ParsedCertificate;
 use rustls::{CertificateError, DigitallySignedStruct, Error, RootCertStore, SignatureScheme};
 use std::sync::Arc;
 
-/// Accepts what the CAs have signed, and the CAs themselves. `openssl req -x509` makes a certificate that is both, and curl accepts it.
+/// A verifier that accepts certificates signed by the trusted CAs, and also the configured CA
+/// certificates themselves. `openssl req -x509` creates a certificate that is both CA and server
+/// certificate, and curl accepts such a server, too.
 #[derive(Debug)]
 pub(super) struct Trust {
+    /// The configured CAs. Empty if the public CAs are trusted.
     own: Vec<CertificateDer<'static>>,
+    /// Verifies ordinary certificate chains.
     chains: Arc<WebPkiServerVerifier>,
 }
 
 impl Trust {
-    /// Trusts these CAs, or else those that browsers trust.
+    /// Trusts the CAs in `own`. With `None`, trusts the public CAs that browsers trust.
     pub(super) fn new(own: Option<Vec<CertificateDer<'static>>>) -> Result<Self, String> {
         let mut roots = RootCertStore::empty();
         match &own {
@@ -43,6 +47,8 @@ impl ServerCertVerifier for Trust {
         if !self.own.iter().any(|own| own == leaf) {
             return self.chains.verify_server_cert(leaf, chain, name, ocsp, now);
         }
+        // The server presents a configured certificate itself, so only its name and dates are left
+        // to check.
         verify_server_name(&ParsedCertificate::try_from(leaf)?, name)?;
         let (_, parsed) =
             x509_parser::parse_x509_certificate(leaf).map_err(|_| CertificateError::BadEncoding)?;

@@ -1,4 +1,6 @@
-//! Reads a UPS from NUT's server [own-nut-client]. It sends only `GET VAR`, which needs no login and changes nothing.
+//! Reads the state of a UPS from a server of Network UPS Tools (NUT) [own-nut-client].
+//!
+//! The client sends only `GET VAR`, which needs no login and changes nothing.
 
 use super::kubernetes::endpoint::{self, LocalHost};
 use futures::FutureExt as _;
@@ -11,9 +13,10 @@ use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, Buf
 use tokio::net::TcpStream;
 use tokio::time::timeout;
 
-/// Time limit for the name of the server, and again for the connection with its answers.
+/// Time limit for resolving the server's name. The connection and its requests together have the
+/// same limit again.
 const TIMEOUT: Duration = Duration::from_secs(3);
-/// Maximum size of an answer. NUT's own limit for a line is 512 bytes.
+/// Maximum size of a response, in bytes. NUT's own limit for a line is 512 bytes.
 const LINE_MAX: u64 = 1024;
 
 /// Reads the state of a UPS on a new connection.
@@ -28,19 +31,21 @@ pub async fn read(ups: &UpsAddress, allow_local_addresses: bool) -> Result<UpsRe
         Ok(Err(error)) if is_local(&error) => return Err(UpsError::LocalAddress),
         Ok(Err(_)) | Err(_) => return Err(UpsError::UnknownHost),
     };
-    // A server may listen on only one of the addresses of its name, and drop the packets to the others.
-    let attempts = addresses.map(|address| TcpStream::connect((address.ip(), ups.port())).boxed());
-    let attempts: Vec<_> = attempts.collect();
+    // Connect to all addresses of the name at once. The server may listen on only one of them, and
+    // packets to the others may be dropped.
+    let attempts: Vec<_> = addresses
+        .map(|address| TcpStream::connect((address.ip(), ups.port())).boxed())
+        .collect();
     let conversation = async {
         let (stream, _) = select_ok(attempts).await?;
         let mut stream = BufReader::new(stream);
         let status = ask(&mut stream, ups, STATUS).await?;
         let runtime = ask(&mut stream, ups, RUNTIME).await;
-        let low = ask(&mut stream, ups, LOW_RUNTIME).await;
+        let low_runtime = ask(&mut stream, ups, LOW_RUNTIME).await;
         io::Result::Ok(UpsReading::parse(
             &status,
             &runtime.unwrap_or_default(),
-            &low.unwrap_or_default(),
+            &low_runtime.unwrap_or_default(),
         ))
     };
     match timeout(TIMEOUT, conversation).await {
@@ -49,6 +54,7 @@ pub async fn read(ups: &UpsAddress, allow_local_addresses: bool) -> Result<UpsRe
     }
 }
 
+/// Requests one variable of the UPS, and returns the line of the response.
 async fn ask(
     stream: &mut BufReader<TcpStream>,
     ups: &UpsAddress,
@@ -63,6 +69,7 @@ async fn ask(
     Ok(String::from_utf8_lossy(&line).into_owned())
 }
 
+/// Whether a name was rejected because it resolves to a local address.
 fn is_local(error: &io::Error) -> bool {
     let cause = error.get_ref();
     cause.is_some_and(<dyn std::error::Error + Send + Sync>::is::<LocalHost>)

@@ -1,13 +1,15 @@
 //! Puts the CAs that the status of a cluster names into its secrets bundle [rotate-in-passes].
 //!
-//! A CA is found by its certificate. So it does not matter whether the Secret of the bundle has the old CA or the new one.
+//! A CA is looked up by its certificate, in the bundle and in the Secrets of its rotations. So the
+//! Secret of the bundle may contain either the old CA or the new CA.
 
 use ichor_certs::bundle::{CaPair, Part};
 use ichor_core::config::rotation::{Wanted, in_use};
 use ichor_crds::{BUNDLE_KEY, ClusterCa, RotatedCas, RotationPass};
 use k8s_openapi::api::core::v1::Secret;
 
-/// The key with the old CAs in the Secret of a rotation. The first pass needs them even if the bundle is replaced meanwhile.
+/// The key under which the Secret of a rotation stores the old CAs. The first pass of the rotation
+/// still issues from the old CAs, even if a user has replaced the bundle in the meantime.
 pub const PREVIOUS_KEY: &str = "previous";
 
 /// No Secret has the key of a CA that the cluster uses.
@@ -20,16 +22,18 @@ pub struct MissingCa {
     secret: String,
 }
 
-/// The secrets bundle of a cluster, and the files with its other CAs. There is no `Debug`.
+/// The secrets bundle of a cluster, and the files with the CAs of its rotations. The type has no
+/// `Debug`, because it holds private keys.
 pub struct Keychain {
     /// The name of the Secret with the bundle.
     name: String,
     bundle: Vec<u8>,
+    /// The files from the Secrets of rotations, in the format of a bundle.
     others: Vec<Vec<u8>>,
 }
 
 impl Keychain {
-    /// Starts with the bundle from the Secret with this name.
+    /// Creates a keychain that holds only `bundle`, which was read from the Secret `name`.
     pub fn new(name: &str, bundle: Vec<u8>) -> Self {
         Self {
             name: name.to_owned(),
@@ -38,33 +42,33 @@ impl Keychain {
         }
     }
 
-    /// Adds the CAs in the Secret of a rotation, if that exists.
+    /// Adds the CAs from the Secret of a rotation. Does nothing if the Secret does not exist.
     pub fn add(&mut self, secret: Option<&Secret>) {
-        let data = secret.and_then(|it| it.data.as_ref());
+        let data = secret.and_then(|secret| secret.data.as_ref());
         let files = [BUNDLE_KEY, PREVIOUS_KEY].map(|key| data?.get(key));
         self.others
-            .extend(files.into_iter().flatten().map(|it| it.0.clone()));
+            .extend(files.into_iter().flatten().map(|file| file.0.clone()));
     }
 
-    /// Returns the texts of all its files.
+    /// Returns the contents of the rotations' files, and then of the bundle.
     pub fn files(&self) -> impl Iterator<Item = &[u8]> {
         self.others.iter().chain([&self.bundle]).map(Vec::as_slice)
     }
 
     /// Returns the CA with this certificate.
     pub fn find(&self, ca: ClusterCa, certificate: &str) -> Option<CaPair> {
-        let mut all = self
-            .files()
-            .filter_map(|it| CaPair::read(it, part(ca)).ok());
-        all.find(|it| it.is(certificate))
+        self.files()
+            .filter_map(|file| CaPair::read(file, part(ca)).ok())
+            .find(|pair| pair.is(certificate))
     }
 
-    /// Returns the CA in the bundle itself.
+    /// Returns the CA that the bundle contains, regardless of any rotation.
     pub fn in_bundle(&self, ca: ClusterCa) -> Result<CaPair, ichor_certs::BundleError> {
         CaPair::read(&self.bundle, part(ca))
     }
 
-    /// Returns the bundle with the CAs of these rotations. A defective bundle stays as it is, so that its reader reports the defect.
+    /// Returns the bundle with the CAs that the cluster uses according to `rotated`. A malformed
+    /// bundle is returned unchanged, so that the caller's parser reports the defect.
     pub fn bundle(&self, rotated: &RotatedCas) -> Result<Vec<u8>, MissingCa> {
         let mut bundle = self.bundle.clone();
         for (ca, rotation) in rotated.all() {
@@ -87,7 +91,8 @@ impl Keychain {
     }
 }
 
-/// Describes the rotation from the CA `in_bundle`, or from that of the last rotation, to the CA `new` in a Secret.
+/// Describes a rotation to the CA `new`, which is stored in the Secret `secret`. The rotation
+/// starts from the CA of the last rotation, or from `in_bundle` if there was none.
 pub fn wanted<'a>(
     ca: ClusterCa,
     (new, secret): (&'a CaPair, &'a str),
@@ -103,7 +108,7 @@ pub fn wanted<'a>(
     }
 }
 
-/// Returns the place of a CA in a bundle.
+/// Returns the part of a bundle that holds a CA.
 pub fn part(ca: ClusterCa) -> Part {
     match ca {
         ClusterCa::Talos => Part::TalosApi,
@@ -122,7 +127,7 @@ mod tests {
     #[test]
     fn the_status_decides_about_a_ca_whatever_the_bundle_has() {
         let old = ichor_simulator::Bundle::generate()
-            .and_then(|it| it.yaml())
+            .and_then(|bundle| bundle.yaml())
             .expect("a bundle");
         // The bundle's CA is valid only from the second in which it was made.
         let now = crate::runtime::clock::now();
@@ -173,13 +178,13 @@ mod tests {
             };
             let got = keychain
                 .bundle(&rotated)
-                .map_err(|it| it.secret)
+                .map_err(|missing| missing.secret)
                 .map(|text| {
                     let keys =
                         |text: &str| Keys::of_bundle(&Secrets::parse(text).expect("secrets"));
                     let replaced = keys(&old).replaced_in(&keys(&String::from_utf8_lossy(&text)));
                     assert!(
-                        replaced.iter().all(|it| it.starts_with("certs.os.")),
+                        replaced.iter().all(|path| path.starts_with("certs.os.")),
                         "{replaced:?}"
                     );
                     let bundle = SecretsBundle::parse(&text).expect("a bundle");
@@ -187,7 +192,7 @@ mod tests {
                 });
             let trusted = |all: Vec<&CaPair>| {
                 all.iter()
-                    .map(|it| it.authority(now).expect("a CA").certificate_pem())
+                    .map(|pair| pair.authority(now).expect("a CA").certificate_pem())
                     .collect()
             };
             assert_eq!(got, want.map(trusted).map_err(str::to_owned), "{pass:?}");
