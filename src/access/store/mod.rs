@@ -1,4 +1,7 @@
-//! The stores of snapshots: a folder in an S3 bucket or on a disk. A file appears there only when it is complete.
+//! The stores of snapshots: a folder in an S3 bucket or on a disk.
+//!
+//! A file appears in a store only when it is complete. Each snapshot that Ichor takes has a record,
+//! which is a small JSON file that describes the snapshot.
 
 mod pack;
 mod s3;
@@ -29,7 +32,8 @@ use tokio_util::io::{StreamReader, SyncIoBridge};
 /// Maximum size of a record, in bytes.
 const RECORD_MAX: u64 = 16 << 10;
 
-/// A failure of a store. Its text has no credentials, and nothing that the store has sent except the code of its error.
+/// A failed request to a store. The message contains no credentials, and only the error code from
+/// the store's response.
 #[derive(Clone, Debug, thiserror::Error)]
 #[error("{text}")]
 pub struct StoreError {
@@ -51,13 +55,13 @@ impl StoreError {
 #[derive(Clone, Debug)]
 pub struct Store {
     files: Arc<dyn ObjectStore>,
-    /// The same folder of a bucket, with a client that sends a checksum with each upload.
+    /// For a bucket, a second client for the folder, which sends a checksum with each upload.
     with_checksums: Option<Arc<dyn ObjectStore>>,
-    /// Whether the bucket has refused an upload for the lack of a checksum.
+    /// Whether the bucket has rejected an upload because it had no checksum.
     requires_checksums: Arc<AtomicBool>,
-    /// Its URL or path, for messages.
+    /// The URL or path of the folder, for messages.
     place: String,
-    /// Its path, if it is on a disk.
+    /// The path of the folder, if it is on a disk.
     folder: Option<PathBuf>,
 }
 
@@ -104,8 +108,11 @@ impl Store {
         &self.place
     }
 
-    /// Runs `write`, and runs it again with checksums if the bucket has asked for them. A bucket with Object Lock requires checksums, and some
-    /// other services refuse them.
+    /// Runs `write` without checksums. If that fails and the bucket has asked for checksums, runs
+    /// `write` again with them.
+    ///
+    /// No single setting works everywhere: a bucket with Object Lock requires checksums, and some
+    /// other services reject them.
     pub async fn upload<T, F>(&self, write: impl Fn(Self) -> F) -> anyhow::Result<T>
     where
         F: Future<Output = anyhow::Result<T>>,
@@ -127,18 +134,21 @@ impl Store {
     /// Lists the names of all files.
     pub async fn names(&self) -> Result<Vec<String>, StoreError> {
         let listed = self.files.list_with_delimiter(None).await;
-        let all = listed.map_err(|it| self.failed(&it))?.objects;
-        let names = all.iter().filter_map(|it| it.location.filename());
+        let objects = listed.map_err(|error| self.failed(&error))?.objects;
+        let names = objects
+            .iter()
+            .filter_map(|object| object.location.filename());
         Ok(names.map(str::to_owned).collect())
     }
 
     /// Whether the folder has a snapshot and its record.
     pub async fn has(&self, snapshot: &str) -> Result<bool, StoreError> {
         let names = self.names().await?;
-        Ok(names.iter().any(|it| it == snapshot) && names.contains(&record_of(snapshot)))
+        Ok(names.iter().any(|name| name == snapshot) && names.contains(&record_of(snapshot)))
     }
 
-    /// Adds the extension to the name of a snapshot if it lacks one. A name that is not found stays, and reading it says why.
+    /// Completes a snapshot name that a user has given without its file extension. If no file
+    /// matches, the name is returned unchanged, and the later read reports the error.
     pub async fn find(&self, given: &str) -> String {
         if is_snapshot(given) {
             return given.to_owned();
@@ -147,25 +157,29 @@ impl Store {
         find_file(&names, given).unwrap_or(given).to_owned()
     }
 
-    /// Lists at most `limit` snapshots whose names are wanted, the newest first. The records in `known` are not read again.
+    /// Lists the newest `limit` snapshots whose names pass `is_wanted`, the newest first. The
+    /// records in `known` are not read again.
     pub async fn list(
         &self,
         is_wanted: impl Fn(&str) -> bool,
         known: &[Snapshot],
         limit: usize,
     ) -> Result<Vec<File>, StoreError> {
-        let all = self
+        let objects = self
             .files
             .list_with_delimiter(None)
             .await
-            .map_err(|it| self.failed(&it))?
+            .map_err(|error| self.failed(&error))?
             .objects;
-        let names: HashSet<_> = all.iter().filter_map(|it| it.location.filename()).collect();
-        let files = all.iter().filter_map(|object| {
+        let names: HashSet<_> = objects
+            .iter()
+            .filter_map(|object| object.location.filename())
+            .collect();
+        let snapshots = objects.iter().filter_map(|object| {
             let name = object
                 .location
                 .filename()
-                .filter(|it| is_snapshot(it) && is_wanted(it))?;
+                .filter(|name| is_snapshot(name) && is_wanted(name))?;
             let stored_at =
                 Timestamp::from_millisecond(object.last_modified.timestamp_millis()).ok()?;
             Some(File {
@@ -175,14 +189,18 @@ impl Store {
                 record: None,
             })
         });
-        let mut files: Vec<_> = files.collect();
-        files.sort_by(|one, other| (other.stored_at, &other.name).cmp(&(one.stored_at, &one.name)));
+        let mut files: Vec<_> = snapshots.collect();
+        // Records are read only for the files that were stored last. Afterwards, the records give
+        // the exact order.
+        files.sort_by(|left, right| {
+            (right.stored_at, &right.name).cmp(&(left.stored_at, &left.name))
+        });
         files.truncate(limit);
         let reads = files
             .iter_mut()
-            .filter(|it| names.contains(record_of(&it.name).as_str()))
+            .filter(|file| names.contains(record_of(&file.name).as_str()))
             .map(async |file| {
-                file.record = match known.iter().find(|it| it.name == file.name) {
+                file.record = match known.iter().find(|snapshot| snapshot.name == file.name) {
                     Some(record) => Some(record.clone()),
                     None => self.record(&file.name).await?.map(|record| record.snapshot),
                 };
@@ -192,57 +210,35 @@ impl Store {
             .buffer_unordered(8)
             .try_collect::<()>()
             .await?;
-        files.sort_by_key(|it| std::cmp::Reverse(it.taken_at()));
+        files.sort_by_key(|file| std::cmp::Reverse(file.taken_at()));
         Ok(files)
     }
 
-    /// Lists the folders in this one, for somebody who has named the wrong one.
+    /// Lists the subfolders, as a hint for a user who has named a folder without snapshots.
     pub async fn folders(&self) -> Result<Vec<String>, StoreError> {
-        let all = self
+        let prefixes = self
             .files
             .list_with_delimiter(None)
             .await
-            .map_err(|it| self.failed(&it))?
+            .map_err(|error| self.failed(&error))?
             .common_prefixes;
-        Ok(all
+        Ok(prefixes
             .iter()
-            .filter_map(|it| Some(bounded(it.filename()?, 253)))
+            .filter_map(|prefix| Some(bounded(prefix.filename()?, 253)))
             .collect())
     }
 
-    /// Reads the record of a snapshot; `None` if it has none, or if that file is something else.
+    /// Reads the record of a snapshot. Returns `None` if the file is missing, or is not a valid
+    /// record of this snapshot.
     pub async fn record(&self, snapshot: &str) -> Result<Option<Record>, StoreError> {
         let text = self.read(&record_of(snapshot), RECORD_MAX).await?;
-        let record = text.and_then(|it| serde_json::from_slice::<Record>(&it).ok());
-        // It goes into a status, which the API server would refuse as a whole.
-        Ok(record
-            .filter(|it| it.snapshot.name == snapshot && snapshot.len() <= 253)
-            .map(
-                |Record {
-                     snapshot: record,
-                     encryption,
-                 }| {
-                    let short = |text: Option<String>, limit| text.map(|it| bounded(&it, limit));
-                    let snapshot = Snapshot {
-                        machine: short(record.machine, 253),
-                        hash: short(record.hash, 64),
-                        cluster_id: short(record.cluster_id, 128),
-                        encryption_key_hash: short(record.encryption_key_hash, 64),
-                        talos_version: short(record.talos_version, 64),
-                        kubernetes_version: short(record.kubernetes_version, 64),
-                        lost_in_restore: record
-                            .lost_in_restore
-                            .map(|all| all.iter().take(128).map(|it| bounded(it, 317)).collect()),
-                        size: record.size.filter(|it| *it >= 0),
-                        revision: record.revision.filter(|it| *it >= 0),
-                        ..record
-                    };
-                    Record {
-                        snapshot,
-                        encryption,
-                    }
-                },
-            ))
+        Ok(text
+            .and_then(|text| serde_json::from_slice::<Record>(&text).ok())
+            .filter(|record| record.snapshot.name == snapshot && snapshot.len() <= 253)
+            .map(|record| Record {
+                snapshot: within_status_limits(record.snapshot),
+                encryption: record.encryption,
+            }))
     }
 
     /// Reads a file; `None` if it does not exist or has more than `limit` bytes.
@@ -256,11 +252,11 @@ impl Store {
         };
         match read.await {
             Err(object_store::Error::NotFound { .. }) => Ok(None),
-            read => read.map_err(|it| self.failed(&it)),
+            read => read.map_err(|error| self.failed(&error)),
         }
     }
 
-    /// Opens a snapshot. The reader blocks, so use it on another thread.
+    /// Opens a snapshot for reading. The reader blocks, so use it inside `spawn_blocking`.
     pub async fn open(&self, snapshot: &str) -> Result<impl Read + Send + use<>, StoreError> {
         let found = self
             .files
@@ -283,10 +279,11 @@ impl Store {
     /// Writes a small file.
     pub async fn write(&self, name: &str, content: Vec<u8>) -> Result<(), StoreError> {
         let written = self.files.put(&key(name), content.into()).await;
-        written.map(drop).map_err(|it| self.failed(&it))
+        written.map(drop).map_err(|error| self.failed(&error))
     }
 
-    /// Deletes the files of a snapshot. The record goes last, so that a deletion that was interrupted leaves no snapshot without one.
+    /// Deletes the files of a snapshot. The record is deleted last, so that an interrupted deletion
+    /// never leaves a snapshot without its record.
     pub async fn delete(&self, snapshot: &str) -> Result<(), StoreError> {
         for name in [
             objects_of(snapshot),
@@ -298,7 +295,8 @@ impl Store {
                 Err(error) => return Err(self.failed(&error)),
             }
         }
-        // On a disk, an upload that was killed leaves this file. A bucket needs a lifecycle rule instead.
+        // On a disk, an upload that was killed leaves the temporary file `NAME#1` behind. In a
+        // bucket, a lifecycle rule must remove unfinished uploads.
         if let Some(folder) = &self.folder {
             tokio::fs::remove_file(folder.join(format!("{}#1", key(snapshot))))
                 .await
@@ -307,6 +305,7 @@ impl Store {
         Ok(())
     }
 
+    /// Converts an error, and remembers for [`Self::upload`] if the bucket has asked for checksums.
     fn failed(&self, error: &object_store::Error) -> StoreError {
         if s3::asks_for_checksum(error) {
             self.requires_checksums.store(true, Ordering::Relaxed);
@@ -315,10 +314,35 @@ impl Store {
     }
 }
 
-/// Returns the key of a file in the folder. No name leads out of it.
+/// Shortens or drops the values of a record that the schema of a status does not allow. A single
+/// such value would make the API server reject the whole status.
+fn within_status_limits(snapshot: Snapshot) -> Snapshot {
+    let shorten = |text: Option<String>, limit| text.map(|text| bounded(&text, limit));
+    Snapshot {
+        machine: shorten(snapshot.machine, 253),
+        hash: shorten(snapshot.hash, 64),
+        cluster_id: shorten(snapshot.cluster_id, 128),
+        encryption_key_hash: shorten(snapshot.encryption_key_hash, 64),
+        talos_version: shorten(snapshot.talos_version, 64),
+        kubernetes_version: shorten(snapshot.kubernetes_version, 64),
+        lost_in_restore: snapshot.lost_in_restore.map(|claims| {
+            claims
+                .iter()
+                .take(128)
+                .map(|claim| bounded(claim, 317))
+                .collect()
+        }),
+        size: snapshot.size.filter(|size| *size >= 0),
+        revision: snapshot.revision.filter(|revision| *revision >= 0),
+        ..snapshot
+    }
+}
+
+/// Returns the key of a file in the folder. A name such as `../other` is escaped, so that it cannot
+/// refer to a file outside the folder.
 fn key(name: &str) -> Key {
-    Key::parse(name)
-        .ok()
-        .filter(|_| !name.contains('/'))
-        .unwrap_or_else(|| Key::from_iter([name]))
+    match Key::parse(name) {
+        Ok(parsed) if !name.contains('/') => parsed,
+        _ => Key::from_iter([name]),
+    }
 }

@@ -1,4 +1,7 @@
-//! Writes a snapshot through zstd and age into a store. It is never whole in memory, and appears only if its checksum is right.
+//! Streams a snapshot into a store, compressed with zstd and optionally encrypted with age.
+//!
+//! The snapshot is never in memory as a whole. It appears in the store only if its checksum is
+//! correct.
 
 use super::{Store, StoreError, key};
 use anyhow::{Context as _, Result, anyhow};
@@ -13,10 +16,10 @@ use tokio::task::JoinHandle;
 const PART: usize = 5 << 20;
 /// Number of parts that are uploaded at the same time.
 const UPLOADS: usize = 2;
-/// Level of zstd. Higher ones cost much more time than they save space.
+/// The compression level of zstd. Higher levels take much longer and save little space.
 const LEVEL: i32 = 1;
 
-/// An upload that has begun.
+/// An upload in progress. [`Packing::finish`] completes or cancels it.
 #[derive(Debug)]
 pub struct Packing {
     store: Store,
@@ -24,7 +27,8 @@ pub struct Packing {
 }
 
 impl Store {
-    /// Begins the upload of a snapshot, whose parts are sent to the returned channel. Without recipients, it is only compressed.
+    /// Starts the upload of a snapshot. Send its bytes to the returned channel, and then close the
+    /// channel. Without `recipients`, the snapshot is compressed but not encrypted.
     pub async fn pack(
         &self,
         name: &str,
@@ -35,8 +39,8 @@ impl Store {
             .files
             .put_multipart(&key(name))
             .await
-            .map_err(|it| self.failed(&it))?;
-        let (send, parts) = mpsc::channel(4);
+            .map_err(|error| self.failed(&error))?;
+        let (sender, parts) = mpsc::channel(4);
         let mut upload = Upload {
             parts: WriteMultipart::new_with_chunk_size(upload, PART),
             store: self.clone(),
@@ -56,23 +60,25 @@ impl Store {
             };
             (upload.parts, content)
         });
-        Ok((
-            Packing {
-                store: self.clone(),
-                thread,
-            },
-            send,
-        ))
+        let packing = Packing {
+            store: self.clone(),
+            thread,
+        };
+        Ok((packing, sender))
     }
 }
 
 impl Packing {
-    /// Completes the upload after the channel is closed, if `read` has succeeded and the snapshot is whole. Otherwise, it is cancelled.
+    /// Waits until the channel is closed. Completes the upload if `read`, the result of reading the
+    /// snapshot, is `Ok` and the snapshot is intact. Otherwise cancels the upload.
     pub async fn finish(self, read: Result<()>) -> Result<Content> {
         let (upload, content) = self.thread.await?;
         match read.and(content) {
             Ok(content) => {
-                upload.finish().await.map_err(|it| self.store.failed(&it))?;
+                upload
+                    .finish()
+                    .await
+                    .map_err(|error| self.store.failed(&error))?;
                 Ok(content)
             }
             Err(error) => {
@@ -83,8 +89,10 @@ impl Packing {
     }
 }
 
+/// Compresses the parts of a snapshot into `output`, and verifies the snapshot on the way.
 fn compress(mut parts: mpsc::Receiver<Vec<u8>>, output: impl Write) -> Result<Content> {
-    let (mut compressed, mut checker) = (zstd::Encoder::new(output, LEVEL)?, Checker::new(None));
+    let mut compressed = zstd::Encoder::new(output, LEVEL)?;
+    let mut checker = Checker::new(None);
     while let Some(part) = parts.blocking_recv() {
         checker.update(&part);
         compressed.write_all(&part)?;
@@ -96,19 +104,23 @@ fn compress(mut parts: mpsc::Receiver<Vec<u8>>, output: impl Write) -> Result<Co
     Ok(content)
 }
 
+/// Returns an encryptor for these public keys, or `None` if there are no keys.
 #[allow(
     deprecated,
     reason = "age-keygen makes such keys, and admission accepts no others"
 )]
 fn encryptor(recipients: &[String]) -> Result<Option<age::Encryptor>> {
-    let parsed: Result<Vec<age::x25519::Recipient>, _> =
-        recipients.iter().map(|it| it.parse()).collect();
-    let parsed =
-        parsed.map_err(|_| anyhow!("spec.encryption.recipients has a key that is not valid"))?;
-    let all = parsed.iter().map(|it| it as &dyn age::Recipient);
-    Ok((!parsed.is_empty())
-        .then(|| age::Encryptor::with_recipients(all))
-        .transpose()?)
+    let keys = recipients
+        .iter()
+        .map(|recipient| recipient.parse())
+        .collect::<Result<Vec<age::x25519::Recipient>, _>>()
+        .map_err(|_| anyhow!("spec.encryption.recipients has a key that is not valid"))?;
+    if keys.is_empty() {
+        return Ok(None);
+    }
+    let encryptor =
+        age::Encryptor::with_recipients(keys.iter().map(|public| public as &dyn age::Recipient))?;
+    Ok(Some(encryptor))
 }
 
 /// Encrypts a small file.
@@ -120,7 +132,8 @@ pub fn encrypt(content: &[u8], recipients: &[String]) -> Result<Vec<u8>> {
     Ok(encrypted.finish()?)
 }
 
-/// Blocks its thread while the store is behind.
+/// A blocking writer for a multipart upload. A write waits until fewer than [`UPLOADS`] parts are
+/// in flight, which bounds the memory.
 struct Upload {
     parts: WriteMultipart,
     store: Store,
@@ -129,9 +142,9 @@ struct Upload {
 
 impl Write for Upload {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
-        let waited = self.runtime.block_on(self.parts.wait_for_capacity(UPLOADS));
-        waited
-            .map_err(|it| -> StoreError { self.store.failed(&it) })
+        self.runtime
+            .block_on(self.parts.wait_for_capacity(UPLOADS))
+            .map_err(|error| -> StoreError { self.store.failed(&error) })
             .map_err(io::Error::other)?;
         self.parts.write(bytes);
         Ok(bytes.len())

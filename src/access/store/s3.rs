@@ -1,4 +1,7 @@
-//! The client for an S3 service. It uses only the given credentials, follows no redirect, and dials no local address unless that is allowed.
+//! The client for an S3 service.
+//!
+//! The client uses only the given credentials and follows no redirects. It connects to a local
+//! address only if that is allowed.
 
 use super::StoreError;
 use crate::access::kubernetes::endpoint;
@@ -12,18 +15,20 @@ use rustls::pki_types::{CertificateDer, pem::PemObject as _};
 use std::error::Error;
 use std::time::Duration;
 
-/// Time limit for the next bytes of an answer, including the upload of a part before it.
+/// Time limit for each wait for bytes of a response. It includes the time to upload a part, because
+/// the response only starts afterwards.
 const READ: Duration = Duration::from_mins(5);
 
-/// A bucket with its credentials. There is no `Debug`.
+/// A bucket with its credentials. The type has no `Debug`, so that the credentials cannot be
+/// logged.
 pub struct Bucket {
     /// URL of the service.
     pub endpoint: String,
     /// Name of the bucket.
     pub name: String,
-    /// Region for signatures.
+    /// The region with which requests are signed.
     pub region: Option<String>,
-    /// Whether the name is in the path of URLs, and not in the host name.
+    /// Whether URLs have the bucket's name in the path instead of the host name.
     pub is_path_style: bool,
     /// The access key ID and the secret access key.
     pub keys: [String; 2],
@@ -36,7 +41,8 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// Returns the bucket of a destination. `secret` has its credentials. The error says what is wrong with that.
+    /// Returns the bucket of a destination, with the credentials from `secret`. Fails if the Secret
+    /// or one of its keys is missing.
     pub fn of(
         s3: &S3Destination,
         secret: Option<&Secret>,
@@ -50,12 +56,13 @@ impl Bucket {
             )
         })?;
         let read = |key: &str| {
-            let value = secret.data.as_ref().and_then(|it| it.get(key));
-            let value = value
-                .and_then(|it| ichor_certs::file::decode(&it.0).ok())
-                .filter(|it| !it.trim().is_empty());
-            value
-                .map(|it| it.trim().to_owned())
+            secret
+                .data
+                .as_ref()
+                .and_then(|data| data.get(key))
+                .and_then(|bytes| ichor_certs::file::decode(&bytes.0).ok())
+                .map(|text| text.trim().to_owned())
+                .filter(|text| !text.is_empty())
                 .ok_or_else(|| format!("Secret {name} has no key {key}"))
         };
         let [id, key] = S3_KEYS.map(read);
@@ -71,28 +78,31 @@ impl Bucket {
         })
     }
 
+    /// Creates a client for the bucket, which sends a `checksum` of this type with each upload.
     pub(super) fn client(&self, checksum: Option<Checksum>) -> Result<AmazonS3, StoreError> {
-        let (url, host) = (self.endpoint.trim_end_matches('/'), host_of(&self.endpoint));
+        let url = self.endpoint.trim_end_matches('/');
+        let host = host_of(&self.endpoint);
         let region = self.region.as_deref().unwrap_or("us-east-1");
         if !endpoint::may_dial(host, self.allow_local_addresses) {
             return Err(StoreError::new(format!(
                 "{url} is a local address, which requires --allow-local-addresses"
             )));
         }
-        // The library panics on a value that no URL or header can have.
-        if !self
+        // `object_store` panics on a value that is not valid in a URL or a header.
+        let is_printable = self
             .keys
             .iter()
             .chain(&self.token)
             .map(String::as_str)
             .chain([region])
-            .all(|it| it.bytes().all(|it| it.is_ascii_graphic()))
-        {
+            .all(|value| value.bytes().all(|byte| byte.is_ascii_graphic()));
+        if !is_printable {
             return Err(StoreError::new(
                 "the credentials or the region contain a space or a special character",
             ));
         }
-        // An address cannot have the bucket in front of it.
+        // The virtual-hosted style puts the bucket in front of the host name. That is not possible
+        // with an IP address.
         let is_virtual = !self.is_path_style && host.parse::<std::net::IpAddr>().is_err();
         let url = if is_virtual {
             url.replacen("://", &format!("://{}.", self.name), 1)
@@ -124,10 +134,10 @@ impl Bucket {
             .with_access_key_id(&self.keys[0])
             .with_secret_access_key(&self.keys[1])
             .with_virtual_hosted_style_request(is_virtual)
-            // TLS protects the content, so it is not hashed once more.
+            // With TLS, the signature need not cover the content, which saves hashing it.
             .with_unsigned_payload(url.starts_with("https://"))
             .with_endpoint(url)
-            // Not every service has it.
+            // Not every S3 service supports bulk deletion.
             .with_disable_bulk_delete(true)
             .with_retry(retry)
             .with_http_connector(Connector(self.http()?))
@@ -146,6 +156,7 @@ impl Bucket {
     }
 }
 
+/// Makes `object_store` use Ichor's HTTP client instead of its own.
 #[derive(Debug)]
 struct Connector(reqwest::Client);
 
@@ -155,43 +166,47 @@ impl HttpConnector for Connector {
     }
 }
 
-/// Whether a service has refused an upload because it had no checksum. Amazon S3 names both headers, and others only the older one.
+/// Whether a service has rejected an upload because it had no checksum. The error of Amazon S3
+/// names both checksum headers. Other services name only `Content-MD5`.
 pub(super) fn asks_for_checksum(error: &object_store::Error) -> bool {
     let text = error.to_string().to_lowercase();
     text.contains("content-md5") || text.contains("x-amz-checksum")
 }
 
-/// Describes a failure. The answer of a service may repeat the access key, so only the code of its error is kept [never-show-secrets].
+/// Converts an error into a message with a remedy. The response of a service may quote the access
+/// key, so the message contains only its error code [never-show-secrets].
 pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
     let first: &(dyn Error + 'static) = error;
-    let causes = || std::iter::successors(Some(first), |it| (*it).source());
-    let (text, root) = (
-        error.to_string(),
-        causes().last().map(ToString::to_string).unwrap_or_default(),
-    );
-    let word = |after: &str| {
-        let word = text
-            .split_once(after)?
-            .1
-            .split(|it: char| !it.is_ascii_alphanumeric())
+    let causes = || std::iter::successors(Some(first), |cause| (*cause).source());
+    let text = error.to_string();
+    let root = causes().last().map(ToString::to_string).unwrap_or_default();
+    let word_after = |marker: &str| {
+        let (_, rest) = text.split_once(marker)?;
+        let word = rest
+            .split(|letter: char| !letter.is_ascii_alphanumeric())
             .next()?;
         Some(ichor_crds::text::bounded(word, 64))
     };
-    let is_unreachable = causes().any(|it| {
-        it.downcast_ref::<reqwest::Error>()
+    let error_code = word_after("<Code>")
+        .or_else(|| Some(format!("HTTP status {}", word_after("status code: ")?)));
+
+    let is_unreachable = causes().any(|cause| {
+        cause
+            .downcast_ref::<reqwest::Error>()
             .is_some_and(reqwest::Error::is_connect)
     });
     let has_timed_out =
         causes().any(|cause| cause.downcast_ref().is_some_and(reqwest::Error::is_timeout));
-    // A server that does not speak HTTP has not broken a connection.
-    let is_http = !causes().any(|it| it.downcast_ref().is_some_and(hyper::Error::is_parse));
-    let has_broken = causes().any(|it| {
-        it.downcast_ref::<HttpError>()
-            .is_some_and(|it| is_http && it.kind() != HttpErrorKind::Connect)
+    // A response that is not HTTP points to a wrong endpoint, so it is not reported as a broken
+    // connection.
+    let is_http = !causes().any(|cause| cause.downcast_ref().is_some_and(hyper::Error::is_parse));
+    let has_broken = causes().any(|cause| {
+        cause
+            .downcast_ref::<HttpError>()
+            .is_some_and(|failure| is_http && failure.kind() != HttpErrorKind::Connect)
     });
-    let (text, is_unreachable) = match word("<Code>")
-        .or_else(|| Some(format!("HTTP status {}", word("status code: ")?)))
-    {
+
+    let (text, is_unreachable) = match error_code {
         Some(code) => (
             format!("{place} responded with {code}{}", remedy(&code)),
             false,
@@ -243,6 +258,7 @@ pub(super) fn describe(place: &str, error: &object_store::Error) -> StoreError {
     }
 }
 
+/// Returns the advice that is appended to a message with this S3 error code.
 fn remedy(code: &str) -> &'static str {
     match code {
         "InvalidAccessKeyId" => {

@@ -1,4 +1,6 @@
-//! Reads a snapshot as Ichor, talos-backup or talosctl has stored it. Its first bytes show whether it is encrypted or compressed.
+//! Reads a snapshot that Ichor, talos-backup or talosctl has stored.
+//!
+//! The first bytes of the file show whether it is encrypted or compressed.
 
 use super::{Store, StoreError};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
@@ -8,29 +10,32 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use tokio::task::spawn_blocking;
 
+/// The first bytes of a file that is encrypted with age.
 const AGE: &[u8] = b"age-encryption.org/";
+/// The first bytes of a file that is compressed with zstd.
 const ZSTD: &[u8] = &[0x28, 0xB5, 0x2F, 0xFD];
-/// Size of the parts that are passed on, in bytes.
+/// Size of the parts in which a snapshot is read, in bytes.
 const PART: usize = 256 << 10;
-/// Maximum size of a snapshot, in bytes. A small file could expand without end.
+/// Maximum size of a decompressed snapshot, in bytes. Without a limit, a small file could expand
+/// without end.
 const SNAPSHOT_MAX: u64 = 16 << 30;
 
-/// No identity decrypts a file.
+/// The error if none of the identities decrypts a file.
 #[derive(Debug, thiserror::Error)]
 #[error("it is encrypted for another key than the given identity")]
 pub struct WrongKey;
 
-/// The private keys of age. There is no `Debug`.
+/// Private keys of age. The type has no `Debug`, so that the keys cannot be logged.
 #[derive(Clone, Default)]
 pub struct Identities(Arc<Vec<age::x25519::Identity>>);
 
 impl Identities {
-    /// Reads a file of `age-keygen`. The error repeats nothing from it.
+    /// Parses a file from `age-keygen`. An error never quotes the file.
     pub fn parse(bytes: &[u8]) -> Result<Self> {
         let text = ichor_certs::file::decode(bytes)?;
         let lines = (1..)
             .zip(text.lines().map(str::trim))
-            .filter(|(_, it)| !it.is_empty() && !it.starts_with('#'));
+            .filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
         let keys = lines.map(|(number, line)| {
             let hint = if line.starts_with("age1") {
                 "a public key, and not"
@@ -51,11 +56,13 @@ impl Identities {
 
     /// Whether one of these public keys belongs to an identity.
     pub fn match_any(&self, recipients: &[String]) -> bool {
-        let mut public = self.0.iter().map(|it| it.to_public().to_string());
-        public.any(|it| recipients.contains(&it))
+        self.0
+            .iter()
+            .any(|identity| recipients.contains(&identity.to_public().to_string()))
     }
 
-    /// Decrypts and decompresses a file, as far as that is needed.
+    /// Returns a reader for the plain content of a file, which may be encrypted, compressed, both
+    /// or neither.
     pub fn open<'a>(&self, file: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
         let mut file = BufReader::new(file);
         let plain: Box<dyn Read + 'a> = if file.fill_buf()?.starts_with(AGE) {
@@ -63,8 +70,8 @@ impl Identities {
                 !self.0.is_empty(),
                 "it is encrypted, and needs an identity of age: --identity FILE, or identitySecretRef"
             );
-            let keys = self.0.iter().map(|it| it as &dyn age::Identity);
-            match age::Decryptor::new_buffered(file).and_then(|it| it.decrypt(keys)) {
+            let keys = self.0.iter().map(|identity| identity as &dyn age::Identity);
+            match age::Decryptor::new_buffered(file).and_then(|decryptor| decryptor.decrypt(keys)) {
                 Ok(plain) => Box::new(plain),
                 Err(age::DecryptError::NoMatchingKeys) => return Err(WrongKey.into()),
                 Err(age::DecryptError::Io(error)) => return Err(unreadable(error)),
@@ -82,7 +89,8 @@ impl Identities {
     }
 }
 
-/// Names the cause if a file cannot be decrypted or decompressed to its end.
+/// Describes an error that occurred while a file was decrypted or decompressed. Errors of the store
+/// and of the operating system are passed on unchanged.
 fn unreadable(error: io::Error) -> anyhow::Error {
     let is_of_store = error
         .get_ref()
@@ -94,43 +102,45 @@ fn unreadable(error: io::Error) -> anyhow::Error {
     }
 }
 
-/// A snapshot in a store, and what it must be.
+/// A snapshot in a store, with everything that is needed to decrypt and verify it.
 #[derive(Clone)]
 pub struct Packed {
-    /// The store.
+    /// The store that holds the snapshot.
     pub store: Store,
-    /// Its name there.
+    /// The file name of the snapshot.
     pub name: String,
-    /// Its record, if it has one.
+    /// The record that was stored with the snapshot, if there is one.
     pub record: Option<Record>,
-    /// The keys that decrypt it.
+    /// The keys that decrypt the snapshot.
     pub identities: Identities,
-    /// The cluster that it must belong to.
+    /// The cluster that the snapshot must belong to.
     pub owner: Option<Owner>,
 }
 
 impl Packed {
-    /// Returns the keys that its Secrets need, if its record has them.
+    /// Returns which encryption keys the Secrets in the snapshot need, if the record says so.
     pub fn keys(&self) -> Option<&RecordedKeys> {
         self.record.as_ref()?.encryption.as_ref()
     }
 
-    /// Writes the plain snapshot to `output`, and then checks it. After an error, the output must not be used.
+    /// Writes the plain snapshot to `output`. The snapshot can only be verified at its end, so the
+    /// output must not be used after an error.
     pub async fn read(&self, mut output: impl Write + Send + 'static) -> Result<Content> {
-        let (file, this) = (self.store.open(&self.name).await?, self.clone());
+        let file = self.store.open(&self.name).await?;
+        let this = self.clone();
         let read = spawn_blocking(move || {
-            let (mut plain, mut checker) = (
-                this.identities.open(file)?.take(SNAPSHOT_MAX),
-                Checker::new(this.owner.as_ref()),
-            );
+            let mut plain = this.identities.open(file)?.take(SNAPSHOT_MAX);
+            let mut checker = Checker::new(this.owner.as_ref());
             let mut part = Vec::with_capacity(PART);
-            while plain
-                .by_ref()
-                .take(PART as u64)
-                .read_to_end(&mut part)
-                .map_err(unreadable)?
-                > 0
-            {
+            loop {
+                let size = plain
+                    .by_ref()
+                    .take(PART as u64)
+                    .read_to_end(&mut part)
+                    .map_err(unreadable)?;
+                if size == 0 {
+                    break;
+                }
                 checker.update(&part);
                 output.write_all(&part)?;
                 part.clear();
@@ -143,22 +153,22 @@ impl Packed {
             .with_context(|| format!("snapshot {} cannot be used", self.name))
     }
 
-    /// Reads only the beginning of the snapshot, which shows whether the identities decrypt it.
+    /// Checks that the identities decrypt the snapshot. Only the beginning of the file is read.
     pub async fn try_identities(&self) -> Result<()> {
-        let (file, identities) = (self.store.open(&self.name).await?, self.identities.clone());
+        let file = self.store.open(&self.name).await?;
+        let identities = self.identities.clone();
         let opened = spawn_blocking(move || identities.open(file).map(drop)).await?;
         opened.with_context(|| format!("snapshot {} cannot be used", self.name))
     }
 
-    /// Returns a verified copy in `folder`, which is made unless it is there. It stays encrypted [verify-before-wiping].
+    /// Copies the snapshot into `folder`, unless a copy is already there, and verifies the copy
+    /// [verify-before-wiping]. The copy stays encrypted.
     pub async fn keep(&self, folder: &Path) -> Result<(Self, Content)> {
-        let is_there = Self::is_kept(folder, &self.name);
-        if !is_there {
-            let (mut file, this, folder) = (
-                self.store.open(&self.name).await?,
-                self.clone(),
-                folder.to_owned(),
-            );
+        let was_kept = Self::is_kept(folder, &self.name);
+        if !was_kept {
+            let mut file = self.store.open(&self.name).await?;
+            let this = self.clone();
+            let folder = folder.to_owned();
             let copied = spawn_blocking(move || {
                 let mut copy = tempfile::NamedTempFile::new_in(&folder)?;
                 io::copy(&mut file, &mut copy)?;
@@ -182,10 +192,12 @@ impl Packed {
         };
         match copy.read(io::sink()).await {
             Ok(content) => Ok((copy, content)),
-            // It may be the last copy, and the fault that of the identity.
-            Err(error) if is_there => Err(error),
+            // Do not delete an existing copy. It may be the last one, and the error may come from a
+            // wrong identity.
+            Err(error) if was_kept => Err(error),
             Err(error) => {
-                // A person may repair the file in the store.
+                // Delete the new copy, so that the next attempt downloads the file again. A user
+                // may have repaired it in the store by then.
                 copy.store.delete(&copy.name).await.ok();
                 Err(error)
             }
