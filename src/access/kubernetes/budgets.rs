@@ -5,9 +5,10 @@ use ichor_crds::text::bounded;
 use kube::api::ListParams;
 use serde::Deserialize;
 
-/// Maximum number of budgets that are named.
+/// Maximum number of budgets that are returned.
 const BUDGETS_MAX: usize = 64;
 
+/// The fields of a PodDisruptionBudget that this module reads.
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Budget {
@@ -30,11 +31,11 @@ struct Status {
 }
 
 impl Nodes {
-    /// Returns the PodDisruptionBudgets of the cluster that allow no disruption now.
+    /// Returns the PodDisruptionBudgets that currently allow no disruption, as `NAMESPACE/NAME`.
     pub async fn exhausted_budgets(&self) -> Result<Vec<String>, AccessRefused> {
         let path = "/apis/policy/v1/poddisruptionbudgets";
         let exhausted = |budget: Budget| {
-            let (metadata, status) = (&budget.metadata, &budget.status);
+            let Budget { metadata, status } = budget;
             let is_exhausted = status.expected_pods > 0 && status.disruptions_allowed == 0;
             let name = format!("{}/{}", metadata.namespace, metadata.name);
             is_exhausted.then(|| bounded(&name, 256))

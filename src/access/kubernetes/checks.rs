@@ -1,4 +1,4 @@
-//! Reads the objects that a health check of a cluster is about.
+//! Reads the objects that the health checks of a cluster test, and runs the checks on them.
 
 use super::{AccessRefused, Nodes};
 use ichor_core::operations::steps::check::Check;
@@ -16,18 +16,20 @@ pub(super) fn group_path(version: &str) -> String {
 }
 
 impl Nodes {
-    /// Returns why a health check does not pass.
+    /// Runs a health check. Returns why it fails, or `None` if it passes.
     pub async fn check(&self, check: &Check<'_>) -> Result<Option<String>, AccessRefused> {
-        let (spec, kind) = (check.spec, &check.spec.kind);
-        let mut exists = spec.optional == Some(true);
+        let spec = check.spec;
+        let kind = &spec.kind;
+        // A check needs at least one matching object, unless it is optional.
+        let mut has_enough_objects = spec.optional == Some(true);
         let problem = |object: Value| {
-            exists = true;
+            has_enough_objects = true;
             check.problem(&object)
         };
-        Ok(match self.checked(spec, 1, problem).await? {
-            Some(problems) if exists => problems.into_iter().next(),
+        Ok(match self.list_checked(spec, 1, problem).await? {
+            Some(problems) if has_enough_objects => problems.into_iter().next(),
             Some(_) => Some(format!("no {kind} matches the check")),
-            None if exists => None,
+            None if has_enough_objects => None,
             None => Some(format!(
                 "the cluster has no kind {kind} in {}; use the name in the column KIND of kubectl api-resources",
                 spec.api_version
@@ -35,7 +37,8 @@ impl Nodes {
         })
     }
 
-    /// Returns the problems of Longhorn and Rook. A status from before `returned_at` is one.
+    /// Runs the built-in checks of Longhorn and Rook, and returns their problems. A status that was
+    /// last updated before `returned_at` counts as a problem.
     pub async fn storage_problems(
         &self,
         returned_at: Option<Timestamp>,
@@ -43,24 +46,29 @@ impl Nodes {
         let mut all = Vec::new();
         for preset in &PRESETS {
             let spec = preset.check();
-            // A test compiles each preset.
+            // This cannot fail: a test verifies that every preset compiles.
             let Ok(check) = Check::new(&spec) else {
                 continue;
             };
             let problems = |object| {
-                Some(preset.problems(&check, &object, returned_at)).filter(|it| !it.is_empty())
+                let found = preset.problems(&check, &object, returned_at);
+                (!found.is_empty()).then_some(found)
             };
-            let found = self.checked(&spec, PROBLEMS_MAX, problems).await?;
+            let found = self.list_checked(&spec, PROBLEMS_MAX, problems).await?;
             all.extend(found.into_iter().flatten().flatten());
         }
         all.truncate(PROBLEMS_MAX);
         Ok(all)
     }
 
-    /// Whether the cluster has the kinds of Longhorn or Rook.
+    /// Whether the CRDs of Longhorn or Rook are installed in the cluster.
     pub async fn has_storage(&self) -> Result<bool, AccessRefused> {
-        let own = PRESETS.iter().filter(|it| it.objects.0.contains('.'));
-        for (version, kind) in own.map(|it| it.objects) {
+        // Only the API groups of CRDs contain a dot. One preset checks a built-in kind, which every
+        // cluster has.
+        let custom = PRESETS
+            .iter()
+            .filter(|preset| preset.objects.0.contains('.'));
+        for (version, kind) in custom.map(|preset| preset.objects) {
             if self.resource(&group_path(version), kind).await?.is_some() {
                 return Ok(true);
             }
@@ -68,8 +76,9 @@ impl Nodes {
         Ok(false)
     }
 
-    /// Returns what `keep` makes of the objects of a check, until it has `enough`; `None` if the cluster lacks their kind.
-    async fn checked<K>(
+    /// Lists the objects that a check selects, and collects the results of `keep` until there are
+    /// `enough`. Returns `None` if the cluster does not have the kind.
+    async fn list_checked<K>(
         &self,
         spec: &HealthCheck,
         enough: usize,
@@ -79,9 +88,11 @@ impl Nodes {
         let Some(resource) = self.resource(&group, &spec.kind).await? else {
             return Ok(None);
         };
-        let path = match spec.namespace.as_ref().filter(|_| resource.namespaced) {
-            Some(namespace) => format!("{group}/namespaces/{namespace}/{}", resource.name),
-            None => format!("{group}/{}", resource.name),
+        let path = match &spec.namespace {
+            Some(namespace) if resource.namespaced => {
+                format!("{group}/namespaces/{namespace}/{}", resource.name)
+            }
+            _ => format!("{group}/{}", resource.name),
         };
         let which = ListParams {
             field_selector: spec
@@ -93,14 +104,17 @@ impl Nodes {
         self.list(&path, which, enough, keep).await.map(Some)
     }
 
-    /// Finds the resource of a kind. The name of a subresource has a slash.
+    /// Finds the resource of a kind in the API at the path `group`. Subresources are skipped: their
+    /// names contain a slash, so they are no valid object names.
     pub(super) async fn resource(
         &self,
         group: &str,
         kind: &str,
     ) -> Result<Option<APIResource>, AccessRefused> {
-        let all: Option<APIResourceList> = self.at(group).await?;
-        let mut all = all.into_iter().flat_map(|it| it.resources);
-        Ok(all.find(|it| it.kind == kind && is_object_name(&it.name)))
+        let list: Option<APIResourceList> = self.at(group).await?;
+        Ok(list
+            .into_iter()
+            .flat_map(|list| list.resources)
+            .find(|resource| resource.kind == kind && is_object_name(&resource.name)))
     }
 }

@@ -1,4 +1,6 @@
-//! Reads the Cilium of a cluster, and runs the Job that applies its chart (`ichor_core::cilium`). The controller and `ichor init` share this.
+//! Reads the state of Cilium in a cluster, and runs the Job that applies its Helm chart.
+//!
+//! The controller and `ichor init` both use this module. The decisions are in `ichor_core::cilium`.
 
 use super::{AccessRefused, NODES, Nodes, object};
 use crate::runtime::clock;
@@ -31,17 +33,19 @@ const RELEASE_MAX: u64 = 16 << 20;
 impl Nodes {
     /// Reads the DaemonSets of the pod network, and the Nodes.
     pub async fn network(&self) -> Result<Found, AccessRefused> {
-        let (mut found, networks) = (
-            Found::default(),
-            ListParams::default().labels(&format!("k8s-app in ({NETWORKS})")),
-        );
-        let note = |set: Value| {
-            match set["metadata"]["labels"]["k8s-app"].as_str() {
+        let mut found = Found::default();
+        let networks = ListParams::default().labels(&format!("k8s-app in ({NETWORKS})"));
+        let note = |daemon_set: Value| {
+            match daemon_set["metadata"]["labels"]["k8s-app"].as_str() {
                 Some("cilium") => {
-                    found.agents =
-                        Some(Agents::of(&set)).filter(|it| is_object_name(&it.namespace));
+                    found.agents = Some(Agents::of(&daemon_set))
+                        .filter(|agents| is_object_name(&agents.namespace));
                 }
-                _ => found.other = set["metadata"]["name"].as_str().map(|it| bounded(it, 253)),
+                _ => {
+                    found.other = daemon_set["metadata"]["name"]
+                        .as_str()
+                        .map(|name| bounded(name, 253));
+                }
             }
             Some(())
         };
@@ -59,11 +63,11 @@ impl Nodes {
         Ok(found)
     }
 
-    /// Also reads the settings of Cilium, and its Helm release.
+    /// Reads everything that [`Self::network`] reads, and also Cilium's settings and Helm release.
     pub async fn cilium(&self) -> Result<Found, AccessRefused> {
         let mut found = self.network().await?;
         if let Some(agents) = &mut found.agents {
-            agents.release = agents.release.take().filter(|it| is_object_name(it));
+            agents.release = agents.release.take().filter(|name| is_object_name(name));
             let config: Option<ConfigMap> = self
                 .at(&format!(
                     "/api/v1/namespaces/{}/configmaps/cilium-config",
@@ -72,15 +76,12 @@ impl Nodes {
                 .await?;
             agents
                 .settings
-                .extend(config.and_then(|it| it.data).unwrap_or_default());
+                .extend(config.and_then(|config| config.data).unwrap_or_default());
         }
         let (namespace, release) = found.release();
         let secrets = Path::new(format!("/api/v1/namespaces/{namespace}/secrets"));
-        let (status, body) = self
-            .send(secrets.list_metadata(
-                &ListParams::default().labels(&format!("owner=helm,name={release}")),
-            ))
-            .await?;
+        let of_release = ListParams::default().labels(&format!("owner=helm,name={release}"));
+        let (status, body) = self.send(secrets.list_metadata(&of_release)).await?;
         if status != StatusCode::OK {
             return Err(self.rejected(status, &body));
         }
@@ -98,7 +99,7 @@ impl Nodes {
             .iter()
             .filter_map(revision)
             .collect();
-        found.revisions.sort_by_key(|it| it.number);
+        found.revisions.sort_by_key(|revision| revision.number);
         if let Some(revision) = found.revision() {
             let secret: Option<Secret> = self
                 .at(&secret_path(&found.revision_secret(revision.number)))
@@ -109,8 +110,8 @@ impl Nodes {
                     .ok_or_else(|| self.unavailable("the Helm release cannot be decoded"))?,
             );
         }
-        let own: Option<Secret> = self.at(&format!("{CORE}/secrets/{SECRET}")).await?;
-        found.base = own.and_then(|it| it.data).and_then(|data| {
+        let job_secret: Option<Secret> = self.at(&format!("{CORE}/secrets/{SECRET}")).await?;
+        found.base = job_secret.and_then(|secret| secret.data).and_then(|data| {
             Some(Base {
                 values: serde_json::from_slice(&data.get("base.json")?.0).ok()?,
                 is_installation: data.get("installation")?.0 == b"true",
@@ -119,7 +120,8 @@ impl Nodes {
         Ok(found)
     }
 
-    /// Reads what decides whether Helm may run.
+    /// Reads the facts that decide whether a Helm Job may start, and creates a kubeconfig for the
+    /// Job.
     pub async fn before_helm(
         &self,
         bundle: &SecretsBundle,
@@ -133,15 +135,14 @@ impl Nodes {
                 .filter(|name| is_kept && is_object_name(name))
         };
         let jobs = self.list(JOBS, own(), FEW, kept).await?;
-        // The Pod on a machine that is off never ends.
+        // A Pod on a machine that is switched off never terminates. So a deleted Pod counts as
+        // stopped once its grace period is over.
         let runs = |pod: Pod| {
             let has_ended = matches!(pod.status?.phase.as_deref(), Some("Succeeded" | "Failed"));
-            (!has_ended
-                && pod
-                    .metadata
-                    .deletion_timestamp
-                    .is_none_or(|it| it.0 > clock::now()))
-            .then_some(())
+            let deleted_at = pod.metadata.deletion_timestamp;
+            let is_running =
+                !has_ended && deleted_at.is_none_or(|deadline| deadline.0 > clock::now());
+            is_running.then_some(())
         };
         let running = self.list(&format!("{CORE}/pods"), own(), 1, runs).await?;
         Ok(BeforeHelm {
@@ -152,7 +153,8 @@ impl Nodes {
         })
     }
 
-    /// Reads what has become of the Job with this name.
+    /// Reads the state of the Helm Job `name`. If the Job no longer exists, reads which Job
+    /// deployed the current release.
     pub async fn helm_run(&self, name: &str) -> Result<HelmRun, AccessRefused> {
         if let Some(job) = self.helm_job(name).await? {
             return Ok(HelmRun::Job(job));
@@ -162,7 +164,7 @@ impl Nodes {
         Ok(HelmRun::Gone { deployed_by })
     }
 
-    /// Carries out a change of the Jobs.
+    /// Carries out an action on the Helm Jobs.
     pub async fn helm(&self, action: HelmAction) -> Result<Outcome, AccessRefused> {
         match action {
             HelmAction::None(outcome) => Ok(outcome),
@@ -195,7 +197,7 @@ impl Nodes {
             ))
             .await?;
         if !status.is_success() {
-            // The answer may quote the Secret [never-show-secrets].
+            // The body of the response may quote the Secret, so leave it out [never-show-secrets].
             return Err(self.rejected(status, &[]));
         }
         match self
@@ -213,16 +215,17 @@ impl Nodes {
         }
     }
 
+    /// Deletes the Job `deleted`, if any, and removes the kubeconfig from the Job's Secret.
     async fn end_job(&self, deleted: Option<&str>) -> Result<(), AccessRefused> {
         if let Some(name) = deleted {
             self.delete(&format!("{JOBS}/{name}")).await?;
         }
-        let without = Patch::Merge(json!({"data": {"kubeconfig": null}}));
+        let remove_kubeconfig = Patch::Merge(json!({"data": {"kubeconfig": null}}));
         match self
             .write(Path::new(format!("{CORE}/secrets")).patch(
                 SECRET,
                 &PatchParams::default(),
-                &without,
+                &remove_kubeconfig,
             ))
             .await?
         {
@@ -231,6 +234,8 @@ impl Nodes {
         }
     }
 
+    /// Reads a Job and the containers of its Pod. If there is no Pod, reads the event that says why
+    /// the Pod could not be created.
     async fn helm_job(&self, name: &str) -> Result<Option<HelmJob>, AccessRefused> {
         let Some(job) = self.at::<Value>(&format!("{JOBS}/{name}")).await? else {
             return Ok(None);
@@ -259,8 +264,8 @@ impl Nodes {
         let refusal = match containers {
             Some(_) => None,
             None => self
-                .list(&format!("{CORE}/events"), refused, 1, |it: Event| {
-                    it.message
+                .list(&format!("{CORE}/events"), refused, 1, |event: Event| {
+                    event.message
                 })
                 .await?
                 .pop(),
@@ -273,6 +278,7 @@ impl Nodes {
         }))
     }
 
+    /// Deletes the object at `path`. An object that does not exist is no error.
     async fn delete(&self, path: &str) -> Result<(), AccessRefused> {
         let (collection, name) = path.rsplit_once('/').unwrap_or_default();
         match self
@@ -289,7 +295,7 @@ fn secret_path((namespace, name): &(String, String)) -> String {
     format!("/api/v1/namespaces/{namespace}/secrets/{name}")
 }
 
-/// Returns the version of the chart in the Secret of a revision, and the values.
+/// Decodes the Secret of a Helm revision. Returns the version of the chart and the values.
 fn unpack(secret: Secret) -> Option<(String, Value)> {
     #[derive(Deserialize)]
     struct Release {
@@ -311,14 +317,27 @@ fn unpack(secret: Secret) -> Option<(String, Value)> {
     ))
 }
 
-/// Makes the kubeconfig of the Job. It expires by itself, so no account is left with the rights of an administrator [short-lived-credentials].
+/// Creates an administrator's kubeconfig for the Job. Its certificate expires by itself, so no
+/// account with these permissions is left behind [short-lived-credentials].
 fn kubeconfig(bundle: &SecretsBundle, endpoint: &str) -> anyhow::Result<String> {
     let ca = bundle.kubernetes_ca(clock::now())?;
     let admin = kubernetes_admin(ca, clock::now())?;
-    let user = json!({"client-certificate-data": STANDARD.encode(admin.certificate_pem()), "client-key-data": STANDARD.encode(admin.key_pem().as_bytes())});
+    let user = json!({
+        "client-certificate-data": STANDARD.encode(admin.certificate_pem()),
+        "client-key-data": STANDARD.encode(admin.key_pem().as_bytes()),
+    });
     let config = json!({
-        "apiVersion": "v1", "kind": "Config", "current-context": "job", "users": [{"name": "job", "user": user}],
-        "clusters": [{"name": "job", "cluster": {"server": endpoint, "certificate-authority-data": STANDARD.encode(ca.trusted_pem())}}],
+        "apiVersion": "v1",
+        "kind": "Config",
+        "current-context": "job",
+        "users": [{"name": "job", "user": user}],
+        "clusters": [{
+            "name": "job",
+            "cluster": {
+                "server": endpoint,
+                "certificate-authority-data": STANDARD.encode(ca.trusted_pem()),
+            },
+        }],
         "contexts": [{"name": "job", "context": {"cluster": "job", "user": "job"}}],
     });
     Ok(config.to_string())

@@ -1,5 +1,8 @@
-//! Compares the objects of a cluster with the bootstrap manifests of Talos, and applies them as talosctl does. The answers of the API server may
-//! quote a Secret, so an error has only its status code [never-show-secrets].
+//! Compares the objects of a cluster with the bootstrap manifests of Talos, and applies them as
+//! talosctl does.
+//!
+//! A response of the API server may quote a Secret, so a rejected object is reported only with the
+//! status code [never-show-secrets].
 
 use super::checks::group_path;
 use super::{AccessRefused, Nodes};
@@ -16,26 +19,31 @@ use serde_json::{Value, json};
 
 const CONFIG_MAPS: &str = "/api/v1/namespaces/kube-system/configmaps";
 
-/// What to do with the objects that differ. `operation` is the ID with which changed workloads are marked.
+/// What to do with the objects that differ from their manifests. `operation` is the ID with which
+/// changed workloads are labelled, so that the operation can wait for their rollouts.
 #[derive(Clone, Copy, Debug)]
 pub enum Mode<'a> {
-    /// Nothing.
+    /// Only report the differences.
     Compare,
-    /// Update the outdated ones. A missing one was deleted on purpose, because Talos creates it otherwise.
+    /// Update the outdated objects. Do not create missing objects: Talos creates each object by
+    /// itself, so a missing one was deleted on purpose.
     Update { operation: &'a str },
-    /// Also create the missing ones, and delete these obsolete ones.
+    /// Update the outdated objects, create the missing ones, and delete the obsolete ones that
+    /// `prune` names.
     Apply {
         operation: &'a str,
         prune: &'a [String],
     },
 }
 
-/// The objects that differed, and the names of those that the API server did not change.
+/// The result of comparing or applying the manifests.
 #[derive(Debug, Default)]
 pub struct Outcome {
+    /// The objects that differed from their manifests.
     pub objects: Vec<ManifestObject>,
+    /// The objects whose change the API server rejected, each with the status code.
     pub rejected: Vec<String>,
-    /// Those that are too large to be read.
+    /// The objects that are too large to be read.
     pub skipped: Vec<String>,
 }
 
@@ -45,15 +53,18 @@ impl Outcome {
         self.objects.push(ManifestObject { state, name });
     }
 
-    fn note(&mut self, id: &Id, status: StatusCode) {
-        self.rejected.extend(
-            (!status.is_success()).then(|| format!("{id} (HTTP status {})", status.as_u16())),
-        );
+    /// Adds an object to `rejected`, unless `status` is a success.
+    fn note_response(&mut self, id: &Id, status: StatusCode) {
+        if !status.is_success() {
+            self.rejected
+                .push(format!("{id} (HTTP status {})", status.as_u16()));
+        }
     }
 }
 
 impl Nodes {
-    /// Compares or applies the manifests. Unless it only compares, the result has the objects that it has changed or left to another tool.
+    /// Compares or applies the manifests, depending on `mode`. When it applies them, the result
+    /// lists the objects that were changed, and those that another tool has taken over.
     pub async fn manifests(
         &self,
         mut manifests: Vec<Value>,
@@ -61,24 +72,24 @@ impl Nodes {
     ) -> Result<Outcome, AccessRefused> {
         let inventory: Option<Value> = self.at(&format!("{CONFIG_MAPS}/{INVENTORY}")).await?;
         let ids: Vec<_> = manifests.iter().map(Id::of).collect();
-        // Others need these first.
+        // Apply these kinds first, because other objects depend on them.
         let first = [
             "Namespace",
             "CustomResourceDefinition",
             "ConfigMap",
             "Secret",
         ];
-        manifests.sort_by_key(|it| {
+        manifests.sort_by_key(|manifest| {
             first
                 .iter()
-                .position(|kind| it["kind"] == *kind)
+                .position(|kind| manifest["kind"] == *kind)
                 .unwrap_or(first.len())
         });
         let mut outcome = Outcome::default();
         for manifest in manifests {
             let id = Id::of(&manifest);
             match self
-                .manifest(manifest, inventory.is_some(), mode, &mut outcome)
+                .sync_manifest(manifest, inventory.is_some(), mode, &mut outcome)
                 .await
             {
                 Err(AccessRefused::TooLarge(_)) if matches!(mode, Mode::Compare) => {}
@@ -86,19 +97,26 @@ impl Nodes {
                 done => done?,
             }
         }
-        let keys = inventory.iter().filter_map(|it| it["data"].as_object());
-        for key in keys.flat_map(|it| it.keys()) {
-            if let Some(id) = Id::from_key(key).filter(|id| !ids.iter().any(|it| id.is_of(it))) {
-                self.obsolete(key, id, &ids, mode, &mut outcome).await?;
+        // An object is obsolete if Talos's inventory lists it and no manifest describes it.
+        let entries = inventory
+            .iter()
+            .filter_map(|config_map| config_map["data"].as_object());
+        for key in entries.flat_map(|data| data.keys()) {
+            if let Some(id) = Id::from_key(key)
+                && !ids.iter().any(|wanted| id.is_of(wanted))
+            {
+                self.sync_obsolete(key, id, &ids, mode, &mut outcome)
+                    .await?;
             }
         }
         Ok(outcome)
     }
 
-    async fn manifest(
+    /// Compares one manifest with its object, and applies the manifest if `mode` asks for that.
+    async fn sync_manifest(
         &self,
         mut manifest: Value,
-        is_listed: bool,
+        has_inventory: bool,
         mode: Mode<'_>,
         outcome: &mut Outcome,
     ) -> Result<(), AccessRefused> {
@@ -115,7 +133,7 @@ impl Nodes {
             return Ok(());
         };
         metadata.remove("namespace");
-        if is_listed {
+        if has_inventory {
             let mut annotations = metadata
                 .get("annotations")
                 .and_then(Value::as_object)
@@ -124,19 +142,24 @@ impl Nodes {
             annotations.insert(OWNER.to_owned(), INVENTORY.into());
             metadata.insert("annotations".to_owned(), annotations.into());
         }
-        let apply = |how: PatchParams| {
+        let apply = |params: PatchParams| {
             Request::new(path.clone().unwrap_or_default()).patch(
                 &id.name,
-                &how.force(),
+                &params.force(),
                 &Patch::Apply(&manifest),
             )
         };
-        if let Some((live, fields)) = live
-            .as_ref()
-            .and_then(|it| Some((it, as_applied(it)?)))
-            .filter(|_| !matches!(mode, Mode::Compare))
+        // Talos before v1.13 and talosctl own their fields through updates. Convert these to
+        // applied fields. Otherwise a field that was removed from the manifest would stay in the
+        // object.
+        if !matches!(mode, Mode::Compare)
+            && let Some(live) = &live
+            && let Some(fields) = as_applied(live)
         {
-            let change = json!({"metadata": {"resourceVersion": live["metadata"]["resourceVersion"], "managedFields": fields}});
+            let change = json!({"metadata": {
+                "resourceVersion": live["metadata"]["resourceVersion"],
+                "managedFields": fields,
+            }});
             let request = Request::new(path.clone().unwrap_or_default()).patch(
                 &id.name,
                 &PatchParams::default(),
@@ -146,6 +169,7 @@ impl Nodes {
                 return Err(self.unavailable("an object has changed since it was read"));
             }
         }
+        // A dry run shows whether applying the manifest would change the object.
         let state = match &live {
             Some(live) => match self
                 .send(apply(PatchParams::apply(MANAGER).dry_run()))
@@ -163,21 +187,26 @@ impl Nodes {
         {
             let status = Box::pin(self.mark_if_available(path, live, operation)).await?;
             if !status.is_success() {
-                outcome.note(&id, status);
+                outcome.note_response(&id, status);
                 return Ok(());
             }
         }
         match (mode, state) {
             (Mode::Update { .. }, Missing) => return Ok(()),
             (Mode::Compare, _) => {}
-            _ if path.is_none() => outcome.note(&id, StatusCode::NOT_FOUND),
-            _ => outcome.note(&id, self.write(apply(PatchParams::apply(MANAGER))).await?.0),
+            _ if path.is_none() => outcome.note_response(&id, StatusCode::NOT_FOUND),
+            _ => {
+                let (status, _) = self.write(apply(PatchParams::apply(MANAGER))).await?;
+                outcome.note_response(&id, status);
+            }
         }
         outcome.add(state, &id);
         Ok(())
     }
 
-    async fn obsolete(
+    /// Reports an object that no longer has a manifest, and deletes it if `mode` asks for that.
+    /// `key` is the object's key in the inventory.
+    async fn sync_obsolete(
         &self,
         key: &str,
         mut id: Id,
@@ -190,8 +219,8 @@ impl Nodes {
         } else {
             let group: Option<APIGroup> = self.at(&format!("/apis/{}", id.group)).await?;
             group
-                .and_then(|it| it.preferred_version)
-                .map(|it| it.group_version)
+                .and_then(|group| group.preferred_version)
+                .map(|preferred| preferred.group_version)
         };
         let path = self
             .collection(&version.unwrap_or_default(), &mut id)
@@ -199,25 +228,27 @@ impl Nodes {
         let Some((live, path)) = self.live(path.as_deref(), &id).await?.zip(path) else {
             return Ok(());
         };
-        // The key of an object without a namespace may have had one.
-        if is_taken_over(&live) || wanted.iter().any(|it| id.is_of(it)) {
+        // Compare with the manifests again, because `collection` has corrected the ID: the
+        // inventory's key of a cluster-scoped object may contain a namespace.
+        if is_taken_over(&live) || wanted.iter().any(|manifest| id.is_of(manifest)) {
             return Ok(());
         }
         match mode {
             Mode::Compare => outcome.add(Obsolete, &id),
             Mode::Apply { prune, .. } if prune.contains(&id.to_string()) => {
                 let text = |field: &str| live["metadata"][field].as_str().map(str::to_owned);
-                let how = DeleteParams::background().preconditions(Preconditions {
+                let params = DeleteParams::background().preconditions(Preconditions {
                     uid: text("uid"),
                     resource_version: None,
                 });
                 let (status, _) = self
-                    .write(Request::new(path).delete(&id.name, &how))
+                    .write(Request::new(path).delete(&id.name, &params))
                     .await?;
-                outcome.note(&id, status);
+                outcome.note_response(&id, status);
                 outcome.add(Obsolete, &id);
                 if status.is_success() {
-                    // Otherwise, Talos would not create it if its manifest returns.
+                    // Remove the object from the inventory. Otherwise Talos would not create it
+                    // again if its manifest comes back.
                     let forget = Patch::Merge(json!({"data": {key: null}}));
                     self.change(Request::new(CONFIG_MAPS).patch(
                         INVENTORY,
@@ -232,7 +263,11 @@ impl Nodes {
         Ok(())
     }
 
-    /// Returns the path of the objects of a kind, and corrects the namespace in `id` as Talos does. `None` if the cluster has no such kind.
+    /// Returns the API path for the kind of `id`, or `None` if the cluster has no such kind or a
+    /// name is not valid.
+    ///
+    /// Also corrects the namespace in `id` as Talos does: a cluster-scoped object has none, and a
+    /// namespaced object without one gets `default`.
     async fn collection(
         &self,
         version: &str,
@@ -240,7 +275,7 @@ impl Nodes {
     ) -> Result<Option<String>, AccessRefused> {
         let is_plain = |text: &str| {
             text.bytes()
-                .all(|it| it.is_ascii_alphanumeric() || b"-_.:@".contains(&it))
+                .all(|byte| byte.is_ascii_alphanumeric() || b"-_.:@".contains(&byte))
                 && !text.starts_with('.')
         };
         let is_valid = version
@@ -267,6 +302,7 @@ impl Nodes {
         )))
     }
 
+    /// Reads an object from the cluster. Returns `None` if the object or its kind does not exist.
     async fn live(
         &self,
         collection: Option<&str>,

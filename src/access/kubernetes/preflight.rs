@@ -1,4 +1,5 @@
-//! Reads what the checks of a drain need. The plan and the controller both read it here.
+//! Reads the facts for the preflight checks of a drain. The plan of an operation and the controller
+//! both use this module.
 
 use super::drain::objects::Pod;
 use super::drain::{PODS_MAX, UNFINISHED};
@@ -16,9 +17,10 @@ use jiff::Timestamp;
 use kube::api::ListParams;
 use std::collections::BTreeSet;
 
-/// Nodes that a page has beyond those that are looked for. The control planes take no Pods.
+/// How many more Nodes than needed are requested in a page. Some of the listed Nodes, such as the
+/// control planes, accept no Pods.
 const SPARE_NODES: u32 = 10;
-/// Maximum number of Nodes that are not ready, and are named.
+/// Maximum number of names in each list of unhealthy Nodes.
 const SICK_MAX: usize = 4096;
 /// Maximum number of budgets that allow no eviction.
 const BUDGETS_MAX: usize = 10_000;
@@ -26,7 +28,7 @@ const BUDGETS_MAX: usize = 10_000;
 const PAGE: u32 = 250;
 
 impl Nodes {
-    /// Reads the Nodes that take Pods, and the Pods that would block the drains of a plan.
+    /// Reads which Nodes accept Pods, and which Pods would block the drains of a plan.
     pub async fn for_drains(
         &self,
         facts: &Facts<'_>,
@@ -46,7 +48,8 @@ impl Nodes {
         )
     }
 
-    /// Reads what Longhorn and CloudNativePG guard against the drains of a plan. Only an administrator may read their objects.
+    /// Finds the data for which Longhorn or CloudNativePG would block the drains of a plan. Reading
+    /// their objects requires an administrator's access.
     pub async fn guards(&self, facts: &Facts<'_>) -> Result<Vec<Guard>, AccessRefused> {
         let batches: Vec<_> = facts.drains().into_iter().map(|(_, nodes)| nodes).collect();
         let is_drained = |node: &str| batches.iter().flatten().any(|drained| drained == node);
@@ -61,6 +64,8 @@ impl Nodes {
         Ok(guards)
     }
 
+    /// Returns a guard if a database has a single running instance that a PodDisruptionBudget
+    /// protects.
     async fn guard_of(&self, database: &Database) -> Result<Option<Guard>, AccessRefused> {
         let Some(pod) = database.only_pod() else {
             return Ok(None);
@@ -80,7 +85,8 @@ impl Nodes {
         }))
     }
 
-    /// Lists the schedulable Nodes, until more than `drained` are known that take Pods. So the cost does not grow with the cluster.
+    /// Lists the schedulable Nodes by their health. The listing stops as soon as more than
+    /// `drained` Nodes accept Pods, so its cost does not grow with the cluster.
     pub async fn capacity(&self, drained: usize) -> Result<Capacity, AccessRefused> {
         let page = u32::try_from(drained).map_or(PAGE, |nodes| PAGE.min(nodes + SPARE_NODES));
         let which = ListParams::default()
@@ -97,7 +103,9 @@ impl Nodes {
                 (true, true) => &mut full,
                 (false, _) => &mut sick,
             };
-            others.extend((others.len() < SICK_MAX).then_some(name));
+            if others.len() < SICK_MAX {
+                others.push(name);
+            }
             None
         };
         let mut healthy = self.list(NODES, which, drained + 1, with_room).await?;
@@ -109,7 +117,10 @@ impl Nodes {
         })
     }
 
-    /// `drains` has the Nodes of each batch. The Pods of a single batch are read by Node, so that the cost does not grow with the cluster.
+    /// Finds the Pods that would block a drain. `drains` has the Nodes of each batch.
+    ///
+    /// For a single batch, the Pods are listed Node by Node, so that the cost does not grow with
+    /// the cluster. For several batches, all Pods are listed once.
     async fn obstacles(
         &self,
         drains: &[Vec<String>],
@@ -129,8 +140,10 @@ impl Nodes {
         };
         let obstacle = |pod: Pod| {
             let facts = pod.facts(Timestamp::MAX);
-            let is_drained = nodes.contains(&facts.node);
-            is_drained.then(|| Obstacle::of(facts, pod.labels(), &budgets, settings))?
+            if !nodes.contains(&facts.node) {
+                return None;
+            }
+            Obstacle::of(facts, pod.labels(), &budgets, settings)
         };
         let lists = selectors.iter().map(|selector| {
             let which = ListParams::default().fields(selector);

@@ -8,14 +8,19 @@ use kube::Client;
 use kube::client::Body;
 use std::time::Duration;
 
-/// Time limit for a server that has never answered. A firewall may drop every request, and each visit to the machine waits for this long.
+/// Time limit for a server that need not respond, for example because it never has. The limit is
+/// short because a firewall may drop every request, and each visit to the machine then waits this
+/// long.
 const FIRST_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a response, in bytes. The list of all checks has about 2 kB.
 const BODY_MAX: usize = 16 << 10;
 
 impl KubernetesAccess {
-    /// Sends the request on a new connection, because a firewall that refuses new connections keeps the old ones. Talos refuses anonymous
-    /// requests, so it has a certificate from the bundle.
+    /// Requests `/readyz` from the server that `question` names.
+    ///
+    /// Each request opens a new connection, because a firewall that blocks new connections leaves
+    /// existing ones open. The request uses a certificate from the bundle, because Talos configures
+    /// the API server to reject anonymous requests.
     pub async fn ask(&self, cluster: &Managed, question: Question) -> Probe {
         let route = match &question.server {
             Server::Machine(address) => Route::MachineProbe(*address),
@@ -44,8 +49,12 @@ async fn readyz(client: &Client) -> Result<Answer, kube::Error> {
         .send(request.map_err(kube::Error::HttpError)?)
         .await?;
     let status = response.status().as_u16();
-    // The status is the answer. The body only names the checks that fail.
-    let body = Limited::new(response.into_body(), BODY_MAX).collect().await;
-    let body = body.map(Collected::to_bytes).unwrap_or_default();
+    // The status code decides. The body only names the failing checks, so an unreadable body is no
+    // error.
+    let body = Limited::new(response.into_body(), BODY_MAX)
+        .collect()
+        .await
+        .map(Collected::to_bytes)
+        .unwrap_or_default();
     Ok(Answer::of_response(status, &String::from_utf8_lossy(&body)))
 }

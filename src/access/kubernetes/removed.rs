@@ -9,24 +9,29 @@ use serde_json::Value;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-/// Time limit for the metrics, which have many megabytes.
+/// Time limit for reading the API server's metrics, which can have many megabytes.
 const TIMEOUT: Duration = Duration::from_mins(1);
-/// Maximum length of a line of the metrics that is kept, and maximum number of APIs.
+/// Maximum number of bytes that are kept of each line of the metrics, and also the maximum number
+/// of APIs that are collected from them.
 const LIMIT: usize = 1024;
 
 impl Nodes {
-    /// Lists those that have objects, or that a client has requested from the API server at the endpoint.
+    /// Lists the APIs that `release` removes and that are still in use. An API is in use if it has
+    /// objects, or if a client has requested it from the API server that responds at the endpoint.
     pub async fn removed_apis(&self, release: Minor) -> Result<Vec<String>, AccessRefused> {
         let requested = tokio::time::timeout(TIMEOUT, self.requested_apis(release)).await;
         let mut found =
             requested.unwrap_or_else(|_| Err(self.unavailable("the metrics take too long")))?;
         for api in stored_apis(release) {
             let list: Option<Value> = self.at(&format!("/apis/{api}?limit=1")).await?;
-            found.extend(list.and_then(|it| it["items"].get(0).map(|_| api.to_owned())));
+            if list.is_some_and(|list| list["items"].get(0).is_some()) {
+                found.insert(api.to_owned());
+            }
         }
         Ok(found.into_iter().collect())
     }
 
+    /// Reads from the API server's metrics which of the removed APIs clients have requested.
     async fn requested_apis(&self, release: Minor) -> Result<BTreeSet<String>, AccessRefused> {
         let failed = |error: kube::Error| self.failed(&error);
         let mut request = http::Request::new(Body::empty());
@@ -35,7 +40,9 @@ impl Nodes {
         if !answer.status().is_success() {
             return Err(self.rejected(answer.status(), &[]));
         }
-        let (mut body, mut line, mut found) = (answer.into_body(), Vec::new(), BTreeSet::new());
+        let mut body = answer.into_body();
+        let mut line = Vec::new();
+        let mut found = BTreeSet::new();
         while let Some(frame) = body.frame().await {
             let data = frame.map_err(failed)?.into_data().unwrap_or_default();
             for part in data.split_inclusive(|byte| *byte == b'\n') {
@@ -43,7 +50,9 @@ impl Nodes {
                 line.truncate(LIMIT);
                 if part.ends_with(b"\n") {
                     let api = requested_api(&String::from_utf8_lossy(&line), release);
-                    found.extend(api.filter(|_| found.len() < LIMIT));
+                    if found.len() < LIMIT {
+                        found.extend(api);
+                    }
                     line.clear();
                 }
             }

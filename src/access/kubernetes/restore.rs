@@ -1,4 +1,4 @@
-//! What a restore of etcd changes in the Kubernetes API of its cluster.
+//! Reads and changes a cluster through its Kubernetes API after a restore of etcd.
 
 use super::{AccessRefused, Nodes};
 use http::StatusCode;
@@ -10,9 +10,11 @@ use kube::api::{DeleteParams, ListParams, Patch, PatchParams, Preconditions};
 use kube::core::{PartialObjectMeta, Request};
 use serde_json::json;
 
-/// The Pods of Ichor's controller.
+/// The label selector for the Pods of Ichor's controller.
 const CONTROLLER: &str = "app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
-/// The values of the label `k8s-app` of kube-proxy, the usual pod networks and the cluster's DNS. Each needs those before it.
+/// The values of the label `k8s-app` for kube-proxy, the common pod networks and the cluster's DNS.
+/// They are in the order of their dependencies: the DNS needs a pod network, which needs
+/// kube-proxy.
 pub(super) const NETWORK: [&str; 7] = [
     "kube-proxy",
     "flannel",
@@ -22,19 +24,31 @@ pub(super) const NETWORK: [&str; 7] = [
     "kube-router",
     "kube-dns",
 ];
-/// Maximum number of objects that are changed.
+/// Maximum number of objects in a list.
 pub(super) const OBJECTS_MAX: usize = 50_000;
 
+/// Identifies a namespaced object.
+struct ObjectId {
+    namespace: String,
+    name: String,
+    uid: Option<String>,
+}
+
 impl Nodes {
-    /// Marks the restore for each Ichor that runs in the cluster, and replaces its Pods, which read the mark when they start to lead.
+    /// Tells each Ichor in the cluster that etcd was restored, by writing the Lease [`MARK`] into
+    /// its namespace. Then deletes the controller's Pods, because a controller reads this Lease
+    /// only when it becomes the leader.
     pub async fn mark_restore(&self) -> Result<(), AccessRefused> {
         let leaders = ListParams::default().fields("metadata.name=ichor-controller");
         let leaders = self
-            .find("/apis/coordination.k8s.io/v1/leases", leaders)
+            .list_ids("/apis/coordination.k8s.io/v1/leases", leaders)
             .await?;
-        for (namespace, ..) in leaders {
+        for ObjectId { namespace, .. } in leaders {
             let mark = json!({
-                "apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": MARK}, "spec": {"holderIdentity": "restore"},
+                "apiVersion": "coordination.k8s.io/v1",
+                "kind": "Lease",
+                "metadata": {"name": MARK},
+                "spec": {"holderIdentity": "restore"},
             });
             let leases = Request::new(format!(
                 "/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases"
@@ -49,10 +63,10 @@ impl Nodes {
         self.delete_pods(CONTROLLER).await
     }
 
-    /// Returns the names of the Nodes whose kubelets have sent no heartbeat `since`.
+    /// Returns the names of the Nodes whose last heartbeat is older than `since`.
     pub async fn silent_nodes(&self, since: Timestamp) -> Result<Vec<String>, AccessRefused> {
         let silent = |lease: Lease| {
-            let name = lease.metadata.name.filter(|it| is_object_name(it))?;
+            let name = lease.metadata.name.filter(|name| is_object_name(name))?;
             (lease.spec?.renew_time?.0 < since).then_some(name)
         };
         let path = "/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases";
@@ -60,23 +74,28 @@ impl Nodes {
             .await
     }
 
-    /// Deletes the Pods of the network, so that their controllers replace them.
+    /// Deletes the Pods of kube-proxy, the pod network and the DNS, so that their controllers
+    /// replace them.
     pub async fn restart_network(&self) -> Result<(), AccessRefused> {
         self.delete_pods(&format!("k8s-app in ({})", NETWORK.join(",")))
             .await
     }
 
     async fn delete_pods(&self, labels: &str) -> Result<(), AccessRefused> {
-        for (namespace, name, uid) in self
-            .find("/api/v1/pods", ListParams::default().labels(labels))
-            .await?
+        let selected = ListParams::default().labels(labels);
+        for ObjectId {
+            namespace,
+            name,
+            uid,
+        } in self.list_ids("/api/v1/pods", selected).await?
         {
-            let exactly = DeleteParams::default().preconditions(Preconditions {
+            let same_uid = DeleteParams::default().preconditions(Preconditions {
                 uid,
                 resource_version: None,
             });
             let pods = Request::new(format!("/api/v1/namespaces/{namespace}/pods"));
-            match self.write(pods.delete(&name, &exactly)).await? {
+            match self.write(pods.delete(&name, &same_uid)).await? {
+                // The Pod is already deleted, or a new Pod has its name.
                 (StatusCode::NOT_FOUND | StatusCode::CONFLICT, _) => {}
                 (status, _) if status.is_success() => {}
                 (status, body) => return Err(self.rejected(status, &body)),
@@ -85,16 +104,22 @@ impl Nodes {
         Ok(())
     }
 
-    /// Lists the namespaces, names and UIDs of objects.
-    async fn find(
+    /// Lists the IDs of the objects at `path`, and skips objects with invalid names.
+    async fn list_ids(
         &self,
         path: &str,
         which: ListParams,
-    ) -> Result<Vec<(String, String, Option<String>)>, AccessRefused> {
+    ) -> Result<Vec<ObjectId>, AccessRefused> {
         let keep = |object: PartialObjectMeta| {
-            let (namespace, name) = object.metadata.namespace.zip(object.metadata.name)?;
-            let uid = object.metadata.uid.filter(|it| it.len() <= 64);
-            (is_object_name(&namespace) && is_object_name(&name)).then_some((namespace, name, uid))
+            let namespace = object.metadata.namespace?;
+            let name = object.metadata.name?;
+            let uid = object.metadata.uid.filter(|uid| uid.len() <= 64);
+            let is_valid = is_object_name(&namespace) && is_object_name(&name);
+            is_valid.then_some(ObjectId {
+                namespace,
+                name,
+                uid,
+            })
         };
         self.list(path, which, OBJECTS_MAX, keep).await
     }

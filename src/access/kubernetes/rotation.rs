@@ -1,4 +1,4 @@
-//! What a rotation of the Kubernetes CA reads and changes in its cluster.
+//! Reads and restarts the workloads that a rotation of the Kubernetes CA affects.
 
 use super::restore::{NETWORK, OBJECTS_MAX};
 use super::{AccessRefused, Nodes};
@@ -15,7 +15,8 @@ use serde_json::{Value, json};
 /// The annotation of `kubectl rollout restart`, which GitOps tools leave alone.
 const RESTARTED_AT: &str = "kubectl.kubernetes.io/restartedAt";
 
-/// The kinds of workloads, with the fields of a status that count the wanted, the new and the available Pods.
+/// The kinds of workloads, each with the status fields that count its desired, updated and
+/// available Pods.
 const WORKLOADS: [(WorkloadKind, [&str; 3]); 2] = [
     (
         WorkloadKind::DaemonSet,
@@ -39,17 +40,19 @@ fn resource(kind: WorkloadKind) -> &'static str {
 }
 
 impl Nodes {
-    /// Returns the last heartbeat of a kubelet; `None` if it has never sent one.
+    /// Returns the time of the last heartbeat of a Node's kubelet, or `None` if it has never sent
+    /// one.
     pub async fn heartbeat(&self, node: &str) -> Result<Option<Timestamp>, AccessRefused> {
         if !is_object_name(node) {
             return Ok(None);
         }
         let path = format!("/apis/coordination.k8s.io/v1/namespaces/kube-node-lease/leases/{node}");
         let lease: Option<Lease> = self.at(&path).await?;
-        Ok(lease.and_then(|it| Some(it.spec?.renew_time?.0)))
+        Ok(lease.and_then(|lease| Some(lease.spec?.renew_time?.0)))
     }
 
-    /// Reads whether new Pods get this `certificate`, and whether the workloads of the network were restarted for this time.
+    /// Reads which namespaces do not yet give the CA `certificate` to new Pods, and which network
+    /// workloads have been restarted with the time `restarted_at`.
     pub async fn network_pods(
         &self,
         certificate: &str,
@@ -61,7 +64,8 @@ impl Nodes {
         })
     }
 
-    /// Restarts the Pods of workloads like `kubectl rollout restart`. A second call with the same time changes nothing.
+    /// Restarts the Pods of workloads like `kubectl rollout restart`. A second call with the same
+    /// time changes nothing.
     pub async fn restart_workloads(
         &self,
         workloads: &[Workload],
@@ -86,29 +90,35 @@ impl Nodes {
         Ok(())
     }
 
-    /// Returns the namespaces whose Pods would get another CA.
+    /// Returns the namespaces whose ConfigMap `kube-root-ca.crt` does not contain `certificate`.
     async fn without_root_ca(&self, certificate: &str) -> Result<Vec<String>, AccessRefused> {
         let outdated = |map: ConfigMap| {
             let published = map
                 .data
-                .and_then(|mut it| it.remove("ca.crt"))
+                .and_then(|mut data| data.remove("ca.crt"))
                 .unwrap_or_default();
-            let mut all = published.split_inclusive("-----END CERTIFICATE-----");
-            let has_it = all.any(|it| is_same_pem(it, certificate));
+            let is_published = published
+                .split_inclusive("-----END CERTIFICATE-----")
+                .any(|pem| is_same_pem(pem, certificate));
+            if is_published {
+                return None;
+            }
             map.metadata
                 .namespace
-                .filter(|it| !has_it && is_object_name(it))
+                .filter(|namespace| is_object_name(namespace))
         };
         let which = ListParams::default().fields("metadata.name=kube-root-ca.crt");
         self.list("/api/v1/configmaps", which, OBJECTS_MAX, outdated)
             .await
     }
 
+    /// Lists the workloads of the network, in the order of [`NETWORK`].
     async fn network_workloads(&self, restarted_at: &str) -> Result<Vec<Workload>, AccessRefused> {
-        let mut all = Vec::new();
+        let mut ranked = Vec::new();
         for (kind, counts) in WORKLOADS {
             let keep = |object: Value| {
-                let (meta, status) = (&object["metadata"], &object["status"]);
+                let meta = &object["metadata"];
+                let status = &object["status"];
                 let template = &object["spec"]["template"]["metadata"];
                 let labels = &template["labels"];
                 let app = match labels["io.cilium/app"].as_str() {
@@ -118,13 +128,13 @@ impl Nodes {
                 let name = |field: &str| {
                     meta[field]
                         .as_str()
-                        .filter(|it| is_object_name(it))
+                        .filter(|name| is_object_name(name))
                         .map(str::to_owned)
                 };
                 let [wanted, new, available] =
-                    counts.map(|it| status[it].as_i64().unwrap_or_default());
+                    counts.map(|field| status[field].as_i64().unwrap_or_default());
                 let is_observed = status["observedGeneration"] == meta["generation"];
-                let rank = NETWORK.iter().position(|it| *it == app)?;
+                let rank = NETWORK.iter().position(|known| *known == app)?;
                 let workload = Workload {
                     kind,
                     namespace: name("namespace")?,
@@ -135,12 +145,12 @@ impl Nodes {
                 Some((rank, workload))
             };
             let path = format!("/apis/apps/v1/{}", resource(kind));
-            all.extend(
+            ranked.extend(
                 self.list(&path, ListParams::default(), OBJECTS_MAX, keep)
                     .await?,
             );
         }
-        all.sort_by_key(|(rank, _)| *rank);
-        Ok(all.into_iter().map(|(_, workload)| workload).collect())
+        ranked.sort_by_key(|(rank, _)| *rank);
+        Ok(ranked.into_iter().map(|(_, workload)| workload).collect())
     }
 }

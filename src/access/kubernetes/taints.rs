@@ -1,4 +1,7 @@
-//! Changes the taints of a Node. They are a single field for the API server, so the Node is read and replaced.
+//! Changes the taints of a Node.
+//!
+//! The API server treats all taints as a single field, so a patch cannot change just one of them.
+//! Instead, the whole Node is read, edited and replaced.
 
 use super::list::NODES_MAX;
 use super::{AccessRefused, NODES, Nodes, OwnNode, object};
@@ -13,13 +16,14 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 use tokio::sync::Semaphore;
 
-/// Attempts to replace a Node, which its kubelet and the node controller change, too.
+/// Number of attempts to replace a Node. An attempt fails with a conflict if the kubelet or the
+/// node controller has just changed the Node.
 const ATTEMPTS: usize = 3;
 
 /// Limits the number of whole Nodes in memory.
 static WHOLE_NODES: Semaphore = Semaphore::const_new(4);
 
-/// A Node with all its fields, for an update.
+/// A Node that keeps all unknown fields, so that an update does not lose them.
 #[derive(Default, Deserialize, Serialize)]
 #[serde(default)]
 struct WholeNode {
@@ -48,7 +52,8 @@ struct WholeSpec {
 }
 
 impl Nodes {
-    /// Returns the names and UIDs of the Nodes that have got a taint from [`Self::add_taint`].
+    /// Returns the Nodes to which [`Self::add_taint`] has added the taint `key`, as a map from name
+    /// to UID.
     pub async fn tainted(&self, key: &str) -> Result<BTreeMap<String, String>, AccessRefused> {
         let keep = |node: object::Node| {
             is_object_name(&node.metadata.name).then_some((node.metadata.name, node.metadata.uid))
@@ -59,7 +64,8 @@ impl Nodes {
         Ok(found.into_iter().collect())
     }
 
-    /// Adds a `PreferNoSchedule` taint, and a label with the same key, because no selector finds a taint.
+    /// Adds a `PreferNoSchedule` taint to a Node. Also adds a label with the same key, because
+    /// Nodes can be selected by labels but not by taints.
     pub async fn add_taint(&self, node: &OwnNode, key: &str) -> Result<(), AccessRefused> {
         self.check_unique(node).await?;
         self.replace(&node.name, &node.uid, |whole| {
@@ -74,7 +80,7 @@ impl Nodes {
         .await
     }
 
-    /// Takes both back.
+    /// Removes the taint and the label that [`Self::add_taint`] has added.
     pub async fn remove_taint(
         &self,
         name: &str,
@@ -105,6 +111,8 @@ impl Nodes {
         .await
     }
 
+    /// Reads a Node, applies `edit` and writes the Node back, retrying after a conflict. Fails if
+    /// the Node no longer has this `uid`.
     async fn replace(
         &self,
         name: &str,
@@ -114,16 +122,15 @@ impl Nodes {
         // The semaphore is never closed.
         let _slot = WHOLE_NODES.acquire().await.ok();
         for _ in 0..ATTEMPTS {
-            let whole: Option<WholeNode> = self.get_as(name).await?;
-            let mut whole = whole.unwrap_or_default();
+            let mut whole = self.get_as::<WholeNode>(name).await?.unwrap_or_default();
             if whole.metadata.uid != uid {
                 return Err(self.unavailable("the Node was replaced"));
             }
             edit(&mut whole);
-            let whole = serde_json::to_vec(&whole);
-            let whole = whole.map_err(|_| self.unavailable("the Node cannot be encoded"))?;
+            let encoded = serde_json::to_vec(&whole)
+                .map_err(|_| self.unavailable("the Node cannot be encoded"))?;
             match self
-                .write(Request::new(NODES).replace(name, &PostParams::default(), whole))
+                .write(Request::new(NODES).replace(name, &PostParams::default(), encoded))
                 .await?
             {
                 (StatusCode::CONFLICT, _) => {}

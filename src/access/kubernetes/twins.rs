@@ -1,8 +1,13 @@
-//! Finds Nodes with the same system UUID. The API server cannot select by it, so all Nodes are listed. Concurrent searches share a list that
-//! begins after them [read-live-before-acting].
+//! Finds twins, which are Nodes with the same system UUID.
 //!
-//! A rollout would list a large cluster several times for each batch. So a cordon or a drain uses the last list for a minute, if that has its
-//! Node and the cluster still has the same number of Nodes. It misses a twin that has replaced another Node in that minute. A deletion always lists.
+//! The API server cannot select Nodes by system UUID, so a search lists all Nodes. Concurrent
+//! searches share one list, provided that the listing started after they did
+//! [read-live-before-acting].
+//!
+//! A rollout would list a large cluster several times for each batch. So a cordon or a drain reuses
+//! the last list for up to a minute, if the list contains its Node and the number of Nodes is
+//! unchanged. Such a search misses a twin that has replaced another Node within that minute. A
+//! search before the deletion of a Node never reuses an earlier list.
 
 use super::list::NODES_MAX;
 use super::object::{NAME_MAX, Node};
@@ -22,17 +27,20 @@ const RECENT: Duration = Duration::from_mins(1);
 /// How new the list of Nodes must be.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Freshness {
-    /// It begins after the search.
+    /// The listing must have started after the search.
     Live,
-    /// It may be a recent one.
+    /// An earlier list may be reused for the time [`RECENT`].
     Recent,
 }
 
-/// The last list of one cluster. Its lock is held during a request.
+/// The last list of one cluster's Nodes. The lock is held while a list is requested, so concurrent
+/// searches wait for that request.
 #[derive(Default)]
 pub(super) struct Searches(Mutex<Option<Census>>);
 
+/// One list of all Nodes.
 struct Census {
+    /// When the listing started.
     listed_at: Instant,
     /// When the number of Nodes was last found unchanged.
     counted_at: Instant,
@@ -42,14 +50,16 @@ struct Census {
 
 impl Census {
     fn twin(&self, node: &str, machine: SystemUuid) -> Option<String> {
-        let mut others = self.nodes.iter().filter(|(name, _)| name != node);
-        let (name, _) = others.find(|(_, uuid)| has_uuid_of(uuid, Some(machine)))?;
+        let (name, _) = self
+            .nodes
+            .iter()
+            .find(|(name, uuid)| name != node && has_uuid_of(uuid, Some(machine)))?;
         Some(quoted(name, NAME_MAX))
     }
 }
 
 impl Nodes {
-    /// Lists all Nodes.
+    /// Lists all Nodes with their system UUIDs, and which of them have disk pressure.
     pub async fn all(&self) -> Result<NodeList, AccessRefused> {
         let mut full = Vec::new();
         let keep = |node: Node| {
@@ -65,7 +75,8 @@ impl Nodes {
         Ok(NodeList { identities, full })
     }
 
-    /// Returns the quoted name of another Node than `node` that has the system UUID of a machine.
+    /// Looks for a Node other than `node` with the system UUID `machine`, and returns its quoted
+    /// name.
     pub(super) async fn find_twin(
         &self,
         node: &str,
@@ -77,6 +88,7 @@ impl Nodes {
         let now = clock::monotonic();
         if let Some(census) = &mut *last {
             let twin = census.twin(node, machine);
+            // Another search started this listing while this search waited for the lock.
             if census.listed_at >= asked_at {
                 return Ok(twin);
             }

@@ -14,13 +14,15 @@ use std::collections::BTreeSet;
 
 const VOLUMES: &str = "/api/v1/persistentvolumes";
 const LONGHORN: &str = "/apis/longhorn.io/v1beta2";
-/// Objects per page. These are smaller than Nodes, and there may be more.
+/// Objects per page. It is larger than the default, because these objects are smaller and often
+/// more numerous than Nodes.
 const PAGE: u32 = 250;
 /// Maximum number of objects of each kind.
 const OBJECTS_MAX: usize = 100_000;
 
 impl Nodes {
-    /// Determines what a wipe does to the data of the cluster. `external_drivers` are those in its spec.
+    /// Determines which data of the cluster a wipe would destroy. `external_drivers` is
+    /// `spec.externalStorageDrivers` of the cluster.
     pub async fn impact(
         &self,
         wipe: &Wipe,
@@ -40,7 +42,8 @@ impl Nodes {
         let ceph = self.list_all("/apis/apps/v1/deployments", daemons, OBJECTS_MAX, Some);
         let replicas = async { Ok(self.replicas(|node| wipe.has_node(node)).await) };
         let (claims, ceph, replicas) = tokio::try_join!(claims, ceph, replicas)?;
-        // Kubernetes has answered, so a fault of Longhorn must not make the whole loss unknown. Claims without replicas may be lost.
+        // If only Longhorn's objects cannot be read, still report the claims. Without known
+        // replicas, its claims count as possibly lost.
         let mut inventory = replicas.unwrap_or_else(|error| {
             tracing::warn!(%error, "Longhorn does not say where its replicas are");
             Inventory::default()
@@ -66,7 +69,8 @@ impl Nodes {
         Ok(claims.await?.into_iter().collect())
     }
 
-    /// Reads the part of the inventory that Longhorn has. If no replica is on a Node that `matters`, the replicas are enough.
+    /// Reads Longhorn's part of the inventory. The replicas are always read. Longhorn's volumes,
+    /// nodes and settings are read only if a replica is on a Node for which `matters` returns true.
     pub(super) async fn replicas(
         &self,
         matters: impl Fn(&str) -> bool,
@@ -93,7 +97,7 @@ impl Nodes {
         self.custom(LONGHORN, kind).await
     }
 
-    /// Lists the objects of a kind, if that is installed.
+    /// Lists the objects of a custom resource. The list is empty if the CRD is not installed.
     pub(super) async fn custom<T: DeserializeOwned>(
         &self,
         api: &str,
@@ -107,13 +111,16 @@ impl Nodes {
             .await
     }
 
-    /// Finds the node of Longhorn for a Kubernetes Node.
+    /// Finds Longhorn's own Node object for the Kubernetes Node `name`.
     pub async fn longhorn_node(&self, name: &str) -> Result<Option<LonghornNode>, AccessRefused> {
-        let mut all = self.longhorn::<LonghornNode>("Node").await?.into_iter();
-        Ok(all.find(|it| it.metadata.name == name && is_object_name(&it.metadata.namespace)))
+        let nodes = self.longhorn::<LonghornNode>("Node").await?;
+        Ok(nodes
+            .into_iter()
+            .find(|node| node.metadata.name == name && is_object_name(&node.metadata.namespace)))
     }
 
-    /// Asks Longhorn to move the replicas of a node. It refuses that while the node allows scheduling.
+    /// Asks Longhorn to move all replicas off a node. Also disables scheduling on the node, because
+    /// Longhorn rejects the request otherwise.
     pub async fn evacuate(&self, node: &LonghornNode) -> Result<(), AccessRefused> {
         self.set_longhorn(
             node,
@@ -122,7 +129,7 @@ impl Nodes {
         .await
     }
 
-    /// Takes that back.
+    /// Withdraws the request of [`Self::evacuate`], and restores the node's scheduling setting.
     pub async fn end_evacuation(
         &self,
         node: &LonghornNode,
@@ -135,7 +142,8 @@ impl Nodes {
         .await
     }
 
-    /// Deletes the node of a wiped machine, so that Longhorn accepts its new disk under the same name. Longhorn refuses while it has replicas.
+    /// Deletes Longhorn's node of a wiped machine, so that Longhorn accepts the machine's new disk
+    /// under the same name. Longhorn rejects the deletion while the node has replicas.
     pub async fn delete_longhorn_node(&self, node: &LonghornNode) -> Result<(), AccessRefused> {
         let request = requests(node).delete(&node.metadata.name, &DeleteParams::default());
         match self.write(request).await? {
@@ -151,6 +159,7 @@ impl Nodes {
     }
 }
 
+/// Returns a request builder for Longhorn's nodes in the namespace of `node`.
 fn requests(node: &LonghornNode) -> Request {
     Request::new(format!(
         "{LONGHORN}/namespaces/{}/nodes",

@@ -1,4 +1,4 @@
-//! Marks and reads the Deployments and DaemonSets for whose rollouts an operation waits.
+//! Labels and reads the Deployments and DaemonSets whose rollouts an operation waits for.
 
 use super::list::NODES_MAX;
 use super::restore::OBJECTS_MAX;
@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 impl Nodes {
-    /// Reads the workloads that have the mark of an operation.
+    /// Reads the workloads that [`Self::mark_if_available`] has labelled for an operation.
     pub async fn rollouts(&self, operation: &str) -> Result<Vec<Rollout>, AccessRefused> {
         let mut rollouts = Vec::new();
         for (kind, resource) in KINDS {
@@ -27,7 +27,9 @@ impl Nodes {
         self.with_pods(rollouts).await
     }
 
-    /// Marks an object that is about to change, if it is an available workload. `collection` is the path of its kind.
+    /// Labels an object that is about to change, so that `operation` waits for its rollout. Does
+    /// nothing unless the object is a workload that is available now. `collection` is the API path
+    /// of the object's kind.
     pub(super) async fn mark_if_available(
         &self,
         collection: &str,
@@ -36,8 +38,8 @@ impl Nodes {
     ) -> Result<StatusCode, AccessRefused> {
         let id = Id::of(live);
         let workload = Rollout::of(&id.kind, live).filter(|rollout| rollout.id == id);
-        let read = self.with_pods(Vec::from_iter(workload)).await?;
-        if !read.iter().any(Rollout::is_available) {
+        let rollouts = self.with_pods(Vec::from_iter(workload)).await?;
+        if !rollouts.iter().any(Rollout::is_available) {
             return Ok(StatusCode::OK);
         }
         let mark = Patch::Merge(json!({"metadata": {"labels": {AWAITED_BY: operation}}}));
@@ -45,12 +47,13 @@ impl Nodes {
         Ok(self.write(request).await?.0)
     }
 
+    /// Reads the Pods of each rollout, and adds them to it.
     async fn with_pods(&self, mut rollouts: Vec<Rollout>) -> Result<Vec<Rollout>, AccessRefused> {
         if rollouts.is_empty() {
             return Ok(rollouts);
         }
         let ready = |node: KubernetesNode| node.is_ready().then(|| bounded(node.name(), 253));
-        let nodes = BTreeSet::from_iter(
+        let ready_nodes = BTreeSet::from_iter(
             self.list_all(NODES, ListParams::default(), NODES_MAX, ready)
                 .await?,
         );
@@ -60,7 +63,7 @@ impl Nodes {
             }
             let path = format!("/api/v1/namespaces/{}/pods", rollout.id.namespace);
             let own = ListParams::default().labels(&rollout.selector);
-            let read = |pod: Value| rollout.pod(&pod, &nodes);
+            let read = |pod: Value| rollout.pod(&pod, &ready_nodes);
             rollout.pods = self.list_all(&path, own, NODES_MAX, read).await?;
         }
         Ok(rollouts)
