@@ -13,20 +13,20 @@ use std::time::Duration;
 
 /// Maximum number of warnings that are shown for one configuration.
 const WARNINGS_MAX: usize = 8;
-/// Replaces a text of Talos if the secrets in it are not known.
+/// Shown instead of a message from Talos when Ichor does not know which secrets to remove from it.
 const WITHHELD: &str = "its text is not shown, because it may contain secrets";
 
 /// The result of sending a configuration.
 #[derive(Debug)]
 pub struct Applied {
-    /// Whether Talos accepted it.
+    /// Whether Talos accepted the configuration.
     pub answer: Answer,
     /// The warnings of Talos, without secrets.
     pub warnings: Vec<String>,
 }
 
 impl Applied {
-    /// Converts Talos's answer to the configuration `sent`. `what` names the call in the log.
+    /// Converts Talos's response to the configuration `sent`. `what` names the call in the log.
     pub(super) fn new(
         result: Result<ApplyReport, TalosError>,
         sent: &Rendered,
@@ -35,13 +35,17 @@ impl Applied {
         let quote = without_secrets(sent);
         let warnings = result.iter().flat_map(|report| &report.warnings);
         Self {
-            warnings: warnings.take(WARNINGS_MAX).map(|it| quote(it)).collect(),
+            warnings: warnings
+                .take(WARNINGS_MAX)
+                .map(|warning| quote(warning))
+                .collect(),
             answer: quoted_answer(result, what, quote),
         }
     }
 }
 
-/// Returns a function that removes the secrets of a configuration from a text. They are only collected if Talos says something.
+/// Returns a function that removes the secrets of the configuration `sent` from a text. The secrets
+/// are collected on the first call, so a response without a message costs nothing.
 fn without_secrets(sent: &Rendered) -> impl Fn(&str) -> String {
     let redactor = LazyCell::new(|| Redactor::of(sent.text()));
     move |text| match &*redactor {
@@ -51,7 +55,8 @@ fn without_secrets(sent: &Rendered) -> impl Fn(&str) -> String {
 }
 
 impl Machine {
-    /// Reads the configuration that the machine runs, with its hash; `None` if it has none that can be read.
+    /// Reads the configuration that the machine runs, and returns its hash and its content. Returns
+    /// `None` if the machine has no configuration that Ichor can parse.
     pub async fn current_configuration(&self) -> Result<Option<(String, Config)>, ReadError> {
         let text = self.connection.configuration().await?;
         Ok(text.and_then(|text| Some((hash(&text), Config::parse(&text).ok()?))))
@@ -63,13 +68,15 @@ impl Machine {
         Ok([addresses.own, addresses.floating].concat())
     }
 
-    /// Reads the hash of the configuration with which the machine boots the next time; `None` if Talos does not return it.
+    /// Reads the hash of the configuration for the machine's next boot. Returns `None` if Talos
+    /// does not return that configuration.
     pub async fn next_configuration(&self) -> Result<Option<String>, ReadError> {
         let text = self.connection.next_configuration().await?;
         Ok(text.as_deref().map(hash))
     }
 
-    /// Asks Talos about a configuration, without any effect.
+    /// Asks Talos whether it would accept a configuration, and whether that needs a reboot. The
+    /// machine is not changed.
     pub async fn dry_run(&self, rendered: &Rendered) -> Result<DryRun, ReadError> {
         let text = rendered.text().as_bytes();
         let checked = self.connection.apply_configuration(text, ApplyMode::DryRun);
@@ -81,8 +88,10 @@ impl Machine {
         }
     }
 
-    /// Sends a configuration on the connection on which the machine was read [same-connection]. It takes effect at once, or at the next boot if
-    /// it is `staged`. In both cases, the machine does not reboot [reboot-under-lock].
+    /// Sends a configuration on the connection on which the machine was read [same-connection].
+    ///
+    /// The configuration takes effect at once, or at the next boot if it is `staged`. The machine
+    /// never reboots because of this call [reboot-under-lock].
     pub async fn apply(&self, rendered: &Rendered, staged: bool) -> Applied {
         let mode = if staged {
             ApplyMode::Staged
@@ -94,22 +103,29 @@ impl Machine {
         Applied::new(sent.await, rendered, "the changed configuration")
     }
 
-    /// Sends a configuration that Talos reverts after `timeout` [try-network-changes].
+    /// Sends a configuration in try mode: Talos reverts it after `timeout` unless it is confirmed
+    /// [try-network-changes].
     pub async fn try_out(&self, rendered: &Rendered, timeout: Duration) -> Applied {
         let text = rendered.text().as_bytes();
         let sent = self.connection.try_configuration(text, timeout);
         Applied::new(sent.await, rendered, "the configuration to try")
     }
 
-    /// Makes the configuration with this hash permanent, if the machine still runs it. The objects may have changed since it was rendered.
+    /// Makes a configuration from try mode permanent, if the machine still runs the configuration
+    /// with the hash `tried`.
+    ///
+    /// The text is read back from the machine instead of rendered again, because the objects may
+    /// have changed since the try.
     pub async fn confirm(&self, tried: &str) -> Answer {
         let text = self.connection.configuration().await.ok().flatten();
         let Some(text) = text.filter(|text| hash(text) == tried) else {
             return Answer::Unknown;
         };
-        let (bytes, mode) = (text.as_bytes(), ApplyMode::NoReboot);
-        let sent = self.connection.apply_configuration(bytes, mode);
-        // Talos has accepted the same text as a try, with the same warnings.
+        let sent = self
+            .connection
+            .apply_configuration(text.as_bytes(), ApplyMode::NoReboot);
+        // Ignore the warnings. Talos has already returned them when it accepted this text in try
+        // mode.
         let what = "the confirmation of the tried configuration";
         quoted_answer(sent.await, what, |_| WITHHELD.to_owned())
     }

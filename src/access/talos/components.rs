@@ -1,4 +1,5 @@
-//! The components of Kubernetes on a machine, and its bootstrap manifests.
+//! Reads the Kubernetes components and the bootstrap manifests of a machine, and pulls the
+//! components' images.
 
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
@@ -16,7 +17,8 @@ use ichor_talos::{Connection, Kind, UpgradeApi};
 use serde_json::Value;
 
 impl Machines {
-    /// Reads which versions of Kubernetes a machine runs. Its kubelet is not ready while the Kubernetes API does not answer.
+    /// Reads which versions of the Kubernetes components a machine runs. The kubelet's version
+    /// comes from its Node, so it is unknown while the Kubernetes API does not respond.
     pub async fn components(
         &self,
         cluster: &Managed,
@@ -33,11 +35,12 @@ impl Machines {
             ] {
                 let status = machine.connection.static_pod(pod.name(), node).await?;
                 lacks_statuses |= pod == Component::ApiServer && status.is_none();
-                let version = status
-                    .as_ref()
-                    .filter(|it| it.1)
-                    .and_then(|it| image_version(&it.0));
-                ready.extend(version.map(|it| (pod, it.to_owned())));
+                if let Some((image, is_ready)) = &status
+                    && *is_ready
+                    && let Some(version) = image_version(image)
+                {
+                    ready.push((pod, version.to_owned()));
+                }
             }
         }
         let kubelet = match Box::pin(self.node(cluster, node)).await {
@@ -52,7 +55,8 @@ impl Machines {
         })
     }
 
-    /// Returns access to a cluster with a certificate from its bundle. With the disruption `lock`, it can change objects.
+    /// Returns an administrator's access to a cluster, with a certificate from its bundle. The
+    /// access can change objects only if the disruption `lock` is given.
     pub async fn administrator(
         &self,
         cluster: &str,
@@ -61,15 +65,16 @@ impl Machines {
         let access = self
             .kubernetes
             .as_administrator(&self.cluster(cluster).await?)?;
-        Ok(access.with_leases(
-            lock.map(|it| vec![self.leader.clone(), it.clone()])
-                .unwrap_or_default(),
-        ))
+        let leases = match lock {
+            Some(lock) => vec![self.leader.clone(), lock.clone()],
+            None => Vec::new(),
+        };
+        Ok(access.with_leases(leases))
     }
 }
 
 impl Machine {
-    /// Reads the text of its configuration.
+    /// Reads the text of the configuration that the machine runs.
     pub async fn configuration_text(&self) -> Result<Option<Rendered>, ReadError> {
         Ok(self
             .connection
@@ -78,19 +83,20 @@ impl Machine {
             .map(Rendered::of_text))
     }
 
-    /// Reads the bootstrap manifests of a control plane. It has some as soon as it has rendered them.
+    /// Reads the bootstrap manifests of a control plane. Fails until Talos has rendered them.
     pub async fn manifests(&self) -> Result<Vec<Value>, ReadError> {
         manifests(&self.connection).await
     }
 
-    /// Reads what a control plane says about the network of its cluster.
+    /// Reads the settings of the cluster's network from a control plane.
     pub async fn control_plane(&self) -> Result<ControlPlane, ReadError> {
         control_plane(&self.connection).await
     }
 }
 
 impl Fresh {
-    /// Pulls images of Kubernetes.
+    /// Pulls the images of Kubernetes components onto the machine. A pull that this version of
+    /// Talos does not support is skipped.
     pub async fn pull_components(self, images: Vec<(Component, String)>) -> Result<(), Halt> {
         for (component, image) in images {
             let pulled = match component {
@@ -101,11 +107,10 @@ impl Fresh {
                     .map(drop),
                 _ => self.connection.pull_pod_image(&image).await,
             };
-            match pulled {
-                Err(error) if error.kind() != Kind::Unsupported => {
-                    return Err(failed_pull(&image, &error));
-                }
-                _ => {}
+            if let Err(error) = pulled
+                && error.kind() != Kind::Unsupported
+            {
+                return Err(failed_pull(&image, &error));
             }
         }
         Ok(())
@@ -113,22 +118,29 @@ impl Fresh {
 }
 
 async fn manifests(connection: &Connection) -> Result<Vec<Value>, ReadError> {
-    let all = Some(connection.manifests().await?).filter(|it| !it.is_empty());
-    all.ok_or_else(|| ReadError::new(Cause::NotReady, "the control plane has no manifests yet"))
+    let manifests = connection.manifests().await?;
+    if manifests.is_empty() {
+        return Err(ReadError::new(
+            Cause::NotReady,
+            "the control plane has no manifests yet",
+        ));
+    }
+    Ok(manifests)
 }
 
-/// Reads what a control plane says about the network of its cluster.
+/// Reads the settings of the cluster's network from the control plane at the other end of
+/// `connection`.
 pub async fn control_plane(connection: &Connection) -> Result<ControlPlane, ReadError> {
     let node = connection
         .node_name()
         .await?
-        .filter(|it| ichor_crds::is_object_name(it));
-    let node = node.ok_or_else(|| {
-        ReadError::new(
-            Cause::NotReady,
-            "the control plane has no name for its Node yet",
-        )
-    })?;
+        .filter(|name| ichor_crds::is_object_name(name))
+        .ok_or_else(|| {
+            ReadError::new(
+                Cause::NotReady,
+                "the control plane has no name for its Node yet",
+            )
+        })?;
     Ok(ControlPlane::of(
         node,
         &manifests(connection).await?,

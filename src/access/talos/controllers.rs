@@ -1,4 +1,5 @@
-//! Reads which controllers of Talos fail, and what the next boot of a machine would bring [ask-talos-about-use].
+//! Reads which of Talos's controllers fail on a machine, and whether the machine's next boot is at
+//! risk [ask-talos-about-use].
 
 use super::failure::ReadError;
 use super::machines::{Machine, Machines};
@@ -16,11 +17,12 @@ use ichor_talos::{Connection, TalosError};
 use std::time::Duration;
 use tokio::time::timeout;
 
-/// Maximum duration of all readings of one machine.
+/// Time limit for all reads of one machine together.
 const LIMIT: Duration = Duration::from_secs(10);
-/// Time in which a controller that has started fails again, if it cannot use the configuration.
+/// Time to wait after a controller has restarted. A controller that cannot use the configuration
+/// fails again within this time.
 const FIRST_RUN: Duration = Duration::from_secs(1);
-/// Why a log was not read. Talos's own text is left out, like all that the log has.
+/// The message for any failed read. It quotes neither Talos's error nor the log.
 const UNREADABLE: &str = "Talos's log controller-runtime or the configuration cannot be read";
 
 impl Machine {
@@ -29,11 +31,9 @@ impl Machine {
         let Ok(Some((_, running))) = self.current_configuration().await else {
             return Subnets::Unread;
         };
-        judge_subnets(
-            &self.connection,
-            &subnet_lists_of_boot(machine, &LastChange::of(machine), &running, Some(&running)),
-        )
-        .await
+        let lists =
+            subnet_lists_of_boot(machine, &LastChange::of(machine), &running, Some(&running));
+        judge_subnets(&self.connection, &lists).await
     }
 
     /// Reads the addresses and links that the machine has now.
@@ -41,9 +41,9 @@ impl Machine {
         Ok(read_network(&self.connection).await?)
     }
 
-    /// Reads the log of the controllers.
+    /// Reads from Talos's log `controller-runtime` which controllers fail.
     pub async fn controller_log(&self) -> ControllerLog {
-        match timeout(LIMIT, failed(&self.connection)).await {
+        match timeout(LIMIT, failed_controllers(&self.connection)).await {
             Ok(Ok(failed)) => ControllerLog::Read(failed),
             Ok(Err(error)) => {
                 tracing::debug!(%error, "{UNREADABLE}");
@@ -55,17 +55,15 @@ impl Machine {
 }
 
 impl Machines {
-    /// Dials a machine, and reads what its next boot would bring. The steps check its identity before they act.
+    /// Connects to a machine, and reads whether its next boot is at risk. The machine's identity is
+    /// not checked here, because the steps of an operation check it before they act.
     pub async fn next_boot(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
     ) -> Result<NextBoot, String> {
-        next_boot(
-            &self.dial_stored(cluster, machine).await.ok_or(UNREADABLE)?,
-            machine,
-        )
-        .await
+        let connection = self.dial_stored(cluster, machine).await.ok_or(UNREADABLE)?;
+        next_boot(&connection, machine).await
     }
 
     /// Connects to the address of a machine, without a check of its identity.
@@ -80,7 +78,8 @@ impl Machines {
     }
 }
 
-/// Does the same on any connection with the role os:admin.
+/// Reads whether the next boot of a machine is at risk: its staged configuration, its subnets and
+/// its failing controllers. The connection needs the role `os:admin`.
 pub async fn next_boot(
     connection: &Connection,
     machine: &TalosMachine,
@@ -96,9 +95,10 @@ pub async fn next_boot(
                 subnet_lists_of_boot(machine, &LastChange::of(machine), running, next.as_ref());
             boot.subnets = judge_subnets(connection, &lists).await;
         }
-        match failed(connection).await {
+        match failed_controllers(connection).await {
             Ok(failed) => boot.failed = failed,
-            // An unread log only warns, and must not hide a reason to hold the reboot.
+            // An error from this function only causes a warning, but a subnet without an address
+            // must block the reboot. So keep that finding even if the log is unreadable.
             Err(_) if matches!(boot.subnets, Subnets::WithoutAddress(_)) => {}
             Err(error) => return Err(error),
         }
@@ -117,16 +117,21 @@ pub async fn next_boot(
     }
 }
 
+/// Checks that each list of subnets matches at least one current address of the machine.
 async fn judge_subnets(connection: &Connection, lists: &[SubnetList]) -> Subnets {
     if lists.is_empty() {
         return Subnets::NoProblemFound;
     }
-    // The limit of all readings would end a hanging call without a hold.
+    // This read has a shorter time limit of its own. If a hanging call used up the caller's whole
+    // limit, the result would only be a warning, and the reboot would not be blocked.
     let Ok(Ok(live)) = timeout(LIMIT / 3, read_network(connection)).await else {
         return Subnets::Unread;
     };
-    let outside = lists.iter().filter(|list| !list.selects_any(&live));
-    let fields: Vec<_> = outside.map(|list| list.field).collect();
+    let fields: Vec<_> = lists
+        .iter()
+        .filter(|list| !list.selects_any(&live))
+        .map(|list| list.field)
+        .collect();
     if fields.is_empty() {
         Subnets::NoProblemFound
     } else {
@@ -134,7 +139,8 @@ async fn judge_subnets(connection: &Connection, lists: &[SubnetList]) -> Subnets
     }
 }
 
-/// The links are optional, so a call for them that fails or hangs must not lose the addresses.
+/// Reads the addresses and the links of a machine. The links are optional: if the call for them
+/// fails or hangs, the addresses are still returned.
 async fn read_network(connection: &Connection) -> Result<Network, TalosError> {
     let links = timeout(LIMIT / 4, read_links(connection));
     let (addresses, links) = tokio::join!(connection.link_addresses(), links);
@@ -159,11 +165,13 @@ pub(super) async fn read_links(connection: &Connection) -> Result<Vec<Link>, Tal
     Ok(links.collect())
 }
 
-async fn failed(connection: &Connection) -> Result<Vec<Failed>, TalosError> {
-    let mut events = events(connection).await?;
+/// Reads which controllers fail. If a controller has just restarted, waits for [`FIRST_RUN`] and
+/// reads the log again, to see whether it fails once more.
+async fn failed_controllers(connection: &Connection) -> Result<Vec<Failed>, TalosError> {
+    let mut events = read_events(connection).await?;
     if controllers::has_restart(&events) {
         tokio::time::sleep(FIRST_RUN).await;
-        controllers::add_failures(&mut events, &self::events(connection).await?);
+        controllers::add_failures(&mut events, &read_events(connection).await?);
     }
     if !controllers::has_failure(&events) {
         return Ok(Vec::new());
@@ -174,7 +182,7 @@ async fn failed(connection: &Connection) -> Result<Vec<Failed>, TalosError> {
     ))
 }
 
-async fn events(connection: &Connection) -> Result<Vec<Event>, TalosError> {
+async fn read_events(connection: &Connection) -> Result<Vec<Event>, TalosError> {
     let read = connection.controller_events(&controllers::names()).await?;
     let events = read.into_iter().map(|event| Event {
         controller: event.controller,

@@ -12,12 +12,13 @@ use ichor_machineconfig::Config;
 use ichor_talos::{Connection, EtcdStatus};
 
 impl Machines {
-    /// Asks all approved control planes of a cluster.
+    /// Reads the etcd member of each approved control plane of a cluster, all at the same time.
     pub async fn etcd_databases(&self, cluster: &Managed) -> Members {
-        let all = self.store.find(&Key::ControlPlane(cluster.name.clone()));
-        let approved = all.iter().filter(|it| it.is_approved());
-        let targets: Vec<_> = approved
-            .filter_map(|it| Some((name(it), address(it)?)))
+        let control_planes = self.store.find(&Key::ControlPlane(cluster.name.clone()));
+        let targets: Vec<_> = control_planes
+            .iter()
+            .filter(|machine| machine.is_approved())
+            .filter_map(|machine| Some((name(machine), address(machine)?)))
             .collect();
         let mut asked = Vec::new();
         for (name, address) in targets {
@@ -47,7 +48,8 @@ pub(super) fn collect(results: Vec<Result<Member, String>>) -> Members {
     members
 }
 
-/// Reads the member of one control plane. The quota is in its configuration, which requires the role `os:admin`.
+/// Reads the etcd member of one control plane. The connection needs the role `os:admin`, because
+/// the quota is read from the machine's configuration.
 pub(super) async fn read_member(name: &str, connection: &Connection) -> Result<Member, ReadError> {
     let (status, listed, text) = tokio::join!(
         connection.etcd_status(),
@@ -55,12 +57,12 @@ pub(super) async fn read_member(name: &str, connection: &Connection) -> Result<M
         connection.configuration(),
     );
     let status = status?;
-    let config = text?.and_then(|it| Config::parse(&it).ok());
+    let config = text?.and_then(|text| Config::parse(&text).ok());
     Ok(Member {
         name: name.to_owned(),
         id: status.member_id,
         is_healthy: status.is_healthy() && !status.learner,
-        listed: listed.map_or(0, |it| it.len()),
+        listed: listed.map_or(0, |members| members.len()),
         database: EtcdDatabase {
             quota_bytes: config.as_ref().map_or(Some(DEFAULT_QUOTA), quota),
             ..database(&status)
@@ -68,14 +70,17 @@ pub(super) async fn read_member(name: &str, connection: &Connection) -> Result<M
     })
 }
 
-/// Converts the status of a member, which has no quota.
+/// Converts the status of a member. The status does not contain the quota, so `quota_bytes` is
+/// `None`.
 pub(super) fn database(status: &EtcdStatus) -> EtcdDatabase {
-    let alarms = EtcdAlarm::ALL.into_iter();
     EtcdDatabase {
         size_bytes: status.db_size,
         used_bytes: status.db_size_in_use,
         quota_bytes: None,
-        alarms: alarms.filter(|it| status.alarms.contains(it)).collect(),
+        alarms: EtcdAlarm::ALL
+            .into_iter()
+            .filter(|alarm| status.alarms.contains(alarm))
+            .collect(),
         leader: status.leader != 0 && status.leader == status.member_id,
     }
 }

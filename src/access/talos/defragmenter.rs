@@ -1,4 +1,5 @@
-//! The calls with which the command line defragments an etcd that is too full to store an operation.
+//! The Talos calls with which the command line defragments an etcd that is too full to store an
+//! operation.
 
 use super::database::{collect, read_member};
 use super::{ReadError, credential};
@@ -11,7 +12,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use tokio::sync::mpsc;
 
-/// Reads and defragments the members of one etcd. Each call uses the connection of the last reading [same-connection].
+/// Reads and defragments the members of one etcd. Each call to a member uses the connection on
+/// which [`Self::read`] last read that member [same-connection].
 pub struct Defragmenter {
     dialer: Dialer,
     bundle: SecretsBundle,
@@ -20,7 +22,8 @@ pub struct Defragmenter {
 }
 
 impl Defragmenter {
-    /// `addresses` has the control planes by their names.
+    /// Creates a defragmenter for the control planes in `addresses`, which maps their names to
+    /// their addresses.
     pub fn new(dialer: Dialer, bundle: SecretsBundle, addresses: BTreeMap<String, IpAddr>) -> Self {
         Self {
             dialer,
@@ -30,9 +33,11 @@ impl Defragmenter {
         }
     }
 
-    /// Asks all control planes.
+    /// Reads the member of each control plane on a new connection, and keeps these connections for
+    /// the next calls.
     pub async fn read(&mut self) -> Result<Members> {
-        let (dialer, credential) = (&self.dialer, &credential(&self.bundle)?);
+        let dialer = &self.dialer;
+        let credential = &credential(&self.bundle)?;
         let asked = self.addresses.iter().map(async |(name, address)| {
             let read = async {
                 let connection = dialer.connect(*address, credential).await?;
@@ -59,7 +64,8 @@ impl Defragmenter {
         connection.etcd_snapshot(parts).await.map_err(described)
     }
 
-    /// Defragments a member. If it `forfeits` its leadership in vain, that only costs an election.
+    /// Defragments a member. With `forfeits`, the member first hands over its leadership. A failed
+    /// handover is ignored, because it only costs an election.
     pub async fn defragment(&self, name: &str, forfeits: bool) -> Result<()> {
         let connection = self.connection(name)?;
         if forfeits {
@@ -68,15 +74,16 @@ impl Defragmenter {
         connection.etcd_defragment().await.map_err(described)
     }
 
-    /// Disarms all alarms through a member.
+    /// Disarms the alarms of all members, with a call to the member `name`.
     pub async fn disarm(&self, name: &str) -> Result<()> {
         let connection = self.connection(name)?;
         connection.etcd_disarm_alarms().await.map_err(described)
     }
 
     fn connection(&self, name: &str) -> Result<&Connection> {
-        let connection = self.connections.get(name);
-        connection.with_context(|| format!("{name} does not respond"))
+        self.connections
+            .get(name)
+            .with_context(|| format!("{name} does not respond"))
     }
 }
 

@@ -1,4 +1,4 @@
-//! Reads which endpoint of their cluster machines run [endpoint-survives].
+//! Reads the cluster endpoint from the running configurations of machines [endpoint-survives].
 
 use super::machines::Machines;
 use crate::access::clusters::Managed;
@@ -15,7 +15,8 @@ use tokio::sync::Semaphore;
 const AT_ONCE: usize = 32;
 
 impl Machines {
-    /// Reads the endpoints of these machines, by their names.
+    /// Reads the cluster endpoint that each of these machines uses. The keys of the result are the
+    /// machines' names.
     pub async fn endpoints(
         &self,
         cluster: &Managed,
@@ -25,7 +26,8 @@ impl Machines {
     }
 }
 
-/// Does the same on any connections with the role os:admin.
+/// Reads the cluster endpoint that each machine uses, by the machine's name. `dial` must return a
+/// connection with the role `os:admin`.
 pub async fn running_endpoints<'a, Dial: Future<Output = Option<Connection>>>(
     machines: &[&'a TalosMachine],
     dial: impl Fn(&'a TalosMachine) -> Dial,
@@ -38,7 +40,7 @@ pub async fn running_endpoints<'a, Dial: Future<Output = Option<Connection>>>(
             let _slot = slots.acquire().await;
             let endpoint = match Box::pin(dial(machine)).await {
                 Some(connection) => {
-                    let url = Box::pin(read(&connection)).await;
+                    let url = Box::pin(read_endpoint(&connection)).await;
                     url.map_or(RunningEndpoint::Unread, RunningEndpoint::Url)
                 }
                 None => RunningEndpoint::Silent,
@@ -49,7 +51,7 @@ pub async fn running_endpoints<'a, Dial: Future<Output = Option<Connection>>>(
     join_all(reads).await.into_iter().collect()
 }
 
-async fn read(connection: &Connection) -> Option<String> {
+async fn read_endpoint(connection: &Connection) -> Option<String> {
     let text = connection.configuration().await.ok()??;
     network::endpoint(&Config::parse(&text).ok()?).map(str::to_owned)
 }

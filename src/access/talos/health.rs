@@ -24,7 +24,7 @@ impl Machine {
         Ok(self.connection.kubelet_healthy_since().await?)
     }
 
-    /// Lets the machine ask its name servers and time servers.
+    /// Checks whether the machine reaches a name server and a time server.
     pub async fn servers(&self) -> Result<Servers, ReadError> {
         Ok(if self.connection.lacks_name_server().await? {
             Servers::NoNameServer
@@ -35,7 +35,7 @@ impl Machine {
         })
     }
 
-    /// Lets the machine ask only its name servers.
+    /// Checks whether the machine reaches a name server.
     pub async fn name_servers(&self) -> NameServers {
         match self.connection.lacks_name_server().await {
             Ok(true) => NameServers::Silent,
@@ -51,7 +51,8 @@ impl Machine {
         Ok(configuration.map(|(_, config)| Links::of(&config, &links)))
     }
 
-    /// Names the services that have not come up. The conditions of Talos leave out those of extensions.
+    /// Returns a clause for a message that names the services that have not started. The unmet
+    /// conditions that Talos reports do not include the services of extensions.
     async fn waiting_services(&self) -> Option<String> {
         let mut services = self.connection.service_states().await.ok()?;
         services.retain(|service| {
@@ -64,7 +65,7 @@ impl Machine {
         (!names.is_empty()).then(|| format!(", and these services wait: {}", listed(&names)))
     }
 
-    /// Reads the health as far as Talos knows it.
+    /// Reads the health of the machine from Talos alone, without the Kubernetes API.
     pub async fn health(&self, is_control_plane: bool) -> Result<Health, ReadError> {
         let mut health = self.description.health.clone();
         if is_control_plane {
@@ -85,7 +86,9 @@ impl Machine {
 }
 
 impl Machines {
-    /// Adds what the API server of a control plane and the endpoint of its cluster say [ask-the-api-server].
+    /// Requests `/readyz` from the API server of a control plane and from the cluster's endpoint,
+    /// and adds both results to `health` [ask-the-api-server]. Does nothing unless the machine is a
+    /// member of etcd.
     pub async fn add_readyz(
         &self,
         cluster: &Managed,
@@ -105,7 +108,8 @@ impl Machines {
         health.endpoint = Some(endpoint);
     }
 
-    /// Says why the API server of a control plane does not work with the credentials of `cluster`, if it has ever answered.
+    /// Returns why the API server of a control plane does not work with the credentials of
+    /// `cluster`. Returns `None` if it works, or if it has never responded before.
     pub async fn refuses(
         &self,
         cluster: &Managed,
@@ -118,7 +122,8 @@ impl Machines {
             .problem()
     }
 
-    /// Returns the last heartbeat of a kubelet, through the endpoint and with the credentials of `cluster`.
+    /// Reads the time of a kubelet's last heartbeat. The request goes to the cluster's endpoint,
+    /// with the credentials of `cluster`.
     pub async fn heartbeat(
         &self,
         cluster: &Managed,
@@ -130,30 +135,37 @@ impl Machines {
             .await
     }
 
-    /// Leaves out the Nodes of the workers of a cluster that are powered off.
+    /// Removes the Nodes of powered-off workers from `capacity`, so that no drain waits for them.
     pub fn without_off(&self, cluster: &str, capacity: Capacity) -> Capacity {
         if capacity.sick.is_empty() {
             return capacity;
         }
         let stored = self.store.find(&Key::Cluster(cluster.to_owned()));
-        capacity.without_off(stored.iter().map(|machine| &***machine))
+        capacity.without_off(stored.iter().map(|machine| machine.object()))
     }
 
-    /// Names a server that must work before an operation disrupts this machine, and does not.
+    /// Checks the servers that must work before an operation disrupts `machine`: the endpoint, and
+    /// for a control plane the other API servers. Returns the first problem.
     pub async fn outage_beside(&self, cluster: &Managed, machine: &TalosMachine) -> Option<String> {
         let stored = self.store.find(&Key::ControlPlane(cluster.name.clone()));
-        let control_planes: Vec<&TalosMachine> = stored.iter().map(|it| &***it).collect();
+        let control_planes: Vec<&TalosMachine> = stored
+            .iter()
+            .map(|control_plane| control_plane.object())
+            .collect();
         let questions = Question::before_disruption(&cluster.object, machine, &control_planes);
         let ask = |question| Box::pin(self.kubernetes.ask(cluster, question));
         let probes = join_all(questions.into_iter().map(ask)).await;
         probes.iter().find_map(Probe::problem)
     }
 
-    /// Adds what Kubernetes reports about the Node of a machine. If Ichor cannot reach the API, the report of Talos stands.
+    /// Adds the state of the machine's Node to `health`. If the Kubernetes API cannot be reached,
+    /// `health` keeps what Talos has reported.
     pub async fn add_node(&self, cluster: &Managed, machine: &Machine, health: &mut Health) {
         let seen = &machine.description;
-        let may_answer = health.outage().is_none() && health.node != Node::Unreported;
-        let Some(name) = seen.node_name.as_deref().filter(|_| may_answer) else {
+        if health.outage().is_some() || health.node == Node::Unreported {
+            return;
+        }
+        let Some(name) = seen.node_name.as_deref() else {
             return;
         };
         if let Ok(Some(node)) = Box::pin(self.node(cluster, name)).await {
@@ -161,8 +173,11 @@ impl Machines {
         }
     }
 
-    /// Runs the check on a machine that was just read, for an operation. Returns why it is not healthy. Operations ask the endpoint before each
-    /// batch instead, because some of them must work without it.
+    /// Runs an operation's health check on a machine that was just read. Returns why the machine is
+    /// not healthy, or `None` if it is.
+    ///
+    /// The cluster's endpoint is not part of this check, because some operations must work without
+    /// it. Operations check the endpoint before each batch instead.
     pub async fn problem(
         &self,
         cluster: &Managed,
@@ -185,17 +200,19 @@ impl Machines {
             Ok(mut health) => {
                 let address = machine.connection.address();
                 let question = Question::known_machine(&cluster.object, stored, address);
-                if let Some(question) = question.filter(|_| health.etcd == Etcd::Member) {
+                if health.etcd == Etcd::Member
+                    && let Some(question) = question
+                {
                     health.readyz = Some(Box::pin(self.kubernetes.ask(cluster, question)).await);
                 }
                 self.add_node(cluster, machine, &mut health).await;
                 health.problem()
             }
-            Err(error) => Some(unread(error)),
+            Err(error) => Some(describe_unread(error)),
         }
     }
 
-    /// Does the same for the machine at an address.
+    /// Reads the machine at `address`, and then runs [`Self::problem`] on it.
     pub async fn problem_at(
         &self,
         cluster: &Managed,
@@ -208,12 +225,12 @@ impl Machines {
         };
         match Box::pin(read).await {
             Ok(machine) => Box::pin(self.problem(cluster, stored, &machine)).await,
-            Err(error) => Some(unread(error)),
+            Err(error) => Some(describe_unread(error)),
         }
     }
 }
 
-fn unread(error: ReadError) -> String {
+fn describe_unread(error: ReadError) -> String {
     match error {
         ReadError::Machine(failure) => failure.message,
         ReadError::Transient(_) => "the machine could not be read".to_owned(),

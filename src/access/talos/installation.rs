@@ -1,7 +1,8 @@
-//! Reads why the first installation of a machine does not end, or has failed.
+//! Finds out why the first installation of Talos on a machine hangs or has failed.
 //!
-//! Talos tells most of this only to its logs. While it repeats a pull, it reports no error. After a failed installer, Talos 1.14 takes the
-//! partitions for an installation, reports `installed`, and goes on from its boot medium with a disk that does not boot.
+//! Most causes appear only in Talos's logs. While Talos retries an image pull, its API reports no
+//! error. After a failed installer, Talos 1.14 mistakes the new partitions for an installation and
+//! reports `installed`. It then keeps running from its boot medium, although the disk cannot boot.
 
 use super::failure::ReadError;
 use super::machines::Machine;
@@ -13,10 +14,10 @@ use ichor_talos::{Connection, Log, Stage, TalosError};
 const UNATTENDED_INSTALL: Minor = Minor::new(1, 14);
 /// Maximum number of bytes that are read of a log. Talos keeps about one megabyte.
 const BYTES_MAX: usize = 4 << 20;
-/// Talos logs this, and then the cause, when it first repeats something for that cause.
+/// The prefix with which Talos logs the cause of a retry. Each cause is logged only the first time.
 const RETRY: &str = "retrying error: ";
 const FAILED_PULL: &str = "failed to pull image ";
-/// Signs that a pull has got further. Talos 1.12 logs only the last one.
+/// Log texts that show that a pull has made progress. Talos 1.12 logs only the last of these.
 const PROGRESS: [&str; 3] = [": downloading ", ": extracting", "running Talos installer"];
 const FAILED_INSTALLER: &str = "failed to run installer: ";
 const INSTALLED: &str = "install successful";
@@ -28,11 +29,12 @@ impl Machine {
     }
 }
 
-/// Does the same on any connection.
+/// Reads the error of the first installation from the machine at the other end of `connection`.
+/// Returns `None` if there is no error.
 pub async fn installation_error(connection: &Connection) -> Result<Option<String>, TalosError> {
     let (stage, version) = tokio::try_join!(connection.stage(), connection.version())?;
     let error = if stage == Stage::Installing {
-        failed_pull(&text(connection.kernel_log(true, false)).await?)
+        failed_pull(&read_log(connection.kernel_log(true, false)).await?)
     } else if Minor::of(&version.tag) >= Some(UNATTENDED_INSTALL) {
         unattended_error(connection).await?
     } else {
@@ -41,21 +43,22 @@ pub async fn installation_error(connection: &Connection) -> Result<Option<String
     Ok(error.map(|why| remote(&why)))
 }
 
+/// Reads the error of an installation that Talos runs from an `UnattendedInstallConfig`.
 async fn unattended_error(connection: &Connection) -> Result<Option<String>, TalosError> {
     let Some(installation) = connection.installation().await? else {
         return Ok(None);
     };
-    let controllers = text(connection.service_log("controller-runtime", None, false)).await?;
+    let controllers = read_log(connection.service_log("controller-runtime", None, false)).await?;
     let error = failed_installer(&controllers).or(installation.error);
     if error.is_none() && installation.is_running {
         return Ok(failed_pull(
-            &text(connection.kernel_log(true, false)).await?,
+            &read_log(connection.kernel_log(true, false)).await?,
         ));
     }
     Ok(error)
 }
 
-async fn text(mut log: Log) -> Result<String, TalosError> {
+async fn read_log(mut log: Log) -> Result<String, TalosError> {
     let mut bytes = Vec::new();
     while bytes.len() < BYTES_MAX
         && let Some(chunk) = log.chunk().await?
@@ -65,13 +68,18 @@ async fn text(mut log: Log) -> Result<String, TalosError> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-/// Returns the cause of the last pull that was repeated, unless a later one has received a part of the image.
+/// Returns the cause of the last retried image pull in a kernel log. Returns `None` if a pull has
+/// made progress since then.
 fn failed_pull(log: &str) -> Option<String> {
     let has_progress = |line: &str| PROGRESS.iter().any(|sign| line.contains(sign));
-    let recent = log.lines().rev().take_while(|line| !has_progress(line));
-    let mut causes = recent.filter_map(|line| Some(line.split_once(RETRY)?.1));
-    let cause = causes.find(|cause| cause.contains("image"))?;
-    // The name is long, and would push the cause out of a message.
+    let cause = log
+        .lines()
+        .rev()
+        .take_while(|line| !has_progress(line))
+        .filter_map(|line| Some(line.split_once(RETRY)?.1))
+        .find(|cause| cause.contains("image"))?;
+    // Talos repeats the long name of the image several times, which would push the actual cause
+    // beyond the length limit of a message.
     let image = cause
         .strip_prefix(FAILED_PULL)
         .and_then(|rest| rest.split('"').nth(1));
@@ -83,15 +91,17 @@ fn without_repeats(cause: &str, image: &str) -> String {
     shorter.replace(&format!(" {image}: "), " ")
 }
 
-/// Returns the error of the last installer that has exited, unless a later one has succeeded.
+/// Returns the error of the last failed installer in the log `controller-runtime`. Returns `None`
+/// if an installer has succeeded since then.
 fn failed_installer(log: &str) -> Option<String> {
-    let recent = log
+    let error = log
         .lines()
         .rev()
-        .take_while(|line| !line.contains(INSTALLED));
-    let mut errors = recent.filter_map(|line| Some(line.split_once(FAILED_INSTALLER)?.1));
-    let error = errors.find(|error| error.contains(ichor_core::machines::INSTALLER_HAS_RUN))?;
-    // It is the end of a JSON object.
+        .take_while(|line| !line.contains(INSTALLED))
+        .filter_map(|line| Some(line.split_once(FAILED_INSTALLER)?.1))
+        .find(|error| error.contains(ichor_core::machines::INSTALLER_HAS_RUN))?;
+    // The error is the last string of a JSON object. Remove the closing quote and brace, and
+    // unescape the quotes inside.
     Some(error.trim_end_matches("\"}").replace("\\\"", "\""))
 }
 

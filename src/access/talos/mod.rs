@@ -1,5 +1,7 @@
-//! Access to machines through the Talos API. Connections never leave this module. Reconcilers read machines through [`Machines`], and a
-//! machine is only reset or rebooted by an order whose record is stored.
+//! Access to machines through the Talos API.
+//!
+//! Connections never leave this module. Reconcilers read machines through [`Machines`]. A machine
+//! is reset or rebooted only by an order, and only after the record of that order is stored.
 
 mod apply;
 mod components;

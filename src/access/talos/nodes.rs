@@ -1,4 +1,4 @@
-//! The Kubernetes Node of a machine.
+//! Gives access to the Kubernetes API of a managed cluster, and to the Nodes of its machines.
 
 use super::machines::Machines;
 use super::volumes::add_to_restore;
@@ -23,8 +23,8 @@ fn without_bundle(cluster: &str, why: String) -> AccessRefused {
 }
 
 impl Machines {
-    /// Returns access to the Nodes of a cluster. They are only changed while this process is the leader and holds the disruption `lock`, if
-    /// there is one.
+    /// Returns access to the Nodes of a cluster. A change is sent only while this process is the
+    /// leader, and while it holds the disruption `lock` if one is given.
     pub fn nodes(&self, cluster: &Managed, lock: Option<Fence>) -> Result<Nodes, AccessRefused> {
         let leases = std::iter::once(self.leader.clone()).chain(lock);
         Ok(self
@@ -44,8 +44,9 @@ impl Machines {
         self.clusters.named(name).ok_or_else(missing)
     }
 
-    /// Finds the Node of a machine by its name and system UUID. With a disruption `lock`, the Node is only changed while the lock is held. Calls at
-    /// the same time share a read of the secrets.
+    /// Finds the Node of a machine by its name and system UUID. With a disruption `lock`, the Node
+    /// is changed only while the lock is held. Concurrent calls share one read of the cluster's
+    /// secrets.
     pub async fn own_node(
         &self,
         cluster: &str,
@@ -67,26 +68,29 @@ impl Machines {
         Ok((nodes, node))
     }
 
-    /// Whether this process uses the API server of a cluster, whatever its `kubernetesAccess` is. If the secrets of the cluster cannot be read, this
-    /// is possible.
+    /// Whether Ichor's own API server may be that of the cluster `name`, regardless of the
+    /// cluster's `kubernetesAccess`. Returns true if the cluster's secrets cannot be read, because
+    /// it cannot be ruled out then.
     pub async fn may_run_in(&self, name: &str) -> bool {
         let cluster = self.visited(name).await;
         cluster.map_or(true, |cluster| self.kubernetes.may_be_own(&cluster))
     }
 
-    /// Whether this process uses the API server of a cluster whose secrets are known.
+    /// Like [`Self::may_run_in`], for a cluster whose secrets are already read.
     pub fn runs_in(&self, cluster: &Managed) -> bool {
         self.kubernetes.may_be_own(cluster)
     }
 
-    /// Returns what a rollout waits for if one of the health checks of a cluster does not pass.
+    /// Runs the cluster's `spec.healthChecks`. For the first check that fails, returns the reason
+    /// why a rollout waits.
     pub async fn failed_check(&self, cluster: &TalosCluster) -> Option<Wait> {
         let access = self.administrator(&cluster.name_any(), None).await;
         for (index, spec) in cluster.spec.health_checks.iter().enumerate() {
             let problem = match (&access, Check::new(spec)) {
                 (Ok(access), Ok(check)) => match access.check(&check).await {
                     Ok(problem) => problem,
-                    // The API needs a repair then, and the check does not.
+                    // Report a separate reason, because the user must repair the Kubernetes API and
+                    // not the check.
                     Err(silent @ AccessRefused::Unavailable(..)) => {
                         let wait = failed(index, &silent.to_string());
                         return Some(wait.because(KUBERNETES_UNAVAILABLE));
@@ -109,7 +113,8 @@ impl Machines {
         Ok(access.with_leases(vec![self.leader.clone()]))
     }
 
-    /// Determines what a wipe does to the data of a cluster; `None` if its Kubernetes API does not say that, even at a second attempt.
+    /// Determines which data of a cluster a wipe would destroy. Returns `None` if the cluster
+    /// cannot be accessed, or if two attempts to read its Kubernetes API fail.
     pub async fn impact(&self, cluster: &str, wipe: &Wipe) -> Option<Impact> {
         let access = self.administrator(cluster, None).await.ok()?;
         let managed = self.cluster(cluster).await.ok()?;
@@ -120,17 +125,23 @@ impl Machines {
                 found => found,
             }
         };
-        let failed = |error: &AccessRefused| tracing::warn!(cluster, %error, "it is not known which volumes a wipe destroys");
+        let failed = |error: &AccessRefused| {
+            tracing::warn!(cluster, %error, "it is not known which volumes a wipe destroys");
+        };
         read.await.inspect_err(failed).ok()
     }
 
-    /// Determines that for a restore. Of a control plane that does not answer, all data counts as wiped, unless its status knows better.
+    /// Determines which data of a cluster a restore of etcd would destroy. If a control plane does
+    /// not respond, all its data counts as wiped, unless its status says that etcd has its own
+    /// partition.
     pub async fn impact_of_restore(&self, cluster: &str) -> Option<Impact> {
         let control_planes = self.store.find(&Key::ControlPlane(cluster.to_owned()));
-        let mut wipe = Wipe::of_restore(control_planes.iter().map(|it| &***it));
+        let mut wipe = Wipe::of_restore(control_planes.iter().map(|machine| machine.object()));
         let managed = self.cluster(cluster).await.ok()?;
-        let approved = control_planes.iter().filter(|it| it.is_approved());
-        for (machine, node) in approved.filter_map(|it| Some((it, node_of(it)?))) {
+        let approved = control_planes
+            .iter()
+            .filter(|machine| machine.is_approved());
+        for (machine, node) in approved.filter_map(|machine| Some((machine, node_of(machine)?))) {
             let added = async {
                 let connection = self.as_reader(&managed, machine).await?;
                 add_to_restore(&mut wipe, node.clone(), &connection).await

@@ -1,4 +1,5 @@
-//! Sends a reset, a reboot, a shutdown or an upgrade whose record is stored, on the connection on which the machine was just read.
+//! Sends a reset, a reboot, a shutdown or an upgrade whose record is stored, on the connection on
+//! which the machine was just read.
 
 use super::apply::Applied;
 use super::failure::{ReadError, answer};
@@ -16,14 +17,16 @@ use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_talos::{ApplyMode, Class, Connection, ResetRequest, UpgradeApi};
 use std::time::{Duration, Instant};
 
-/// Maximum age of the reading when the call is sent. In between, only calls to the API server are made, but these may take minutes.
+/// Maximum time between reading a machine and sending it an order. Only requests to the API server
+/// happen in between, but a slow API server can take minutes.
 const MAX_AGE: Duration = Duration::from_secs(10);
 
-/// The exit codes with which the installer of Talos rejects its input or the machine, before it writes to the disk.
+/// The exit codes with which the installer of Talos rejects its input or the machine, before it
+/// writes to the disk.
 const BEFORE_WRITING: [i32; 2] = [2, 4];
 
-/// Proof that a machine was just read. It holds the connection on which the machine was read, and which will carry the call
-/// [same-connection].
+/// Proof that a machine was just read. It holds the connection of that reading, so that the next
+/// call reaches the same machine [same-connection].
 #[derive(Debug)]
 pub struct Fresh {
     pub(super) connection: Connection,
@@ -50,12 +53,12 @@ impl Machine {
         ))
     }
 
-    /// Reads the command line of its kernel.
+    /// Reads the kernel command line of the machine.
     pub async fn kernel_command_line(&self) -> Result<String, ReadError> {
         Ok(self.connection.kernel_command_line().await?)
     }
 
-    /// Reads what its configuration says about installations.
+    /// Reads the installation settings from the machine's configuration.
     pub async fn install_settings(&self) -> Result<InstallSettings, ReadError> {
         let text = self.connection.configuration().await?;
         let why = "the machine has not returned a configuration that Ichor can read";
@@ -63,13 +66,16 @@ impl Machine {
             .ok_or_else(|| ReadError::new(Cause::NotReady, why))
     }
 
-    /// Completes the reading of the machine. The result is valid for a short time.
+    /// Ends the reading of the machine, and returns the proof that an order needs. The proof
+    /// expires after a few seconds.
     pub fn into_fresh(self) -> Fresh {
         Fresh::new(self.connection, self.lock)
     }
 }
 
-/// Talos has a code only for a missing image. An outage, a wrong password and a bad signature look the same.
+/// Decides whether a failed image pull fails the step or makes it wait. Talos has a distinct error
+/// code only for a missing image. A registry outage, a wrong password and a bad signature cannot be
+/// told apart.
 pub(super) fn failed_pull(image: &str, error: &ichor_talos::TalosError) -> Halt {
     let text = format!(
         "the machine could not pull {image}: {}",
@@ -90,7 +96,7 @@ impl Fresh {
         }
     }
 
-    /// Pulls an installer image, which may be repeated.
+    /// Pulls an installer image onto the machine. It is safe to repeat, so it needs no record.
     pub async fn pull(self, image: &str, has_lifecycle: bool) -> Result<(), Halt> {
         let api = if has_lifecycle {
             UpgradeApi::Lifecycle
@@ -101,7 +107,8 @@ impl Fresh {
         pulled.map(drop).map_err(|error| failed_pull(image, &error))
     }
 
-    /// Lets another member lead etcd. A failure only costs an election, so it does not stop the order.
+    /// Asks the machine to hand the leadership of etcd to another member. A failed handover only
+    /// costs an election, so it does not stop the order.
     async fn forfeit_leadership(&self, leader: &Fence) -> Result<(), Answer> {
         self.check(leader)?;
         if let Err(error) = self.connection.etcd_forfeit_leadership().await {
@@ -111,7 +118,7 @@ impl Fresh {
         Ok(())
     }
 
-    /// Returns the connection for a request.
+    /// Returns the connection for a call, if [`Self::check`] passes.
     fn into_connection(self, leader: &Fence) -> Result<Connection, Answer> {
         self.check(leader)?;
         Ok(self.connection)
@@ -123,7 +130,8 @@ impl Fresh {
         if fences.any(|fence| fence.deadline().is_err()) {
             return Err(Answer::not_sent("the lease of this controller has expired"));
         }
-        // Meanwhile, the request may have been deleted, or another member of etcd may have failed.
+        // An old reading is not safe to act on. Since then, the request may have been deleted, or
+        // another member of etcd may have failed.
         if clock::monotonic().saturating_duration_since(self.read_at) > MAX_AGE {
             return Err(Answer::NotCarriedOut {
                 cause: NotCarriedOut::Outdated,
@@ -135,7 +143,8 @@ impl Fresh {
 }
 
 impl Machines {
-    /// Sends an order, unless a lease has expired or the reading is too old. A member of etcd is only removed while the disruption `lock` is held.
+    /// Sends an order, unless a lease has expired or the reading is too old. A member of etcd is
+    /// removed only while the disruption `lock` is held.
     pub async fn send(&self, order: Recorded<Order<Fresh>>, lock: Option<&Fence>) -> Answer {
         if matches!(order.order(), Order::WipeEtcd(..)) {
             self.metrics.reset_sent();
@@ -144,6 +153,7 @@ impl Machines {
         sent.unwrap_or_else(|not_sent| not_sent)
     }
 
+    /// Makes the Talos call of an order. `Err` is the answer for an order that was not sent.
     async fn call(&self, order: Order<Fresh>, lock: Option<&Fence>) -> Result<Answer, Answer> {
         Ok(match order {
             Order::Power(fresh, request) => {
@@ -182,7 +192,8 @@ impl Machines {
                 record,
                 call,
             } => {
-                let (connection, image) = (fresh.into_connection(&self.leader)?, &record.image);
+                let connection = fresh.into_connection(&self.leader)?;
+                let image = &record.image;
                 tracing::info!(address = %connection.address(), image, ?call, "installing an image");
                 match call {
                     InstallCall::Upgrade { force, power_cycle } => {
@@ -216,9 +227,15 @@ impl Machines {
                 answer(sent, "the disarming of the alarms")
             }
             Order::RemoveMember(machine, member) => {
-                let cluster = machine.spec.cluster_ref.as_ref().map_or("", |it| &it.name);
-                let managed = self.managed(cluster).await;
-                let managed = managed.map_err(|error| Answer::not_sent(error.message()))?;
+                let cluster = machine
+                    .spec
+                    .cluster_ref
+                    .as_ref()
+                    .map_or("", |reference| &reference.name);
+                let managed = self
+                    .managed(cluster)
+                    .await
+                    .map_err(|error| Answer::not_sent(error.message()))?;
                 let without = self.own_address(cluster, &machine);
                 self.remove_member(&managed, &member, without, lock).await
             }
@@ -233,6 +250,8 @@ pub async fn restoring(order: Recorded<Order<Fresh>>, lease: &Fence) -> Answer {
         .unwrap_or_else(|not_sent| not_sent)
 }
 
+/// Makes the Talos call of a restore's order. `Err` is the answer if the lease or the reading has
+/// expired.
 async fn restore(order: Order<Fresh>, lease: &Fence) -> Result<Answer, Answer> {
     Ok(match order {
         Order::WipeEtcd(fresh, is_separate) => {
@@ -258,7 +277,10 @@ async fn restore(order: Order<Fresh>, lease: &Fence) -> Result<Answer, Answer> {
     })
 }
 
-/// The installer needs the image by its digest, which only a pull returns. The layers are already on the machine.
+/// Runs the installer of an image through Talos's lifecycle API.
+///
+/// The API needs the image's digest, which only a pull returns. So the image is pulled again, which
+/// is quick because its layers are already on the machine.
 async fn install(connection: &Connection, image: &str) -> Answer {
     let failed = |cause, why| Answer::NotCarriedOut { cause, why };
     let pulled = match connection.pull_image(UpgradeApi::Lifecycle, image).await {
@@ -287,7 +309,8 @@ async fn install(connection: &Connection, image: &str) -> Answer {
             );
             failed(cause, why)
         }
-        // Another installer runs, so this boot must not get a second installation either.
+        // Another installer is running. Report an unknown result instead of a refusal, so that no
+        // second installation is started during this boot.
         Err(error) if error.class() == Class::Busy => Answer::Unknown,
         ended => answer(ended, "the installation"),
     }

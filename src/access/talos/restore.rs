@@ -1,4 +1,7 @@
-//! Reads and changes machines for a restore of etcd. This needs no API server of Ichor, so the controller and the command line share it.
+//! Reads and changes machines for a restore of etcd.
+//!
+//! Nothing here needs Ichor's own API server, so the controller and the command line both use this
+//! module.
 
 use super::description::{id, machine_identity, stage};
 use super::etcd::address;
@@ -21,7 +24,7 @@ use ichor_talos::{Connection, Credential, Dialer, MachineType};
 use std::io::{self, Write};
 use tokio::sync::mpsc;
 
-/// Returns what a snapshot of the cluster with these secrets must show.
+/// Returns the facts by which a snapshot is verified to belong to the cluster with these secrets.
 pub fn owner(bundle: &SecretsBundle, secrets: &Secrets) -> anyhow::Result<Owner> {
     Ok(Owner {
         cluster_id: bundle.cluster_id().to_owned(),
@@ -33,7 +36,8 @@ pub fn owner(bundle: &SecretsBundle, secrets: &Secrets) -> anyhow::Result<Owner>
 }
 
 impl Machines {
-    /// Reads a machine of a managed cluster for a restore. With a disruption `lock`, all calls end before the lock expires.
+    /// Reads a machine of a managed cluster for a restore. With a disruption `lock`, all calls end
+    /// before the lock expires.
     pub async fn etcd_host(
         &self,
         cluster: &Managed,
@@ -63,6 +67,7 @@ pub async fn etcd_host(
     contact(Box::pin(read).await)
 }
 
+/// Verifies the identity of the machine, and reads the state of its etcd.
 async fn read_host(connection: &Connection, machine: &TalosMachine) -> Result<EtcdHost, ReadError> {
     let (identity, boot_id, reported_stage, kind) = tokio::try_join!(
         connection.identity(),
@@ -110,7 +115,7 @@ async fn etcd_data(connection: &Connection) -> Result<EtcdData, ReadError> {
     })
 }
 
-/// Does the work of a restore that may be repeated.
+/// Carries out the actions of a restore that are safe to repeat, and so need no record.
 pub struct Restorer<'a> {
     /// The verified copy of the snapshot, for an upload.
     pub snapshot: Option<&'a Packed>,
@@ -139,35 +144,42 @@ impl Restorer<'_> {
         }
     }
 
-    /// The snapshot is checked again on its way, because Talos would accept a damaged one, and then block.
+    /// Uploads the snapshot to a control plane. The snapshot is verified again during the upload,
+    /// because Talos would accept a damaged snapshot and then hang.
     async fn upload(&self, fresh: Fresh) -> Result<(), String> {
         let snapshot = self.snapshot.ok_or("it was not verified")?;
-        let (send, mut parts) = mpsc::channel(4);
+        let (sender, mut parts) = mpsc::channel(4);
         let upload = fresh
             .connection
             .upload_snapshot(stream::poll_fn(move |context| parts.poll_recv(context)));
         let read = async {
             snapshot
-                .read(Parts(send))
+                .read(ChannelWriter(sender))
                 .await
                 .map(drop)
-                .map_err(|it| format!("{it:#}"))
+                .map_err(|error| format!("{error:#}"))
         };
-        let upload = async { upload.await.map_err(|it| ReadError::from(it).message()) };
+        let upload = async {
+            upload
+                .await
+                .map_err(|error| ReadError::from(error).message())
+        };
         tokio::try_join!(biased; upload, read).map(drop)
     }
 }
 
-/// Makes a credential for the machines of a cluster [short-lived-credentials].
+/// Creates a short-lived administrator's credential for the Talos API of a cluster's machines
+/// [short-lived-credentials].
 pub fn credential(bundle: &SecretsBundle) -> anyhow::Result<Credential> {
     let now = clock::now();
     let ca = bundle.os_ca(now)?;
     Ok(Credential::minted(ca, &mint_client(ca, Role::Admin, now)?)?)
 }
 
-struct Parts(mpsc::Sender<Vec<u8>>);
+/// A blocking writer that sends each write to a channel.
+struct ChannelWriter(mpsc::Sender<Vec<u8>>);
 
-impl Write for Parts {
+impl Write for ChannelWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let sent = self.0.blocking_send(bytes.to_vec());
         sent.map(|()| bytes.len())

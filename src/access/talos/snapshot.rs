@@ -15,10 +15,11 @@ use ichor_machineconfig::Config;
 use ichor_talos::Connection;
 use tokio::sync::mpsc;
 
-/// A control plane whose member is part of a quorum. Any other one would give a snapshot, too, but perhaps an old one.
+/// A control plane from which a snapshot can be taken, because its etcd member is part of a quorum.
+/// A member without a quorum would return a snapshot, too, but its data may be outdated.
 #[derive(Debug)]
 pub struct Source {
-    /// The machine.
+    /// The control plane.
     pub machine: TalosMachine,
     connection: Connection,
 }
@@ -26,43 +27,44 @@ pub struct Source {
 impl Machines {
     /// Finds the leader of etcd, or else another healthy member.
     pub async fn snapshot_source(&self, cluster: &Managed) -> Result<Source, ReadError> {
-        let mut all = self.store.find(&Key::ControlPlane(cluster.name.clone()));
-        all.retain(|it| it.is_approved());
-        let asked =
-            all.iter()
-                .filter_map(|it| Some((it, address(it)?)))
-                .map(async |(machine, address)| {
-                    let connection = self
-                        .dialer
-                        .connect(address, &self.minted(cluster, address)?.credential)
-                        .await?;
-                    let status = connection.etcd_status().await?;
-                    if status.alarms.contains(&EtcdAlarm::Corrupt) {
-                        return Err(ReadError::new(Cause::NotReady, CORRUPT));
-                    }
-                    if !status.is_healthy() || status.learner {
-                        return Err(ReadError::new(
-                            Cause::NotReady,
-                            format!("etcd on {address} is not part of a quorum"),
-                        ));
-                    }
-                    Ok((
-                        status.leader == status.member_id,
-                        Source {
-                            machine: TalosMachine::clone(machine),
-                            connection,
-                        },
-                    ))
-                });
+        let mut control_planes = self.store.find(&Key::ControlPlane(cluster.name.clone()));
+        control_planes.retain(|machine| machine.is_approved());
+        let asked = control_planes
+            .iter()
+            .filter_map(|machine| Some((machine, address(machine)?)))
+            .map(async |(machine, address)| {
+                let connection = self
+                    .dialer
+                    .connect(address, &self.minted(cluster, address)?.credential)
+                    .await?;
+                let status = connection.etcd_status().await?;
+                if status.alarms.contains(&EtcdAlarm::Corrupt) {
+                    return Err(ReadError::new(Cause::NotReady, CORRUPT));
+                }
+                if !status.is_healthy() || status.learner {
+                    return Err(ReadError::new(
+                        Cause::NotReady,
+                        format!("etcd on {address} is not part of a quorum"),
+                    ));
+                }
+                let is_leader = status.leader == status.member_id;
+                let source = Source {
+                    machine: TalosMachine::clone(machine),
+                    connection,
+                };
+                Ok((is_leader, source))
+            });
         let answers = join_all(asked.collect::<Vec<_>>()).await.into_iter();
-        let best = answers.max_by_key(|it| it.as_ref().ok().map(|it| it.0));
+        // The leader ranks above other healthy members, and these rank above errors.
+        let best =
+            answers.max_by_key(|answer| answer.as_ref().ok().map(|(is_leader, _)| *is_leader));
         let none = || {
             ReadError::new(
                 Cause::NotReady,
                 "the cluster has no approved control plane; ichor adopt adds those of a running cluster",
             )
         };
-        best.ok_or_else(none)?.map(|it| it.1)
+        best.ok_or_else(none)?.map(|(_, source)| source)
     }
 }
 
@@ -72,23 +74,27 @@ impl Source {
         Ok(self.connection.etcd_snapshot(parts).await?)
     }
 
-    /// Returns the keys that the machine runs. If they cannot be read, the snapshot is still worth having, and a restore warns.
+    /// Returns the description of the machine's encryption keys for the record of a snapshot, or
+    /// `None` if they cannot be read. A snapshot is still useful without it, and a restore then
+    /// warns that the keys are unchecked.
     pub async fn keys(&self) -> Option<RecordedKeys> {
         let text = self.connection.configuration().await.ok()??;
         RecordedKeys::of(&Config::parse(&text).ok()?)
     }
 
-    /// Returns the versions of Talos and Kubernetes. The machine is asked if its status lacks them, as it does right after an adoption.
+    /// Returns the versions of Talos and Kubernetes from the machine's status. A version that the
+    /// status lacks, as it does right after an adoption, is read from the machine.
     pub async fn versions(&self) -> (Option<String>, Option<String>) {
         let status = self.machine.status.clone().unwrap_or_default();
-        let (mut talos, mut kubernetes) = (status.talos_version, status.kubernetes_version);
+        let mut talos = status.talos_version;
+        let mut kubernetes = status.kubernetes_version;
         if talos.is_none() {
             let version = self.connection.version().await.ok();
-            talos = version.and_then(|it| field(&it.tag, 64));
+            talos = version.and_then(|version| field(&version.tag, 64));
         }
         if kubernetes.is_none() {
             let text = self.connection.configuration().await.ok().flatten();
-            kubernetes = text.and_then(|it| configuration(&it, None).kubernetes_version);
+            kubernetes = text.and_then(|text| configuration(&text, None).kubernetes_version);
         }
         (talos, kubernetes)
     }

@@ -1,4 +1,4 @@
-//! Reads the user volumes of machines that run.
+//! Reads the state of the user volumes on running machines.
 
 use super::description::machine_identity;
 use super::etcd::address;
@@ -15,7 +15,7 @@ use ichor_crds::TalosMachine;
 use ichor_talos::Connection;
 use std::collections::HashMap;
 
-/// The start of the name that Talos gives to a user volume.
+/// The prefix that Talos adds to the name of a user volume.
 const PREFIX: &str = "u-";
 
 impl Machine {
@@ -43,7 +43,8 @@ impl Machine {
 }
 
 impl Machines {
-    /// Connects to a machine in a cluster, with a certificate that permits only reading.
+    /// Connects to a machine of a cluster with a read-only certificate, and verifies the machine's
+    /// identity.
     pub(super) async fn as_reader(
         &self,
         cluster: &Managed,
@@ -51,9 +52,10 @@ impl Machines {
     ) -> Result<Connection, ReadError> {
         let address = address(machine)
             .ok_or_else(|| ReadError::new(Cause::InvalidAddress, "its address is not known"))?;
-        let credential = self.clusters.credential(cluster, address, Role::Reader);
-        let credential =
-            credential.map_err(|error| ReadError::credential(Cause::BundleUnavailable, error))?;
+        let credential = self
+            .clusters
+            .credential(cluster, address, Role::Reader)
+            .map_err(|error| ReadError::credential(Cause::BundleUnavailable, error))?;
         let connection = self.dialer.connect(address, &credential).await?;
         if !is_same(machine, &machine_identity(&connection.identity().await?)) {
             let text = "another machine responds at its address";
@@ -72,18 +74,18 @@ impl Machines {
         let volumes = connection.volumes().await?;
         let is_unexplained = volumes
             .iter()
-            .any(|it| it.phase == "failed" && it.failure.is_none());
+            .any(|volume| volume.phase == "failed" && volume.failure.is_none());
         let errors = if is_unexplained {
             connection.volume_errors().await?
         } else {
             HashMap::new()
         };
         let volumes = volumes.into_iter().filter_map(|volume| {
-            let said = || errors.get(&volume.name).map(|text| remote(text));
+            let error_of_talos = || errors.get(&volume.name).map(|text| remote(text));
             Some(Volume {
                 name: volume.name.strip_prefix(PREFIX)?.to_owned(),
                 phase: volume.phase,
-                failure: volume.failure.map(str::to_owned).or_else(said),
+                failure: volume.failure.map(str::to_owned).or_else(error_of_talos),
                 location: volume.location,
                 size: volume.size,
             })
