@@ -1,6 +1,8 @@
-//! Defragments an etcd that is too full to store an operation, with the rules of the controller.
+//! Defragments an etcd that is too full to store an operation, from the command line and by the
+//! same rules as the controller.
 //!
-//! No controller can act meanwhile, because none can renew its lease. Every step may be repeated, so nothing is recorded.
+//! No controller can interfere, because a controller cannot renew its lease while etcd is full.
+//! Every step is safe to repeat, so no progress is recorded.
 
 use crate::access::Defragmenter;
 use crate::access::store::Store;
@@ -21,25 +23,30 @@ use std::time::Duration;
 
 /// Time that the members have to be healthy again after a step.
 const RECOVERY: Duration = Duration::from_mins(2);
-/// Time between two readings meanwhile.
+/// Time between two reads while the members recover.
 const POLL: Duration = Duration::from_secs(1);
 
 /// The repair of an etcd that has the alarm NOSPACE.
 pub struct Repair {
-    /// The members, the leader last.
+    /// The members, in the order of their defragmentation. The leader is last.
     pub members: Members,
     machines: Defragmenter,
 }
 
 impl Repair {
-    /// Returns the repair if Ichor's own objects are in the etcd of this cluster, and that is full. Only the machines know this, because the
-    /// status can no longer be written. `None` also if the user cannot read the secrets bundle, or reach the machines.
+    /// Returns a repair if the etcd of this cluster holds Ichor's own objects and is full. The
+    /// alarm is read from the machines, because a full etcd cannot store it in a status.
+    ///
+    /// Also returns `None` if the user cannot read the secrets bundle or cannot reach the machines.
     pub async fn of_cluster(
         client: &Client,
         cluster: &TalosCluster,
         dialer: Dialer,
     ) -> Result<Option<Self>> {
-        let runs_ichor = cluster.status.iter().any(|it| it.controller_node.is_some());
+        let runs_ichor = cluster
+            .status
+            .iter()
+            .any(|status| status.controller_node.is_some());
         if !runs_ichor && cluster.spec.kubernetes_access != AccessMode::OwnCluster {
             return Ok(None);
         }
@@ -55,12 +62,15 @@ impl Repair {
         Ok(repair.members.has(EtcdAlarm::NoSpace).then_some(repair))
     }
 
-    /// Returns the repair of the control planes at these addresses, without an API server. `bundle` is the text of the secrets bundle.
+    /// Returns a repair for the control planes at these addresses, without using an API server.
+    /// `bundle` is the text of the secrets bundle. Fails unless etcd has the alarm NOSPACE.
     pub async fn at(addresses: &[NodeAddress], bundle: &str, dialer: Dialer) -> Result<Self> {
-        let bundle = ichor_certs::file::read(bundle.as_bytes())?;
+        let text = ichor_certs::file::read(bundle.as_bytes())?;
         let bundle =
-            SecretsBundle::parse(bundle.as_bytes()).context("the secrets bundle cannot be used")?;
-        let addresses = addresses.iter().map(|it| (it.to_string(), it.ip()));
+            SecretsBundle::parse(text.as_bytes()).context("the secrets bundle cannot be used")?;
+        let addresses = addresses
+            .iter()
+            .map(|address| (address.to_string(), address.ip()));
         let repair = Self::read(dialer, bundle, addresses.collect()).await?;
         repair.check()?;
         ensure!(
@@ -77,7 +87,7 @@ impl Repair {
     ) -> Result<Self> {
         let mut machines = Defragmenter::new(dialer, bundle, addresses);
         let mut members = machines.read().await?;
-        members.answers.sort_by_key(|it| it.database.leader);
+        members.answers.sort_by_key(|member| member.database.leader);
         Ok(Self { members, machines })
     }
 
@@ -86,25 +96,32 @@ impl Repair {
         self.members.check().map_err(|halt| refused(&halt))
     }
 
-    /// Saves a snapshot in a new folder below `parent`, defragments the members, and disarms the alarm. Returns the result.
+    /// Saves a snapshot in a new folder below `parent`, defragments the members one by one, and
+    /// disarms the alarm. Returns a summary for the user.
     pub async fn run(&mut self, parent: &Path, report: &mut dyn FnMut(Event)) -> Result<String> {
-        let answers = self.members.answers.iter();
-        let names: Vec<_> = answers.map(|it| it.name.clone()).collect();
+        let names: Vec<_> = self
+            .members
+            .answers
+            .iter()
+            .map(|member| member.name.clone())
+            .collect();
         let last = names.last().context("no control plane responds")?;
         self.await_healthy(report).await?;
-        let file = Box::pin(self.save_snapshot(last, parent)).await;
-        let file = file.context("no snapshot could be saved, so nothing was changed")?;
+        let file = Box::pin(self.save_snapshot(last, parent))
+            .await
+            .context("no snapshot could be saved, so nothing was changed")?;
         report(Event::Done(format!("snapshot saved as {}", file.display())));
         for name in &names {
             let members = self.await_healthy(report).await?;
             let member = members.ready(name).map_err(|halt| refused(&halt))?;
-            let done = self
-                .machines
+            self.machines
                 .defragment(name, member.must_hand_over())
-                .await;
-            done.with_context(|| {
-                format!("defragmenting {name}, whose disk needs room for a copy of the database")
-            })?;
+                .await
+                .with_context(|| {
+                    format!(
+                        "defragmenting {name}, whose disk needs room for a copy of the database"
+                    )
+                })?;
             report(Event::Done(format!("{name} is defragmented")));
         }
         let members = self.await_healthy(report).await?;
@@ -120,15 +137,17 @@ impl Repair {
         Ok(members.summary(disarms))
     }
 
-    /// Reads the members until all are healthy [every-wait-ends].
+    /// Reads the members until all are healthy, for at most [`RECOVERY`] [every-wait-ends].
     async fn await_healthy(&mut self, report: &mut dyn FnMut(Event)) -> Result<Members> {
-        let (end, mut has_reported) = (clock::monotonic() + RECOVERY, false);
+        let deadline = clock::monotonic() + RECOVERY;
+        let mut has_reported = false;
         loop {
             let members = self.machines.read().await?;
             match members.check() {
                 Ok(()) => return Ok(members),
-                Err(Halt::Wait(wait)) if clock::monotonic() < end => {
-                    if !std::mem::replace(&mut has_reported, true) {
+                Err(Halt::Wait(wait)) if clock::monotonic() < deadline => {
+                    if !has_reported {
+                        has_reported = true;
                         report(Event::Waiting(wait.message));
                     }
                     tokio::time::sleep(POLL).await;
@@ -138,15 +157,18 @@ impl Repair {
         }
     }
 
-    /// The snapshot is not encrypted, so only its owner may read the folder.
+    /// Saves a snapshot of `member` in a new folder, and returns the path of the file. Only the
+    /// folder's owner may read it, because the snapshot is not encrypted.
     async fn save_snapshot(&self, member: &str, parent: &Path) -> Result<PathBuf> {
         let mut builder = tempfile::Builder::new();
         #[cfg(unix)]
         builder.permissions(std::os::unix::fs::PermissionsExt::from_mode(0o700));
-        let folder = builder.prefix("etcd-snapshot-").tempdir_in(parent);
-        let folder = folder.with_context(|| format!("writing in {}", parent.display()))?;
+        let folder = builder
+            .prefix("etcd-snapshot-")
+            .tempdir_in(parent)
+            .with_context(|| format!("writing in {}", parent.display()))?;
         let store = Store::folder(folder.path())?;
-        // The folder may be in a Git repository.
+        // The folder may be inside a Git repository, and the snapshot must not be committed.
         store.write(".gitignore", b"*\n".to_vec()).await?;
         let name = format!("etcd-{}.snap.zst", clock::now().strftime("%Y%m%dT%H%M%SZ"));
         let (packing, parts) = store.pack(&name, &[]).await?;

@@ -1,5 +1,6 @@
-//! Reads the members of etcd from the control planes, with the rights of the user. Without the right to inspect machines, only what Ichor has
-//! stored is known.
+//! Reads the members of etcd from the control planes, with the user's permissions.
+//!
+//! A user who may not inspect machines sees only what Ichor has stored in their statuses.
 
 pub mod backup;
 pub mod defragment;
@@ -8,6 +9,7 @@ pub mod offline;
 use crate::actions::credentials::control_planes;
 use crate::actions::machine::live::{Keyring, ReadAccess, read_access};
 use futures::future::join_all;
+use ichor_core::MachineExt as _;
 use ichor_core::common::text::remote;
 use ichor_crds::{EtcdDatabase, TalosCluster, TalosMachine};
 use ichor_talos::{Dialer, EtcdMember, EtcdStatus};
@@ -16,11 +18,11 @@ use kube::Client;
 /// What is known about the etcd of a cluster.
 #[derive(Debug, Default)]
 pub struct EtcdReport {
-    /// The approved control planes, by name.
+    /// The approved control planes, sorted by name.
     pub control_planes: Vec<ControlPlane>,
-    /// The members, as the first control plane that has a quorum lists them.
+    /// The list of members, from the first control plane that has a quorum.
     pub listed: Vec<EtcdMember>,
-    /// What is not known, and why.
+    /// Messages that say what could not be read, and why.
     pub gaps: Vec<String>,
 }
 
@@ -29,13 +31,14 @@ pub struct EtcdReport {
 pub struct ControlPlane {
     /// The host name of the machine, or else its UUID.
     pub name: String,
-    /// What the member says now; `None` if it was not read.
+    /// The current status of the member; `None` if it was not read.
     pub live: Option<EtcdStatus>,
     /// The database in the status of the machine. Its sizes are rounded.
     pub stored: Option<EtcdDatabase>,
 }
 
-/// Reads all members at the same time. A member that cannot be read is a gap in the report, and no error.
+/// Reads all members at the same time. A member that cannot be read is listed in `gaps`, and does
+/// not cause an error.
 pub async fn read_etcd(
     client: &Client,
     cluster: &TalosCluster,
@@ -83,16 +86,17 @@ pub async fn read_etcd(
     Ok(report)
 }
 
+/// Describes a control plane by its stored status alone.
 fn stored(machine: &TalosMachine) -> ControlPlane {
-    let status = machine.status.as_ref();
     ControlPlane {
         name: machine.label(),
         live: None,
-        stored: status.and_then(|status| status.etcd.as_deref()).cloned(),
+        stored: machine.etcd_database().cloned(),
     }
 }
 
-/// Returns the status of a member, and the members that it lists. Without a quorum, it lists none.
+/// Reads the status of a machine's etcd member, and its list of all members. The list is empty if
+/// the member has no quorum.
 async fn read_member(
     access: &ReadAccess,
     machine: &TalosMachine,

@@ -1,4 +1,8 @@
-//! Knows a cluster from files or a backup, without an API server. Its machines tell what only a status would have [a-way-out].
+//! Loads a cluster from files or from a backup, for commands that must work without an API server
+//! [a-way-out].
+//!
+//! Facts that normally come from a status, such as the running versions, are read from the
+//! machines.
 
 use crate::access::credential;
 use crate::actions::config::validate::Loaded;
@@ -6,42 +10,48 @@ use crate::actions::config::{Answers, ClusterObjects};
 use crate::actions::etcd::backup::{MissingBundle, Saved};
 use anyhow::{Context as _, Result, anyhow, bail};
 use ichor_certs::SecretsBundle;
+use ichor_core::MachineExt as _;
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::patch_text::{contract_of, is_unread};
-use ichor_crds::{MachineRole, TalosMachine};
+use ichor_crds::TalosMachine;
 use ichor_machineconfig::{CONTRACTS, Config, Secrets, diff};
 use ichor_talos::Dialer;
 use kube::ResourceExt as _;
 use serde_json::Value;
 use std::collections::BTreeMap;
 
-/// Maximum number of other workers that are asked for their keys.
+/// Maximum number of workers that are read to verify the keys, besides the machine that the user
+/// has asked for.
 const WORKERS_MAX: usize = 16;
 
-/// The warning if nothing confirms the objects.
+/// The warning if no machine has responded, so that the objects could not be compared with the
+/// cluster.
 const NO_ANSWER: &str = "no machine has responded, so two things are not checked. The versions of Talos and Kubernetes come from the objects, and the \
     machines may run others. The keys come from the secrets bundle, and are wrong if a CA was rotated since it was saved";
 
-/// A cluster whose API server is not needed. There is no `Debug`.
+/// A cluster that was loaded without an API server. The type has no `Debug`, because it holds keys.
 pub struct Offline {
-    /// Its objects.
+    /// The objects of the cluster.
     pub objects: ClusterObjects,
-    /// Its keys.
+    /// The secrets bundle.
     pub bundle: SecretsBundle,
-    /// The same, for configurations.
+    /// The secrets bundle in the form that is used to render configurations.
     pub secrets: Secrets,
-    /// What a person should know.
+    /// Warnings for the user.
     pub warnings: Vec<String>,
-    /// See [`Loaded::encrypted`].
+    /// The files of the Secrets that are encrypted with SOPS, by the Secret's name. See
+    /// [`Loaded::encrypted`].
     encrypted: BTreeMap<String, String>,
 }
 
 impl Offline {
-    /// Takes the objects of files. `bundle` replaces the one in their Secret, and `cluster` chooses one of several.
+    /// Loads the cluster from the objects of files. `bundle` replaces the secrets bundle among the
+    /// objects, and `cluster` selects one of several clusters.
     pub fn of_files(loaded: Loaded, bundle: Option<&str>, cluster: Option<&str>) -> Result<Self> {
         let saved = Saved::of(Some(&loaded.objects), bundle, cluster).map_err(|error| {
             let missing = error.downcast_ref::<MissingBundle>();
-            let text = missing.and_then(|it| describe_encrypted(&loaded.encrypted, &it.0));
+            let text =
+                missing.and_then(|missing| describe_encrypted(&loaded.encrypted, &missing.0));
             text.map_or(error, anyhow::Error::msg)
         })?;
         let warnings = loaded.warnings.into_iter().chain(strays(&loaded.objects));
@@ -52,7 +62,7 @@ impl Offline {
         })
     }
 
-    /// Takes the objects of a backup.
+    /// Loads the cluster from the objects of a backup.
     pub fn of_saved(saved: Saved) -> Result<Self> {
         Ok(Self {
             bundle: saved.own_bundle()?,
@@ -63,15 +73,16 @@ impl Offline {
         })
     }
 
-    /// Asks the control planes, some workers and the `wanted` machine. Fails if one has other keys.
+    /// Reads the `wanted` machine, the control planes and some workers. Fails if a machine has
+    /// other keys than the secrets bundle.
     pub async fn ask(&mut self, wanted: Option<&TalosMachine>, dialer: &Dialer) -> Result<Answers> {
         let others = self
             .objects
             .machines
             .iter()
-            .filter(|it| Some(*it) != wanted);
+            .filter(|machine| Some(*machine) != wanted);
         let (control_planes, workers): (Vec<_>, Vec<_>) =
-            others.partition(|it| it.spec.role == Some(MachineRole::ControlPlane));
+            others.partition(|machine| machine.is_control_plane());
         let workers = workers.into_iter().take(WORKERS_MAX);
         let machines: Vec<_> = wanted
             .into_iter()
@@ -92,7 +103,9 @@ impl Offline {
         Ok(answers)
     }
 
-    /// Returns the objects of a machine, with the contract that Ichor has stored for its cluster.
+    /// Returns the objects from which the configuration of a machine is rendered. If the
+    /// TalosCluster has no `spec.versionContract`, the contract is first inferred from a machine's
+    /// running configuration, or else from `spec.talosVersion`.
     pub fn objects_of(&mut self, machine: &TalosMachine, answers: &Answers) -> Objects {
         let spec = &self.objects.cluster.spec;
         if spec.version_contract.is_none() {
@@ -106,7 +119,7 @@ impl Offline {
                     format!(
                         "{declared}, from spec.talosVersion, which is wrong if Talos was upgraded"
                     ),
-                    |it| format!("{it}, which fits the machines best"),
+                    |contract| format!("{contract}, which fits the machines best"),
                 );
                 self.warnings.push(format!(
                     "the TalosCluster has no spec.versionContract, so the contract is {used}"
@@ -117,8 +130,11 @@ impl Offline {
         answers.objects(&self.objects, machine)
     }
 
-    /// Returns the contract with the fewest differences from what a machine runs. Admission has set it from the first version of Talos, and
-    /// a file may have a later one.
+    /// Returns the version contract whose rendered configuration differs least from the
+    /// configuration that a machine `runs`.
+    ///
+    /// The `declared` contract may be wrong. Admission sets the contract from the cluster's first
+    /// Talos version, but the file may name a later version by now.
     fn fitting_contract(
         &self,
         machine: &TalosMachine,
@@ -126,11 +142,12 @@ impl Offline {
         declared: &str,
     ) -> Option<String> {
         let mut objects = self.objects.objects(machine);
-        objects.patches.retain(|it| !is_unread(&it.spec));
+        objects.patches.retain(|patch| !is_unread(&patch.spec));
         let contracts = std::iter::once(declared).chain(CONTRACTS.iter().rev().copied());
         let counted = contracts.filter_map(|contract| {
             objects.cluster.spec.version_contract = Some(contract.to_owned());
-            // The objects may be broken by the very patch that has stopped the cluster.
+            // Fall back to rendering without patches. A broken patch may be the very reason why the
+            // cluster is down.
             let patched = objects.render(Some(runs), &self.secrets);
             let rendered = patched.or_else(|_| objects.render_unpatched(Some(runs), &self.secrets));
             Some((contract, diff(runs, &rendered.ok()?).len()))
@@ -140,9 +157,13 @@ impl Offline {
             .map(|(contract, _)| contract.to_owned())
     }
 
-    /// Fails if the text of a patch is missing.
+    /// Fails if a patch refers to a Secret whose text is missing or encrypted.
     pub fn require_texts(&self, objects: &Objects) -> Result<()> {
-        for patch in objects.patches.iter().filter(|it| is_unread(&it.spec)) {
+        for patch in objects
+            .patches
+            .iter()
+            .filter(|patch| is_unread(&patch.spec))
+        {
             if let Some(secret) = &patch.spec.secret_ref {
                 let why = describe_encrypted(&self.encrypted, &secret.name).unwrap_or_else(|| {
                     format!(
@@ -157,24 +178,28 @@ impl Offline {
     }
 }
 
-/// Names the objects of clusters that the files do not have. The name may have a typo.
+/// Returns a warning for each object that refers to a cluster that is not in the files. The
+/// reference may have a typo.
 fn strays(objects: &[Value]) -> impl Iterator<Item = String> {
-    let clusters = objects.iter().filter(|it| it["kind"] == "TalosCluster");
-    let known: Vec<&Value> = clusters.map(|it| &it["metadata"]["name"]).collect();
+    let known: Vec<&Value> = objects
+        .iter()
+        .filter(|object| object["kind"] == "TalosCluster")
+        .map(|cluster| &cluster["metadata"]["name"])
+        .collect();
     objects.iter().filter_map(move |object| {
         let cluster = object
             .pointer("/spec/clusterRef/name")
-            .filter(|it| !known.contains(it))?;
-        let (kind, name) = (
-            object["kind"].as_str()?,
-            object["metadata"]["name"].as_str()?,
-        );
+            .filter(|name| !known.contains(name))?;
+        let kind = object["kind"].as_str()?;
+        let name = object["metadata"]["name"].as_str()?;
         Some(format!(
             "{kind} {name} is left out, because the files do not have its cluster {cluster}"
         ))
     })
 }
 
+/// Returns the error message for a Secret that is encrypted with SOPS, or `None` if the Secret is
+/// not among the encrypted `files`.
 fn describe_encrypted(files: &BTreeMap<String, String>, secret: &str) -> Option<String> {
     Some(format!(
         "Secret {secret} in {} is encrypted. Pipe the output of sops --decrypt for this file to the command, and add --objects -",

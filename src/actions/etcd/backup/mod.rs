@@ -1,4 +1,5 @@
-//! Requests and reads snapshots of etcd, and restores a cluster that has no API server (`recovery`).
+//! Requests and reads snapshots of etcd, and restores a cluster that has no API server
+//! (`recovery`).
 
 mod new;
 mod newcomer;
@@ -31,14 +32,15 @@ use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
-/// What a name that a user has given for a backup stands for.
+/// What a user's name for a backup refers to.
 enum Named {
     Backup(Box<TalosEtcdBackup>),
-    /// A cluster with these backups, of which there is at least one.
+    /// The name is that of a cluster. These are its backups, and there is at least one.
     Cluster(Vec<TalosEtcdBackup>),
 }
 
-/// Returns the backup with this name.
+/// Returns the backup with this name. If the name is that of a cluster, the error lists the
+/// cluster's backups.
 pub async fn find_backup(client: &Client, namespace: &str, name: &str) -> Result<TalosEtcdBackup> {
     match named(client, namespace, name).await? {
         Named::Backup(backup) => Ok(*backup),
@@ -46,7 +48,7 @@ pub async fn find_backup(client: &Client, namespace: &str, name: &str) -> Result
     }
 }
 
-/// Like [`find_backup`], but the name of a cluster stands for its only backup.
+/// Like [`find_backup`], but also accepts the name of a cluster that has exactly one backup.
 pub async fn find_backup_or_only(
     client: &Client,
     namespace: &str,
@@ -69,7 +71,7 @@ async fn named(client: &Client, namespace: &str, name: &str) -> Result<Named> {
     let all = object::list::<TalosEtcdBackup>(client, namespace, &ListParams::default()).await?;
     let backups: Vec<TalosEtcdBackup> = all
         .into_iter()
-        .filter_map(|one| one.try_parse::<TalosEtcdBackup>().ok())
+        .filter_map(|listed| listed.try_parse::<TalosEtcdBackup>().ok())
         .filter(|backup| backup.spec.cluster_ref.name == name)
         .collect();
     if !backups.is_empty() {
@@ -90,7 +92,7 @@ fn choices(cluster: &str, backups: &[TalosEtcdBackup]) -> String {
     )
 }
 
-/// Requests a snapshot.
+/// Asks the controller to take a snapshot now, by annotating the backup.
 pub async fn request_snapshot(
     client: &Client,
     backup: &TalosEtcdBackup,
@@ -99,9 +101,10 @@ pub async fn request_snapshot(
     object::merge(client, backup, request, "requesting a snapshot").await
 }
 
-/// Waits until the controller has handled the request in this version of a backup, and returns the snapshot.
+/// Waits until the controller has handled a request for a snapshot, and returns the new snapshot.
+/// `backup` is the object that [`request_snapshot`] has returned.
 pub async fn requested_snapshot(client: &Client, mut backup: TalosEtcdBackup) -> Result<Snapshot> {
-    let before = newest(&backup).map(|it| it.name.clone());
+    let before = newest(&backup).map(|snapshot| snapshot.name.clone());
     let mut follower = Follower::new(client, &backup);
     while is_requested(&backup) {
         match follower.next().await? {
@@ -110,10 +113,8 @@ pub async fn requested_snapshot(client: &Client, mut backup: TalosEtcdBackup) ->
             Update::Unreachable(_) => {}
         }
     }
-    match (
-        newest(&backup).filter(|it| Some(&it.name) != before.as_ref()),
-        problem(&backup),
-    ) {
+    let taken = newest(&backup).filter(|snapshot| Some(&snapshot.name) != before.as_ref());
+    match (taken, problem(&backup)) {
         (Some(snapshot), None) => Ok(snapshot.clone()),
         (_, Some(why)) => bail!("{why}"),
         (None, None) => bail!("the request was removed, and there is no new snapshot"),
@@ -131,18 +132,21 @@ pub fn problem(backup: &TalosEtcdBackup) -> Option<&str> {
     (ready.status != "True").then_some(&ready.message)
 }
 
-/// Returns what is wrong with a backup.
+/// Returns the messages of all conditions that report a problem with a backup.
 pub fn warnings(backup: &TalosEtcdBackup) -> impl Iterator<Item = &str> {
-    let conditions = backup.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let conditions = backup
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
     let others = [SNAPSHOT_MISSING, STALE, STORE_IN_CLUSTER]
         .into_iter()
         .filter_map(|kind| crate::actions::api::conditions::if_true(conditions, kind));
     problem(backup)
         .into_iter()
-        .chain(others.map(|it| it.message.as_str()))
+        .chain(others.map(|condition| condition.message.as_str()))
 }
 
-/// Returns the size of a snapshot for people.
+/// Formats the size of a snapshot in kB or MB, rounded up.
 pub fn in_units(bytes: u64) -> String {
     match bytes {
         ..1_000_000 => format!("{} kB", bytes.div_ceil(1000)),
@@ -150,7 +154,8 @@ pub fn in_units(bytes: u64) -> String {
     }
 }
 
-/// Returns the command that restores a snapshot of a backup without the controller. It lacks the flags for the snapshot and its key.
+/// Returns the command that restores a snapshot of a backup without the controller. The flags for
+/// the snapshot and its key are not included.
 pub fn direct_restore_command(backup: &TalosEtcdBackup) -> String {
     let Some(s3) = &backup.spec.destination.s3 else {
         return "ichor backup restore --from COPY_OF_THE_FOLDER".to_owned();
@@ -161,8 +166,12 @@ pub fn direct_restore_command(backup: &TalosEtcdBackup) -> String {
         s3.bucket,
         prefix(backup)
     )];
-    words.extend(s3.region.as_ref().map(|it| format!("--region {it}")));
-    words.extend(s3.ca_bundle.as_ref().map(|_| "--ca-file ca.crt".to_owned()));
+    if let Some(region) = &s3.region {
+        words.push(format!("--region {region}"));
+    }
+    if s3.ca_bundle.is_some() {
+        words.push("--ca-file ca.crt".to_owned());
+    }
     words.join(" ")
 }
 

@@ -1,4 +1,4 @@
-//! Builds a new backup, for the command line and the page.
+//! Builds a new TalosEtcdBackup, for the command line and the web UI.
 
 use super::Url;
 use ichor_crds::{
@@ -6,20 +6,20 @@ use ichor_crds::{
     TalosEtcdBackup, TalosEtcdBackupSpec, VolumeDestination,
 };
 
-/// What a person chooses for a backup.
+/// The settings that a user chooses for a new backup.
 #[derive(Debug)]
 pub struct NewBackup {
-    /// The cluster.
+    /// The name of the cluster to back up.
     pub cluster: String,
-    /// The bucket, and the Secret with its keys.
+    /// The URL of the bucket, and the name of the Secret with its credentials.
     pub bucket: Option<(Url, String)>,
     /// The region of the bucket.
     pub region: Option<String>,
-    /// The CA of the service.
+    /// The CA of the S3 service, in PEM.
     pub ca_bundle: Option<String>,
-    /// The claim, instead of a bucket.
+    /// The name of a PVC that stores the snapshots instead of a bucket.
     pub claim: Option<String>,
-    /// The public keys that can decrypt the snapshots; `None` for no encryption.
+    /// The public keys for which the snapshots are encrypted; `None` for no encryption.
     pub recipients: Option<Vec<String>>,
     /// The schedule in the format of cron.
     pub schedule: String,
@@ -30,12 +30,15 @@ pub struct NewBackup {
 }
 
 impl NewBackup {
-    /// Returns the object. It refuses a recipient that may be a private key, which the API server would repeat in its error.
+    /// Builds the TalosEtcdBackup. Fails if a recipient is not a public key of age. Such a value
+    /// may be a private key, and the API server would quote it in its error.
     pub fn build(self, name: &str, namespace: &str) -> Result<TalosEtcdBackup, &'static str> {
         let encryption = self.recipients.map(|keys| BackupEncryption {
             recipients: keys.iter().map(|key| key.trim().to_owned()).collect(),
         });
-        let mut recipients = encryption.iter().flat_map(|all| &all.recipients);
+        let mut recipients = encryption
+            .iter()
+            .flat_map(|encryption| &encryption.recipients);
         if !recipients.all(|key| key.starts_with("age1")) {
             return Err("must be a public key of age (age1...), which age-keygen -y FILE prints");
         }

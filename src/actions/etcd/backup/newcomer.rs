@@ -1,4 +1,7 @@
-//! A machine in maintenance mode takes the place of a lost control plane: it gets its host name, static addresses, labels and patches.
+//! Plans how machines in maintenance mode replace lost control planes during a restore.
+//!
+//! A new machine inherits the host name, the static addresses, the labels and the patches of the
+//! control plane that it replaces.
 
 use super::request::Request;
 use crate::access::{Factory, Maintenance};
@@ -7,6 +10,7 @@ use crate::actions::config::ClusterObjects;
 use crate::actions::files::git_folder::documents;
 use crate::actions::machine::approval::{ApprovalRequest, Installation};
 use anyhow::{Context as _, Result, bail};
+use ichor_core::MachineExt as _;
 use ichor_core::common::version::too_old;
 use ichor_core::config::image::{Source, schematic_to_register};
 use ichor_core::machines::{addresses, is_same};
@@ -18,22 +22,26 @@ use ichor_crds::{
 use ichor_machineconfig::Secrets;
 use kube::ResourceExt as _;
 use serde::{Deserialize, Serialize};
-use serde_json::json;
+use serde_json::{Value, json};
 
-/// A machine that a person has confirmed.
+/// The replacement of a lost control plane by a machine in maintenance mode.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(super) struct Succession {
-    /// Name of the lost TalosMachine. It is that of the new one if only a disk was lost.
+    /// The name of the lost TalosMachine. It equals `new` if the machine has only lost its disk.
     pub old: String,
-    /// Name of the new one.
+    /// The name of the new TalosMachine.
     pub new: String,
-    /// Its address in maintenance mode.
+    /// The address of the new machine in maintenance mode.
     pub address: String,
-    /// Whether its configuration is recorded [at-most-once].
+    /// Whether the configuration may have been sent. This is stored before the call, so that the
+    /// configuration is never sent twice [at-most-once].
     pub is_sent: bool,
 }
 
-/// Gives each machine the place of one in `old`: its own, that with its address, or else the first.
+/// Assigns a lost control plane from `old` to each machine in `new`, and removes it from `old`.
+///
+/// A machine replaces the control plane with the same identity. Failing that, it replaces the
+/// control plane with the same address, or else the first that is left.
 pub(super) fn plan(
     (objects, secrets): (&ClusterObjects, &Secrets),
     old: &mut Vec<TalosMachine>,
@@ -43,24 +51,30 @@ pub(super) fn plan(
     let mut places: Vec<Option<TalosMachine>> = vec![None; new.len()];
     let rules: [fn(&TalosMachine, NodeAddress, &Maintenance) -> bool; 3] = [
         |old, _, seen| is_same(old, &seen.identity),
-        |old, address, _| addresses(old).any(|it| it == address),
+        |old, address, _| addresses(old).any(|known| known == address),
         |_, _, _| true,
     ];
     for fits in rules {
-        for (place, (address, seen)) in places.iter_mut().zip(new).filter(|it| it.0.is_none()) {
-            *place = old
-                .iter()
-                .position(|it| fits(it, *address, seen))
-                .map(|at| old.remove(at));
+        for (place, (address, seen)) in places.iter_mut().zip(new) {
+            if place.is_none() {
+                *place = old
+                    .iter()
+                    .position(|lost| fits(lost, *address, seen))
+                    .map(|index| old.remove(index));
+            }
         }
     }
     let planned = new.iter().zip(places).map(|((address, seen), old)| {
-        let old = old.with_context(|| format!("no lost control plane is left for {address}. Add it after the restore, with ichor machine add"))?;
-        successor((objects, secrets), &old, (*address, seen), request).with_context(|| format!("machine {address}"))
+        let old = old.with_context(|| {
+            format!("no lost control plane is left for {address}. Add it after the restore, with ichor machine add")
+        })?;
+        successor((objects, secrets), &old, (*address, seen), request)
+            .with_context(|| format!("machine {address}"))
     });
     planned.collect()
 }
 
+/// Builds the TalosMachine for the machine at `address` that replaces the control plane `old`.
 fn successor(
     (objects, secrets): (&ClusterObjects, &Secrets),
     old: &TalosMachine,
@@ -76,8 +90,8 @@ fn successor(
     let given = |values: &[(NodeAddress, String)]| {
         values
             .iter()
-            .find(|it| it.0 == address)
-            .map(|it| it.1.clone())
+            .find(|(target, _)| *target == address)
+            .map(|(_, value)| value.clone())
     };
     let network = old.spec.network.clone().unwrap_or_default();
     let mut machine = sighted(&cluster.name_any(), address, seen)?;
@@ -123,11 +137,10 @@ fn successor(
         .metadata
         .namespace
         .clone_from(&cluster.metadata.namespace);
-    // No component may be older than the objects in the snapshot.
-    machine.status.get_or_insert_default().kubernetes_version = old
-        .status
-        .as_ref()
-        .and_then(|it| it.kubernetes_version.clone());
+    // Start with the Kubernetes version of the lost machine, because no component may be older than
+    // the objects in the snapshot.
+    machine.status.get_or_insert_default().kubernetes_version =
+        old.kubernetes_version().map(str::to_owned);
 
     let succession = Succession {
         old: old.name_any(),
@@ -153,34 +166,49 @@ fn successor(
     ))
 }
 
-/// Returns the objects with the new machines in the targets of patches and storages.
+/// Returns a copy of the objects in which patches and storages target the new machines instead of
+/// the lost ones.
 pub(super) fn retargeted(objects: &ClusterObjects, successions: &[Succession]) -> ClusterObjects {
     let mut objects = objects.clone();
-    let patches = objects.patches.iter_mut().map(|it| &mut it.spec.target);
+    let patches = objects
+        .patches
+        .iter_mut()
+        .map(|patch| &mut patch.spec.target);
     let targets = patches
-        .chain(objects.storages.iter_mut().map(|it| &mut it.spec.target))
+        .chain(
+            objects
+                .storages
+                .iter_mut()
+                .map(|storage| &mut storage.spec.target),
+        )
         .flatten();
-    for name in targets.flat_map(|it: &mut MachineTarget| &mut it.machines) {
-        if let Some(succession) = successions.iter().find(|it| it.old == *name) {
+    for name in targets.flat_map(|target: &mut MachineTarget| &mut target.machines) {
+        if let Some(succession) = successions
+            .iter()
+            .find(|succession| succession.old == *name)
+        {
             name.clone_from(&succession.new);
         }
     }
     objects
 }
 
-/// Returns the objects that the restored cluster lacks, as YAML: the patches and storages with new targets, and the new machines.
+/// Returns the YAML that a user must apply to the restored cluster: the patches and storages whose
+/// targets have changed, and the new machines.
 pub(super) fn changes(
     objects: &ClusterObjects,
     successions: &[Succession],
     machines: &[TalosMachine],
 ) -> Result<String> {
-    let (new, mut changed) = (retargeted(objects, successions), Vec::new());
+    let new = retargeted(objects, successions);
+    let mut changed = Vec::new();
     for (_, mut patch) in objects
         .patches
         .iter()
         .zip(new.patches)
         .filter(|(old, new)| *old != new)
     {
+        // The text was read from a Secret, and must not be written to a file.
         if patch.spec.secret_ref.is_some() {
             patch.spec.patch.clear();
         }
@@ -194,29 +222,43 @@ pub(super) fn changes(
     {
         changed.push(serde_json::to_value(storage)?);
     }
-    for machine in machines
-        .iter()
-        .filter(|it| successions.iter().any(|one| one.new == it.name_any()))
-    {
+    for machine in machines.iter().filter(|machine| {
+        successions
+            .iter()
+            .any(|succession| succession.new == machine.name_any())
+    }) {
         changed.push(serde_json::to_value(TalosMachine {
             status: None::<TalosMachineStatus>,
             ..machine.clone()
         })?);
     }
-    documents(changed.into_iter().map(|it| {
-        let metadata = &it["metadata"];
-        let metadata = json!({"name": metadata["name"], "namespace": metadata["namespace"], "labels": metadata["labels"].as_object().cloned().unwrap_or_default()});
-        json!({"apiVersion": it["apiVersion"], "kind": it["kind"], "metadata": metadata, "spec": it["spec"]})
-    }))
+    documents(changed.into_iter().map(|object| as_manifest(&object)))
 }
 
-/// Sends the schematic of a cluster to its Image Factory, unless a new machine has booted it.
+/// Reduces an object to the fields that belong in a manifest.
+fn as_manifest(object: &Value) -> Value {
+    let metadata = &object["metadata"];
+    let labels = metadata["labels"].as_object().cloned().unwrap_or_default();
+    json!({
+        "apiVersion": object["apiVersion"],
+        "kind": object["kind"],
+        "metadata": {
+            "name": metadata["name"],
+            "namespace": metadata["namespace"],
+            "labels": labels,
+        },
+        "spec": object["spec"],
+    })
+}
+
+/// Registers the cluster's schematic with its Image Factory, unless the new machine has booted an
+/// image of that schematic.
 pub(super) async fn register_schematic(
     cluster: &TalosClusterSpec,
     hardware: &Hardware,
 ) -> Result<()> {
     let source = Source::of_cluster(cluster).map_err(anyhow::Error::msg)?;
-    if let Some(registration) = source.and_then(|it| schematic_to_register(it, hardware)) {
+    if let Some(registration) = source.and_then(|source| schematic_to_register(source, hardware)) {
         Factory::prepare(&registration, &cluster.talos_version, true).await?;
     }
     Ok(())

@@ -1,5 +1,7 @@
-//! Restores a snapshot from before a rotation. The machines keep their CAs, so the restore needs those keys, and so does an Ichor in the
-//! restored cluster [rotate-in-passes].
+//! Handles the restore of a snapshot that is older than a rotation of the cluster's CAs.
+//!
+//! A restore does not change the CAs on the machines. So the restore needs the keys of the newer
+//! CAs, and so does an Ichor that runs in the restored cluster [rotate-in-passes].
 
 use super::Saved;
 use crate::access::credential;
@@ -11,9 +13,10 @@ use futures::future::join_all;
 use ichor_certs::SecretsBundle;
 use ichor_certs::bundle::CaPair;
 use ichor_certs::keys::certificates;
+use ichor_core::MachineExt as _;
 use ichor_core::backup::restored::{NEWER_CAS_KEY, NewerCas, newer_cas_secret};
 use ichor_core::config::rotation::after_restore;
-use ichor_crds::{BUNDLE_KEY, ClusterCa, MachineRole, NodeAddress, TalosCluster, TalosMachine};
+use ichor_crds::{BUNDLE_KEY, ClusterCa, NodeAddress, TalosCluster, TalosMachine};
 use ichor_machineconfig::Trust;
 use ichor_talos::Dialer;
 use k8s_openapi::api::core::v1::Secret;
@@ -21,10 +24,13 @@ use kube::api::{ListParams, Patch, PatchParams};
 use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 
-/// What to do about a machine that has other CAs.
+/// The advice in errors about a machine that has other CAs than the restore.
 pub(super) const REMEDY: &str = "If a CA was rotated after the snapshot, add --bundle FILE with the secrets bundle from that rotation";
 
-/// Names the CAs of the given bundle that a rotation has not reached: all control planes that answer still issue from the older ones.
+/// Returns the CAs for which the user's bundle is ahead of the machines: every control plane that
+/// responds still issues certificates from the CA of the older bundle.
+///
+/// The control planes in `listed` are read, or those in the saved objects if `listed` is empty.
 pub(super) async fn not_reached(
     dialer: &Dialer,
     saved: &Saved,
@@ -33,14 +39,16 @@ pub(super) async fn not_reached(
     let Some((text, older)) = saved
         .older
         .as_deref()
-        .and_then(|it| Some((it, SecretsBundle::parse(it).ok()?)))
+        .and_then(|text| Some((text, SecretsBundle::parse(text).ok()?)))
     else {
         return Vec::new();
     };
-    let known = saved.objects.iter().flat_map(|it| &it.machines);
-    let known =
-        known.filter(|it| listed.is_empty() && it.spec.role == Some(MachineRole::ControlPlane));
-    let known = known.filter_map(|it| it.dial_endpoint()?.parse().ok());
+    let known = saved
+        .objects
+        .iter()
+        .flat_map(|objects| &objects.machines)
+        .filter(|machine| listed.is_empty() && machine.is_control_plane())
+        .filter_map(|machine| machine.dial_endpoint()?.parse().ok());
     let read_with = async |address: NodeAddress, bundle: &SecretsBundle| {
         let connection = dialer
             .connect(address.ip(), &credential(bundle).ok()?)
@@ -57,23 +65,30 @@ pub(super) async fn not_reached(
             .iter()
             .copied()
             .chain(known)
-            .map(|it| Box::pin(read(it))),
+            .map(|address| Box::pin(read(address))),
     )
     .await;
     let configs: Vec<_> = configs.into_iter().flatten().collect();
     let is_older = |ca: &ClusterCa| {
         CaPair::read(text, part(*ca)).is_ok_and(|old| {
-            let issues =
-                |config: &String| Trust::read(config, *ca).is_some_and(|it| old.is(&it.issuing));
+            let issues = |config: &String| {
+                Trust::read(config, *ca).is_some_and(|trust| old.is(&trust.issuing))
+            };
             !configs.is_empty() && configs.iter().all(issues)
         })
     };
-    let all = ClusterCa::ALL.into_iter().filter(is_older);
-    all.map(|it| it.field().to_owned()).collect()
+    ClusterCa::ALL
+        .into_iter()
+        .filter(is_older)
+        .map(|ca| ca.field().to_owned())
+        .collect()
 }
 
-/// Fails if the configuration of a machine has another Kubernetes CA. The connection has proved that it accepts the Talos CA. If the CA cannot
-/// be read, returns a warning that a person must confirm.
+/// Fails if the configuration of a machine has another Kubernetes CA than `bundle`. If the CA
+/// cannot be read, returns a warning that the user must confirm.
+///
+/// The Talos CA needs no check, because the machine has accepted the connection on which `config`
+/// was read.
 pub(super) fn check(
     bundle: &SecretsBundle,
     address: NodeAddress,
@@ -89,7 +104,7 @@ pub(super) fn check(
     let issuing = certificates(runs.issuing.as_bytes());
     let is_trusted = ca
         .trusted_der()
-        .any(|it| issuing.iter().any(|own| own == it.as_ref()));
+        .any(|trusted| issuing.iter().any(|own| own == trusted.as_ref()));
     ensure!(
         is_trusted && runs.has(&ca.certificate_pem()),
         "{address} has another Kubernetes CA than the secrets of this restore, so nothing was wiped. {REMEDY}"
@@ -97,7 +112,9 @@ pub(super) fn check(
     Ok(None)
 }
 
-/// Leaves the CAs of a control plane for each Ichor in the restored cluster that manages it with older ones.
+/// Passes the current CAs to each Ichor in the restored cluster whose objects still have older CAs.
+/// The CAs are compared with those of the control plane `machine`, and stored in a Secret beside
+/// each outdated TalosCluster.
 pub(super) async fn hand_over(
     client: &Client,
     dialer: &Dialer,
@@ -111,14 +128,19 @@ pub(super) async fn hand_over(
     )
     .await
     {
-        // Ichor is not installed there. That answer is plain text, so its reason is not NotFound. An API server that is still starting answers 503.
+        // Ichor is not installed in the cluster. Match the code and not the reason `NotFound`,
+        // because this response is plain text. An API server that is still starting responds with
+        // 503 instead.
         Err(ActionError::Kube(kube::Error::Api(status))) if status.code == 404 => return Ok(()),
-        // An object of a newer release must not stop the restore.
+        // An object that a newer release of Ichor has written must not stop the restore.
         Err(ActionError::Kube(kube::Error::SerdeError(_))) => return Ok(()),
         listed => listed?.items,
     };
-    clusters.retain(|it| {
-        it.status.as_ref().and_then(|it| it.cluster_id.as_deref())
+    clusters.retain(|cluster| {
+        cluster
+            .status
+            .as_ref()
+            .and_then(|status| status.cluster_id.as_deref())
             == Some(saved.bundle.cluster_id())
     });
     if clusters.is_empty() {
@@ -135,13 +157,11 @@ pub(super) async fn hand_over(
         {
             let secrets: Api<Secret> =
                 Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
-            let (name, how) = (
-                secret.name_any(),
-                PatchParams::apply("ichor-restore").force(),
-            );
+            let name = secret.name_any();
+            let params = PatchParams::apply("ichor-restore").force();
             bounded(
                 "storing the newer CAs",
-                secrets.patch(&name, &how, &Patch::Apply(secret)),
+                secrets.patch(&name, &params, &Patch::Apply(secret)),
             )
             .await?;
         }
@@ -149,22 +169,26 @@ pub(super) async fn hand_over(
     Ok(())
 }
 
-/// Returns the Secret that a restored cluster needs; `None` if its objects have the CAs in the configuration.
+/// Builds the Secret with the newer CAs for a restored TalosCluster. Returns `None` if the restored
+/// objects already have the CAs of the machine's configuration `config`.
 async fn secret_for(
     client: &Client,
     cluster: &TalosCluster,
     saved: &Saved,
     config: Option<&str>,
 ) -> Result<Option<Secret>> {
-    // Without its bundle, the cluster needs a person anyway.
+    // If the cluster's bundle cannot be read, a user has to repair that anyway, so do not stop the
+    // restore.
     let keychain = match read_keychain(client, cluster).await {
         Err(crate::actions::config::ConfigError::Kubernetes(error)) if !error.is_transient() => {
             return Ok(None);
         }
         read => read?,
     };
-    let (name, restored) = (newer_cas_secret(&cluster.name_any()), cluster.rotated_cas());
-    let (mut current, mut file) = (restored.clone(), String::from("{}"));
+    let name = newer_cas_secret(&cluster.name_any());
+    let restored = cluster.rotated_cas();
+    let mut current = restored.clone();
+    let mut file = String::from("{}");
     for ca in ClusterCa::ALL {
         let own = CaPair::read(&saved.text, part(ca))?;
         file = own.put_into(file.as_bytes(), None)?.to_string();
@@ -185,7 +209,10 @@ async fn secret_for(
         restored: restored.clone(),
         current,
     })?;
-    let secret = json!({"metadata": {"name": name}, "stringData": {BUNDLE_KEY: file, NEWER_CAS_KEY: record}});
+    let secret = json!({
+        "metadata": {"name": name},
+        "stringData": {BUNDLE_KEY: file, NEWER_CAS_KEY: record},
+    });
     Ok(Some(serde_json::from_value(secret)?))
 }
 

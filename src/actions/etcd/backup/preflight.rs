@@ -1,4 +1,7 @@
-//! Tries the snapshot and the key of a restore from the user's computer, before the confirmation. The controller verifies the whole snapshot later.
+//! Checks from the user's computer that a snapshot exists and that the key decrypts it, before the
+//! user confirms a restore.
+//!
+//! Only the beginning of the snapshot is read. The controller verifies the whole snapshot later.
 
 use super::Source;
 use crate::access::store::{Identities, WrongKey};
@@ -8,10 +11,11 @@ use ichor_crds::TalosEtcdBackup;
 use kube::Client;
 use std::time::Duration;
 
-/// Time limit for the store, which perhaps only the controller can reach.
+/// Time limit for reading the store, which may be reachable only from the controller.
 const LIMIT: Duration = Duration::from_secs(15);
 
-/// Fails if a restore of the snapshot that is `named`, or else of the newest, cannot work. Returns a warning if that is only likely.
+/// Fails if the `named` snapshot, or else the newest, certainly cannot be restored. Returns a
+/// warning if the restore may fail.
 pub async fn try_restore(
     client: &Client,
     backup: &TalosEtcdBackup,
@@ -19,7 +23,7 @@ pub async fn try_restore(
     identities: Identities,
 ) -> Result<Option<String>> {
     let listed = select_snapshot(backup, named).map_err(anyhow::Error::msg)?;
-    let Some(name) = listed.map(|it| it.name.as_str()).or(named) else {
+    let Some(name) = listed.map(|snapshot| snapshot.name.as_str()).or(named) else {
         return Ok(None);
     };
     let read = async {
@@ -38,13 +42,18 @@ pub async fn try_restore(
             "the newest snapshot, {name}, has vanished from the destination. Take another one, or choose an older one with --snapshot"
         ),
         Ok(Err(error)) if error.is::<WrongKey>() => return Err(error),
-        // The controller may reach the store, or have a copy of the snapshot.
+        // Other errors do not rule out the restore: the controller may be able to reach the store,
+        // or may have a copy of the snapshot.
         Ok(Err(_)) | Err(_) => {}
     }
 
+    // The snapshot could not be read, so at least compare the identities with the backup's
+    // recipients.
     let encryption = backup.spec.encryption.as_ref();
-    let is_encrypted = listed.is_some_and(|it| it.encrypted);
-    if !is_encrypted || encryption.is_none_or(|it| identities.match_any(&it.recipients)) {
+    let is_encrypted = listed.is_some_and(|snapshot| snapshot.encrypted);
+    if !is_encrypted
+        || encryption.is_none_or(|encryption| identities.match_any(&encryption.recipients))
+    {
         return Ok(None);
     }
     let mismatch = "the identity belongs to none of spec.encryption.recipients of the backup";

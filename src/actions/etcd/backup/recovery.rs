@@ -1,7 +1,11 @@
-//! Restores etcd without a controller or an API server. The operation and its steps are those of an `etcdRestore`, and a file holds its status.
+//! Restores etcd without a controller or an API server.
 //!
-//! [`Recovery::open`] verifies the snapshot and reads the machines. A person confirms them, and [`Recovery::run`] does the work. A run that was
-//! killed continues from the state folder, and no longer needs the store.
+//! The restore runs the same steps as a TalosOperation of the type `etcdRestore`, but keeps the
+//! operation's status in a file in the state folder.
+//!
+//! [`Recovery::open`] verifies the snapshot and reads the machines. The user confirms the plan, and
+//! [`Recovery::run`] carries it out. If a run is killed, the next run continues from the state
+//! folder and no longer needs the store.
 
 use super::newcomer::{Succession, changes, retargeted};
 use super::newer_cas::not_reached;
@@ -21,6 +25,7 @@ use crate::runtime::clock;
 use crate::runtime::fence::Fence;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::{join_all, try_join_all};
+use ichor_core::OperationExt as _;
 use ichor_core::backup::{is_named, objects_of};
 use ichor_core::cluster::volumes::Wipe;
 use ichor_core::common::text::namespace_flag;
@@ -40,8 +45,11 @@ use std::path::PathBuf;
 use std::time::Duration;
 use tempfile::TempDir;
 
+/// The file in the state folder that holds the [`State`].
 const STATE: &str = "restore.json";
+/// The name prefix of the folder with the copy of the snapshot.
 const COPY: &str = "snapshot-";
+/// The file with the objects that the user must apply after the restore.
 const CHANGES: &str = "new-machines.yaml";
 const DAY: Duration = Duration::from_hours(24);
 const SETTINGS: Settings = Settings {
@@ -55,12 +63,13 @@ const SETTINGS: Settings = Settings {
     history: DAY,
 };
 
-/// Everything that a later run needs besides the secrets. It contains none.
+/// Everything that a later run needs to continue, except the secrets. The state contains no
+/// secrets.
 #[derive(Serialize, Deserialize)]
 struct State {
-    /// The location and the control planes of the request.
+    /// The values of `--from` and `--control-planes`. A later run must use the same values.
     request: (String, Vec<String>),
-    /// Name of the folder with the copy of the snapshot. Only this one is ever deleted.
+    /// The name of the folder with the copy of the snapshot. The restore deletes no other folder.
     copy: String,
     operation: TalosOperation,
     cluster: TalosCluster,
@@ -68,25 +77,27 @@ struct State {
     successions: Vec<Succession>,
     /// The control planes in the objects that are neither part of the restore nor replaced.
     gone: Vec<String>,
-    /// The CAs that come from the objects, although the person has given a bundle.
+    /// The CAs that are taken from the saved objects although the user has given a newer bundle,
+    /// because the machines still use them.
     #[serde(default)]
     older_cas: Vec<String>,
 }
 
-/// The work on one state folder.
+/// One restore, with its state folder.
 pub struct Recovery {
     /// The verified copy of the snapshot.
     pub snapshot: Packed,
-    /// The new machines that a person has to confirm.
+    /// The new machines that the user has to confirm.
     pub candidates: Vec<Candidate>,
-    /// Whether an earlier run has begun.
+    /// Whether this continues a restore that an earlier run has begun.
     pub has_begun: bool,
-    /// Warnings about checks without a result, which a person has to confirm.
+    /// Warnings about checks that could not be made. The user has to confirm them.
     pub unchecked: Vec<String>,
-    /// What it wipes, unless it has begun.
+    /// What the restore wipes; `None` if an earlier run has begun it.
     wipe: Option<Wipe>,
     folder: StateFolder,
-    /// Deletes a new copy unless the restore begins.
+    /// The folder with a new copy of the snapshot. It is deleted on drop, unless the restore
+    /// begins.
     unconfirmed: Option<TempDir>,
     state: State,
     saved: Saved,
@@ -96,7 +107,8 @@ pub struct Recovery {
 }
 
 impl Recovery {
-    /// Copies the snapshot into the state folder, verifies it, and reads the machines. No machine is changed.
+    /// Copies the snapshot into the state folder, verifies it, and reads the machines. No machine
+    /// is changed.
     pub async fn open(request: Request, dialer: Dialer) -> Result<Self> {
         let folder = StateFolder::open(&request.folder, "backup restore")?;
         let asked = (
@@ -110,29 +122,9 @@ impl Recovery {
         let earlier: Option<State> = folder.json(STATE)?;
         let mut snapshot = match &earlier {
             Some(state) => {
-                let (name, path) = (state.snapshot(), folder.path.display());
-                ensure!(
-                    !state.is_completed(),
-                    "an earlier run has restored {name}. To restore again, delete {path}/{STATE}"
-                );
-                let is_same = state.request == asked
-                    && request
-                        .snapshot
-                        .as_ref()
-                        .is_none_or(|it| is_named(name, it));
-                ensure!(
-                    is_same,
-                    "{path} has an unfinished restore of {name}. To continue it, use --from {}{}. {}",
-                    state.request.0,
-                    if state.request.1.is_empty() {
-                        " without --control-planes".to_owned()
-                    } else {
-                        format!(" --control-planes {}", state.request.1.join(","))
-                    },
-                    state.again(&folder)?
-                );
+                state.check_continued_by(&request, &asked, &folder)?;
                 Source::folder(&state.copy(&folder)?)?
-                    .snapshot(Some(name), request.identities.clone())
+                    .snapshot(Some(state.snapshot()), request.identities.clone())
                     .await?
             }
             None => {
@@ -143,7 +135,8 @@ impl Recovery {
         };
         let texts = if request.objects.is_empty() {
             match Saved::text_of(&snapshot).await {
-                // The flags say all that is needed for machines that have their configuration.
+                // With `--bundle` and `--control-planes`, the objects are not needed to restore
+                // machines that are already configured.
                 Err(_) if request.bundle.is_some() && !request.control_planes.is_empty() => {
                     Vec::new()
                 }
@@ -170,7 +163,8 @@ impl Recovery {
             let new = TempDir::with_prefix_in(COPY, &folder.path)
                 .with_context(|| format!("writing in {}", folder.path.display()))?;
             let store = Store::folder(new.path())?;
-            // The folder may be in a Git repository.
+            // The state folder may be inside a Git repository, and the snapshot must not be
+            // committed.
             store.write(".gitignore", b"*\n".to_vec()).await?;
             if let Some(stored) = stored_objects(&snapshot).await? {
                 store.write(&objects_of(&snapshot.name), stored).await?;
@@ -178,7 +172,9 @@ impl Recovery {
             (new.path().to_owned(), Some(new))
         };
         let (snapshot, _) = snapshot.keep(&copy).await?;
-        let (has_begun, mut candidates, mut wipe) = (earlier.is_some(), Vec::new(), None);
+        let has_begun = earlier.is_some();
+        let mut candidates = Vec::new();
+        let mut wipe = None;
         let mut unchecked = Vec::new();
         let state = if let Some(state) = earlier {
             state
@@ -229,7 +225,8 @@ impl Recovery {
         )
     }
 
-    /// Says which claims the restore destroys: by the running cluster, or else by the record of the snapshot.
+    /// Describes which PVCs the restore destroys. The running cluster is asked first. If that
+    /// fails, the snapshot's record is used.
     pub async fn data_loss(&self) -> Vec<String> {
         let impact = async {
             let wipe = self
@@ -243,14 +240,10 @@ impl Recovery {
         };
         let findings = match in_time(VOLUMES, impact).await {
             Ok(impact) => preflight::of_impact(&impact),
-            Err(why) => preflight::as_recorded(
-                self.snapshot
-                    .record
-                    .clone()
-                    .map(|record| record.snapshot)
-                    .as_slice(),
-                &why,
-            ),
+            Err(why) => {
+                let recorded = self.snapshot.record.clone().map(|record| record.snapshot);
+                preflight::as_recorded(recorded.as_slice(), &why)
+            }
         };
         let texts = preflight::texts(&findings);
         texts.iter().map(|text| visible(text)).collect()
@@ -258,7 +251,8 @@ impl Recovery {
 
     /// Returns an administrator's client for the endpoint of the cluster.
     async fn client(&self) -> Result<kube::Client> {
-        let (cluster, now) = (&self.state.cluster, clock::now());
+        let cluster = &self.state.cluster;
+        let now = clock::now();
         let config = ClientConfig::kubernetes(
             self.saved.bundle.kubernetes_ca(now)?,
             &cluster.name_any(),
@@ -269,13 +263,17 @@ impl Recovery {
         config?.client().await
     }
 
-    /// Does the work. Returns the result, and the commands that bring the objects of the cluster up to date.
+    /// Runs the restore to its end. Returns the final message, and the commands with which the user
+    /// brings the restored objects up to date.
     pub async fn run(
         &mut self,
         report: &mut dyn FnMut(Event),
     ) -> Result<(String, Vec<String>), InitError> {
         let mut progress = Progress::new(report, self.timeout);
-        self.unconfirmed.take().map(TempDir::keep);
+        if let Some(copy) = self.unconfirmed.take() {
+            // The restore begins, so later runs need the copy of the snapshot.
+            let _path = copy.keep();
+        }
         self.save()?;
         Box::pin(self.configure(&mut progress)).await?;
         let lease = Fence::new();
@@ -289,7 +287,7 @@ impl Recovery {
                 .annotations_mut()
                 .insert(RETRY.to_owned(), YES.to_owned());
             if let Entry::Retry(status) = operations::entry(&facts) {
-                self.set(Some(status))?;
+                self.save_status(Some(status))?;
             }
         }
         loop {
@@ -299,10 +297,11 @@ impl Recovery {
                     "{why}. To resume, run the command again with --retry"
                 )));
             }
-            let mut conditions = before.conditions.iter();
-            let message = conditions
-                .find(|it| it.type_ == COMPLETE)
-                .map(|it| it.message.clone())
+            let message = before
+                .conditions
+                .iter()
+                .find(|condition| condition.type_ == COMPLETE)
+                .map(|condition| condition.message.clone())
                 .unwrap_or_default();
             if self.state.is_completed() {
                 let copy = self.state.copy(&self.folder)?;
@@ -329,7 +328,8 @@ impl Recovery {
         }
     }
 
-    /// Makes one step for each machine, as the controller does. Requests are sent after their records are on the disk [at-most-once].
+    /// Advances each machine by one step, as the controller does. An order is sent only after its
+    /// record is saved in the state folder [at-most-once].
     async fn step(
         &mut self,
         mut facts: OperationFacts,
@@ -337,7 +337,7 @@ impl Recovery {
         lease: &Fence,
     ) -> Result<()> {
         let tasks = match operations::next(&facts, &SETTINGS) {
-            Turn::Report(report) => return self.set(report.status),
+            Turn::Report(report) => return self.save_status(report.status),
             Turn::Start(tasks) | Turn::Continue(tasks) => tasks,
         };
         let runner = Runner {
@@ -351,15 +351,15 @@ impl Recovery {
         let progress = try_join_all(tasks.into_iter().map(|task| runner.step(task))).await?;
         facts.now = clock::now();
         let plan = match operations::conclude(&facts, progress, &SETTINGS) {
-            Plan::Report(report) => return self.set(report.status),
+            Plan::Report(report) => return self.save_status(report.status),
             Plan::Request(plan) => plan,
         };
-        self.set(Some(plan.status().clone()))?;
+        self.save_status(Some(plan.status().clone()))?;
         let recorded = self.state.operation.clone();
         let orders = plan.recorded(&recorded).into_iter().flatten();
         let answers =
             join_all(orders.map(async |(name, order)| (name, restoring(order, lease).await))).await;
-        self.set(operations::answered(
+        self.save_status(operations::answered(
             &recorded,
             &recorded,
             &answers,
@@ -367,11 +367,20 @@ impl Recovery {
         ))
     }
 
-    /// Sends each new machine its configuration, once.
+    /// Sends each new machine its configuration, at most once.
     async fn configure(&mut self, progress: &mut Progress<'_>) -> Result<()> {
-        while let Some(at) = self.state.successions.iter().position(|it| !it.is_sent) {
-            let Succession { new, address, .. } = self.state.successions[at].clone();
-            let machine = self.state.machines.iter().find(|it| it.name_any() == new);
+        while let Some(index) = self
+            .state
+            .successions
+            .iter()
+            .position(|succession| !succession.is_sent)
+        {
+            let Succession { new, address, .. } = self.state.successions[index].clone();
+            let machine = self
+                .state
+                .machines
+                .iter()
+                .find(|machine| machine.name_any() == new);
             let (objects, machine) = self
                 .saved
                 .objects
@@ -387,11 +396,13 @@ impl Recovery {
                 .as_deref()
                 .unwrap_or_default();
             let seen = Box::pin(pinned(&self.dialer, address.parse()?, pin)).await;
-            let again = self.state.again(&self.folder)?;
-            let seen = seen.map_err(|it| anyhow!("machine {address}: {}. {again}", it.message))?;
+            let again = self.state.how_to_start_again(&self.folder)?;
+            let seen =
+                seen.map_err(|error| anyhow!("machine {address}: {}. {again}", error.message))?;
             super::newcomer::register_schematic(&objects.cluster.spec, &seen.hardware).await?;
-            self.state.successions[at].is_sent = true;
-            // With this time, the steps know that the machine is silent because it installs Talos.
+            self.state.successions[index].is_sent = true;
+            // `applied_at` tells the steps that the machine does not respond because it is
+            // installing Talos.
             for machine in self
                 .state
                 .machines
@@ -402,7 +413,7 @@ impl Recovery {
             }
             self.save()?;
             if let Answer::NotCarriedOut { why, .. } = seen.apply(&rendered).await.answer {
-                self.state.successions[at].is_sent = false;
+                self.state.successions[index].is_sent = false;
                 self.save()?;
                 bail!("{address} did not accept its configuration: {why}");
             }
@@ -411,7 +422,12 @@ impl Recovery {
         Ok(())
     }
 
-    /// The restored objects describe the machines of the snapshot. Only a person can say that those are gone for good.
+    /// Returns the commands that remove the lost machines from the restored cluster and add the new
+    /// ones, and writes the file that they apply.
+    ///
+    /// The restored objects still describe the machines at the time of the snapshot. Ichor does not
+    /// run these commands itself, because only the user knows that the lost machines will not
+    /// return.
     fn follow_up(&self) -> Result<Vec<String>> {
         let State {
             successions,
@@ -422,19 +438,22 @@ impl Recovery {
         } = &self.state;
         let lost: Vec<_> = successions
             .iter()
-            .map(|it| &it.old)
+            .map(|succession| &succession.old)
             .chain(gone)
             .map(String::as_str)
             .collect();
-        let Some(objects) = self.saved.objects.as_ref().filter(|_| !lost.is_empty()) else {
+        if lost.is_empty() {
+            return Ok(Vec::new());
+        }
+        let Some(objects) = &self.saved.objects else {
             return Ok(Vec::new());
         };
         let namespace = cluster
             .namespace()
-            .filter(|it| ichor_crds::is_object_name(it));
+            .filter(|namespace| ichor_crds::is_object_name(namespace));
         let names = lost
             .into_iter()
-            .filter(|it| ichor_crds::is_object_name(it))
+            .filter(|name| ichor_crds::is_object_name(name))
             .collect::<Vec<_>>()
             .join(" ");
         let lost = format!(
@@ -460,22 +479,22 @@ impl Recovery {
         Ok(commands)
     }
 
+    /// Returns the facts from which the next step is decided. `known` is the time for which this
+    /// process has known the operation.
     fn facts(&self, known: Duration) -> OperationFacts {
-        let (now, mut cluster, mut machines) = (
-            clock::now(),
-            self.state.cluster.clone(),
-            self.state.machines.clone(),
-        );
-        // This process does not run in the cluster, and nobody could lift a pause.
-        (
-            cluster.spec.kubernetes_access,
-            cluster.spec.paused,
-            cluster.status,
-        ) = (AccessMode::Bundle, None, None);
+        let now = clock::now();
+        let mut cluster = self.state.cluster.clone();
+        let mut machines = self.state.machines.clone();
+        // This process runs outside the cluster, so it needs the bundle for access.
+        cluster.spec.kubernetes_access = AccessMode::Bundle;
+        cluster.status = None;
+        // Ignore pauses, because nobody could lift them without an API server.
+        cluster.spec.paused = None;
         for machine in &mut machines {
             machine.spec.paused = None;
         }
-        // A control plane that can hold the VIP starts etcd.
+        // The steps need to know the endpoint's VIP, so that they start etcd on a control plane
+        // that can hold it.
         let vip = ichor_core::cluster::vip::observe(&cluster, &Vec::from_iter(&machines));
         cluster.status.get_or_insert_default().endpoint_vip = vip;
         OperationFacts {
@@ -495,7 +514,8 @@ impl Recovery {
         self.state.operation.status.clone().unwrap_or_default()
     }
 
-    fn set(&mut self, status: Option<TalosOperationStatus>) -> Result<()> {
+    /// Saves a new status of the operation. Does nothing if `status` is `None` or unchanged.
+    fn save_status(&mut self, status: Option<TalosOperationStatus>) -> Result<()> {
         if status.is_none() || status == self.state.operation.status {
             return Ok(());
         }
@@ -510,11 +530,45 @@ impl Recovery {
 }
 
 impl State {
+    /// Fails unless this restore is unfinished, and `request` asks for the same restore. `asked` is
+    /// the request in the form of [`Self::request`].
+    fn check_continued_by(
+        &self,
+        request: &Request,
+        asked: &(String, Vec<String>),
+        folder: &StateFolder,
+    ) -> Result<()> {
+        let name = self.snapshot();
+        let path = folder.path.display();
+        ensure!(
+            !self.is_completed(),
+            "an earlier run has restored {name}. To restore again, delete {path}/{STATE}"
+        );
+        let is_same_snapshot = request
+            .snapshot
+            .as_ref()
+            .is_none_or(|given| is_named(name, given));
+        let (from, control_planes) = &self.request;
+        let control_planes_flag = if control_planes.is_empty() {
+            " without --control-planes".to_owned()
+        } else {
+            format!(" --control-planes {}", control_planes.join(","))
+        };
+        ensure!(
+            self.request == *asked && is_same_snapshot,
+            "{path} has an unfinished restore of {name}. To continue it, use --from {from}{control_planes_flag}. {}",
+            self.how_to_start_again(folder)?
+        );
+        Ok(())
+    }
+
+    /// Returns the path of the folder with the copy of the snapshot. The stored name is validated,
+    /// because this folder is deleted at the end.
     fn copy(&self, folder: &StateFolder) -> Result<PathBuf> {
         let id = self
             .copy
             .strip_prefix(COPY)
-            .filter(|it| it.chars().all(char::is_alphanumeric));
+            .filter(|id| id.chars().all(char::is_alphanumeric));
         ensure!(
             id.is_some(),
             "{} is damaged",
@@ -523,8 +577,9 @@ impl State {
         Ok(folder.path.join(&self.copy))
     }
 
-    fn again(&self, folder: &StateFolder) -> Result<String> {
-        let (state, copy) = (folder.path.join(STATE), self.copy(folder)?);
+    fn how_to_start_again(&self, folder: &StateFolder) -> Result<String> {
+        let state = folder.path.join(STATE);
+        let copy = self.copy(folder)?;
         Ok(format!(
             "To start again, delete only {}. etcd may be wiped, and {} has a copy of the snapshot for --from",
             state.display(),
@@ -539,10 +594,7 @@ impl State {
     }
 
     fn is_completed(&self) -> bool {
-        self.operation
-            .status
-            .as_ref()
-            .is_some_and(|it| it.phase == OperationPhase::Completed)
+        self.operation.phase() == Some(OperationPhase::Completed)
     }
 }
 
@@ -554,12 +606,12 @@ fn awaited(operation: &TalosOperation) -> Option<String> {
             &status.conditions,
             ichor_crds::conditions::WAITING,
         );
-        return waiting.map(|it| it.message.clone());
+        return waiting.map(|condition| condition.message.clone());
     }
     let entry = status
         .machines
         .iter()
-        .find(|it| it.phase == MachineOperationPhase::InProgress)?;
+        .find(|entry| entry.phase == MachineOperationPhase::InProgress)?;
     let step = entry
         .step
         .as_deref()

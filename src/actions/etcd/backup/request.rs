@@ -6,30 +6,31 @@ use ichor_crds::NodeAddress;
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// What to restore. There is no `Debug`.
+/// The arguments of a restore. The type has no `Debug`, because it holds keys.
 #[derive(Default)]
 pub struct Request {
     /// Where the snapshots are.
     pub location: Location,
-    /// Name of the snapshot, instead of the newest.
+    /// The name of the snapshot; `None` for the newest.
     pub snapshot: Option<String>,
-    /// The keys that decrypt it.
+    /// The keys that decrypt the snapshot.
     pub identities: Identities,
-    /// Texts with the objects of the cluster, instead of those beside the snapshot.
+    /// YAML or JSON texts with the cluster's objects. If there are none, the objects that are
+    /// stored with the snapshot are used.
     pub objects: Vec<String>,
-    /// The secrets bundle, if the objects do not have it.
+    /// The text of the secrets bundle, to use instead of the bundle among the objects.
     pub bundle: Option<String>,
-    /// The cluster, if the objects have several.
+    /// The name of the cluster, if the objects contain several clusters.
     pub cluster: Option<String>,
-    /// The control planes, instead of those in the objects.
+    /// The addresses of the control planes. If there are none, those in the objects are used.
     pub control_planes: Vec<NodeAddress>,
-    /// Workers besides those in the objects.
+    /// The addresses of workers, in addition to those in the objects.
     pub workers: Vec<NodeAddress>,
-    /// The disks of new machines.
+    /// The installation disk for each new machine, by its address.
     pub disks: Vec<(NodeAddress, String)>,
-    /// The links of new machines for their static addresses.
+    /// The network link that gets the static addresses of each new machine, by its address.
     pub links: Vec<(NodeAddress, String)>,
-    /// The state folder.
+    /// The folder that keeps the progress and a copy of the snapshot between runs.
     pub folder: PathBuf,
     /// Whether a step that has failed runs again (record 0095).
     pub retry: bool,

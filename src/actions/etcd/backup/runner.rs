@@ -1,4 +1,5 @@
-//! Makes the steps of a restore without a controller: serves their reads, and carries out their actions.
+//! Runs the steps of a restore without a controller: serves their reads, and carries out their
+//! actions.
 
 use super::Saved;
 use super::newer_cas::hand_over;
@@ -31,7 +32,8 @@ pub(super) struct Runner<'a> {
 }
 
 impl Runner<'_> {
-    /// Reads and decides about the current step, and carries out what needs no record.
+    /// Runs the current step of one machine. An action that needs no record is carried out here. An
+    /// order is returned in the result, because the caller must record it first.
     pub(super) async fn step(&self, mut task: Task) -> anyhow::Result<Progress<Fresh>> {
         let result = match decide(&mut task, self).await {
             Ok(Action::None(progress)) => Ok(*progress),
@@ -47,7 +49,8 @@ impl Runner<'_> {
     }
 
     async fn carry_out(&self, task: &Task, action: RestoreAction<Fresh>) -> Result<(), String> {
-        // The Pods of Ichor read its Secret after the mark has restarted them.
+        // Store the newer CAs before the mark. The mark restarts Ichor's Pods, which then read the
+        // Secret with these CAs.
         if matches!(action, RestoreAction::Mark) {
             let handed_over = Box::pin(hand_over(
                 self.client,
@@ -86,7 +89,7 @@ impl Reader<Fresh> for Runner<'_> {
 
 #[async_trait]
 impl RestoreReader<Fresh> for Runner<'_> {
-    /// The status is in a file, which no wipe of etcd can lose.
+    /// Always false: the status of this restore is in a file, so the wipe of etcd cannot lose it.
     async fn is_own_cluster(&self) -> Result<bool, StepError> {
         Ok(false)
     }
@@ -95,7 +98,7 @@ impl RestoreReader<Fresh> for Runner<'_> {
         etcd_host(self.dialer, &self.saved.bundle, &task.machine, None).await
     }
 
-    /// Each run verifies its copy before the first step.
+    /// Always succeeds, because each run verifies its copy of the snapshot before the first step.
     async fn require_snapshot(&self, _: &EtcdRestore) -> Result<(), StepError> {
         Ok(())
     }
@@ -104,7 +107,8 @@ impl RestoreReader<Fresh> for Runner<'_> {
         RestoreImpact::Confirmed
     }
 
-    /// Only the controller knows where an API server has answered before.
+    /// Never reports a problem, because only the controller knows at which port an API server has
+    /// responded before.
     async fn api_server_problem(&self, _: &Task) -> Result<Option<String>, StepError> {
         Ok(None)
     }

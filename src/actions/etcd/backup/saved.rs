@@ -1,4 +1,5 @@
-//! The secrets and objects of a cluster, from the file beside a snapshot or from the files of a user.
+//! The secrets and objects of a cluster, from the file beside a snapshot or from the files of a
+//! user.
 
 use crate::access::keychain::{Keychain, part};
 use crate::access::owner;
@@ -18,42 +19,45 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use serde_json::Value;
 
-/// The objects do not include the Secret with this name.
+/// The error if the objects lack the Secret with the secrets bundle. It holds the name of that
+/// Secret.
 #[derive(Debug, thiserror::Error)]
 #[error("the secrets bundle is in Secret {0}, which is not among the objects; add --bundle FILE")]
 pub struct MissingBundle(pub String);
 
-/// What is known about a cluster. There is no `Debug`.
+/// The saved secrets and objects of a cluster. The type has no `Debug`, because it holds keys.
 pub struct Saved {
-    /// Its secrets bundle.
+    /// The secrets bundle. It also trusts the CAs of the `older` bundle.
     pub bundle: SecretsBundle,
-    /// The text of that bundle.
+    /// The text of the secrets bundle, without the added trust in the `older` bundle.
     pub(super) text: Vec<u8>,
-    /// The bundle among the objects, if the person has given another one.
+    /// The bundle among the objects, if the user has given another bundle that replaces it.
     pub(super) older: Option<Vec<u8>>,
-    /// The same, for configurations.
+    /// The secrets bundle in the form that is used to render configurations.
     pub secrets: Secrets,
-    /// Its objects, if they were saved. Patches have the texts of their Secrets.
+    /// The cluster's objects, if they were saved. A patch that refers to a Secret contains the text
+    /// from that Secret.
     pub objects: Option<ClusterObjects>,
 }
 
 impl Saved {
-    /// Reads texts with objects. `bundle` is the text of the secrets bundle if they do not have it, and `cluster` chooses one of several.
+    /// Parses JSON or YAML texts with objects. `bundle` is the text of a secrets bundle that
+    /// replaces the bundle among the objects. `cluster` selects one of several clusters.
     pub fn parse(texts: &[String], bundle: Option<&str>, cluster: Option<&str>) -> Result<Self> {
         let mut all = Vec::new();
         for text in texts {
-            // The errors of both parsers may quote a Secret.
+            // A parser's error may quote a Secret, so only its line number is reported.
             let documents = serde_json::from_str(text)
-                .map(|it| vec![it])
-                .or_else(|_| serde_saphyr::from_multiple(text));
-            all.extend(items(documents.map_err(|it| {
-                anyhow!("the objects are not valid YAML{}", line(&it))
-            })?));
+                .map(|document| vec![document])
+                .or_else(|_| serde_saphyr::from_multiple(text))
+                .map_err(|error| anyhow!("the objects are not valid YAML{}", at_line(&error)))?;
+            all.extend(items(documents));
         }
         Self::of((!texts.is_empty()).then_some(&all), bundle, cluster)
     }
 
-    /// Does the same for parsed objects, if there are any.
+    /// Like [`Self::parse`], for objects that are already parsed. `objects` is `None` if no objects
+    /// were saved.
     pub fn of(
         objects: Option<&[Value]>,
         bundle: Option<&str>,
@@ -62,10 +66,10 @@ impl Saved {
         let all = objects.unwrap_or_default();
         let mut secrets: Vec<Secret> = of_kind(all, "Secret")?;
         secrets.iter_mut().for_each(merge_string_data);
-        let secret = |name: &str| secrets.iter().find(|it| it.name_any() == name);
+        let secret = |name: &str| secrets.iter().find(|secret| secret.name_any() == name);
         let mut clusters: Vec<TalosCluster> = of_kind(all, "TalosCluster")?;
         let names: Vec<_> = clusters.iter().map(TalosCluster::name_any).collect();
-        clusters.retain(|it| cluster.is_none_or(|name| it.name_any() == name));
+        clusters.retain(|candidate| cluster.is_none_or(|name| candidate.name_any() == name));
         let cluster = match (clusters.pop(), clusters.is_empty()) {
             (None, _) if objects.is_none() => None,
             (Some(cluster), true) => Some(cluster),
@@ -78,7 +82,7 @@ impl Saved {
         };
         let stored = cluster
             .as_ref()
-            .and_then(|it| stored_bundle(it, &secrets).transpose());
+            .and_then(|cluster| stored_bundle(cluster, &secrets).transpose());
         let (bundle, older) = match (bundle, stored) {
             (Some(given), stored) => (given.as_bytes().to_vec(), stored.and_then(Result::ok)),
             (None, Some(stored)) => (stored?, None),
@@ -93,23 +97,20 @@ impl Saved {
         let objects = cluster.map(|cluster| {
             let name = cluster.name_any();
             let mut machines: Vec<TalosMachine> = of_kind(all, "TalosMachine")?;
-            machines.retain(|it| {
-                it.is_approved()
-                    && it
-                        .spec
-                        .cluster_ref
-                        .as_ref()
-                        .is_some_and(|it| it.name == name)
+            machines.retain(|machine| {
+                let cluster_ref = machine.spec.cluster_ref.as_ref();
+                machine.is_approved() && cluster_ref.is_some_and(|reference| reference.name == name)
             });
             let mut patches: Vec<TalosConfigPatch> = of_kind(all, "TalosConfigPatch")?;
-            patches.retain(|it| it.spec.cluster_ref.name == name);
-            for spec in patches.iter_mut().map(|it| &mut it.spec) {
-                // A patch whose Secret is missing stays unread, and no configuration is rendered with it.
-                let text = spec
-                    .secret_ref
-                    .as_ref()
-                    .and_then(|it| patch_text(it, secret(&it.name)).ok());
-                spec.patch = text.unwrap_or_else(|| spec.patch.clone());
+            patches.retain(|patch| patch.spec.cluster_ref.name == name);
+            for spec in patches.iter_mut().map(|patch| &mut patch.spec) {
+                // If the Secret of a patch is missing, the patch stays without its text, and no
+                // configuration is rendered with it.
+                if let Some(reference) = &spec.secret_ref
+                    && let Ok(text) = patch_text(reference, secret(&reference.name))
+                {
+                    spec.patch = text;
+                }
             }
             anyhow::Ok(ClusterObjects {
                 cluster,
@@ -128,19 +129,22 @@ impl Saved {
         })
     }
 
-    /// Returns the bundle without the trust in an older one.
+    /// Returns the secrets bundle without the added trust in the older bundle's CAs.
     pub fn own_bundle(&self) -> Result<SecretsBundle> {
         Ok(SecretsBundle::parse(&self.text)?)
     }
 
-    /// Goes back to these CAs of the older bundle.
+    /// Replaces the CAs that `cas` names with those of the older bundle.
     pub(super) fn keep_older(&mut self, cas: &[String]) -> Result<()> {
-        let Some(older) = self.older.as_deref().filter(|_| !cas.is_empty()) else {
+        if cas.is_empty() {
+            return Ok(());
+        }
+        let Some(older) = self.older.as_deref() else {
             return Ok(());
         };
         for ca in ClusterCa::ALL
             .into_iter()
-            .filter(|ca| cas.iter().any(|it| it == ca.field()))
+            .filter(|ca| cas.iter().any(|field| field == ca.field()))
         {
             self.text = CaPair::read(older, part(ca))?
                 .put_into(&self.text, None)?
@@ -153,55 +157,58 @@ impl Saved {
         Ok(())
     }
 
-    /// Gives new control planes the provider `identity`, unless the snapshot is known to have no unencrypted objects.
+    /// Adds the encryption provider `identity` to the secrets for new control planes, so that they
+    /// can read unencrypted objects. This is skipped only if the snapshot's record shows that the
+    /// cluster did not have this provider.
     pub(super) fn prepare_for(&mut self, snapshot: Option<&RecordedKeys>) {
         if snapshot.is_none_or(|recorded| recorded.identity) {
             self.secrets = self.secrets.with_identity();
         }
     }
 
-    /// Returns what a snapshot of the cluster must show.
+    /// Returns the facts by which a snapshot is verified to belong to this cluster.
     pub fn owner(&self) -> Result<Owner> {
         owner(&self.bundle, &self.secrets)
     }
 }
 
-/// Returns the bundle among the objects, with the CAs that were rotated before they were saved.
+/// Returns the secrets bundle among the objects, updated with the CAs of all rotations that the
+/// saved TalosCluster records. Returns `None` if the objects lack the bundle.
 fn stored_bundle(cluster: &TalosCluster, secrets: &[Secret]) -> Result<Option<Vec<u8>>> {
-    let secret = |name: &str| secrets.iter().find(|it| it.name_any() == name);
+    let secret = |name: &str| secrets.iter().find(|secret| secret.name_any() == name);
     let name = &cluster.spec.secrets_bundle_ref.name;
-    let Some(bundle) = secret(name).and_then(|it| it.data.as_ref()?.get(BUNDLE_KEY)) else {
+    let Some(bundle) = secret(name).and_then(|secret| secret.data.as_ref()?.get(BUNDLE_KEY)) else {
         return Ok(None);
     };
     let mut keychain = Keychain::new(name, bundle.0.clone());
     for name in rotation::secret_names(cluster) {
         keychain.add(secret(name));
     }
-    let bundle = keychain.bundle(cluster.rotated_cas());
-    bundle
+    keychain
+        .bundle(cluster.rotated_cas())
         .context("the objects lack a rotated CA; add --bundle FILE")
         .map(Some)
 }
 
-/// Returns a bundle that also trusts the CAs of an `older` one. A rotation may be unfinished, and the snapshot has the older Kubernetes CA.
+/// Returns `bundle` with added trust in the CAs of the `older` bundle. Machines may still use the
+/// older CAs if a rotation is unfinished, and the snapshot contains the older Kubernetes CA.
 fn trusting(bundle: &str, older: Option<&[u8]>) -> Vec<u8> {
     ClusterCa::ALL
         .into_iter()
         .fold(bundle.as_bytes().to_vec(), |text, ca| {
             let both = older.and_then(|older| {
-                let (own, old) = (
-                    CaPair::read(&text, part(ca)).ok()?,
-                    CaPair::read(older, part(ca)).ok()?,
-                );
+                let own = CaPair::read(&text, part(ca)).ok()?;
+                let old = CaPair::read(older, part(ca)).ok()?;
                 own.put_into(&text, Some(old.certificate())).ok()
             });
-            both.map_or(text, |it| it.as_bytes().to_vec())
+            both.map_or(text, |changed| changed.as_bytes().to_vec())
         })
 }
 
-fn line(error: &serde_saphyr::Error) -> String {
+/// Returns " at line N" for a message, or nothing if the error has no location.
+fn at_line(error: &serde_saphyr::Error) -> String {
     error
         .location()
-        .map(|it| format!(" at line {}", it.line()))
+        .map(|location| format!(" at line {}", location.line()))
         .unwrap_or_default()
 }

@@ -1,9 +1,11 @@
-//! Finds a snapshot in the store of a backup, or at a URL or path. The user's computer reads the store.
+//! Finds a snapshot in the store of a backup, or at a URL or path.
+//!
+//! The store is read from the user's computer, and not through the controller.
 
 use super::Saved;
 use crate::access::store::{Bucket, Identities, Packed, Store};
 use crate::actions::api::error::bounded;
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use ichor_core::backup::{
     File, SNAPSHOTS_MAX, check_none_skipped, is_snapshot, newest, objects_of, prefix,
 };
@@ -14,7 +16,7 @@ use std::io::Read as _;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
-/// Maximum size of the objects of a snapshot, in bytes.
+/// Maximum size of the file with the cluster's objects that is stored with a snapshot, in bytes.
 const OBJECTS_MAX: u64 = 64 << 20;
 
 /// A folder in a bucket, written as `https://HOST/BUCKET/PREFIX`.
@@ -38,7 +40,7 @@ impl FromStr for Url {
         let (scheme, rest) = text
             .trim()
             .split_once("://")
-            .filter(|it| ["https", "http"].contains(&it.0))
+            .filter(|(scheme, _)| ["https", "http"].contains(scheme))
             .ok_or_else(wrong)?;
         let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
         if text.contains(['@', '?', '#']) {
@@ -61,8 +63,9 @@ impl FromStr for Url {
     }
 }
 
-/// Splits a host such as `BUCKET.s3.REGION.amazonaws.com` into the bucket and the service. Only known services are split, because a private one may
-/// be called `minio.s3.example.com`.
+/// Splits a host such as `BUCKET.s3.REGION.amazonaws.com` into the bucket and the service. Only the
+/// hosts of known providers are split, because a private service may have a name such as
+/// `minio.s3.example.com`.
 fn bucket_in_host(host: &str) -> Option<(&str, &str)> {
     const SERVICES: [&str; 4] = [
         ".amazonaws.com",
@@ -70,23 +73,25 @@ fn bucket_in_host(host: &str) -> Option<(&str, &str)> {
         ".scw.cloud",
         ".wasabisys.com",
     ];
-    // The private endpoints of Amazon S3 begin with the word "bucket".
-    let is_known = SERVICES.iter().any(|it| host.ends_with(it)) && !host.contains(".vpce.");
-    let dot = host
-        .rfind(".s3.")
-        .max(host.rfind(".s3-"))
-        .filter(|_| is_known)?;
+    // Skip the VPC endpoints of Amazon S3. Their host names begin with the literal word "bucket",
+    // which is not the name of a bucket.
+    let is_known =
+        SERVICES.iter().any(|service| host.ends_with(service)) && !host.contains(".vpce.");
+    if !is_known {
+        return None;
+    }
+    let dot = host.rfind(".s3.").max(host.rfind(".s3-"))?;
     Some((&host[..dot], &host[dot + 1..]))
 }
 
-/// Where snapshots are, for somebody without an API server.
+/// Where snapshots are stored, as given by a user who has no API server to read a backup from.
 #[derive(Clone, Debug, Default)]
 pub struct Location {
     /// The URL or path of a folder, or of one snapshot.
     pub from: String,
     /// The region of a bucket.
     pub region: Option<String>,
-    /// The CAs of its service, in PEM.
+    /// The CAs of the S3 service, in PEM.
     pub ca: Option<String>,
     /// The access key ID and the secret access key.
     pub keys: [Option<String>; 2],
@@ -94,12 +99,13 @@ pub struct Location {
     pub token: Option<String>,
 }
 
-/// A store, and the snapshot that was chosen in it.
+/// A store from which snapshots are read.
 #[derive(Debug)]
 pub struct Source {
     store: Store,
+    /// The snapshot that the location names, if it names a file instead of a folder.
     name: Option<String>,
-    /// The backup that was named. Others may share its folder.
+    /// The name of the backup whose store this is. Other backups may use the same folder.
     backup: Option<String>,
 }
 
@@ -127,21 +133,22 @@ impl Source {
         })
     }
 
-    /// Opens a location.
+    /// Opens a folder or a single snapshot, on a disk or in a bucket.
     pub fn at(location: &Location) -> Result<Self> {
         if !location.from.contains("://") {
-            let path = PathBuf::from(&location.from);
-            let path = path.canonicalize().with_context(|| {
+            let given = PathBuf::from(&location.from);
+            let path = given.canonicalize().with_context(|| {
                 format!(
                     "reading {} as a path; the URL of a bucket begins with https://",
-                    path.display()
+                    given.display()
                 )
             })?;
-            let name = path
-                .file_name()
-                .filter(|_| !path.is_dir())
-                .map(|it| it.to_string_lossy().into_owned());
-            let folder = path.parent().filter(|_| name.is_some()).unwrap_or(&path);
+            let (folder, name) = match (path.parent(), path.file_name()) {
+                (Some(parent), Some(file)) if !path.is_dir() => {
+                    (parent, Some(file.to_string_lossy().into_owned()))
+                }
+                _ => (path.as_path(), None),
+            };
             return Ok(Self {
                 store: Store::folder(folder)?,
                 name,
@@ -167,7 +174,7 @@ impl Source {
             region: location.region.clone(),
             is_path_style: true,
             keys: [id.trim().to_owned(), key.trim().to_owned()],
-            token: location.token.as_ref().map(|it| it.trim().to_owned()),
+            token: location.token.as_ref().map(|token| token.trim().to_owned()),
             ca: location.ca.clone(),
             allow_local_addresses: true,
         };
@@ -178,6 +185,7 @@ impl Source {
         })
     }
 
+    /// Opens a folder on a disk.
     pub(super) fn folder(path: &Path) -> Result<Self> {
         Ok(Self {
             store: Store::folder(path)?,
@@ -190,24 +198,19 @@ impl Source {
     pub async fn list(&self) -> Result<Vec<File>> {
         let mut files = self.store.list(|_| true, &[], SNAPSHOTS_MAX).await?;
         files.retain(|file| self.name.as_ref().is_none_or(|name| *name == file.name));
-        let folders = if files.is_empty() {
-            self.store.folders().await?
+        if !files.is_empty() {
+            return Ok(files);
+        }
+        let folders = self.store.folders().await?;
+        let hint = if folders.is_empty() {
+            String::new()
         } else {
-            Vec::new()
-        };
-        let hint = (!folders.is_empty()).then(|| {
             format!(
                 "; it has the folders {}",
                 ichor_core::common::text::listed(&folders)
             )
-        });
-        ensure!(
-            !files.is_empty(),
-            "{} has no snapshot{}",
-            self.store.place(),
-            hint.unwrap_or_default()
-        );
-        Ok(files)
+        };
+        bail!("{} has no snapshot{hint}", self.store.place())
     }
 
     /// Whether the store has a snapshot and its record.
@@ -235,7 +238,8 @@ impl Source {
     }
 }
 
-/// Reads the file with the objects of a snapshot as it is stored, if there is one.
+/// Reads the file with the cluster's objects that is stored with a snapshot, without decrypting it.
+/// Returns `None` if there is no such file.
 pub(super) async fn stored_objects(snapshot: &Packed) -> Result<Option<Vec<u8>>> {
     Ok(snapshot
         .store
@@ -244,7 +248,7 @@ pub(super) async fn stored_objects(snapshot: &Packed) -> Result<Option<Vec<u8>>>
 }
 
 impl Saved {
-    /// Reads the text of the objects that Ichor has stored with an encrypted snapshot.
+    /// Reads and decrypts the cluster's objects that Ichor has stored with an encrypted snapshot.
     pub async fn text_of(snapshot: &Packed) -> Result<Option<String>> {
         let Some(stored) = stored_objects(snapshot).await? else {
             return Ok(None);
@@ -253,7 +257,7 @@ impl Saved {
         let read = snapshot
             .identities
             .open(&stored[..])
-            .and_then(|it| Ok(it.take(OBJECTS_MAX).read_to_string(&mut text)?));
+            .and_then(|plain| Ok(plain.take(OBJECTS_MAX).read_to_string(&mut text)?));
         read.with_context(|| format!("the objects of snapshot {} cannot be used", snapshot.name))?;
         Ok(Some(text))
     }
@@ -277,7 +281,7 @@ mod tests {
             ("https://id:secret@backups.s3.amazonaws.com/prod", "must be the endpoint"),
             ("https://s3.example.com", "must be the endpoint"),
         ] {
-            let got = text.parse::<Url>().map_or_else(|why| why, |it| format!("bucket {}", it.bucket));
+            let got = text.parse::<Url>().map_or_else(|why| why, |url| format!("bucket {}", url.bucket));
             assert!(got.contains(want), "{text}: {got}");
         }
     }

@@ -1,4 +1,5 @@
-//! Finds the machines of a restore from the command line. Nothing is sent or stored.
+//! Finds and checks the machines for a restore from the command line. No machine is changed, and
+//! nothing is stored.
 
 use super::Saved;
 use super::newcomer::{self, Succession, retargeted};
@@ -10,6 +11,7 @@ use crate::actions::config::ClusterObjects;
 use crate::runtime::clock;
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::join_all;
+use ichor_core::MachineExt as _;
 use ichor_core::backup::{KEYS_NOT_RUNNING, RecordedKeys};
 use ichor_core::cluster::vip;
 use ichor_core::cluster::volumes::Wipe;
@@ -22,12 +24,13 @@ use ichor_talos::{Connection, Dialer, MachineType};
 use kube::ResourceExt as _;
 use serde_json::json;
 
-/// The cluster as it is now.
+/// The current state of the cluster that is to be restored.
 pub(super) struct Survey {
     pub cluster: TalosCluster,
     /// The control planes of the restore, and the workers.
     pub machines: Vec<TalosMachine>,
-    /// The new machines among them.
+    /// The machines in maintenance mode that replace lost control planes. They are also in
+    /// `machines`.
     pub newcomers: Vec<(Succession, Candidate)>,
     /// The control planes in the objects that are not part of the restore.
     pub gone: Vec<String>,
@@ -45,8 +48,10 @@ struct Member {
     hostname: Option<String>,
 }
 
+/// What responds at the address of a control plane.
 enum Found {
     Member(Member),
+    /// A machine in maintenance mode.
     New(Box<Maintenance>),
 }
 
@@ -54,6 +59,7 @@ fn address_of(machine: &TalosMachine) -> Option<NodeAddress> {
     machine.dial_endpoint()?.parse().ok()
 }
 
+/// Connects to a machine with the cluster's credentials, and reads its identity and role.
 async fn member(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<Member> {
     let connection = dialer
         .connect(address.ip(), &credential(&saved.bundle)?)
@@ -76,6 +82,8 @@ async fn member(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<
     })
 }
 
+/// Finds out what runs at the address of a control plane. Fails unless it is a control plane of
+/// this cluster or a machine in maintenance mode.
 async fn find(dialer: &Dialer, saved: &Saved, address: NodeAddress) -> Result<Found> {
     match member(dialer, saved, address).await {
         Ok(member) if member.role == MachineRole::Worker => {
@@ -101,10 +109,13 @@ pub(super) async fn survey(
     request: &Request,
     keys: Option<&RecordedKeys>,
 ) -> Result<Survey> {
-    let known = saved.objects.iter().flat_map(|it| &it.machines).cloned();
-    let (mut old, mut workers): (Vec<_>, Vec<_>) =
-        known.partition(|it| it.spec.role == Some(MachineRole::ControlPlane));
-    old.sort_by_key(|it| it.spec.hostname.clone());
+    let known = saved
+        .objects
+        .iter()
+        .flat_map(|objects| &objects.machines)
+        .cloned();
+    let (mut old, mut workers): (Vec<_>, Vec<_>) = known.partition(TalosMachine::is_control_plane);
+    old.sort_by_key(|machine| machine.spec.hostname.clone());
     let mut listed = request.control_planes.clone();
     if listed.is_empty() {
         listed.extend(old.iter().filter_map(address_of));
@@ -113,15 +124,13 @@ pub(super) async fn survey(
         !listed.is_empty(),
         "no objects say where the control planes are; add --control-planes ADDRESS,..."
     );
-    let (mut members, mut new, others) = (
-        Vec::new(),
-        Vec::new(),
-        old.iter().filter_map(address_of).collect::<Vec<_>>(),
-    );
-    for (address, found) in listed
+    let others: Vec<_> = old.iter().filter_map(address_of).collect();
+    let mut members = Vec::new();
+    let mut new = Vec::new();
+    let reads = listed
         .iter()
-        .zip(join_all(listed.iter().map(|it| Box::pin(find(dialer, saved, *it)))).await)
-    {
+        .map(|address| Box::pin(find(dialer, saved, *address)));
+    for (address, found) in listed.iter().zip(join_all(reads).await) {
         match found? {
             Found::Member(member) => members.push((*address, member)),
             Found::New(seen) => new.push((*address, seen)),
@@ -136,7 +145,7 @@ pub(super) async fn survey(
 
     let cluster = match (&saved.objects, members.first()) {
         (Some(objects), _) => objects.cluster.clone(),
-        (None, Some((_, member))) if new.is_empty() => described(&member.connection).await?,
+        (None, Some((_, member))) if new.is_empty() => read_cluster(&member.connection).await?,
         (None, _) => bail!(
             "a machine in maintenance mode needs a configuration. Add --objects FILE, or use talosctl apply-config first"
         ),
@@ -146,16 +155,16 @@ pub(super) async fn survey(
     for (address, member) in &members {
         let known = old
             .iter()
-            .position(|it| is_same(it, &member.identity))
-            .map(|at| old.remove(at));
-        let mut machine = at(known, &cluster, *address, member)?;
-        note_settings(
+            .position(|machine| is_same(machine, &member.identity))
+            .map(|index| old.remove(index));
+        let mut machine = machine_at(known, &cluster, *address, member)?;
+        set_status_from_configuration(
             &mut machine,
             member.connection.configuration().await?.as_deref(),
         );
         if let Some(node) = node_of(&machine) {
             let added = add_to_restore(&mut wipe, node, &member.connection).await;
-            added.map_err(|it| anyhow!("{address}: {}", it.message()))?;
+            added.map_err(|error| anyhow!("{address}: {}", error.message()))?;
         }
         machines.push(machine);
     }
@@ -167,15 +176,22 @@ pub(super) async fn survey(
         Some(objects) => newcomer::plan((objects, &saved.secrets), &mut old, &new, request)?,
         None => Vec::new(),
     };
-    machines.extend(newcomers.iter().map(|it| it.1.machine.clone()));
+    machines.extend(
+        newcomers
+            .iter()
+            .map(|(_, candidate)| candidate.machine.clone()),
+    );
     if let Some(objects) = &saved.objects {
-        let successions: Vec<_> = newcomers.iter().map(|it| it.0.clone()).collect();
+        let successions: Vec<_> = newcomers
+            .iter()
+            .map(|(succession, _)| succession.clone())
+            .collect();
         let planned = retargeted(objects, &successions);
         let (remaining, added) = machines.split_at_mut(members.len());
         for machine in added {
             let (rendered, _) = planned.objects(machine).first(&saved.secrets)?;
             check_keys(&Config::parse(rendered.text())?, remaining, keys)?;
-            note_settings(machine, Some(rendered.text()));
+            set_status_from_configuration(machine, Some(rendered.text()));
         }
         check_endpoint(objects, &machines)?;
     }
@@ -187,17 +203,11 @@ pub(super) async fn survey(
             member.role == MachineRole::Worker,
             "{address} is a control plane; list it in --control-planes"
         );
-        workers.retain(|it| !is_same(it, &member.identity));
-        workers.push(at(None, &cluster, *address, &member)?);
+        workers.retain(|worker| !is_same(worker, &member.identity));
+        workers.push(machine_at(None, &cluster, *address, &member)?);
     }
     machines.append(&mut workers);
-    for (index, machine) in machines.iter().enumerate() {
-        let name = machine.name_any();
-        ensure!(
-            machines[..index].iter().all(|it| it.name_any() != name),
-            "machine {name} is listed twice"
-        );
-    }
+    check_unique_names(&machines)?;
     Ok(Survey {
         cluster,
         machines,
@@ -208,8 +218,22 @@ pub(super) async fn survey(
     })
 }
 
-/// Fails if the cluster has other CAs than the restore. If no control plane is left, the workers show that. Returns a warning for
-/// each machine whose CA cannot be read.
+/// Fails if two machines have the same name.
+fn check_unique_names(machines: &[TalosMachine]) -> Result<()> {
+    for (index, machine) in machines.iter().enumerate() {
+        let name = machine.name_any();
+        ensure!(
+            machines[..index]
+                .iter()
+                .all(|earlier| earlier.name_any() != name),
+            "machine {name} is listed twice"
+        );
+    }
+    Ok(())
+}
+
+/// Fails if the control planes have other CAs than the restore. If no control plane is left, a
+/// worker is checked instead. Returns a warning for each machine whose CA cannot be read.
 async fn check_cas(
     dialer: &Dialer,
     saved: &Saved,
@@ -226,18 +250,25 @@ async fn check_cas(
     let read = join_all(
         workers
             .iter()
-            .map(|it| Box::pin(member(dialer, saved, *it))),
+            .map(|address| Box::pin(member(dialer, saved, *address))),
     )
     .await;
     let mut read = workers.iter().zip(read);
-    if let Some((address, worker)) = read.find_map(|(address, it)| Some((address, it.ok()?))) {
+    if let Some((address, worker)) =
+        read.find_map(|(address, result)| Some((address, result.ok()?)))
+    {
         return check_ca(saved, *address, &worker).await.map(Vec::from_iter);
     }
-    let probes = join_all(workers.iter().map(|it| Box::pin(patiently(dialer, *it)))).await;
+    let probes = join_all(
+        workers
+            .iter()
+            .map(|address| Box::pin(patiently(dialer, *address))),
+    )
+    .await;
     match workers
         .iter()
         .zip(probes)
-        .find(|it| matches!(it.1, Probe::Configured))
+        .find(|(_, probe)| matches!(probe, Probe::Configured))
     {
         Some((address, _)) => bail!(
             "worker {address} does not accept the secrets of this cluster. {REMEDY}. If it has left the cluster, switch it off"
@@ -251,7 +282,9 @@ async fn check_ca(saved: &Saved, address: NodeAddress, member: &Member) -> Resul
     newer_cas::check(&saved.bundle, address, config.as_deref(), clock::now())
 }
 
-/// Fails if a control plane runs that is not `listed`. It may be one of the `others`, or one that the `members` have discovered.
+/// Fails if a control plane of the cluster still runs but is not `listed`, because it would keep
+/// the old etcd. The check tries the addresses in `others`, and the control planes that the
+/// `members` have discovered.
 async fn check_none_left_out(
     dialer: &Dialer,
     saved: &Saved,
@@ -267,23 +300,23 @@ async fn check_none_left_out(
             .into_iter();
         others.extend(
             discovered
-                .filter(|it| it.control_plane)
-                .flat_map(|it| it.addresses)
+                .filter(|peer| peer.control_plane)
+                .flat_map(|peer| peer.addresses)
                 .map(NodeAddress::from),
         );
     }
-    others.retain(|it| !listed.contains(it));
+    others.retain(|address| !listed.contains(address));
     others.sort_unstable();
     others.dedup();
-    for (address, other) in others
+    let reads = others
         .iter()
-        .zip(join_all(others.iter().map(|it| Box::pin(member(dialer, saved, *it)))).await)
-    {
-        let is_left_out = |it: Member| {
-            it.role == MachineRole::ControlPlane
+        .map(|address| Box::pin(member(dialer, saved, *address)));
+    for (address, other) in others.iter().zip(join_all(reads).await) {
+        let is_left_out = |found: Member| {
+            found.role == MachineRole::ControlPlane
                 && members
                     .iter()
-                    .all(|listed| listed.1.identity != it.identity)
+                    .all(|(_, included)| included.identity != found.identity)
         };
         ensure!(
             !other.is_ok_and(is_left_out),
@@ -293,14 +326,16 @@ async fn check_none_left_out(
     Ok(())
 }
 
-/// Fails if none of the control planes of the restore can answer at the endpoint [endpoint-survives].
+/// Fails if no control plane of the restore would respond at the cluster's endpoint
+/// [endpoint-survives].
 fn check_endpoint(objects: &ClusterObjects, control_planes: &[TalosMachine]) -> Result<()> {
     let cluster = &objects.cluster;
     if let Some(why) = vip::missing_in_restore(cluster, &objects.patches, control_planes) {
         bail!(why);
     }
     let host = host_of(&cluster.spec.endpoint);
-    let has_host = |it: &TalosMachine| addresses(it).any(|it| it.to_string() == host);
+    let has_host =
+        |machine: &TalosMachine| addresses(machine).any(|address| address.to_string() == host);
     ensure!(
         !objects.machines.iter().any(has_host) || control_planes.iter().any(has_host),
         "the endpoint of the cluster is {host}, so one of the control planes must have this address"
@@ -308,7 +343,8 @@ fn check_endpoint(objects: &ClusterObjects, control_planes: &[TalosMachine]) -> 
     Ok(())
 }
 
-/// Fails if a new control plane would lack encryption keys or issuers of those that remain [keys-never-change].
+/// Fails if the configuration of a new control plane lacks the snapshot's token issuers, or the
+/// encryption keys or issuers of the `remaining` control planes [keys-never-change].
 fn check_keys(new: &Config, remaining: &[TalosMachine], keys: Option<&RecordedKeys>) -> Result<()> {
     ensure!(
         !keys.is_some_and(|keys| keys.loses_issuers(new)),
@@ -329,21 +365,24 @@ fn check_keys(new: &Config, remaining: &[TalosMachine], keys: Option<&RecordedKe
     Ok(())
 }
 
-/// Writes the virtual addresses and the encryption of a configuration into the status, as the controller does [endpoint-survives].
-fn note_settings(machine: &mut TalosMachine, configuration: Option<&str>) {
-    let config = configuration.and_then(|it| Config::parse(it).ok());
+/// Writes the virtual addresses and the encryption settings of a configuration into the machine's
+/// status, as the controller does [endpoint-survives].
+fn set_status_from_configuration(machine: &mut TalosMachine, configuration: Option<&str>) {
+    let config = configuration.and_then(|text| Config::parse(text).ok());
     let addresses = config.iter().flat_map(network::virtual_addresses);
     let status = machine.status.get_or_insert_default();
-    status.virtual_addresses = addresses.map(|it| it.to_string()).collect();
+    status.virtual_addresses = addresses.map(|address| address.to_string()).collect();
     status.cluster_settings = config.iter().flat_map(encryption::report).collect();
-    // Only the snapshot says whether there are unencrypted objects after the restore.
+    // Leave out whether the machine has the provider `identity`. Whether unencrypted objects exist
+    // after the restore depends only on the snapshot.
     status
         .cluster_settings
         .retain(|entry| entry.setting != encryption::IDENTITY);
 }
 
-/// Returns the object of a machine at its current address.
-fn at(
+/// Returns the TalosMachine of a member, with `address` as its endpoint and without a status. The
+/// object is `known` if the saved objects have it, and is built from the member otherwise.
+fn machine_at(
     known: Option<TalosMachine>,
     cluster: &TalosCluster,
     address: NodeAddress,
@@ -353,26 +392,37 @@ fn at(
         serde_json::from_value(json!({
             "metadata": {"name": member.identity.uuid.to_lowercase()},
             "spec": {
-                "identity": member.identity, "approval": "Approved", "role": member.role, "hostname": member.hostname,
+                "identity": member.identity,
+                "approval": "Approved",
+                "role": member.role,
+                "hostname": member.hostname,
                 "clusterRef": {"name": cluster.name_any()},
             },
         }))
     };
     let mut machine = known.map_or_else(new, Ok)?;
-    (machine.spec.endpoint, machine.status) = (Some(address.to_string()), None);
+    machine.spec.endpoint = Some(address.to_string());
+    machine.status = None;
     Ok(machine)
 }
 
-/// Returns the cluster of a control plane, as far as a restore needs it.
-async fn described(connection: &Connection) -> Result<TalosCluster> {
+/// Builds a TalosCluster from the configuration of a control plane. Only the fields that a restore
+/// needs have values.
+async fn read_cluster(connection: &Connection) -> Result<TalosCluster> {
     let (info, text) = tokio::try_join!(connection.cluster_info(), connection.configuration())?;
-    let config = text.and_then(|it| Config::parse(&it).ok());
+    let config = text.and_then(|text| Config::parse(&text).ok());
     let endpoint = config.as_ref().and_then(network::endpoint);
     let (info, endpoint) = info.zip(endpoint).context(
         "the configuration of the first control plane has no name or endpoint of its cluster",
     )?;
     Ok(serde_json::from_value(json!({
         "metadata": {"name": info.name},
-        "spec": {"endpoint": endpoint, "talosVersion": "", "kubernetesVersion": "", "secretsBundleRef": {"name": ""}, "kubernetesAccess": "bundle"},
+        "spec": {
+            "endpoint": endpoint,
+            "talosVersion": "",
+            "kubernetesVersion": "",
+            "secretsBundleRef": {"name": ""},
+            "kubernetesAccess": "bundle",
+        },
     }))?)
 }
