@@ -5,7 +5,8 @@ use ichor_crds::TalosCluster;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::collections::BTreeMap;
 
-/// Returns a line for each day on which CAs expire, the earliest first.
+/// Returns a row with one line for each day on which CAs expire, the earliest first. Returns `None`
+/// if no expiry is known.
 pub(super) fn expiry(authorities: &BTreeMap<String, Time>) -> Option<Row> {
     let mut days: BTreeMap<String, Vec<String>> = BTreeMap::new();
     for (name, Time(end)) in authorities {
@@ -19,7 +20,7 @@ pub(super) fn expiry(authorities: &BTreeMap<String, Time>) -> Option<Row> {
     })
 }
 
-/// Returns a line for each rotated CA.
+/// Returns a row with one line for each rotated CA, or `None` if no CA was rotated.
 pub(super) fn rotated(cluster: &TalosCluster) -> Option<Row> {
     let lines = cluster.rotated_cas().all().map(|(ca, rotation)| {
         let unfinished = rotation

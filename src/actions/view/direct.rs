@@ -1,4 +1,4 @@
-//! The view of a machine for which no object was read.
+//! Describes a machine from its Talos API alone, without reading a TalosMachine.
 
 use super::{View, failing_service, vitals_rows};
 use crate::actions::config::ConfigError;
@@ -8,12 +8,12 @@ use crate::runtime::clock;
 use ichor_core::common::text::remote;
 use ichor_talos::{ApiServer, Connection};
 
-/// Reads what the machine reports about itself.
+/// Reads the version, the readiness and the vitals from the machine, and builds its view.
 pub async fn direct_view(connection: Connection, namespace: &str) -> Result<View, ConfigError> {
     let address = connection.address();
     let node = connection.node_name().await?;
     let mut rows = vec![row("address", address.to_string())];
-    rows.extend(node.as_deref().map(|it| row("node", remote(it))));
+    rows.extend(node.as_deref().map(|name| row("node", remote(name))));
     rows.push(row("talos", remote(&connection.version().await?.tag)));
     if let Some(readiness) = connection.readiness().await? {
         rows.push(row(
@@ -24,14 +24,16 @@ pub async fn direct_view(connection: Connection, namespace: &str) -> Result<View
             .unmet
             .iter()
             .map(|(name, why)| remote(&format!("{name}: {why}")));
-        rows.extend(unmet.map(|it| paragraph("unmet", &it)));
+        rows.extend(unmet.map(|text| paragraph("unmet", &text)));
     }
-    // Talos shows the definition of the Pod only to an administrator.
+    // Talos shows the definition of the API server's Pod only to an administrator, so an error here
+    // only makes its state unknown.
     let api_server = connection
         .api_server(node.as_deref().unwrap_or_default(), clock::now())
         .await;
     let vitals = Monitor::start(connection).await?.read().await?;
-    if vitals.services.iter().any(|it| it.id == "etcd") {
+    // Only a control plane runs etcd, and only a control plane has an API server.
+    if vitals.services.iter().any(|service| service.id == "etcd") {
         let state = match api_server {
             Ok(ApiServer::Ready) => "its container runs",
             Ok(ApiServer::NotReady) => "not ready",

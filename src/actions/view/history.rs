@@ -1,4 +1,4 @@
-//! The last operations on a machine, and who asked for them.
+//! Lists the last operations on a machine, and who requested them.
 
 use crate::actions::api::object::{self, of_cluster};
 use crate::actions::operation::{about, word};
@@ -11,35 +11,42 @@ use kube::{Client, ResourceExt as _};
 /// Number of operations that are shown.
 const SHOWN: usize = 5;
 
-/// Returns the row with the last operations on a machine; `None` if there are none, or the user may not list them.
+/// Returns the row with the last operations on a machine. Returns `None` if there are none, or if
+/// they cannot be listed.
 pub async fn last_operations(client: &Client, machine: &TalosMachine) -> Option<Row> {
     let selector = of_cluster(&machine.spec.cluster_ref.as_ref()?.name);
     let stored = object::list::<TalosOperation>(client, &machine.namespace()?, &selector).await;
-    let all = stored
+    let operations = stored
         .ok()?
         .into_iter()
-        .filter_map(|it| it.try_parse().ok());
-    history(&machine.name_any(), all.collect())
+        .filter_map(|object| object.try_parse().ok());
+    history(&machine.name_any(), operations.collect())
 }
 
 fn history(machine: &str, mut operations: Vec<TalosOperation>) -> Option<Row> {
-    operations.sort_by_key(|it| std::cmp::Reverse(it.creation_timestamp()));
-    let entries = operations.iter().filter_map(|it| entry(machine, it));
-    let entries: Vec<_> = entries.take(SHOWN).collect();
+    operations.sort_by_key(|operation| std::cmp::Reverse(operation.creation_timestamp()));
+    let entries: Vec<_> = operations
+        .iter()
+        .filter_map(|operation| describe(machine, operation))
+        .take(SHOWN)
+        .collect();
     (!entries.is_empty()).then_some(Row {
         label: "operations",
         values: Values::Described(entries),
     })
 }
 
-fn entry(machine: &str, operation: &TalosOperation) -> Option<(String, String)> {
+/// Returns an operation's name and a description of it. Returns `None` if the operation does not
+/// involve the machine, or has skipped it.
+fn describe(machine: &str, operation: &TalosOperation) -> Option<(String, String)> {
     let status = operation.status.clone().unwrap_or_default();
-    let own = status.machines.iter().find(|it| it.name == machine);
-    let is_skipped = own.is_some_and(|it| it.phase == MachineOperationPhase::Held);
-    if is_skipped || own.is_none() && about(operation) != Some(machine) {
+    let own_entry = status.machines.iter().find(|entry| entry.name == machine);
+    let is_skipped = own_entry.is_some_and(|entry| entry.phase == MachineOperationPhase::Held);
+    let is_involved = own_entry.is_some() || about(operation) == Some(machine);
+    if is_skipped || !is_involved {
         return None;
     }
-    let started = own.and_then(|it| it.started_at.clone());
+    let started = own_entry.and_then(|entry| entry.started_at.clone());
     let time = minute(started.or(operation.creation_timestamp())?.0);
     let user = requester(&operation.metadata).unwrap_or_else(|| "an unknown user".to_owned());
     let text = format!("{time}, by {user}, {}", word(operation));

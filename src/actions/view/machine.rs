@@ -145,38 +145,59 @@ fn has_other_image(machine: &TalosMachine) -> bool {
     statuses.any(|it| if_true(&it.conditions, VERSIONS_DIFFER).is_some())
 }
 
-/// Describes what an image adds to Talos. Only its schematic names an overlay and kernel arguments.
+/// The parts that an image adds to Talos. The texts come from the machine, and are not escaped.
+#[derive(Debug)]
+pub struct ImageContent {
+    /// The names of the system extensions.
+    pub extensions: Vec<String>,
+    /// The name of the overlay.
+    pub overlay: Option<String>,
+    /// The extra kernel arguments.
+    pub kernel_arguments: Vec<String>,
+}
+
+impl ImageContent {
+    /// Reads the content of an image. Only the schematic names the overlay and the kernel
+    /// arguments, so both are empty if the image has no readable schematic.
+    pub fn of(image: &BootImage) -> Self {
+        let schematic = image
+            .definition
+            .as_deref()
+            .and_then(|definition| Schematic::parse(definition).ok())
+            .unwrap_or_default();
+        // Talos lists the index of kernel modules as an extension.
+        let extensions = image
+            .extensions
+            .iter()
+            .filter(|name| *name != "modules.dep");
+        Self {
+            extensions: extensions.cloned().collect(),
+            overlay: schematic.overlay().map(str::to_owned),
+            kernel_arguments: schematic.kernel_arguments().to_vec(),
+        }
+    }
+}
+
+/// Returns the rows for the extensions, the overlay and the kernel arguments of an image.
 fn image(runs: &BootImage, is_outdated: bool) -> Vec<rows::Row> {
-    let schematic = runs
-        .definition
-        .as_deref()
-        .and_then(|it| Schematic::parse(it).ok());
-    let schematic = schematic.unwrap_or_default();
-    // Talos lists the index of kernel modules as an extension.
-    let extensions = runs.extensions.iter().filter(|it| *it != "modules.dep");
-    let mut extensions: Vec<_> = extensions.map(String::as_str).collect();
-    if extensions.is_empty() {
-        extensions.push(if is_outdated {
+    let mut content = ImageContent::of(runs);
+    if content.extensions.is_empty() {
+        let placeholder = if is_outdated {
             "none yet"
         } else {
             "none; to add one, list it in spec.schematic of the cluster, and upgrade"
-        });
+        };
+        content.extensions.push(placeholder.to_owned());
     }
-    let all: [(_, Vec<_>); 3] = [
-        ("extensions", extensions),
-        ("overlay", schematic.overlay().into_iter().collect()),
-        (
-            "kernel",
-            schematic
-                .kernel_arguments()
-                .iter()
-                .map(String::as_str)
-                .collect(),
-        ),
+    let parts: [(_, Vec<String>); 3] = [
+        ("extensions", content.extensions),
+        ("overlay", content.overlay.into_iter().collect()),
+        ("kernel", content.kernel_arguments),
     ];
-    let present = all.into_iter().filter(|(_, names)| !names.is_empty());
-    present
-        .map(|(label, names)| list(label, names.into_iter().map(visible)))
+    parts
+        .into_iter()
+        .filter(|(_, names)| !names.is_empty())
+        .map(|(label, names)| list(label, names.iter().map(String::as_str).map(visible)))
         .collect()
 }
 

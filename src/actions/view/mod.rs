@@ -17,7 +17,7 @@ pub use change::machine_view_with_change;
 pub use cluster::{agenda_lines, cluster_view, versions_cell};
 pub use direct::direct_view;
 pub use history::last_operations;
-pub use machine::{machine_rows, machine_view, next_with_logs};
+pub use machine::{ImageContent, machine_rows, machine_view, next_with_logs};
 pub use operation::operation_view;
 pub use vitals::{failing_service, vitals_rows};
 

@@ -1,4 +1,4 @@
-//! The view of what a machine reports about itself.
+//! Formats the vitals that a machine reports: its load, its disk use and its services.
 
 use crate::actions::machine::live::{Vitals, is_failing};
 use crate::actions::text::rows::{Row, Values, list, paragraph, row, size};
@@ -17,48 +17,54 @@ pub fn vitals_rows(vitals: &Vitals, now: Timestamp) -> Vec<Row> {
     ));
     let memory = usage(load.memory, load.memory_available, binary_size);
     rows.push(row("memory", memory));
-    let disks = vitals.disks.iter().map(|it| {
-        let usage = usage(it.size, it.available, size);
-        (it.path.clone(), format!("{usage} on {}", it.device))
+    let disks = vitals.disks.iter().map(|disk| {
+        let usage = usage(disk.size, disk.available, size);
+        (disk.path.clone(), format!("{usage} on {}", disk.device))
     });
     rows.push(Row {
         label: "disk use",
         values: Values::Described(disks.collect()),
     });
-    let (failing, others): (Vec<_>, Vec<_>) = vitals.services.iter().partition(|it| is_failing(it));
-    rows.push(list("services", others.into_iter().map(service)));
+    let (failing, others): (Vec<_>, Vec<_>) = vitals
+        .services
+        .iter()
+        .partition(|service| is_failing(service));
+    rows.push(list("services", others.into_iter().map(service_label)));
     for service in &failing {
         let text = format!("{} ({}): {}", service.id, service.state, service.event);
         rows.push(paragraph("failing", &text));
     }
-    for found in &vitals.diagnostics {
-        let text = format!("{}\n{}", found.message, found.details.join("\n"));
+    for diagnostic in &vitals.diagnostics {
+        let text = format!("{}\n{}", diagnostic.message, diagnostic.details.join("\n"));
         rows.push(paragraph("diagnostic", text.trim_end()));
     }
-    rows.extend(vitals.missing.iter().map(|it| paragraph("warning", it)));
+    rows.extend(vitals.missing.iter().map(|text| paragraph("warning", text)));
     rows
 }
 
-/// Returns the step for the first service that fails. `machine` are the words by which a command finds the machine.
+/// Suggests the command that shows the log of the first failing service. `machine` holds the
+/// arguments that select the machine in that command.
 pub fn failing_service(vitals: &Vitals, machine: &str) -> Option<Step> {
-    let mut services = vitals.services.iter();
-    let id = &services
-        .find(|service| is_failing(service) && is_plain(&service.id))?
-        .id;
+    let failing = vitals
+        .services
+        .iter()
+        .find(|service| is_failing(service) && is_plain(&service.id))?;
+    let id = &failing.id;
     Some(Step::ichor(
         format!("To see why {id} fails"),
         format!("machine logs {machine} {id} --tail 50"),
     ))
 }
 
-fn service(service: &ServiceState) -> String {
+/// Returns a service's name, with its state unless it is running.
+fn service_label(service: &ServiceState) -> String {
     match service.state.as_str() {
         "Running" => service.id.clone(),
         state => format!("{} ({state})", service.id),
     }
 }
 
-/// `3d 4h, since 2026-12-01 08:00 UTC`
+/// Formats an uptime, such as `3d 4h, since 2026-12-01 08:00 UTC`.
 fn uptime(boot: Timestamp, now: Timestamp) -> String {
     let minutes = now.duration_since(boot).as_mins().max(0);
     let time = match (minutes / 1440, minutes / 60 % 24, minutes % 60) {
@@ -69,13 +75,14 @@ fn uptime(boot: Timestamp, now: Timestamp) -> String {
     format!("{time}, since {}", minute(boot))
 }
 
-/// `20% of 21.4 GB`
-fn usage(all: u64, available: u64, in_units: fn(u64) -> String) -> String {
-    let used = u128::from(all.saturating_sub(available));
-    let percent = (used * 100).checked_div(all.into()).unwrap_or_default();
-    format!("{percent}% of {}", in_units(all))
+/// Formats the used share of a total, such as `20% of 21.4 GB`.
+fn usage(total: u64, available: u64, in_units: fn(u64) -> String) -> String {
+    let used = u128::from(total.saturating_sub(available));
+    let percent = (used * 100).checked_div(total.into()).unwrap_or_default();
+    format!("{percent}% of {}", in_units(total))
 }
 
+/// Formats a size in GiB, rounded down to one decimal place.
 fn binary_size(bytes: u64) -> String {
     let tenths = (u128::from(bytes) * 10) >> 30;
     format!("{}.{} GiB", tenths / 10, tenths % 10)

@@ -1,4 +1,5 @@
-//! Reduces each kind of object to what the overview needs. These functions are pure.
+//! Assesses each kind of object, and reduces it to the digest that the overview needs. These
+//! functions are pure.
 
 use crate::actions::api::conditions::{find, if_true};
 use crate::actions::machine::reclaim;
@@ -8,7 +9,7 @@ use ichor_core::overview::{
     Activities, Agenda, Assessment, ClusterDigest, Digest, Item, Level, MachineDigest, SCHEDULED,
     operation_steps, revert,
 };
-use ichor_core::{InPart, cluster::access};
+use ichor_core::{InPart, OperationExt as _, cluster::access};
 use ichor_crds::conditions::{CHANGE_FAILED, MACHINE_OFF, OVERDUE, reclaim as cause};
 use ichor_crds::conditions::{READY, STALE, WAITING, machine as reason};
 use ichor_crds::{
@@ -23,10 +24,10 @@ pub trait Assessed: InPart {
     /// The name of the kind.
     const KIND: &'static str;
 
-    /// Returns what the overview keeps of the object.
+    /// Returns the part of the object that the overview keeps.
     fn digest(&self, now: Timestamp) -> Digest;
 
-    /// Adds the coming work of the object. Most kinds have none.
+    /// Adds the object's upcoming work to the agenda. Most kinds have none.
     fn add_work(&self, _: &mut Agenda) {}
 }
 
@@ -38,10 +39,10 @@ impl Assessed for TalosCluster {
     }
 
     fn add_work(&self, agenda: &mut Agenda) {
-        let upcoming = self.status.iter().flat_map(|it| &it.upcoming);
-        let subjects = upcoming.map(|it| match &it.version {
-            Some(version) => format!("{} {version}", operation::kind_title(it.kind)),
-            None => operation::kind_title(it.kind),
+        let upcoming = self.status.iter().flat_map(|status| &status.upcoming);
+        let subjects = upcoming.map(|work| match &work.version {
+            Some(version) => format!("{} {version}", operation::kind_title(work.kind)),
+            None => operation::kind_title(work.kind),
         });
         agenda.add_cluster(self, subjects);
     }
@@ -109,7 +110,11 @@ impl Assessed for MachineReclaim {
     const KIND: &'static str = "MachineReclaim";
 
     fn digest(&self, _: Timestamp) -> Digest {
-        let cluster = self.spec.cluster_ref.as_ref().map_or("", |it| &it.name);
+        let cluster = self
+            .spec
+            .cluster_ref
+            .as_ref()
+            .map_or("", |cluster| &cluster.name);
         let subject = format!("Reset of {}", self.spec.address);
         let mut item = item(self, cluster, subject, assess_reclaim(self));
         match reclaim::next(self) {
@@ -148,12 +153,14 @@ impl Assessed for TalosAccessRequest {
         if assessment.message.is_empty() {
             self.spec.reason.trim().clone_into(&mut assessment.message);
         }
-        let (user, role) = (access::requester(self), self.spec.role.as_str());
+        let user = access::requester(self);
+        let role = self.spec.role.as_str();
         let subject = format!("Request of {user} for {role}");
         Digest::Other(item(self, &self.spec.cluster_ref.name, subject, assessment))
     }
 }
 
+/// Returns the item of the overview for one object.
 fn item<K: Assessed>(object: &K, cluster: &str, subject: String, assessment: Assessment) -> Item {
     Item {
         kind: K::KIND,
@@ -176,18 +183,12 @@ pub fn alone(machine: &TalosMachine) -> ichor_core::overview::Inventory {
     inventory
 }
 
-/// Says how an operation is.
+/// Assesses the state of an operation from its spec and status.
 pub fn assess_operation(object: &TalosOperation) -> Assessment {
     use operation::State;
-    let phase = object
-        .status
-        .as_ref()
-        .map(|it| it.phase)
-        .unwrap_or_default();
-    let (name, message) = (
-        format!("{phase:?}"),
-        operation::message(object).unwrap_or_default(),
-    );
+    let phase = object.phase().unwrap_or_default();
+    let phase_name = format!("{phase:?}");
+    let message = operation::message(object).unwrap_or_default();
     let word = operation::word(object);
     let assessment = match State::of(object) {
         State::Working if let Some(impasse) = impasse(object) => {
@@ -196,8 +197,8 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
         State::Working if phase == OperationPhase::Paused => {
             Assessment::new(Level::InProgress, "Waiting", message)
         }
-        State::Working => Assessment::new(Level::InProgress, &name, message),
-        State::ShutDown | State::Paused => Assessment::new(Level::Waiting, &name, message),
+        State::Working => Assessment::new(Level::InProgress, &phase_name, message),
+        State::ShutDown | State::Paused => Assessment::new(Level::Waiting, &phase_name, message),
         State::Failed(why) => Assessment::new(Level::Broken, "Failed", why),
         State::Unconfirmed => {
             let text = operation::failure(object).unwrap_or(message);
@@ -212,16 +213,21 @@ pub fn assess_operation(object: &TalosOperation) -> Assessment {
         State::Copied => {
             Assessment::new(Level::Inactive, "NotCarriedOut", State::Copied.next(object))
         }
-        State::Completed if word == name => Assessment::new(Level::Working, &name, message),
-        // It was cancelled, or had nothing to do.
-        State::Completed => Assessment::new(Level::Inactive, &name, message),
+        State::Completed if word == phase_name => {
+            Assessment::new(Level::Working, &phase_name, message)
+        }
+        // The operation was cancelled, or had nothing to do.
+        State::Completed => Assessment::new(Level::Inactive, &phase_name, message),
     };
     assessment.called(word)
 }
 
-/// Says how a backup is.
+/// Assesses the state of a backup from its spec and status.
 pub fn assess_backup(backup: &TalosEtcdBackup) -> Assessment {
-    let conditions = backup.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let conditions = backup
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
     let Some(ready) = find(conditions, READY) else {
         return Assessment::unreported();
     };
@@ -246,7 +252,7 @@ pub fn assess_backup(backup: &TalosEtcdBackup) -> Assessment {
     Assessment::new(Level::Working, READY, "")
 }
 
-/// Says how a reclaim is.
+/// Assesses the state of a reclaim.
 pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
     let status = request.status.clone().unwrap_or_default();
     let level = match reclaim::next(request) {
@@ -255,8 +261,13 @@ pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
         reclaim::Next::End(ReclaimPhase::Done) => Level::Working,
         reclaim::Next::End(_) => Level::Broken,
     };
-    let waits = if_true(&status.conditions, WAITING).filter(|_| level == Level::InProgress);
-    // These waits have no time limit [waits-ask-for-help]. Their messages have the way out.
+    let waiting = if level == Level::InProgress {
+        if_true(&status.conditions, WAITING)
+    } else {
+        None
+    };
+    // Before the inspection, these waits have no time limit, so they need the user
+    // [waits-ask-for-help]. The message of the condition says what to do.
     let unlimited = [
         cause::CLUSTER_NOT_FOUND,
         cause::COPIED,
@@ -264,15 +275,18 @@ pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
         cause::SECRETS_BUNDLE_UNAVAILABLE,
         cause::UNREACHABLE,
     ];
-    let endless =
-        waits.filter(|wait| status.inspection.is_none() && unlimited.contains(&&*wait.reason));
+    let endless = waiting
+        .filter(|wait| status.inspection.is_none() && unlimited.contains(&wait.reason.as_str()));
     if level == Level::InProgress
         && let Some(wait) = endless.or(if_true(&status.conditions, OVERDUE))
     {
         return Assessment::new(Level::Waiting, &wait.reason, &wait.message);
     }
-    let message = status.result.as_deref().or(reclaim::objection(request));
-    let message = message.or(waits.map(|it| it.message.as_str()));
+    let message = status
+        .result
+        .as_deref()
+        .or(reclaim::objection(request))
+        .or(waiting.map(|wait| wait.message.as_str()));
     let message = match message {
         None if level == Level::Waiting => {
             "the machine is inspected, and nothing is wiped until somebody confirms the reclaim with its UUID"
@@ -287,15 +301,18 @@ pub fn assess_reclaim(request: &MachineReclaim) -> Assessment {
     assessment
 }
 
-/// Says how a patch is.
+/// Assesses the state of a patch.
 pub fn assess_patch(patch: &TalosConfigPatch) -> Assessment {
-    let conditions = patch.status.as_ref().map_or(&[][..], |it| &it.conditions);
+    let conditions = patch
+        .status
+        .as_ref()
+        .map_or(&[][..], |status| &status.conditions);
     let Some(ready) = find(conditions, READY) else {
         return Assessment::unreported();
     };
-    let mut statuses = patch.status.iter();
-    let is_applied =
-        statuses.any(|it| it.machines.is_some() && it.configured_machines == it.machines);
+    let is_applied = patch.status.as_ref().is_some_and(|status| {
+        status.machines.is_some() && status.configured_machines == status.machines
+    });
     let level = match ready.reason.as_str() {
         reason::RENDER_FAILED | reason::CLUSTER_NOT_FOUND => Level::Broken,
         CHANGE_FAILED => {
@@ -319,7 +336,7 @@ pub fn assess_patch(patch: &TalosConfigPatch) -> Assessment {
     Assessment::new(level, &ready.reason, &ready.message)
 }
 
-/// Says how a request for access is.
+/// Assesses the state of an access request.
 pub fn assess_access(request: &TalosAccessRequest, now: Timestamp) -> Assessment {
     match access::state(request, now) {
         access::State::Pending(_) => Assessment::new(Level::Waiting, "Pending", ""),

@@ -1,4 +1,4 @@
-//! Reads how clusters, machines and Ichor itself are, with the rights of the user [one-state].
+//! Reads the state of clusters, machines and Ichor itself, with the user's permissions [one-state].
 
 mod digest;
 mod read;

@@ -1,4 +1,4 @@
-//! Fills an inventory from the API server, once.
+//! Fills an inventory from the API server, with one-off reads instead of watches.
 
 use super::Assessed;
 use crate::actions::api::error::{ActionError, bounded};
@@ -23,20 +23,23 @@ use kube::core::Request;
 use kube::{Api, Client, Resource as _, ResourceExt as _};
 use std::collections::HashSet;
 
-/// Number of objects that are in memory at once.
-const PAGE: u32 = 500;
+/// Number of objects in one page of a list, which limits how many are in memory at once.
+const PAGE_SIZE: u32 = 500;
 
-/// Says how the controller and the webhook are. An error only makes that unknown.
+/// Reads the state of the controller and the webhook from the leader's Lease. If the read fails,
+/// their state is reported as unknown.
 pub async fn read_installation(client: &Client, namespace: &str) -> Installation {
-    let answer = async {
-        let request = Request::new(Lease::url_path(&(), Some(namespace)));
-        let request = request.get(LEADER_LEASE, &GetParams::default());
-        let request = request.map_err(kube::Error::BuildRequest)?;
+    // A raw request keeps the response's `Date` header. The Lease is compared with that time, so
+    // that the clock of the user's computer does not matter.
+    let response = async {
+        let request = Request::new(Lease::url_path(&(), Some(namespace)))
+            .get(LEADER_LEASE, &GetParams::default())
+            .map_err(kube::Error::BuildRequest)?;
         let (head, body) = client.send(request.map(Into::into)).await?.into_parts();
         Ok((head, body.collect().await?.to_bytes()))
     };
-    let (head, body) = match bounded("reading the Lease", answer).await {
-        Ok(answer) => answer,
+    let (head, body) = match bounded("reading the Lease", response).await {
+        Ok(response) => response,
         Err(error) => return Installation::not_known(&error.to_string()),
     };
     let now = server_time(&head.headers).unwrap_or_else(clock::now);
@@ -53,6 +56,7 @@ pub async fn read_installation(client: &Client, namespace: &str) -> Installation
     }
 }
 
+/// Returns the time in the `Date` header of a response.
 fn server_time(headers: &http::HeaderMap) -> Option<Timestamp> {
     let date = headers.get(http::header::DATE)?;
     rfc2822::DateTimeParser::new()
@@ -60,16 +64,14 @@ fn server_time(headers: &http::HeaderMap) -> Option<Timestamp> {
         .ok()
 }
 
-/// Returns an inventory with one machine, and what its state depends on.
+/// Returns an inventory with one machine, and the objects that its state depends on.
 pub async fn of_machine(client: &Client, machine: &TalosMachine) -> Result<Inventory, ActionError> {
     let namespace = machine.namespace().unwrap_or_default();
     let mut reader = Reader::new(client, &namespace).await;
     if let Some(cluster) = &machine.spec.cluster_ref {
+        reader.add::<TalosCluster>(&named(&cluster.name)).await?;
         reader
-            .add::<TalosCluster>(&named(&cluster.name), |_| {})
-            .await?;
-        reader
-            .add::<TalosOperation>(&of_cluster(&cluster.name), |_| {})
+            .add::<TalosOperation>(&of_cluster(&cluster.name))
             .await?;
     }
     reader.insert(machine);
@@ -80,17 +82,19 @@ pub async fn of_machine(client: &Client, machine: &TalosMachine) -> Result<Inven
         .level;
     if let (Some(cluster), Level::Broken | Level::Waiting) = (&machine.spec.cluster_ref, level) {
         reader
-            .add::<TalosMachine>(&of_cluster(&cluster.name), |_| {})
+            .add::<TalosMachine>(&of_cluster(&cluster.name))
             .await?;
         reader
-            .add::<TalosConfigPatch>(&ListParams::default(), |_| {})
+            .add::<TalosConfigPatch>(&ListParams::default())
             .await?;
+        // The list has replaced the machine. Restore the version that the caller has read.
         reader.insert(machine);
     }
     Ok(reader.inventory)
 }
 
-/// Returns an inventory with one cluster and its machines, and what their states depend on.
+/// Returns an inventory with one cluster, its machines, and the objects that their states depend
+/// on.
 pub async fn of_one_cluster(
     client: &Client,
     cluster: &TalosCluster,
@@ -99,25 +103,26 @@ pub async fn of_one_cluster(
     let namespace = cluster.namespace().unwrap_or_default();
     let mut reader = Reader::new(client, &namespace).await;
     reader
-        .add::<TalosOperation>(&of_cluster(&cluster.name_any()), |_| {})
+        .add::<TalosOperation>(&of_cluster(&cluster.name_any()))
         .await?;
-    // These cannot be selected by their cluster.
+    // These kinds have no field selector for the cluster, so all their objects are listed.
     let all = &ListParams::default();
-    reader.add::<TalosEtcdBackup>(all, |_| {}).await?;
-    reader.add::<MachineReclaim>(all, |_| {}).await?;
-    reader.add::<TalosConfigPatch>(all, |_| {}).await?;
+    reader.add::<TalosEtcdBackup>(all).await?;
+    reader.add::<MachineReclaim>(all).await?;
+    reader.add::<TalosConfigPatch>(all).await?;
     reader.insert(cluster);
     for machine in machines {
-        reader.insert(&**machine);
+        reader.insert(machine.object());
     }
-    let taken = machines.iter().filter_map(|machine| address(machine));
+    let taken = machines.iter().filter_map(|machine| taken_address(machine));
     reader
         .add_orphans(&[cluster.name_any()], &taken.collect())
         .await?;
     Ok(reader.inventory)
 }
 
-/// Returns an inventory with the objects of a kind that match a field selector, and what their states depend on.
+/// Returns an inventory with the objects of a kind that match a field selector, and the objects
+/// that their states depend on.
 pub async fn of_kind<K: Assessed + Namespaced>(
     client: &Client,
     namespace: &str,
@@ -125,52 +130,50 @@ pub async fn of_kind<K: Assessed + Namespaced>(
 ) -> Result<Inventory, ActionError> {
     let mut reader = Reader::new(client, namespace).await;
     if K::KIND == TalosCluster::KIND {
-        reader
-            .add::<TalosMachine>(&ListParams::default(), |_| {})
-            .await?;
+        reader.add::<TalosMachine>(&ListParams::default()).await?;
     }
     if K::KIND == TalosMachine::KIND {
-        reader
-            .add::<TalosCluster>(&ListParams::default(), |_| {})
-            .await?;
+        reader.add::<TalosCluster>(&ListParams::default()).await?;
     }
     if [TalosCluster::KIND, TalosMachine::KIND].contains(&K::KIND) {
-        reader
-            .add::<TalosOperation>(&ListParams::default(), |_| {})
-            .await?;
+        reader.add::<TalosOperation>(&ListParams::default()).await?;
     }
-    reader.add::<K>(selector, |_| {}).await?;
+    reader.add::<K>(selector).await?;
     Ok(reader.inventory)
 }
 
 /// Returns an inventory with all objects.
 pub async fn of_namespace(client: &Client, namespace: &str) -> Result<Inventory, ActionError> {
-    let (mut reader, all) = (Reader::new(client, namespace).await, &ListParams::default());
-    reader.add::<TalosOperation>(all, |_| {}).await?;
+    let mut reader = Reader::new(client, namespace).await;
+    let all = &ListParams::default();
+    reader.add::<TalosOperation>(all).await?;
     let mut clusters = Vec::new();
     reader
-        .add(all, |it: &TalosCluster| clusters.push(it.name_any()))
+        .add_and_visit(all, |cluster: &TalosCluster| {
+            clusters.push(cluster.name_any());
+        })
         .await?;
     let mut taken = HashSet::new();
     reader
-        .add(all, |machine| taken.extend(address(machine)))
+        .add_and_visit(all, |machine| taken.extend(taken_address(machine)))
         .await?;
-    reader.add::<TalosEtcdBackup>(all, |_| {}).await?;
-    reader.add::<MachineReclaim>(all, |_| {}).await?;
-    reader.add::<TalosConfigPatch>(all, |_| {}).await?;
-    reader.add::<TalosAccessRequest>(all, |_| {}).await?;
+    reader.add::<TalosEtcdBackup>(all).await?;
+    reader.add::<MachineReclaim>(all).await?;
+    reader.add::<TalosConfigPatch>(all).await?;
+    reader.add::<TalosAccessRequest>(all).await?;
     reader.add_orphans(&clusters, &taken).await?;
     Ok(reader.inventory)
 }
 
 /// Returns the cluster and the address of a machine that is not rejected.
-fn address(machine: &TalosMachine) -> Option<(String, NodeAddress)> {
+fn taken_address(machine: &TalosMachine) -> Option<(String, NodeAddress)> {
     let cluster = machine.spec.cluster_ref.as_ref()?.name.clone();
     let address = machine.dial_endpoint()?.parse().ok()?;
     (machine.spec.approval != Approval::Rejected).then_some((cluster, address))
 }
 
-/// Says which of `resume`, `confirm` and `accept` a cluster waits for. It is only advice, so a failed read gives none.
+/// Returns advice if a cluster waits for the user to run `resume`, `confirm` or `accept`. A failed
+/// read returns `None`, because the advice is optional.
 pub async fn awaited_command(client: &Client, namespace: &str, cluster: &str) -> Option<String> {
     let inventory = of_kind::<TalosMachine>(client, namespace, &of_cluster(cluster))
         .await
@@ -191,6 +194,7 @@ pub async fn awaited_command(client: &Client, namespace: &str, cluster: &str) ->
     ))
 }
 
+/// Reads objects into an inventory.
 struct Reader<'a> {
     client: &'a Client,
     namespace: &'a str,
@@ -215,7 +219,8 @@ impl<'a> Reader<'a> {
         object.add_work(&mut self.inventory.agenda);
     }
 
-    /// Adds the orphans that discovery has reported for these clusters, without the addresses that a TalosMachine has `taken` since.
+    /// Adds the orphans that discovery has reported for these clusters. `taken` has the cluster and
+    /// the address of each TalosMachine. Those addresses are no longer orphans, and are left out.
     async fn add_orphans(
         &mut self,
         clusters: &[String],
@@ -239,14 +244,22 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Adds the objects of a kind, or notes that the user may not read them. `each` sees every object.
+    /// Adds the objects of a kind, or notes that the user may not read them.
     async fn add<K: Assessed + Namespaced>(
         &mut self,
         selector: &ListParams,
-        mut each: impl FnMut(&K),
+    ) -> Result<(), ActionError> {
+        self.add_and_visit(selector, |_: &K| {}).await
+    }
+
+    /// Works like [`Self::add`], and also calls `visit` with each object.
+    async fn add_and_visit<K: Assessed + Namespaced>(
+        &mut self,
+        selector: &ListParams,
+        mut visit: impl FnMut(&K),
     ) -> Result<(), ActionError> {
         let objects: Api<Parsed<K>> = Api::namespaced(self.client.clone(), self.namespace);
-        let mut page = selector.clone().limit(PAGE);
+        let mut page = selector.clone().limit(PAGE_SIZE);
         loop {
             let listed = match bounded("reading the objects", objects.list(&page)).await {
                 Err(error) if error.is_forbidden() => {
@@ -256,10 +269,10 @@ impl<'a> Reader<'a> {
                 listed => listed?,
             };
             for object in &listed.items {
-                each(object);
-                self.insert(&**object);
+                visit(object);
+                self.insert(object.object());
             }
-            match listed.metadata.continue_.filter(|it| !it.is_empty()) {
+            match listed.metadata.continue_.filter(|token| !token.is_empty()) {
                 Some(token) => page = page.continue_token(&token),
                 None => return Ok(()),
             }

@@ -1,4 +1,4 @@
-//! The plans of operations on a cluster.
+//! Builds the plans of operations that act on a whole cluster.
 
 use super::{Plan, Question};
 use crate::actions::operation::versions::Edit;
@@ -17,6 +17,7 @@ use kube::ResourceExt as _;
 use std::time::Duration;
 
 impl Plan {
+    /// Creates a plan with one paragraph, which the user confirms by typing the cluster's name.
     fn cluster(operation: TalosOperation, text: String, action: &str) -> Self {
         Self {
             questions: vec![Question::name(&operation.spec.cluster_ref.name, action)],
@@ -32,7 +33,7 @@ impl Plan {
         let name = &operation.spec.cluster_ref.name;
         let text = format!(
             "Ichor reboots machines of cluster {name} in this order. A batch starts when the one before it is back{}.",
-            gates(cluster)
+            gates_clause(cluster)
         );
         Self::cluster(operation, text, "reboot them")
     }
@@ -66,8 +67,8 @@ impl Plan {
         let of_role = |role| {
             let machines = machines
                 .iter()
-                .filter(|it| it.is_approved() && it.spec.role == Some(role));
-            machines.map(|it| visible(&it.label())).collect()
+                .filter(|machine| machine.is_approved() && machine.spec.role == Some(role));
+            machines.map(|machine| visible(&machine.label())).collect()
         };
         let mut operation = new_operation(OperationKind::Shutdown, cluster, namespace, None);
         operation.spec.shutdown = within.map(|within| ClusterShutdown {
@@ -81,7 +82,8 @@ impl Plan {
         }
     }
 
-    /// Builds and describes the restore from a snapshot of a backup, or else from its newest. `identity` names the Secret that decrypts it.
+    /// Builds and describes a restore from the named snapshot of a backup, or from its newest
+    /// snapshot if none is named. `identity` names the Secret that decrypts the snapshot.
     pub fn restore_from(
         backup: &TalosEtcdBackup,
         snapshot: Option<&str>,
@@ -89,44 +91,51 @@ impl Plan {
     ) -> Result<Self, String> {
         let listed = ichor_core::backup::select_snapshot(backup, snapshot)?;
         let name = listed
-            .map(|it| it.name.as_str())
+            .map(|entry| entry.name.as_str())
             .or(snapshot)
             .ok_or("the backup lists no snapshot; ichor backup list says why")?;
-        if identity.is_none() && listed.is_some_and(|it| it.encrypted) {
+        if identity.is_none() && listed.is_some_and(|entry| entry.encrypted) {
             return Err(
                 "the snapshot is encrypted, so the restore needs an identity of age".to_owned(),
             );
         }
-        let (cluster, namespace) = (
-            &backup.spec.cluster_ref.name,
-            backup.namespace().unwrap_or_default(),
-        );
+        let cluster = &backup.spec.cluster_ref.name;
+        let namespace = backup.namespace().unwrap_or_default();
         let operation = new_restore(cluster, &namespace, (&backup.name_any(), name), identity);
         Ok(Self::restore(
             operation,
-            listed.and_then(|it| Some(it.taken_at.as_ref()?.0)),
+            listed.and_then(|entry| Some(entry.taken_at.as_ref()?.0)),
         ))
     }
 
-    /// Describes the restore of etcd from a snapshot, which was taken at this time if that is known.
+    /// Describes a restore of etcd. `taken_at` is the time of the snapshot, if it is known.
     pub fn restore(operation: TalosOperation, taken_at: Option<jiff::Timestamp>) -> Self {
-        let (spec, unknown) = (&operation.spec, || "the snapshot".to_owned());
+        let spec = &operation.spec;
+        let unknown = || "the snapshot".to_owned();
         let text = format!(
             "RESTORE etcd of cluster {} from {}. Every change of a Kubernetes object since {} is LOST. Ichor verifies the snapshot, and then \
              WIPES etcd on every control plane: its partition ETCD, or without one all of EPHEMERAL, with the local data of Pods. Workers are not \
              wiped. All machines keep their configuration, and so their version of Kubernetes, even if that of the snapshot is older. A restore cannot be paused.",
             spec.cluster_ref.name,
             visible(Request::of(spec).subject().unwrap_or_default()),
-            taken_at.map_or_else(unknown, |it| it.strftime("%Y-%m-%d %H:%M UTC").to_string())
+            taken_at.map_or_else(unknown, |time| time
+                .strftime("%Y-%m-%d %H:%M UTC")
+                .to_string())
         );
         Self::cluster(operation, text, "restore it")
     }
 
-    /// Builds and describes a defragmentation of etcd. It starts at once with `now`, or if etcd is full.
+    /// Builds and describes a defragmentation of etcd. With `now`, or when etcd is full, the
+    /// defragmentation starts at once.
     pub fn defragment(cluster: &TalosCluster, now: bool) -> Self {
-        let database = cluster.status.as_ref().and_then(|it| it.etcd.as_ref());
-        let is_full = database.is_some_and(|it| it.alarms.contains(&EtcdAlarm::NoSpace));
-        let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+        let database = cluster
+            .status
+            .as_ref()
+            .and_then(|status| status.etcd.as_ref());
+        let is_full =
+            database.is_some_and(|database| database.alarms.contains(&EtcdAlarm::NoSpace));
+        let name = cluster.name_any();
+        let namespace = cluster.namespace().unwrap_or_default();
         let mut operation = new_operation(OperationKind::EtcdDefragment, &name, &namespace, None);
         let urgent = EtcdDefragment { now: Some(true) };
         operation.spec.etcd_defragment = (now || is_full).then_some(urgent);
@@ -137,21 +146,31 @@ impl Plan {
     pub fn of_cluster(operation: TalosOperation, cluster: &TalosCluster) -> Self {
         let (text, action) = match Request::of(&operation.spec) {
             Request::TalosUpgrade(block) if block.downgrade == Some(true) => {
-                (talos(cluster, block), "downgrade them")
+                (describe_talos_upgrade(cluster, block), "downgrade them")
             }
-            Request::TalosUpgrade(block) => (talos(cluster, block), "upgrade them"),
-            Request::KubernetesUpgrade(block) => {
-                (kubernetes(cluster, &block.version), "upgrade it")
+            Request::TalosUpgrade(block) => {
+                (describe_talos_upgrade(cluster, block), "upgrade them")
             }
-            Request::CiliumUpgrade(block) => (cilium(cluster, &block.version), "upgrade it"),
+            Request::KubernetesUpgrade(block) => (
+                describe_kubernetes_upgrade(cluster, &block.version),
+                "upgrade it",
+            ),
+            Request::CiliumUpgrade(block) => (
+                describe_cilium_upgrade(cluster, &block.version),
+                "upgrade it",
+            ),
             Request::ApplyManifests(block) => {
-                let prunes = block.is_some_and(|it| !it.prune.is_empty());
-                (manifests(cluster, prunes), "change these objects")
+                let prunes = block.is_some_and(|block| !block.prune.is_empty());
+                (describe_manifests(cluster, prunes), "change these objects")
             }
-            Request::EtcdDefragment(_) => (defragment(&operation, cluster), "defragment its etcd"),
-            Request::CaRotation(block) => (rotation(block, cluster), "rotate its CAs"),
+            Request::EtcdDefragment(_) => (
+                describe_defragmentation(&operation, cluster),
+                "defragment its etcd",
+            ),
+            Request::CaRotation(block) => (describe_ca_rotation(block, cluster), "rotate its CAs"),
             Request::RollingReboot(_) => return Self::reboot(operation, cluster),
-            // These have plans of their own, which need more than the cluster.
+            // These kinds have their own constructors, because their plans need more than the
+            // cluster.
             Request::Node(..)
             | Request::ReplaceControlPlane(_)
             | Request::EtcdRestore(_)
@@ -162,7 +181,7 @@ impl Plan {
     }
 }
 
-/// Reads a version as people write it.
+/// Validates a version that a user has typed, and adds the leading `v` if it is missing.
 pub fn version(text: &str) -> Result<String, String> {
     let version = format!("v{}", text.trim().trim_start_matches('v'));
     if Minor::of(&version).is_some() {
@@ -179,13 +198,14 @@ pub fn version(text: &str) -> Result<String, String> {
 
 /// Returns the names of the objects that are no longer in the bootstrap manifests.
 pub fn obsolete(cluster: &TalosCluster) -> Vec<String> {
-    let objects = cluster.status.iter().flat_map(|it| &it.manifests);
-    let obsolete = objects.filter(|it| it.state == ManifestState::Obsolete);
-    obsolete.map(|it| it.name.clone()).collect()
+    let objects = cluster.status.iter().flat_map(|status| &status.manifests);
+    let obsolete = objects.filter(|object| object.state == ManifestState::Obsolete);
+    obsolete.map(|object| object.name.clone()).collect()
 }
 
-/// Says what else a batch waits for in this cluster.
-fn gates(cluster: &TalosCluster) -> &'static str {
+/// Returns a clause that names the cluster's maintenance windows and health checks, which a batch
+/// also waits for. It is empty if the cluster has neither.
+fn gates_clause(cluster: &TalosCluster) -> &'static str {
     let spec = &cluster.spec;
     match (
         spec.maintenance_windows.is_empty(),
@@ -200,7 +220,7 @@ fn gates(cluster: &TalosCluster) -> &'static str {
     }
 }
 
-fn talos(cluster: &TalosCluster, block: &TalosUpgrade) -> String {
+fn describe_talos_upgrade(cluster: &TalosCluster, block: &TalosUpgrade) -> String {
     let verb = if block.downgrade == Some(true) {
         "downgrades"
     } else {
@@ -210,12 +230,12 @@ fn talos(cluster: &TalosCluster, block: &TalosUpgrade) -> String {
         "Ichor {verb} machines of cluster {} to Talos {} in this order. A batch starts when the one before it is back{}.{}",
         cluster.name_any(),
         block.version,
-        gates(cluster),
+        gates_clause(cluster),
         spec_change(&cluster.spec, block)
     )
 }
 
-fn kubernetes(cluster: &TalosCluster, version: &str) -> String {
+fn describe_kubernetes_upgrade(cluster: &TalosCluster, version: &str) -> String {
     let edit = Edit {
         kubernetes_version: Some(version.to_owned()),
         ..Edit::default()
@@ -231,7 +251,7 @@ fn kubernetes(cluster: &TalosCluster, version: &str) -> String {
         "Ichor upgrades cluster {} to Kubernetes {version} in this order, without a drain or a reboot. A batch starts when the one before it is \
          healthy{}.{}",
         cluster.name_any(),
-        gates(cluster),
+        gates_clause(cluster),
         if cluster.spec.kubernetes_version == version {
             ""
         } else {
@@ -240,18 +260,19 @@ fn kubernetes(cluster: &TalosCluster, version: &str) -> String {
     )
 }
 
-fn cilium(cluster: &TalosCluster, version: &str) -> String {
+fn describe_cilium_upgrade(cluster: &TalosCluster, version: &str) -> String {
     let running = cluster
         .status
         .as_ref()
-        .and_then(|it| it.cilium_version.as_deref());
-    let wanted = ichor_core::cilium::settings(cluster).and_then(|it| it.version.as_deref());
+        .and_then(|status| status.cilium_version.as_deref());
+    let wanted =
+        ichor_core::cilium::settings(cluster).and_then(|settings| settings.version.as_deref());
     let restart = "The agents restart, which drops connections through their proxy (L7 policies, Ingress and Gateway).";
     format!(
         "Ichor applies the chart of Cilium {version} with the values in TalosCluster {}.{}{}",
         cluster.name_any(),
         running
-            .map(|it| format!(" Cilium {} runs now. {restart}", visible(it)))
+            .map(|current| format!(" Cilium {} runs now. {restart}", visible(current)))
             .unwrap_or_default(),
         if wanted == Some(version) {
             String::new()
@@ -261,7 +282,7 @@ fn cilium(cluster: &TalosCluster, version: &str) -> String {
     )
 }
 
-fn manifests(cluster: &TalosCluster, prunes: bool) -> String {
+fn describe_manifests(cluster: &TalosCluster, prunes: bool) -> String {
     let deletes = if prunes {
         "It DELETES the obsolete ones below, and so everything in such a Namespace, or of such a CustomResourceDefinition."
     } else {
@@ -278,11 +299,11 @@ fn manifests(cluster: &TalosCluster, prunes: bool) -> String {
     )
 }
 
-fn defragment(operation: &TalosOperation, cluster: &TalosCluster) -> String {
+fn describe_defragmentation(operation: &TalosOperation, cluster: &TalosCluster) -> String {
     let start = match Request::of(&operation.spec).kind().start {
         Start::AtOnce if cluster.spec.maintenance_windows.is_empty() => "at once".to_owned(),
         Start::AtOnce => "at once, also outside a maintenance window".to_owned(),
-        Start::Gated => format!("as soon as it can{}", gates(cluster)),
+        Start::Gated => format!("as soon as it can{}", gates_clause(cluster)),
     };
     format!(
         "Ichor defragments the members of etcd of cluster {} in this order, after a snapshot if the cluster has a backup. A member does not respond \
@@ -291,9 +312,9 @@ fn defragment(operation: &TalosOperation, cluster: &TalosCluster) -> String {
     )
 }
 
-fn rotation(block: &CaRotation, cluster: &TalosCluster) -> String {
-    let names: Vec<_> = block.cas().map(|it| format!("the {it}")).collect();
-    let ends = block.cas().map(|ca| match ca {
+fn describe_ca_rotation(block: &CaRotation, cluster: &TalosCluster) -> String {
+    let names: Vec<_> = block.cas().map(|ca| format!("the {ca}")).collect();
+    let consequences = block.cas().map(|ca| match ca {
         ClusterCa::Talos => "Every talosconfig of the cluster STOPS WORKING, also those from access requests.",
         ClusterCa::Kubernetes => {
             "Every kubeconfig of the cluster STOPS WORKING. Kubelets and API servers restart three times. From the second pass, a Pod reaches \
@@ -305,50 +326,48 @@ fn rotation(block: &CaRotation, cluster: &TalosCluster) -> String {
          after. {}",
         names.join(" and "),
         cluster.name_any(),
-        ends.collect::<Vec<_>>().join(" ")
+        consequences.collect::<Vec<_>>().join(" ")
     )
 }
 
-/// Says what to change in the TalosCluster, which may come from Git. An operation never changes a spec.
-fn spec_change(spec: &TalosClusterSpec, args: &TalosUpgrade) -> String {
-    // In the TalosCluster, the image would be a request for all other machines [keep-what-runs].
-    if args.image.is_some() && args.target.is_some() {
+/// Tells the user what to change in the specs after a Talos upgrade. An operation never changes a
+/// spec itself, because the spec may come from Git.
+fn spec_change(spec: &TalosClusterSpec, upgrade: &TalosUpgrade) -> String {
+    // The image is only for some machines. Naming it in the TalosCluster would request it for all
+    // other machines, too [keep-what-runs].
+    if upgrade.image.is_some() && upgrade.target.is_some() {
         return " Afterwards, name the image in spec.install of these TalosMachines.".to_owned();
     }
-    // The other machines keep their release.
-    let is_partial = args.downgrade == Some(true) && args.target.is_some();
-    if is_partial && spec.talos_version != args.version {
+    // After a downgrade of only some machines, the others still run their old release.
+    let is_partial = upgrade.downgrade == Some(true) && upgrade.target.is_some();
+    if is_partial && spec.talos_version != upgrade.version {
         return format!(
             " Once all machines run it, change spec.talosVersion to {} in the TalosCluster.",
-            args.version
+            upgrade.version
         );
     }
-    let version = (spec.talos_version != args.version)
-        .then(|| format!("spec.talosVersion to {}", args.version));
-    let image = match (&args.image, &spec.install_image) {
+    let version = (spec.talos_version != upgrade.version)
+        .then(|| format!("spec.talosVersion to {}", upgrade.version));
+    let image = match (&upgrade.image, &spec.install_image) {
         (Some(_), _) if spec.schematic.is_some() => {
             Some("spec.schematic to that of the image below".to_owned())
         }
         (Some(image), own) if own.as_ref() != Some(image) => {
             Some("spec.installImage to the image below".to_owned())
         }
-        (None, Some(own)) if !own.contains(&args.version) => {
+        (None, Some(own)) if !own.contains(&upgrade.version) => {
             Some("the tag of spec.installImage".to_owned())
         }
         _ => None,
     };
-    match version
-        .into_iter()
-        .chain(image)
-        .collect::<Vec<_>>()
-        .as_slice()
-    {
-        [] => String::new(),
-        all => format!(
-            " When all machines are upgraded, change {} in the TalosCluster.",
-            all.join(" and ")
-        ),
+    let changes: Vec<_> = version.into_iter().chain(image).collect();
+    if changes.is_empty() {
+        return String::new();
     }
+    format!(
+        " When all machines are upgraded, change {} in the TalosCluster.",
+        changes.join(" and ")
+    )
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What a person sees and types before an operation is created.
+//! The plan that a user reviews and confirms before an operation is created.
 
 mod cluster;
 mod node;
@@ -8,18 +8,19 @@ pub use cluster::{obsolete, version};
 use crate::actions::text::rows::Row;
 use ichor_crds::TalosOperation;
 
-/// An operation to start, and what a person sees and types before.
+/// An operation that is not created yet, with its description and the questions that confirm it.
 #[derive(Clone, Debug)]
 pub struct Plan {
-    /// The operation.
+    /// The operation to create.
     pub operation: TalosOperation,
-    /// The facts about its machine.
+    /// The facts about the machine, if the operation acts on a single machine.
     pub rows: Vec<Row>,
-    /// What will happen.
+    /// The paragraphs that describe what the operation will do.
     pub texts: Vec<String>,
-    /// The machines in each stage of a shutdown. Other operations have a preview.
+    /// The machines in each stage of a shutdown. Empty for other operations, whose batches come
+    /// from a preview.
     pub stages: Vec<Vec<String>>,
-    /// The questions.
+    /// The questions that the user must answer to confirm the operation.
     pub questions: Vec<Question>,
 }
 
@@ -27,7 +28,9 @@ impl Plan {
     /// Drops the questions if the person has already agreed.
     #[must_use]
     pub fn unless(mut self, agreed: bool) -> Self {
-        self.questions.retain(|_| !agreed);
+        if agreed {
+            self.questions.clear();
+        }
         self
     }
 }
@@ -35,14 +38,14 @@ impl Plan {
 /// A question that is answered with a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Question {
-    /// The question.
+    /// The prompt that the user sees.
     pub text: String,
-    /// The right answers.
+    /// The accepted answers.
     pub names: Vec<String>,
 }
 
 impl Question {
-    /// Asks for the name of what the action is done to.
+    /// Asks the user to type `name` to confirm `action`.
     pub fn name(name: &str, action: &str) -> Self {
         Self {
             text: format!("Type {name} to {action}: "),

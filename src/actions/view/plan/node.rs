@@ -1,4 +1,4 @@
-//! The plan of an operation on one machine.
+//! Builds the plan of an operation that acts on one machine.
 
 use super::{Plan, Question};
 use crate::actions::operation::NodeRequest;
@@ -10,9 +10,9 @@ use ichor_core::overview::Inventory;
 use ichor_core::talos::disks::MAY_BE_READ;
 use ichor_crds::{OperationKind, TalosMachine, TalosOperation};
 
-/// What an operation does to its one machine.
+/// The effect of an operation on its machine.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Fate {
+enum Effect {
     Reboot,
     PowerOff,
     Reset,
@@ -20,7 +20,7 @@ enum Fate {
     Replace,
 }
 
-impl Fate {
+impl Effect {
     fn of(kind: OperationKind) -> Option<Self> {
         match kind {
             OperationKind::Reboot => Some(Self::Reboot),
@@ -41,26 +41,27 @@ impl Fate {
 }
 
 impl Plan {
-    /// Describes the operation that was built from the request. The inventory must have the machine. `None` for a kind that acts on a
-    /// whole cluster.
+    /// Describes the operation that was built from `request`. The inventory must contain the
+    /// machine. Returns `None` for a kind that acts on a whole cluster.
     pub fn node(
         machine: &TalosMachine,
         inventory: &Inventory,
         request: &NodeRequest<'_>,
         operation: TalosOperation,
     ) -> Option<Self> {
-        let fate = Fate::of(request.kind)?;
+        let effect = Effect::of(request.kind)?;
         let now = clock::now();
-        let mut texts = about(fate, request);
+        let mut texts = describe(effect, request);
         let may_be_gone = inventory.may_be_down(request.machine, now);
-        if fate == Fate::Remove && !request.unreachable && may_be_gone {
+        if effect == Effect::Remove && !request.unreachable && may_be_gone {
             texts.push(format!(
                 "This removal waits until the machine responds. {REMOVE_IF_GONE}."
             ));
         }
         let mut rows = machine_view(machine, inventory, now).rows;
-        // The preflight has the same cause, with its remedy.
-        if fate == Fate::Reboot && is_known_not_to_boot(machine) {
+        // The preflight check reports the same problem, with its remedy. Drop the row so that the
+        // user does not read it twice.
+        if effect == Effect::Reboot && is_known_not_to_boot(machine) {
             rows.retain(|row| row.label != "ready");
         }
         Some(Self {
@@ -68,35 +69,37 @@ impl Plan {
             rows,
             texts,
             stages: Vec::new(),
-            questions: questions(fate, request),
+            questions: questions(effect, request),
         })
     }
 }
 
-/// Says what happens to the machine.
-fn about(fate: Fate, request: &NodeRequest<'_>) -> Vec<String> {
-    let text = match fate {
-        Fate::Reboot if request.no_drain => {
+/// Returns the paragraphs that describe what happens to the machine.
+fn describe(effect: Effect, request: &NodeRequest<'_>) -> Vec<String> {
+    let text = match effect {
+        Effect::Reboot if request.no_drain => {
             "Ichor reboots the machine WITHOUT A DRAIN, and waits until it is back."
         }
-        Fate::PowerOff if request.no_drain => {
+        Effect::PowerOff if request.no_drain => {
             "Ichor powers the machine off WITHOUT A DRAIN. It stays off until you start it again."
         }
-        Fate::Reboot => "Ichor reboots the machine in the steps below, and waits until it is back.",
-        Fate::PowerOff => {
+        Effect::Reboot => {
+            "Ichor reboots the machine in the steps below, and waits until it is back."
+        }
+        Effect::PowerOff => {
             "Ichor powers the machine off in the steps below. It stays off until you start it again."
         }
-        Fate::Reset => {
+        Effect::Reset => {
             "Ichor drains the machine and wipes it: everything on STATE and EPHEMERAL will be lost, and so will separate \
              partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first. \
              Its Node is deleted, and the machine comes back in maintenance mode. If Ichor created the cluster or adopted it, the machine joins it again \
              when you have approved its new certificate. Otherwise, configure it with talosctl apply-config."
         }
-        Fate::Remove | Fate::Replace if request.unreachable => {
+        Effect::Remove | Effect::Replace if request.unreachable => {
             "POWER THE MACHINE OFF FIRST: Kubernetes starts its Pods on other machines, and they must not run twice. Ichor deletes its Node and \
              its TalosMachine, and removes a control plane from etcd. Nothing is wiped, so its disks still contain the keys of the cluster."
         }
-        Fate::Remove | Fate::Replace => {
+        Effect::Remove | Effect::Replace => {
             "Ichor drains the machine, wipes it, and deletes its Node and its TalosMachine. Everything on STATE and EPHEMERAL will be \
              lost, and so will separate partitions ETCD, KUBELET, CRI and LOG. A control plane leaves etcd first."
         }
@@ -108,23 +111,26 @@ fn about(fate: Fate, request: &NodeRequest<'_>) -> Vec<String> {
     } else {
         "Before that, it waits until the new control plane votes in etcd and is healthy."
     };
-    let order = (fate == Fate::Replace).then_some(order);
-    let keeps_data = matches!(fate, Fate::Reboot | Fate::PowerOff);
+    let order = (effect == Effect::Replace).then_some(order);
+    let keeps_data = matches!(effect, Effect::Reboot | Effect::PowerOff);
     let readable = (!keeps_data && !request.unreachable).then_some(MAY_BE_READ);
-    let texts = [Some(text), readable, order, request.force.then_some(forced)];
-    let texts = texts.into_iter().flatten();
-    texts.map(str::to_owned).collect()
+    [Some(text), readable, order, request.force.then_some(forced)]
+        .into_iter()
+        .flatten()
+        .map(str::to_owned)
+        .collect()
 }
 
-/// Returns the questions of the command: "the reset and remove confirmations accept the machine's own name or the name the caller used"
-/// (record 0095).
-fn questions(fate: Fate, request: &NodeRequest<'_>) -> Vec<Question> {
-    let action = match fate {
-        Fate::Reboot => "reboot it",
-        Fate::PowerOff => "power it off",
-        Fate::Reset => "wipe it",
-        Fate::Replace => "replace it",
-        Fate::Remove => "remove it",
+/// Returns the questions that confirm the operation. The user may type the machine's own name, or
+/// the name that they used in the request (record 0095). A forced operation also asks for the
+/// cluster's name.
+fn questions(effect: Effect, request: &NodeRequest<'_>) -> Vec<Question> {
+    let action = match effect {
+        Effect::Reboot => "reboot it",
+        Effect::PowerOff => "power it off",
+        Effect::Reset => "wipe it",
+        Effect::Replace => "replace it",
+        Effect::Remove => "remove it",
     };
     let mut names = vec![request.name.to_owned(), request.machine.to_owned()];
     names.dedup();
@@ -217,7 +223,7 @@ mod tests {
 
     #[test]
     fn record_0095_either_name_of_the_machine_confirms() {
-        let reset = questions(Fate::Reset, &request(OperationKind::Reset, true, false));
+        let reset = questions(Effect::Reset, &request(OperationKind::Reset, true, false));
         let [machine, cluster] = reset.as_slice() else {
             panic!("{reset:?}");
         };
@@ -226,7 +232,7 @@ mod tests {
         assert_eq!(cluster.names, ["prod"]);
         let mut named = request(OperationKind::Reboot, false, false);
         named.name = UUID;
-        let reboot = questions(Fate::Reboot, &named);
+        let reboot = questions(Effect::Reboot, &named);
         assert_eq!(reboot.len(), 1);
         assert_eq!(reboot[0].names, [UUID]);
     }

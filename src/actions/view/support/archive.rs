@@ -1,4 +1,5 @@
-//! Writes a compressed tar file. Every text in it passes the redactor [never-show-secrets].
+//! Writes the support archive, a compressed tar file. Every text passes through the redactor first
+//! [never-show-secrets].
 
 use crate::runtime::clock;
 use anyhow::{Context as _, ensure};
@@ -9,7 +10,8 @@ use ichor_crds::text::escape_lines;
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 
-/// An archive that is being written. Only its owner can read it, and it has its name only once it is complete.
+/// An archive that is being written. It is a temporary file that only its owner can read, and gets
+/// its final name in [`Archive::finish`].
 pub struct Archive {
     path: PathBuf,
     files: tar::Builder<GzEncoder<NamedTempFile>>,
@@ -17,7 +19,7 @@ pub struct Archive {
 }
 
 impl Archive {
-    /// Starts an archive. It replaces no file.
+    /// Starts an archive. Fails if a file already exists at `path`.
     pub fn create(path: &Path) -> anyhow::Result<Self> {
         let name = path.display();
         ensure!(
@@ -25,8 +27,7 @@ impl Archive {
             "{name} already exists; delete it, or name another file with --file"
         );
         let path = std::path::absolute(path)?;
-        let file = NamedTempFile::with_prefix_in(".ichor-support-", path.parent().unwrap_or(&path));
-        let file = file
+        let file = NamedTempFile::with_prefix_in(".ichor-support-", path.parent().unwrap_or(&path))
             .with_context(|| format!("{name} cannot be written; name another file with --file"))?;
         Ok(Self {
             files: tar::Builder::new(GzEncoder::new(file, Compression::default())),
@@ -35,6 +36,7 @@ impl Archive {
         })
     }
 
+    /// Adds a file, after removing secrets from the text and escaping its hidden characters.
     pub(super) fn add(&mut self, path: &str, text: &str) -> anyhow::Result<()> {
         let text = self.redactor.scrub(text).replace('\t', "  ");
         let text = escape_lines(&text);
@@ -43,11 +45,12 @@ impl Archive {
         header.set_mtime(clock::now().as_second().unsigned_abs());
         header.set_size(text.len() as u64);
         let path = format!("ichor-support/{path}");
-        let added = self.files.append_data(&mut header, path, text.as_bytes());
-        added.with_context(|| format!("writing {}", self.path.display()))
+        self.files
+            .append_data(&mut header, path, text.as_bytes())
+            .with_context(|| format!("writing {}", self.path.display()))
     }
 
-    /// Completes the file.
+    /// Completes the archive, and moves it to its final path.
     pub fn finish(self) -> anyhow::Result<()> {
         let Self { path, files, .. } = self;
         let finish = || anyhow::Ok(files.into_inner()?.finish()?.persist_noclobber(&path)?);
@@ -56,11 +59,11 @@ impl Archive {
     }
 }
 
-/// Makes one part of a path from a name that a machine may have chosen.
+/// Turns a name into a safe path component. The name may come from a machine, so it is untrusted.
 pub(super) fn file_name(name: &str) -> String {
-    let plain = |it: char| {
-        if it.is_ascii_alphanumeric() || it == '-' {
-            it
+    let plain = |character: char| {
+        if character.is_ascii_alphanumeric() || character == '-' {
+            character
         } else {
             '_'
         }

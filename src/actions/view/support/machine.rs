@@ -1,4 +1,5 @@
-//! Reads the files about one machine. Its certificate has the role `os:reader`, so Talos itself withholds sensitive resources.
+//! Reads one machine's vitals, resources and logs for the support archive. The client certificate
+//! has the role `os:reader`, so Talos itself withholds sensitive resources.
 
 use super::archive::file_name;
 use crate::actions::config::ConfigError;
@@ -34,9 +35,11 @@ const RESOURCES: [(&str, &str); 17] = [
     ("k8s", "StaticPodStatuses.kubernetes.talos.dev"),
 ];
 
-/// The path of a file, and its text or why there is none.
+/// The path of a file in the archive, and its text or the error from reading it.
 pub(super) type File = (String, Result<String, ConfigError>);
 
+/// Reads all files for a machine. Fails only if the connection fails; other errors are returned
+/// with their file.
 pub(super) async fn read(access: &ReadAccess, machine: &TalosMachine) -> anyhow::Result<Vec<File>> {
     let connection = access.connect(machine, &live::dialer(true)).await?;
     let mut files = vec![("summary.txt".to_owned(), summary(&connection).await)];
@@ -72,15 +75,16 @@ async fn resources(
     namespace: &'static str,
     kind: &'static str,
 ) -> Result<String, ConfigError> {
-    let all = connection.resources_as_yaml(namespace, kind).await?;
-    let documents: Vec<_> = all
+    let resources = connection.resources_as_yaml(namespace, kind).await?;
+    let documents: Vec<_> = resources
         .iter()
         .map(|(id, yaml)| format!("--- # {id}\n{yaml}"))
         .collect();
     Ok(documents.concat())
 }
 
-/// Reads a log as it is, because the redactor must see whole secrets.
+/// Reads a log without escaping it or shortening its lines, because the redactor only recognizes
+/// whole secrets. A log that is too long is cut at the end of a line.
 async fn log(connection: &Connection, name: &str) -> Result<String, ConfigError> {
     let mut log = match name {
         KERNEL => connection.kernel_log(true, false),
@@ -90,12 +94,8 @@ async fn log(connection: &Connection, name: &str) -> Result<String, ConfigError>
     while let Some(chunk) = log.chunk().await? {
         bytes.extend(chunk);
         if bytes.len() > LOG_MAX {
-            bytes.truncate(
-                bytes
-                    .iter()
-                    .rposition(|it| *it == b'\n')
-                    .unwrap_or_default(),
-            );
+            let last_newline = bytes.iter().rposition(|byte| *byte == b'\n');
+            bytes.truncate(last_newline.unwrap_or_default());
             bytes.extend(b"\n(the rest is left out)\n");
             break;
         }

@@ -1,4 +1,5 @@
-//! Collects an archive for a bug report. What cannot be read is listed in it, and does not stop the rest.
+//! Collects the support archive for a bug report. Anything that cannot be read is listed in the
+//! archive, and does not stop the collection.
 
 mod archive;
 mod machine;
@@ -7,6 +8,8 @@ mod secrets;
 
 pub use archive::Archive;
 
+use crate::actions::api::error::bounded;
+use crate::actions::api::find::machines_of;
 use crate::actions::machine::live::{self, Keyring};
 use anyhow::ensure;
 use futures::{StreamExt as _, stream};
@@ -14,13 +17,14 @@ use ichor_crds::{TalosCluster, TalosMachine};
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt as _};
 
-/// Number of machines that are read at the same time. The files of each are in memory until it is done.
+/// Number of machines that are read at the same time. A machine's files stay in memory until all of
+/// them are read.
 const CONCURRENT: usize = 4;
 
-/// What every archive warns about.
+/// The warning that comes with every archive.
 pub const WARNING: &str = "Known keys and tokens were removed, but logs may hold other secrets, and name your hosts and users. Read the archive before you share it.";
 
-/// What an archive is about.
+/// Selects the content of an archive.
 #[derive(Clone, Copy, Debug)]
 pub struct Scope<'a> {
     /// The namespace of Ichor.
@@ -31,34 +35,34 @@ pub struct Scope<'a> {
     pub machines: &'a [TalosMachine],
 }
 
-/// What an archive has, and lacks.
+/// The result of collecting an archive.
 #[derive(Debug, Default)]
 pub struct Report {
     /// Number of machines that were read.
     pub machines: usize,
-    /// The machines that did not answer, each with the reason.
+    /// The machines that did not respond, each with the reason.
     pub unanswered: Vec<String>,
     /// Everything else that could not be read.
     pub problems: Vec<String>,
 }
 
-/// Fills the archive.
+/// Adds Ichor's objects and logs to the archive, and then the files of each machine in scope.
 pub async fn collect(
     client: &Client,
     scope: Scope<'_>,
     archive: &mut Archive,
 ) -> anyhow::Result<Report> {
-    let clusters = Api::<TalosCluster>::namespaced(client.clone(), scope.namespace);
+    let cluster_api = Api::<TalosCluster>::namespaced(client.clone(), scope.namespace);
     let all = ListParams::default();
-    let mut clusters =
-        crate::actions::api::error::bounded("reading the clusters", clusters.list(&all))
-            .await?
-            .items;
+    let mut clusters = bounded("reading the clusters", cluster_api.list(&all))
+        .await?
+        .items;
     let mut report = Report::default();
-    // Ichor's log is about all clusters.
+    // Ichor's log covers all clusters, so the redactor needs the secrets of all of them, even if
+    // the scope is one cluster.
     archive.redactor =
-        secrets::known(client, scope.namespace, &clusters, &mut report.problems).await;
-    clusters.retain(|it| scope.cluster.is_none_or(|name| it.name_any() == name));
+        secrets::redactor(client, scope.namespace, &clusters, &mut report.problems).await;
+    clusters.retain(|cluster| scope.cluster.is_none_or(|name| cluster.name_any() == name));
     ensure!(
         scope.cluster.is_none() || !clusters.is_empty(),
         "the cluster does not exist; ichor cluster list shows the names"
@@ -85,12 +89,14 @@ pub async fn collect(
         &report
             .problems
             .iter()
-            .flat_map(|it| [it, "\n"])
+            .flat_map(|problem| [problem, "\n"])
             .collect::<String>(),
     )?;
     Ok(report)
 }
 
+/// Adds the files of a cluster's approved machines. If `only` is not empty, other machines are
+/// skipped.
 async fn add_machines(
     client: &Client,
     cluster: &TalosCluster,
@@ -98,10 +104,11 @@ async fn add_machines(
     archive: &mut Archive,
     report: &mut Report,
 ) -> anyhow::Result<()> {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
-    let mut machines = crate::actions::api::find::machines_of(client, &namespace, &name).await?;
+    let name = cluster.name_any();
+    let namespace = cluster.namespace().unwrap_or_default();
+    let mut machines = machines_of(client, &namespace, &name).await?;
     machines.retain(|machine| {
-        let is_named = only.iter().any(|it| it.uid() == machine.uid());
+        let is_named = only.iter().any(|named| named.uid() == machine.uid());
         machine.is_approved() && (only.is_empty() || is_named)
     });
     if machines.is_empty() {
@@ -116,8 +123,9 @@ async fn add_machines(
             return Ok(());
         }
     };
-    let reads = stream::iter(&machines).map(async |it| (it, machine::read(&access, it).await));
-    let mut reads = reads.buffer_unordered(CONCURRENT);
+    let mut reads = stream::iter(&machines)
+        .map(async |machine| (machine, machine::read(&access, machine).await))
+        .buffer_unordered(CONCURRENT);
     while let Some((machine, read)) = reads.next().await {
         let folder = archive::file_name(&format!("{}-{:.8}", machine.label(), machine.name_any()));
         let files = match read {

@@ -1,4 +1,4 @@
-//! Adds Ichor's objects, their Events, and the log of its Pods.
+//! Adds Ichor's objects, their Events and the logs of Ichor's Pods to the support archive.
 
 use super::Scope;
 use super::archive::Archive;
@@ -23,6 +23,7 @@ const OMITTED: [&str; 3] = [
     "/spec/cni/cilium/values",
 ];
 
+/// Adds one file for each kind, and the logs. Anything that cannot be read is noted in `problems`.
 pub(super) async fn add(
     client: &Client,
     scope: Scope<'_>,
@@ -30,38 +31,40 @@ pub(super) async fn add(
     problems: &mut Vec<String>,
 ) -> anyhow::Result<()> {
     let mut files = vec![
-        kind::<TalosCluster>(client, scope).await,
-        kind::<TalosMachine>(client, scope).await,
-        kind::<TalosConfigPatch>(client, scope).await,
-        kind::<TalosStorage>(client, scope).await,
-        kind::<TalosOperation>(client, scope).await,
-        kind::<TalosEtcdBackup>(client, scope).await,
-        kind::<TalosAccessRequest>(client, scope).await,
-        kind::<MachineReclaim>(client, scope).await,
-        kind::<Event>(client, scope).await,
+        read_kind::<TalosCluster>(client, scope).await,
+        read_kind::<TalosMachine>(client, scope).await,
+        read_kind::<TalosConfigPatch>(client, scope).await,
+        read_kind::<TalosStorage>(client, scope).await,
+        read_kind::<TalosOperation>(client, scope).await,
+        read_kind::<TalosEtcdBackup>(client, scope).await,
+        read_kind::<TalosAccessRequest>(client, scope).await,
+        read_kind::<MachineReclaim>(client, scope).await,
+        read_kind::<Event>(client, scope).await,
     ];
     match Box::pin(own_logs(client, scope.namespace)).await {
         Ok(logs) => files.extend(logs),
-        Err(error) => problems.push(format!("the log of Ichor: {}", why(&error))),
+        Err(error) => problems.push(format!("the log of Ichor: {}", describe_error(&error))),
     }
     for (path, content) in files {
         match content {
             Ok(text) => archive.add(&path, &text)?,
-            Err(error) => problems.push(format!("{path}: {}", why(&error))),
+            Err(error) => problems.push(format!("{path}: {}", describe_error(&error))),
         }
     }
     Ok(())
 }
 
-/// Returns the sentence of the API server, which names a missing right. The text of kube's error is a dump of the whole answer.
-fn why(error: &anyhow::Error) -> String {
+/// Returns the API server's message if there is one, because it names a missing permission. kube's
+/// own error text would be a dump of the whole response.
+fn describe_error(error: &anyhow::Error) -> String {
     match failed_request(error) {
         Some(kube::Error::Api(status)) => status.message.clone(),
         _ => error.to_string(),
     }
 }
 
-/// The annotations of other tools may have a copy of the whole object.
+/// Replaces the fields that may contain passwords. It also replaces the annotations of other tools,
+/// because they may hold a copy of the whole object.
 fn leave_out_secrets(object: &mut Value) {
     let left_out = || Value::from("(left out)");
     for pointer in OMITTED {
@@ -79,9 +82,11 @@ fn leave_out_secrets(object: &mut Value) {
     }
 }
 
+/// The path of a file in the archive, and its text or the error from reading it.
 type File = (String, anyhow::Result<String>);
 
-async fn kind<K: Namespaced>(client: &Client, scope: Scope<'_>) -> File {
+/// Reads the objects of a kind as YAML documents, without those of clusters outside the scope.
+async fn read_kind<K: Namespaced>(client: &Client, scope: Scope<'_>) -> File {
     let read = async {
         let mut text = String::new();
         for object in object::list::<K>(client, scope.namespace, &ListParams::default()).await? {
@@ -108,6 +113,7 @@ async fn kind<K: Namespaced>(client: &Client, scope: Scope<'_>) -> File {
     )
 }
 
+/// Reads the log of each of Ichor's Pods, and also the previous log if a container has restarted.
 async fn own_logs(client: &Client, namespace: &str) -> anyhow::Result<Vec<File>> {
     let pods = Api::<Pod>::namespaced(client.clone(), namespace);
     let own = ListParams::default().labels("app.kubernetes.io/name=ichor");
@@ -121,16 +127,17 @@ async fn own_logs(client: &Client, namespace: &str) -> anyhow::Result<Vec<File>>
         let mut containers = pod
             .status
             .iter()
-            .flat_map(|it| &it.container_statuses)
+            .flat_map(|status| &status.container_statuses)
             .flatten();
-        let has_restarted = containers.any(|it| it.restart_count > 0);
+        let has_restarted = containers.any(|container| container.restart_count > 0);
         for previous in std::iter::once(false).chain(has_restarted.then_some(true)) {
             let params = LogParams {
                 previous,
                 tail_lines: Some(LOG_LINES),
                 ..LogParams::default()
             };
-            let (name, suffix) = (pod.name_any(), if previous { "-previous" } else { "" });
+            let name = pod.name_any();
+            let suffix = if previous { "-previous" } else { "" };
             let log = bounded("reading the log", pods.logs(&name, &params)).await;
             files.push((format!("ichor/{name}{suffix}.log"), log.map_err(Into::into)));
         }
