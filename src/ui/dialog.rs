@@ -1,4 +1,7 @@
-//! Every change is shown first, and made when the same call returns with the answers [show-before-asking].
+//! Lets the user review a change before it is made [show-before-asking].
+//!
+//! A change takes two calls of the same method. The first call returns a review and writes nothing.
+//! The second call carries a confirmation with the user's answers, and makes the change.
 
 use super::user::User;
 use crate::actions::api::gitops;
@@ -9,16 +12,23 @@ use ichor_api::{Confirmation, Fact, Review};
 use serde::Serialize;
 use sha2::{Digest as _, Sha256};
 
-type Check = Box<dyn Fn(&str) -> bool + Send + Sync>;
+/// Validates the answer to one question.
+struct Check {
+    is_right: Box<dyn Fn(&str) -> bool + Send + Sync>,
+    /// The error message for a wrong answer.
+    wrong: String,
+}
 
-/// What is shown, and the checks of the answers. These stay on the server, because a fingerprint must come from a console.
+/// The review of a change, and the checks for the answers to its questions. The checks stay on the
+/// server, so that the browser never learns a fingerprint that the user must read from a console.
 pub struct Dialog {
     pub review: Review,
-    checks: Vec<(Check, String)>,
+    checks: Vec<Check>,
 }
 
 impl Dialog {
-    /// `subject` is everything that must not change between the review and the confirmation.
+    /// Starts an empty dialog. `subject` holds everything that must not change between the review
+    /// and the confirmation.
     pub fn new(subject: &impl Serialize) -> Self {
         Self {
             review: Review {
@@ -29,10 +39,12 @@ impl Dialog {
         }
     }
 
+    /// Adds rows of facts to the review.
     pub fn show(&mut self, rows: &[Row]) {
         self.review.facts.extend(facts(rows));
     }
 
+    /// Adds a paragraph to the review.
     pub fn say(&mut self, text: impl Into<String>) {
         self.review.paragraphs.push(text.into());
     }
@@ -53,17 +65,25 @@ impl Dialog {
         self.review
             .questions
             .push(question.trim_end_matches([':', ' ']).to_owned());
-        self.checks.push((Box::new(is_right), wrong));
-    }
-
-    pub fn ask_name(&mut self, Question { text, names }: Question) {
-        let wrong = format!("That is not {}", names.join(" or "));
-        self.ask(&text, wrong, move |typed| {
-            names.iter().any(|it| it == typed)
+        self.checks.push(Check {
+            is_right: Box::new(is_right),
+            wrong,
         });
     }
 
-    /// Returns the review without a confirmation, and `None` if the change is to be made.
+    /// Asks the user to type one of the names that the question accepts.
+    pub fn ask_name(&mut self, Question { text, names }: Question) {
+        let wrong = format!("That is not {}", names.join(" or "));
+        self.ask(&text, wrong, move |typed| {
+            names.iter().any(|name| name == typed)
+        });
+    }
+
+    /// Returns the review if the call has no confirmation. Returns `None` if the confirmation is
+    /// valid, and the caller should make the change.
+    ///
+    /// Fails if the subject has changed since the review, if the review has a refusal, or if an
+    /// answer is wrong.
     pub fn unless_confirmed(
         mut self,
         user: &User,
@@ -86,24 +106,23 @@ impl Dialog {
         if !self.review.refusal.is_empty() {
             return Err(ConnectError::failed_precondition(self.review.refusal));
         }
+        // A missing answer is checked as an empty text.
         let answers = answers
             .iter()
-            .map(|it| it.trim())
+            .map(|answer| answer.trim())
             .chain(std::iter::repeat(""));
-        match self
-            .checks
-            .iter()
-            .zip(answers)
-            .find(|((is_right, _), typed)| !is_right(typed))
-        {
-            Some(((_, wrong), _)) => Err(ConnectError::invalid_argument(format!(
-                "{wrong}. Nothing was changed."
-            ))),
-            None => Ok(None),
+        for (Check { is_right, wrong }, typed) in self.checks.iter().zip(answers) {
+            if !is_right(typed) {
+                return Err(ConnectError::invalid_argument(format!(
+                    "{wrong}. Nothing was changed."
+                )));
+            }
         }
+        Ok(None)
     }
 }
 
+/// Returns the SHA-256 of the subject's JSON, in hexadecimal.
 pub fn digest(subject: &impl Serialize) -> String {
     format!(
         "{:x}",
@@ -111,13 +130,14 @@ pub fn digest(subject: &impl Serialize) -> String {
     )
 }
 
+/// Converts the rows of a view to their form in the API.
 pub fn facts(rows: &[Row]) -> Vec<Fact> {
     let fact = |row: &Row| Fact {
         label: row.label.to_owned(),
         values: match row.values.clone() {
             Values::Text(text) => vec![text],
-            Values::Separate(all) | Values::List(all) => all,
-            Values::Described(all) => all
+            Values::Separate(values) | Values::List(values) => values,
+            Values::Described(entries) => entries
                 .iter()
                 .map(|(name, about)| format!("{name} ({about})"))
                 .collect(),

@@ -1,4 +1,4 @@
-//! Gives each error its code.
+//! Converts errors to Connect errors, with a code and a message that suits the web UI.
 
 use crate::actions::api::creation::{Fate, NotCreated};
 use crate::actions::api::error::{ActionError, explain_silent_webhook};
@@ -9,10 +9,11 @@ use connectrpc::{ConnectError, ErrorCode};
 use ichor_crds::text::escape_lines;
 use kube::client::AuthError;
 
-/// The advice of the command line, which does not fit a page.
-const AGAIN: &str = "run the command again";
+/// Advice in error messages that only suits the command line. [`failed`] replaces it.
+const RUN_AGAIN: &str = "run the command again";
 
-/// Converts the error of an action.
+/// Converts the error of an action. The first cause of a known type decides the code and the
+/// message. Any other error becomes `FailedPrecondition`.
 pub fn failed(error: impl Into<anyhow::Error>) -> ConnectError {
     let error = error.into();
     let known = error.chain().find_map(|cause| match cause.downcast_ref() {
@@ -25,10 +26,14 @@ pub fn failed(error: impl Into<anyhow::Error>) -> ConnectError {
     });
     let (code, text) =
         known.unwrap_or_else(|| (ErrorCode::FailedPrecondition, format!("{error:#}")));
-    ConnectError::new(code, escape_lines(&text).replace(AGAIN, "open it again"))
+    ConnectError::new(
+        code,
+        escape_lines(&text).replace(RUN_AGAIN, "open it again"),
+    )
 }
 
-/// Converts the error of a creation, which may have happened all the same.
+/// Converts the error of a request to create an object. If the object may exist despite the error,
+/// the message says so.
 pub fn not_created(failure: NotCreated) -> ConnectError {
     match failure.fate {
         Fate::Unknown(name) => ConnectError::unavailable(format!(
@@ -38,11 +43,12 @@ pub fn not_created(failure: NotCreated) -> ConnectError {
     }
 }
 
-/// Returns the error for a field of a request.
+/// Returns the error for an invalid field of a request.
 pub fn invalid(field: &str, why: impl std::fmt::Display) -> ConnectError {
     ConnectError::invalid_argument(escape_lines(&format!("{field}: {why}")))
 }
 
+/// Returns the code and the message for an action's error, or `None` if it has no specific code.
 fn of_action(error: &ActionError) -> Option<(ErrorCode, String)> {
     let code = match error {
         ActionError::Kube(error) => return Some(of_request(error)),
@@ -56,9 +62,15 @@ fn of_action(error: &ActionError) -> Option<(ErrorCode, String)> {
     Some((code, error.to_string()))
 }
 
+/// Returns the code and the message for a failed request to the API server.
 fn of_request(error: &kube::Error) -> (ErrorCode, String) {
-    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |it| it.source());
-    if let Some(auth) = causes.clone().find_map(|it| it.downcast_ref::<AuthError>()) {
+    let causes = std::iter::successors(Some(error as &dyn std::error::Error), |cause| {
+        cause.source()
+    });
+    if let Some(auth) = causes
+        .clone()
+        .find_map(|cause| cause.downcast_ref::<AuthError>())
+    {
         return (ErrorCode::Unavailable, describe_auth(auth));
     }
     let kube::Error::Api(status) = error else {
@@ -87,17 +99,23 @@ fn of_request(error: &kube::Error) -> (ErrorCode, String) {
         409 => ErrorCode::Aborted,
         _ => ErrorCode::Unavailable,
     };
-    // The frame of a refusal by admission only names the webhook or the policy, and the object.
+    (code, plain_message(&status.message))
+}
+
+/// Rewrites a message of the API server for the user.
+fn plain_message(message: &str) -> String {
+    // A rejection by admission has a prefix that only names the webhook or the policy, and the
+    // object.
     let text = ["denied the request: ", "denied request: ", " is invalid: "]
         .iter()
-        .fold(status.message.as_str(), |text, frame| {
-            text.split_once(frame).map_or(text, |it| it.1)
+        .fold(message, |text, prefix_end| {
+            text.split_once(prefix_end).map_or(text, |(_, rest)| rest)
         });
     let mut plain = in_plain_words(text);
-    // The name of a field now starts the sentence.
+    // If a leading field path was replaced with words, capitalize them as the start of a sentence.
     let starts_with_field = text.starts_with("spec.") && !plain.starts_with("spec.");
-    if let Some(first) = plain.get_mut(..1).filter(|_| starts_with_field) {
+    if starts_with_field && let Some(first) = plain.get_mut(..1) {
         first.make_ascii_uppercase();
     }
-    (code, plain)
+    plain
 }

@@ -1,4 +1,5 @@
-//! Keeps other sites from using the page or its API, and the page from loading anything else.
+//! Keeps other sites from using the web UI or its API, and keeps the web UI from loading content of
+//! other sites.
 
 use axum::extract::{Request, State};
 use axum::middleware::Next;
@@ -14,7 +15,8 @@ const POLICY: &str = "default-src 'none'; script-src 'self'; style-src 'self'; i
     form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'";
 const LOOPBACK: [&str; 3] = ["localhost", "127.0.0.1", "[::1]"];
 
-/// Refuses a request for another host or from another origin.
+/// Rejects a request for an unknown host or from another origin, and adds the security headers to
+/// every response.
 pub async fn check(
     State(hosts): State<Arc<Vec<String>>>,
     request: Request,
@@ -42,7 +44,10 @@ pub async fn check(
     response
 }
 
-/// The host is checked because another site can point its own name at this server.
+/// Returns why a request is rejected, or `None` if it is allowed.
+///
+/// Checking the origin is not enough. Another site can point its own DNS name at this server, and
+/// its requests then have a matching origin. So the host is checked, too.
 fn refusal(hosts: &[String], host: &str, origin: Option<&str>) -> Option<&'static str> {
     let authority = host.parse::<Authority>().ok();
     let name = authority
@@ -52,16 +57,18 @@ fn refusal(hosts: &[String], host: &str, origin: Option<&str>) -> Option<&'stati
     let is_loopback = LOOPBACK.contains(&name.as_str())
         || name
             .parse::<std::net::Ipv4Addr>()
-            .is_ok_and(|it| it.is_loopback());
+            .is_ok_and(|address| address.is_loopback());
     if !is_loopback && !hosts.contains(&name) {
         return Some(
             "This server does not have this host name. Add it to ui.hosts of the chart, or with --host.",
         );
     }
-    let is_own = match origin?.split_once("://") {
+    // A request without an `Origin` header is allowed.
+    let origin = origin?;
+    let is_own = match origin.split_once("://") {
         Some(("http" | "https", from)) if from.eq_ignore_ascii_case(host) => true,
-        // A proxy may replace the host.
-        Some(("https", from)) => hosts.iter().any(|it| it == from),
+        // A proxy may replace the `Host` header, so the configured hosts are valid origins, too.
+        Some(("https", from)) => hosts.iter().any(|allowed| allowed == from),
         _ => false,
     };
     (!is_own).then_some("Requests from other sites are refused.")

@@ -1,4 +1,4 @@
-//! Finds out whose credentials a call is sent with.
+//! Logs users in, and decides which credentials a call uses for the API server.
 
 use connectrpc::ConnectError;
 use http::header::AUTHORIZATION;
@@ -7,31 +7,35 @@ use sha2::{Digest as _, Sha256};
 use std::sync::{Mutex, PoisonError};
 
 /// The header in which oauth2-proxy passes an access token.
-const FORWARDED: &str = "x-forwarded-access-token";
+const FORWARDED_TOKEN: &str = "x-forwarded-access-token";
 
 /// How users log in.
 pub enum Login {
-    /// Each call has a token for the API server.
+    /// Each call carries the user's own token for the API server.
     Token,
-    /// Whoever opens a one-time link acts with the kubeconfig.
+    /// The user opens a one-time link, and then acts with the kubeconfig of the server.
     Link(Link),
 }
 
 /// The secrets of one-time links.
 pub struct Link {
+    /// The code of the link that has not been used yet.
     code: Mutex<String>,
+    /// The token that a browser receives for a code, and then sends with each call.
     token: String,
+    /// Shows a new code to the user.
     announce: Box<dyn Fn(&str) + Send + Sync>,
 }
 
 impl Login {
-    /// Calls `announce` with the code of the first link, and with a new one whenever a link was used.
+    /// Creates a login with one-time links. `announce` is called with the code of the first link,
+    /// and with a new code each time a link is used.
     pub fn link(announce: impl Fn(&str) + Send + Sync + 'static) -> Self {
-        let code = secret();
+        let code = random_secret();
         announce(&code);
         Self::Link(Link {
             code: Mutex::new(code),
-            token: secret(),
+            token: random_secret(),
             announce: Box::new(announce),
         })
     }
@@ -41,7 +45,7 @@ impl Login {
         if let Self::Link(link) = self {
             let mut code = link.code.lock().unwrap_or_else(PoisonError::into_inner);
             if is_same(given, &code) {
-                *code = secret();
+                *code = random_secret();
                 (link.announce)(&code);
                 return Ok(link.token.clone());
             }
@@ -49,20 +53,21 @@ impl Login {
         Err(self.refusal("This link was already used, or is from an earlier start."))
     }
 
-    /// Returns the header for the API server; `None` to use the kubeconfig.
+    /// Returns the `Authorization` header for the API server, or `None` to use the kubeconfig.
+    /// Fails if the user is not signed in.
     pub(super) fn authorization(
         &self,
         headers: &HeaderMap,
     ) -> Result<Option<HeaderValue>, ConnectError> {
         let text = |name: &str| headers.get(name)?.to_str().ok();
-        let bearer = text(AUTHORIZATION.as_str()).and_then(|it| it.split_once(' '));
-        let bearer = bearer
-            .filter(|it| it.0.eq_ignore_ascii_case("bearer"))
-            .map(|it| it.1);
+        let bearer = text(AUTHORIZATION.as_str())
+            .and_then(|header| header.split_once(' '))
+            .filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"))
+            .map(|(_, token)| token);
         let token = bearer
-            .or(text(FORWARDED))
+            .or(text(FORWARDED_TOKEN))
             .map(str::trim)
-            .filter(|it| !it.is_empty());
+            .filter(|token| !token.is_empty());
         match (self, token) {
             (Self::Link(link), Some(token)) if is_same(token, &link.token) => Ok(None),
             (Self::Token, Some(token))
@@ -83,11 +88,11 @@ impl Login {
     }
 }
 
-fn secret() -> String {
+fn random_secret() -> String {
     format!("{:032x}", rand::random::<u128>())
 }
 
-/// The time of the comparison says nothing about the secret.
+/// Compares the hashes instead of the texts, so that the timing reveals nothing about the secret.
 fn is_same(given: &str, secret: &str) -> bool {
     Sha256::digest(given) == Sha256::digest(secret)
 }

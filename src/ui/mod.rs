@@ -1,4 +1,5 @@
-//! The web page and its API. It is a thin caller of `actions`, and has no rights of its own [page-acts-as-the-user].
+//! The server of the web UI and its API. It calls `actions` with the credentials of the user, and
+//! has no permissions of its own [page-acts-as-the-user].
 
 mod dialog;
 mod error;
@@ -19,7 +20,8 @@ pub use server::{Tls, serve};
 use axum::middleware::from_fn_with_state;
 use std::sync::Arc;
 
-/// Returns the routes of the page and the API. `hosts` are the names of the server, besides those of loopback.
+/// Returns the routes of the web UI and its API. `hosts` lists the host names that the server
+/// accepts in addition to the loopback names.
 pub fn router(
     client: kube::Client,
     namespace: &str,

@@ -1,4 +1,4 @@
-//! The state of the server.
+//! The state that all calls to the web UI's server share.
 
 use super::login::Login;
 use super::mirror::Mirrors;
@@ -9,17 +9,19 @@ use kube::Client;
 use std::sync::Arc;
 use tokio::sync::Semaphore;
 
-/// Maximum number of streams from machines. Each keeps about 1 MiB at most, however fast its log is.
+/// Maximum number of open streams from machines. Each stream buffers about 1 MiB at most, however
+/// fast the machine writes its log.
 const STREAMS_MAX: usize = 64;
 
-/// What all calls share.
+/// The shared state of the server. Every service of the API is implemented on this type.
 pub struct Ui {
-    /// It has no credentials if users bring their tokens.
+    /// The client for the API server. It has no credentials if users log in with their own tokens.
     client: Client,
     pub namespace: String,
     pub login: Login,
     pub mirrors: Mirrors,
     pub keyring: Keyring,
+    /// Has one permit for each stream from a machine that may be open.
     pub streams: Arc<Semaphore>,
 }
 
@@ -35,12 +37,15 @@ impl Ui {
         }
     }
 
-    /// Whether an Image Factory or a Talos machine may be on this machine. A server for other people must not dial its own machine for them [no-local-addresses].
+    /// Whether the server may connect to an Image Factory or a Talos machine at a local address,
+    /// such as loopback. Only a server for a single user may. A shared server would otherwise let
+    /// its users reach services on its own host [no-local-addresses].
     pub fn may_dial_local_addresses(&self) -> bool {
         matches!(self.login, Login::Link(_))
     }
 
-    /// Returns the user of a call. The API server checks their token with each request.
+    /// Returns the user of a call. A Kubernetes token is not verified here: the API server checks
+    /// it with each request.
     pub fn user(&self, context: &RequestContext) -> Result<User, ConnectError> {
         let authorization = self.login.authorization(context.headers())?;
         Ok(User::new(&self.client, authorization))

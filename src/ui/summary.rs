@@ -1,23 +1,25 @@
-//! The little that lists show of each object. Hidden characters are escaped, because texts come from machines and other users.
+//! Reduces each object to the summary that the lists of the web UI show. Hidden characters are
+//! escaped, because the texts come from machines and from other users.
 
 use super::dialog::facts;
 use crate::actions::etcd::backup;
 use crate::actions::machine::inspection::{InspectionView, role_name};
 use crate::actions::operation;
-use crate::actions::text::rows::visible;
+use crate::actions::text::rows::{visible, volume};
 use crate::actions::view::overview::{
     assess_access, assess_backup, assess_operation, assess_patch, assess_reclaim,
 };
 use crate::runtime::clock;
-use ichor_api::{self as api, Health, Objects};
+use ichor_api::{self as api, Health, Objects, Situation};
+use ichor_core::MachineExt as _;
 use ichor_core::cluster::access;
 use ichor_core::cluster::database::format_rounded;
 use ichor_core::cluster::skew::Running;
 use ichor_core::common::requester::user_name;
 use ichor_core::operations::{Request, step_label};
 use ichor_core::overview::{
-    Assessment, Dialog, FailedChange, Inventory, Item, Level, Standing, Step, awaits_approval,
-    cause_log,
+    Assessment, DELAYED, Dialog, FailedChange, Inventory, Item, Level, SCHEDULED, Standing, Step,
+    UNCONFIRMED, WORKING, awaits_approval, cause_log,
 };
 use ichor_crds::text::escape_lines;
 use ichor_crds::{
@@ -45,30 +47,33 @@ pub enum Summary {
 }
 
 impl Summary {
-    pub fn add_to(self, all: &mut Objects) {
+    /// Adds the summary to the list of its kind.
+    pub fn add_to(self, objects: &mut Objects) {
         match self {
-            Self::Cluster(it) => all.clusters.push(it),
-            Self::Machine(it) => all.machines.push(it),
-            Self::Operation(it) => all.operations.push(it),
-            Self::Reclaim(it) => all.reclaims.push(it),
-            Self::Patch(it) => all.patches.push(it),
-            Self::AccessRequest(it) => all.access_requests.push(it),
-            Self::Backup(it) => all.backups.push(it),
-            Self::Overview(it) => all.overview = it.into(),
-            Self::Forbidden(kind) => all.forbidden.push(kind),
+            Self::Cluster(cluster) => objects.clusters.push(cluster),
+            Self::Machine(machine) => objects.machines.push(machine),
+            Self::Operation(operation) => objects.operations.push(operation),
+            Self::Reclaim(reclaim) => objects.reclaims.push(reclaim),
+            Self::Patch(patch) => objects.patches.push(patch),
+            Self::AccessRequest(request) => objects.access_requests.push(request),
+            Self::Backup(backup) => objects.backups.push(backup),
+            Self::Overview(overview) => objects.overview = overview.into(),
+            Self::Forbidden(kind) => objects.forbidden.push(kind),
         }
     }
 }
 
+/// Formats a time in RFC 3339. A missing time becomes an empty text.
 pub fn time(time: Option<&Time>) -> String {
-    time.map(|it| it.0.to_string()).unwrap_or_default()
+    time.map(|time| time.0.to_string()).unwrap_or_default()
 }
 
+/// Escapes hidden characters. A missing text becomes an empty one.
 pub fn text(text: Option<&String>) -> String {
-    text.map(|it| visible(it)).unwrap_or_default()
+    text.map(|text| visible(text)).unwrap_or_default()
 }
 
-/// Returns the name of a value in the Kubernetes API.
+/// Returns the name that an enum value has in the Kubernetes API.
 pub fn named(value: impl serde::Serialize) -> String {
     serde_json::to_value(value)
         .unwrap_or_default()
@@ -89,27 +94,41 @@ fn health(level: Level) -> Health {
     }
 }
 
+/// Returns the value that the web UI's logic uses in place of the display word.
+fn situation(word: &str) -> Situation {
+    match word {
+        WORKING => Situation::Working,
+        DELAYED => Situation::Delayed,
+        SCHEDULED => Situation::Scheduled,
+        UNCONFIRMED => Situation::Unconfirmed,
+        _ => Situation::Unspecified,
+    }
+}
+
+/// Converts an assessment to its form in the API.
 pub fn state(assessment: &Assessment) -> api::State {
-    // The page shows a message as a note, and offers a button in place of the command for an approval.
-    let is_plain = ["Ready", "AwaitsApproval"].contains(&assessment.reason.as_str());
+    // The web UI shows every message as a note. A ready object needs no note, and for an approval
+    // the web UI offers a button instead of the command in the message.
+    let hides_message = ["Ready", "AwaitsApproval"].contains(&assessment.reason.as_str());
+    let note = |text: &str| {
+        if hides_message {
+            String::new()
+        } else {
+            escape_lines(text).into_owned()
+        }
+    };
     api::State {
         health: health(assessment.level).into(),
         reason: visible(&assessment.reason),
         word: assessment.word.to_owned(),
-        cause: if is_plain {
-            String::new()
-        } else {
-            escape_lines(assessment.cause()).into_owned()
-        },
-        message: if is_plain {
-            String::new()
-        } else {
-            escape_lines(&assessment.message).into_owned()
-        },
+        situation: situation(assessment.word).into(),
+        cause: note(assessment.cause()),
+        message: note(&assessment.message),
         ..api::State::default()
     }
 }
 
+/// Returns the state of a machine, with the texts about its health and its progress.
 pub fn machine_state(inventory: &Inventory, name: &str, now: Timestamp) -> api::State {
     with_standing(
         &inventory.machine(name, now),
@@ -117,6 +136,7 @@ pub fn machine_state(inventory: &Inventory, name: &str, now: Timestamp) -> api::
     )
 }
 
+/// Returns the state of a cluster, with the texts about its health and its progress.
 pub fn cluster_state(inventory: &Inventory, name: &str, now: Timestamp) -> api::State {
     with_standing(
         &inventory.cluster(name, now),
@@ -133,6 +153,7 @@ fn with_standing(assessment: &Assessment, standing: &Standing) -> api::State {
     }
 }
 
+/// Converts a suggested next step, with the name of the dialog that carries it out.
 fn step(step: &Step, namespace: &str) -> api::Step {
     let (dialog, subject) = match &step.dialog {
         None => (String::new(), ""),
@@ -158,6 +179,8 @@ fn step(step: &Step, namespace: &str) -> api::Step {
     }
 }
 
+/// Summarizes the whole namespace: the controller, the failed changes, and the items of the
+/// overview with their next steps.
 pub fn overview(inventory: &Inventory, namespace: &str, now: Timestamp) -> Summary {
     let item = |item: Item| api::Item {
         kind: item.kind.to_owned(),
@@ -206,7 +229,8 @@ pub fn overview(inventory: &Inventory, namespace: &str, now: Timestamp) -> Summa
     })
 }
 
-/// Its state depends on other objects, so the mirror adds it.
+/// Summarizes a cluster without its state. The state depends on other objects, so the mirror adds
+/// it later.
 pub fn cluster(cluster: &TalosCluster) -> Summary {
     Summary::Cluster(api::Cluster {
         name: cluster.name_any(),
@@ -218,7 +242,7 @@ pub fn cluster(cluster: &TalosCluster) -> Summary {
         etcd: cluster
             .status
             .as_ref()
-            .and_then(|it| it.etcd.as_ref())
+            .and_then(|status| status.etcd.as_ref())
             .map(etcd)
             .into(),
         has_cilium: ichor_core::cilium::settings(cluster).is_some(),
@@ -236,20 +260,22 @@ fn etcd(database: &ichor_crds::EtcdDatabase) -> api::Etcd {
         alarms: database
             .alarms
             .iter()
-            .map(|it| it.name().to_owned())
+            .map(|alarm| alarm.name().to_owned())
             .collect(),
         ..api::Etcd::default()
     }
 }
 
-/// Its state depends on other objects, so the mirror adds it.
+/// Summarizes a machine without its state. The state depends on other objects, so the mirror adds
+/// it later.
 pub fn machine(machine: &TalosMachine) -> Summary {
-    let (spec, none) = (&machine.spec, ichor_crds::TalosMachineStatus::default());
-    let status = machine.status.as_ref().unwrap_or(&none);
+    let spec = &machine.spec;
+    let no_status = ichor_crds::TalosMachineStatus::default();
+    let status = machine.status.as_ref().unwrap_or(&no_status);
     Summary::Machine(api::Machine {
         name: machine.name_any(),
         hostname: visible(machine.hostname().unwrap_or_default()),
-        cluster: text(spec.cluster_ref.as_ref().map(|it| &it.name)),
+        cluster: text(spec.cluster_ref.as_ref().map(|cluster| &cluster.name)),
         role: spec.role.map(role_name).unwrap_or_default().to_owned(),
         approval: named(spec.approval),
         address: visible(machine.dial_endpoint().unwrap_or_default()),
@@ -274,45 +300,47 @@ pub fn machine(machine: &TalosMachine) -> Summary {
     })
 }
 
-/// `Dell PowerEdge R640, serial 5B5RF13, /dev/sda (1.9 TB)`
+/// Describes the hardware in one line, with at most four disks. For example: `Dell PowerEdge R640,
+/// serial 5B5RF13, /dev/sda (1.9 TB)`
 fn hardware(machine: &TalosMachine) -> String {
-    let Some(hardware) = machine.status.as_ref().and_then(|it| it.hardware.as_ref()) else {
+    let Some(hardware) = machine.hardware() else {
         return String::new();
     };
-    let board = [&hardware.manufacturer, &hardware.product].map(|it| text(it.as_ref()));
-    let serial = Some(&machine.spec.identity.serial).filter(|it| !it.is_empty());
+    let board = [&hardware.manufacturer, &hardware.product].map(|part| text(part.as_ref()));
+    let serial = Some(&machine.spec.identity.serial).filter(|serial| !serial.is_empty());
     let disks = hardware.disks.iter().take(4);
     let mut parts = vec![board.join(" ").trim().to_owned()];
-    parts.extend(serial.map(|it| format!("serial {}", visible(it))));
-    parts.extend(disks.map(|it| crate::actions::text::rows::volume(&it.path, it.size, None)));
-    parts.retain(|it| !it.is_empty());
+    parts.extend(serial.map(|serial| format!("serial {}", visible(serial))));
+    parts.extend(disks.map(|disk| volume(&disk.path, disk.size, None)));
+    parts.retain(|part| !part.is_empty());
     parts.join(", ")
 }
 
+/// Summarizes an operation, with its stages and the progress of each machine.
 pub fn operation(operation: &TalosOperation) -> Summary {
     let status = operation.status.clone().unwrap_or_default();
     let stages = operation::stages(operation)
         .into_iter()
-        .map(|it| api::Stage {
-            title: it.title,
-            phase: named(it.phase),
+        .map(|stage| api::Stage {
+            title: stage.title,
+            phase: named(stage.phase),
             ..api::Stage::default()
         });
-    let machines = status.machines.iter().map(|it| api::OperationMachine {
-        name: it.name.clone(),
-        hostname: text(it.hostname.as_ref()),
-        phase: named(it.phase),
-        step: text(it.step.as_ref()),
+    let machines = status.machines.iter().map(|entry| api::OperationMachine {
+        name: entry.name.clone(),
+        hostname: text(entry.hostname.as_ref()),
+        phase: named(entry.phase),
+        step: text(entry.step.as_ref()),
         step_title: visible(if Request::of(&operation.spec).is_shutdown() {
-            operation::machine_state(operation, it)
+            operation::machine_state(operation, entry)
         } else {
-            current_step(operation, it)
+            current_step(operation, entry)
         }),
-        message: text(it.message.as_ref()),
-        start_time: time(it.started_at.as_ref()),
-        end_time: time(it.completed_at.as_ref().or(it.stopped_at.as_ref())),
-        failed: it.failed == Some(true),
-        not_asked: operation::is_passed_over(operation, it),
+        message: text(entry.message.as_ref()),
+        start_time: time(entry.started_at.as_ref()),
+        end_time: time(entry.completed_at.as_ref().or(entry.stopped_at.as_ref())),
+        failed: entry.failed == Some(true),
+        not_asked: operation::is_passed_over(operation, entry),
         ..api::OperationMachine::default()
     });
     let request = Request::of(&operation.spec);
@@ -341,37 +369,48 @@ pub fn operation(operation: &TalosOperation) -> Summary {
     })
 }
 
-/// A rollout has thousands of entries, but only a few are in progress.
+/// Returns the label of the step that a machine is in, or an empty text unless the machine is in
+/// progress. That saves the lookup for most of the thousands of entries that a rollout can have.
 fn current_step<'a>(operation: &TalosOperation, entry: &'a MachineOperationStatus) -> &'a str {
-    let is_current = entry.phase == MachineOperationPhase::InProgress;
-    let step = entry.step.as_deref().filter(|_| is_current);
-    step.map_or("", |id| step_label(&operation.spec, id))
+    if entry.phase != MachineOperationPhase::InProgress {
+        return "";
+    }
+    entry
+        .step
+        .as_deref()
+        .map_or("", |id| step_label(&operation.spec, id))
 }
 
+/// Summarizes a backup, with at most 50 of its snapshots.
 pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
-    let (spec, status) = (&object.spec, object.status.clone().unwrap_or_default());
+    let spec = &object.spec;
+    let status = object.status.clone().unwrap_or_default();
     let bucket = spec
         .destination
         .s3
         .as_ref()
-        .map(|it| format!("{}/{}", it.endpoint.trim_end_matches('/'), it.bucket));
+        .map(|s3| format!("{}/{}", s3.endpoint.trim_end_matches('/'), s3.bucket));
     let place = bucket.or_else(|| {
         Some(format!(
             "claim {}: ",
             spec.destination.volume.as_ref()?.claim_name
         ))
     });
-    let snapshots = status.snapshots.iter().take(50).map(|it| api::Snapshot {
-        name: visible(&it.name),
-        time: time(it.taken_at.as_ref()),
-        megabytes: it
-            .size
-            .and_then(|it| it.unsigned_abs().div_ceil(1_000_000).try_into().ok())
-            .unwrap_or_default(),
-        encrypted: it.encrypted,
-        size: backup::in_units(it.size.unwrap_or_default().unsigned_abs()),
-        ..api::Snapshot::default()
-    });
+    let snapshots = status
+        .snapshots
+        .iter()
+        .take(50)
+        .map(|snapshot| api::Snapshot {
+            name: visible(&snapshot.name),
+            time: time(snapshot.taken_at.as_ref()),
+            megabytes: snapshot
+                .size
+                .and_then(|bytes| bytes.unsigned_abs().div_ceil(1_000_000).try_into().ok())
+                .unwrap_or_default(),
+            encrypted: snapshot.encrypted,
+            size: backup::in_units(snapshot.size.unwrap_or_default().unsigned_abs()),
+            ..api::Snapshot::default()
+        });
     let time_zone = spec.time_zone.as_deref().unwrap_or("UTC");
     Summary::Backup(api::Backup {
         name: object.name_any(),
@@ -396,13 +435,14 @@ pub fn backup(object: &ichor_crds::TalosEtcdBackup) -> Summary {
     })
 }
 
+/// Summarizes a reclaim, with the result of its inspection.
 pub fn reclaim(request: &MachineReclaim) -> Summary {
     let status = request.status.clone().unwrap_or_default();
-    let inspection = status.inspection.as_ref().map(|it| {
-        let view = InspectionView::of(it, status.phase);
+    let inspection = status.inspection.as_ref().map(|inspection| {
+        let view = InspectionView::of(inspection, status.phase);
         api::ReclaimInspection {
-            uuid: visible(&it.identity.uuid),
-            hostname: text(it.hostname.as_ref()),
+            uuid: visible(&inspection.identity.uuid),
+            hostname: text(inspection.hostname.as_ref()),
             facts: facts(&view.rows),
             refusals: view.refusals,
             warnings: view.warnings,
@@ -413,17 +453,25 @@ pub fn reclaim(request: &MachineReclaim) -> Summary {
         name: request.name_any(),
         state: state(&assess_reclaim(request)).into(),
         address: visible(&request.spec.address),
-        cluster: text(request.spec.cluster_ref.as_ref().map(|it| &it.name)),
+        cluster: text(
+            request
+                .spec
+                .cluster_ref
+                .as_ref()
+                .map(|cluster| &cluster.name),
+        ),
         phase: named(status.phase),
         inspection: inspection.into(),
         ..api::Reclaim::default()
     })
 }
 
+/// Summarizes a patch, without its text.
 pub fn patch(patch: &TalosConfigPatch) -> api::Patch {
-    let (spec, status) = (&patch.spec, patch.status.clone().unwrap_or_default());
+    let spec = &patch.spec;
+    let status = patch.status.clone().unwrap_or_default();
     let target = spec.target.clone().unwrap_or_default();
-    let role = target.role.map(|it| format!("role {}", role_name(it)));
+    let role = target.role.map(|role| format!("role {}", role_name(role)));
     let labels = target.selector.map(|_| "by label".to_owned());
     let target: Vec<_> = role
         .into_iter()
@@ -442,11 +490,12 @@ pub fn patch(patch: &TalosConfigPatch) -> api::Patch {
             .configured_machines
             .or(status.applied_machines)
             .unwrap_or_default(),
-        secret: text(spec.secret_ref.as_ref().map(|it| &it.name)),
+        secret: text(spec.secret_ref.as_ref().map(|secret| &secret.name)),
         ..api::Patch::default()
     }
 }
 
+/// Summarizes a request for access to the Talos API.
 pub fn access_request(request: &TalosAccessRequest) -> Summary {
     Summary::AccessRequest(api::AccessRequest {
         name: request.name_any(),
@@ -458,4 +507,30 @@ pub fn access_request(request: &TalosAccessRequest) -> Summary {
         reason: visible(request.spec.reason.trim()),
         ..api::AccessRequest::default()
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_situation_follows_the_word() {
+        let in_progress = || Assessment::new(Level::InProgress, "Reason", "");
+        let working = || Assessment::new(Level::Working, "Ready", "");
+        for (assessment, want) in [
+            (working(), Situation::Working),
+            (in_progress().called(DELAYED), Situation::Delayed),
+            (in_progress().called(SCHEDULED), Situation::Scheduled),
+            (in_progress().called(UNCONFIRMED), Situation::Unconfirmed),
+            (in_progress(), Situation::Unspecified),
+            (working().called("Applied"), Situation::Unspecified),
+        ] {
+            assert_eq!(
+                state(&assessment).situation.as_known(),
+                Some(want),
+                "{}",
+                assessment.word
+            );
+        }
+    }
 }

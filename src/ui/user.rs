@@ -1,4 +1,4 @@
-//! The user of a call.
+//! Sends requests to the API server with the credentials of the web UI's user.
 
 use crate::actions::api::creation::{Answer, Caller};
 use crate::runtime::api_server;
@@ -12,24 +12,29 @@ use std::sync::{Arc, Mutex, PoisonError};
 /// The user of one call.
 pub struct User {
     pub client: Client,
-    /// The token; `None` for the kubeconfig.
+    /// The `Authorization` header with the token. `None` means that the kubeconfig is used.
     pub authorization: Option<HeaderValue>,
     warnings: Arc<Mutex<BTreeSet<String>>>,
 }
 
 impl User {
-    /// Sends requests over the connections of `client`.
+    /// Creates a user whose client shares the connections of `client`. It adds `authorization` to
+    /// each request, and collects the warnings of each response.
     pub fn new(client: &Client, authorization: Option<HeaderValue>) -> Self {
         let warnings = Arc::new(Mutex::new(BTreeSet::new()));
-        let (shared, token, seen) = (client.clone(), authorization.clone(), Arc::clone(&warnings));
+        let shared = client.clone();
+        let token = authorization.clone();
+        let collected = Arc::clone(&warnings);
         let service = tower::service_fn(move |mut request: Request<Body>| {
             request
                 .headers_mut()
-                .extend(token.clone().map(|it| (AUTHORIZATION, it)));
-            let (shared, seen) = (shared.clone(), Arc::clone(&seen));
+                .extend(token.clone().map(|token| (AUTHORIZATION, token)));
+            let shared = shared.clone();
+            let collected = Arc::clone(&collected);
             async move {
                 let response = shared.send(request).await?;
-                seen.lock()
+                collected
+                    .lock()
                     .unwrap_or_else(PoisonError::into_inner)
                     .extend(api_server::warnings(response.headers()));
                 Ok::<_, kube::Error>(response)
@@ -42,7 +47,7 @@ impl User {
         }
     }
 
-    /// Returns the warnings of admission about the requests so far.
+    /// Returns the admission warnings from this user's requests so far.
     pub fn warnings(&self) -> Vec<String> {
         self.warnings
             .lock()
@@ -53,7 +58,10 @@ impl User {
     }
 }
 
-/// A caller that never stops. Its workflow must run in its own task, so that a closed tab leaves no Secret behind.
+/// A caller that always waits for the response of the API server.
+///
+/// Closing a tab drops the future of its call. A workflow that creates a Secret must therefore run
+/// in its own task, or it could leave the Secret behind.
 pub struct Patient;
 
 impl Caller for Patient {

@@ -1,4 +1,5 @@
-//! Keeps the summaries of all objects for each credential, so that the tabs of a user share one watch of each kind.
+//! Caches the summaries of all objects, separately for each credential. All tabs of a user share
+//! one watch of each kind.
 
 mod table;
 mod watches;
@@ -16,18 +17,22 @@ use tokio::sync::watch;
 
 /// Minimum time between updates, so that a busy cluster cannot freeze a tab.
 const PACE: Duration = Duration::from_millis(200);
-/// Maximum time between messages. Proxies close a silent connection, and the page a broken one.
+/// Maximum time between messages. Proxies close an idle connection, and the browser treats a silent
+/// stream as broken.
 const HEARTBEAT: Duration = Duration::from_secs(20);
-/// The watches continue for at least this long without a tab.
+/// Minimum time for which a user's watches continue after the last tab has closed.
 const LINGER: Duration = Duration::from_mins(1);
 
+/// The table of each `Authorization` header. The key `None` stands for the kubeconfig.
 type Tables = Mutex<HashMap<Option<HeaderValue>, watch::Sender<Table>>>;
 
+/// The cached objects of all users.
 #[derive(Default)]
 pub struct Mirrors(Arc<Tables>);
 
 impl Mirrors {
-    /// Returns all objects that the user may read, and then their changes. It ends with an error if their credentials are rejected.
+    /// Streams all objects that the user may read, and then their changes. The stream ends with an
+    /// error if the API server rejects the user's credentials.
     pub fn follow(
         &self,
         user: User,
@@ -39,6 +44,8 @@ impl Mirrors {
                 tokio::time::sleep(PACE).await;
                 tokio::time::timeout(HEARTBEAT, table.changed()).await.ok();
             }
+            // Only the start of a pass marks the table as seen. A change during the pass must still
+            // wake the stream, because the pass may already be beyond the changed key.
             let message = if cursor.is_drained() {
                 table.borrow_and_update().next(&mut cursor)
             } else {
@@ -51,14 +58,14 @@ impl Mirrors {
     /// Returns all objects that the user may read.
     pub async fn list(&self, user: User, namespace: &str) -> Result<Objects, ConnectError> {
         let mut table = self.subscribe(user, namespace);
-        let table = table
-            .wait_for(|it| it.synced || !it.outage.is_empty() || it.end.is_some())
-            .await;
-        table
-            .map_err(|_| ConnectError::unavailable("The watch has ended."))?
-            .all()
+        let settled = table
+            .wait_for(|table| table.synced || !table.outage.is_empty() || table.end.is_some())
+            .await
+            .map_err(|_| ConnectError::unavailable("The watch has ended."))?;
+        settled.all()
     }
 
+    /// Subscribes to the user's table. If there is none yet, starts the watches that fill it.
     fn subscribe(&self, user: User, namespace: &str) -> watch::Receiver<Table> {
         let mut tables = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(table) = tables.get(&user.authorization) {
@@ -66,24 +73,27 @@ impl Mirrors {
         }
         let (table, receiver) = watch::channel(Table::default());
         tables.insert(user.authorization.clone(), table.clone());
-        let (tables, namespace) = (Arc::clone(&self.0), namespace.to_owned());
+        let tables = Arc::clone(&self.0);
+        let namespace = namespace.to_owned();
         tokio::spawn(async move {
             let error = tokio::select! {
                 error = watches::run(&user.client, &namespace, &table) => error,
-                // The one user of a kubeconfig keeps the objects, so that each new tab has them at once.
-                () = unused(&table), if user.authorization.is_some() => ConnectError::unavailable("The watch has ended."),
+                // With a kubeconfig there is only one user. Those watches continue without a tab,
+                // so that a new tab gets the objects at once.
+                () = wait_until_unused(&table), if user.authorization.is_some() => ConnectError::unavailable("The watch has ended."),
             };
             tables
                 .lock()
                 .unwrap_or_else(PoisonError::into_inner)
                 .remove(&user.authorization);
-            table.send_modify(|it| it.end = Some(error));
+            table.send_modify(|table| table.end = Some(error));
         });
         receiver
     }
 }
 
-async fn unused(table: &watch::Sender<Table>) {
+/// Returns once the last subscriber has left, and the table still has none after [`LINGER`].
+async fn wait_until_unused(table: &watch::Sender<Table>) {
     loop {
         table.closed().await;
         tokio::time::sleep(LINGER).await;

@@ -1,4 +1,7 @@
-//! The summaries, each with the number of its last change. A slow tab gets only the latest state, and needs no queue.
+//! The table of one user's summaries, from which each tab reads at its own pace.
+//!
+//! Each entry has the version of its last change. A tab gets the entries that are newer than its
+//! cursor, so a slow tab skips to the latest state and needs no queue.
 
 use crate::ui::summary::Summary;
 use connectrpc::ConnectError;
@@ -8,23 +11,35 @@ use std::sync::Arc;
 
 /// Maximum number of objects in a message.
 const CHUNK: usize = 500;
-/// Maximum number of removals that are remembered. A tab that has missed more gets all objects again.
+/// Maximum number of removals that the table remembers. Beyond that it forgets them all, and a tab
+/// that has missed any gets all objects again.
 const REMOVED_MAX: usize = 1000;
 
 /// A kind and a name.
 pub type Key = (&'static str, Arc<str>);
 
+struct Entry {
+    /// The version of the table at the last change of this entry.
+    version: u64,
+    /// `None` if the object was removed.
+    summary: Option<Box<Summary>>,
+}
+
+/// The summaries of all objects that one user may read.
 #[derive(Default)]
 pub struct Table {
-    /// `None` stands for an object that was removed.
-    entries: BTreeMap<Key, (u64, Option<Box<Summary>>)>,
+    entries: BTreeMap<Key, Entry>,
+    /// Increases with each change of an entry.
     version: u64,
+    /// Number of removals since the table last forgot them.
     removed: usize,
     /// Removals up to this version are forgotten.
     forgotten: u64,
+    /// Whether every kind has been listed once.
     pub synced: bool,
-    /// The version with which it became synced.
+    /// The version at which `synced` became true.
     listed: u64,
+    /// The error of a watch that is failing. Empty while all watches work.
     pub outage: String,
     /// Why the table is no longer kept up to date.
     pub end: Option<ConnectError>,
@@ -33,63 +48,85 @@ pub struct Table {
 /// How far a tab has read.
 #[derive(Default)]
 pub struct Cursor {
-    /// It has all changes up to this version.
+    /// The tab has all changes up to this version. `None` before the first message.
     seen: Option<u64>,
-    /// The version at the start of an unfinished pass through the table, and the last key that was sent.
+    /// Set while a pass through the table needs more messages. It holds the version at the start of
+    /// the pass, and the last key that was sent.
     pass: Option<(u64, Key)>,
 }
 
 impl Cursor {
+    /// Whether the tab has not received a message yet.
     pub fn is_new(&self) -> bool {
         self.seen.is_none()
     }
 
+    /// Whether no pass through the table is in progress.
     pub fn is_drained(&self) -> bool {
         self.pass.is_none()
     }
 }
 
 impl Table {
-    /// Stores or removes a summary. Returns whether that is a change.
+    /// Stores a summary, or removes the object for `None`. Returns whether the table has changed.
     pub fn set(&mut self, key: Key, summary: Option<Summary>) -> bool {
-        if self.entries.get(&key).and_then(|it| it.1.as_deref()) == summary.as_ref() {
+        let stored = self
+            .entries
+            .get(&key)
+            .and_then(|entry| entry.summary.as_deref());
+        if stored == summary.as_ref() {
             return false;
         }
         self.version += 1;
         self.removed += usize::from(summary.is_none());
-        self.entries
-            .insert(key, (self.version, summary.map(Box::new)));
+        let entry = Entry {
+            version: self.version,
+            summary: summary.map(Box::new),
+        };
+        self.entries.insert(key, entry);
         if self.removed > REMOVED_MAX {
-            self.entries.retain(|_, it| it.1.is_some());
-            (self.removed, self.forgotten) = (0, self.version);
+            self.entries.retain(|_, entry| entry.summary.is_some());
+            self.removed = 0;
+            self.forgotten = self.version;
         }
         true
     }
 
     /// Notes that every kind has been listed.
     pub fn sync(&mut self) {
-        (self.synced, self.listed) = (true, self.version);
+        self.synced = true;
+        self.listed = self.version;
     }
 
+    /// Returns the summaries of one kind, without the removed objects.
     pub fn of_kind(&self, kind: &'static str) -> impl Iterator<Item = (&Key, &Summary)> {
-        let entries = self
-            .entries
+        self.entries
             .range((kind, Arc::from(""))..)
-            .take_while(move |it| it.0.0 == kind);
-        entries.filter_map(|(key, (_, summary))| Some((key, summary.as_deref()?)))
+            .take_while(move |(key, _)| key.0 == kind)
+            .filter_map(|(key, entry)| Some((key, entry.summary.as_deref()?)))
     }
 
-    /// Returns all summaries, unless they are out of date.
+    /// Returns all summaries. Fails if they may be stale, because a watch has ended or is failing.
     pub fn all(&self) -> Result<Objects, ConnectError> {
-        let outage = (!self.outage.is_empty()).then(|| ConnectError::unavailable(&self.outage));
+        if let Some(error) = &self.end {
+            return Err(error.clone());
+        }
+        if !self.outage.is_empty() {
+            return Err(ConnectError::unavailable(&self.outage));
+        }
         let mut objects = Objects::default();
-        for summary in self.entries.values().filter_map(|it| it.1.as_deref()) {
+        for summary in self
+            .entries
+            .values()
+            .filter_map(|entry| entry.summary.as_deref())
+        {
             summary.clone().add_to(&mut objects);
         }
-        self.end.clone().or(outage).map_or(Ok(objects), Err)
+        Ok(objects)
     }
 
-    /// Returns the next message for a tab.
+    /// Returns the next message for a tab, and advances its cursor. A pass sends the changed
+    /// entries in the order of their keys, at most [`CHUNK`] in each message.
     pub fn next(&self, cursor: &mut Cursor) -> Result<WatchObjectsResponse, ConnectError> {
         use std::ops::Bound::{Excluded, Unbounded};
         if let Some(error) = &self.end {
@@ -99,22 +136,25 @@ impl Table {
             outage: self.outage.clone(),
             ..WatchObjectsResponse::default()
         };
+        // A tab starts from scratch if it is new, or has missed a removal that is forgotten.
         message.restart =
             cursor.is_drained() && cursor.seen.is_none_or(|seen| seen < self.forgotten);
-        let seen = cursor.seen.filter(|_| !message.restart).unwrap_or_default();
-        let (began, from) = cursor
-            .pass
-            .take()
-            .map_or((self.version, Unbounded), |(began, key)| {
-                (began, Excluded(key))
-            });
+        let seen = if message.restart {
+            0
+        } else {
+            cursor.seen.unwrap_or_default()
+        };
+        let (began, from) = match cursor.pass.take() {
+            Some((began, last_key)) => (began, Excluded(last_key)),
+            None => (self.version, Unbounded),
+        };
         let changed = self
             .entries
             .range((from, Unbounded))
-            .filter(|it| it.1.0 > seen);
+            .filter(|(_, entry)| entry.version > seen);
         let mut objects = Objects::default();
-        for ((key, (_, summary)), count) in changed.take(CHUNK).zip(1..) {
-            match summary {
+        for ((key, entry), count) in changed.take(CHUNK).zip(1..) {
+            match &entry.summary {
                 Some(summary) => Summary::clone(summary).add_to(&mut objects),
                 None => message.removed.push(Reference {
                     kind: key.0.to_owned(),
@@ -124,6 +164,8 @@ impl Table {
             }
             cursor.pass = (count == CHUNK).then(|| (began, key.clone()));
         }
+        // A finished pass only covers the changes up to its start. An entry may have changed after
+        // the pass went by its key.
         cursor.seen = Some(if cursor.is_drained() { began } else { seen });
         message.objects = objects.into();
         message.synced = self.synced && cursor.is_drained() && began >= self.listed;
@@ -140,20 +182,21 @@ mod tests {
     fn a_tab_ends_with_the_content_of_the_table_however_late_it_reads() {
         for seed in 0..20 {
             let mut random = rand::rngs::StdRng::seed_from_u64(seed);
-            let (mut table, mut cursor) = (Table::default(), Cursor::default());
+            let mut table = Table::default();
+            let mut cursor = Cursor::default();
             let mut tab = BTreeMap::new();
             let mut read = |table: &Table| {
                 let message = table.next(&mut cursor).expect("a message");
                 if message.restart {
                     tab.clear();
                 }
-                tab.retain(|name, _| message.removed.iter().all(|it| it.name != *name));
+                tab.retain(|name, _| message.removed.iter().all(|removed| removed.name != *name));
                 tab.extend(
                     message
                         .objects
                         .machines
                         .iter()
-                        .map(|it| (it.name.clone(), Summary::Machine(it.clone()))),
+                        .map(|machine| (machine.name.clone(), Summary::Machine(machine.clone()))),
                 );
                 message.synced
             };
@@ -176,7 +219,7 @@ mod tests {
             while !read(&table) {}
             assert!(
                 tab.values()
-                    .eq(table.of_kind("TalosMachine").map(|it| it.1)),
+                    .eq(table.of_kind("TalosMachine").map(|(_, summary)| summary)),
                 "seed {seed}"
             );
         }

@@ -1,4 +1,4 @@
-//! Fills a table from watches of the API server.
+//! Keeps a user's table of summaries up to date, from watches of the API server.
 
 use super::table::{Key, Table};
 use crate::actions::api::error::ActionError;
@@ -31,62 +31,73 @@ const CLUSTER: &str = "TalosCluster";
 const MACHINE: &str = "TalosMachine";
 const EVENT: &str = "Event";
 const LEASE: &str = "Lease";
-/// The kind of the one entry with the overview.
+/// The pseudo-kind of the table entry that holds the overview.
 const OVERVIEW: &str = "Overview";
-/// The kind of the entries for forbidden kinds.
+/// The pseudo-kind of the table entries that name a kind which the user may not read.
 const FORBIDDEN: &str = "Forbidden";
 
-/// The pause after an error grows from the first to the second.
-const PAUSE_FIRST: Duration = Duration::from_millis(500);
+/// The pause before a failed watch restarts doubles each time, and grows by this much.
+const PAUSE_STEP: Duration = Duration::from_millis(500);
+/// Maximum pause before a failed watch restarts.
 const PAUSE_MAX: Duration = Duration::from_secs(10);
 
-/// Time between two readings of the controller's Lease. Users may get it, but not watch it.
+/// Time between two reads of the controller's Lease. It is polled, because users have permission to
+/// get it, but not to watch it.
 const LEASE_INTERVAL: Duration = Duration::from_secs(10);
-/// Minimum time between two assessments of everything, which take some milliseconds with thousands of machines.
+/// Minimum time between two assessments of all objects. An assessment takes some milliseconds with
+/// thousands of machines.
 const ASSESS_INTERVAL: Duration = Duration::from_millis(200);
 
+/// The part of a watched object that is kept.
 enum Content {
     Summary(Box<(Summary, Digest)>),
-    /// What discovery has found at an address.
+    /// An Event in which discovery reports what it found at an address.
     Finding(Box<Event>),
 }
 
+/// An update from the watch of one kind.
 enum Change {
     ListBegan,
+    /// The named object was added or changed. `None` removes it.
     Set(Arc<str>, Option<Content>),
     ListEnded,
+    /// The controller's Lease was read.
     Controller(Installation),
     Failed(ConnectError),
 }
 
+/// A stream of changes, each with the name of its kind.
 type Changes = BoxStream<'static, (&'static str, Change)>;
 
 /// Keeps the table up to date until the credentials are rejected.
 pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>) -> ConnectError {
-    let findings = watcher::Config::default().fields("involvedObject.kind=TalosCluster");
-    let finding = |it: Event| {
-        it.annotations()
+    let cluster_events = watcher::Config::default().fields("involvedObject.kind=TalosCluster");
+    let finding = |event: Event| {
+        event
+            .annotations()
             .contains_key(ENDPOINT)
-            .then_some(Content::Finding(Box::new(it)))
+            .then_some(Content::Finding(Box::new(event)))
     };
-    let all = [
-        summaries(client, namespace, summary::cluster),
-        summaries(client, namespace, summary::machine),
-        summaries(client, namespace, summary::operation),
-        summaries(client, namespace, summary::backup),
-        summaries(client, namespace, summary::reclaim),
-        summaries(client, namespace, |it| Summary::Patch(summary::patch(it))),
-        summaries(client, namespace, summary::access_request),
-        controller(client, namespace),
-        changes(
+    let streams = [
+        watch_summaries(client, namespace, summary::cluster),
+        watch_summaries(client, namespace, summary::machine),
+        watch_summaries(client, namespace, summary::operation),
+        watch_summaries(client, namespace, summary::backup),
+        watch_summaries(client, namespace, summary::reclaim),
+        watch_summaries(client, namespace, |patch| {
+            Summary::Patch(summary::patch(patch))
+        }),
+        watch_summaries(client, namespace, summary::access_request),
+        poll_controller(client, namespace),
+        watch_changes(
             EVENT,
             Api::namespaced(client.clone(), namespace),
-            findings,
+            cluster_events,
             finding,
         ),
     ];
-    let mut progress = Progress::new(namespace, all.len());
-    let mut batches = select_all(all).ready_chunks(500);
+    let mut tracker = Tracker::new(namespace, streams.len());
+    let mut batches = select_all(streams).ready_chunks(500);
     let mut assessments = tokio::time::interval(ASSESS_INTERVAL);
     assessments.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -95,35 +106,35 @@ pub async fn run(client: &Client, namespace: &str, table: &watch::Sender<Table>)
                 let Some(batch) = batch else {
                     return ConnectError::unavailable("The watch has ended.");
                 };
-                table.send_if_modified(|table| progress.apply(table, batch));
+                table.send_if_modified(|table| tracker.apply(table, batch));
             }
-            _ = assessments.tick(), if progress.is_outdated => {
-                table.send_if_modified(|table| progress.assess(table));
+            _ = assessments.tick(), if tracker.is_outdated => {
+                table.send_if_modified(|table| tracker.assess(table));
             }
         }
-        if let Some(error) = progress.rejected.take() {
+        if let Some(error) = tracker.rejected.take() {
             return error;
         }
     }
 }
 
-fn summaries<K>(client: &Client, namespace: &str, summary: fn(&K) -> Summary) -> Changes
+/// Watches one of Ichor's kinds, and reduces each object to its summary and its digest.
+fn watch_summaries<K>(client: &Client, namespace: &str, summary: fn(&K) -> Summary) -> Changes
 where
     K: Assessed + Resource<Scope = NamespaceResourceScope> + Debug,
 {
     let objects = Api::<Parsed<K>>::namespaced(client.clone(), namespace);
-    // A page of whole objects is in memory at once.
+    // A page of the list is held in memory as whole objects, so keep the pages small.
     let config = watcher::Config::default().page_size(250);
-    changes(K::KIND, objects, config, move |it| {
-        Some(Content::Summary(Box::new((
-            summary(&it),
-            it.digest(clock::now()),
-        ))))
+    watch_changes(K::KIND, objects, config, move |object| {
+        let content = (summary(&object), object.digest(clock::now()));
+        Some(Content::Summary(Box::new(content)))
     })
 }
 
-/// Reads the state of the controller again and again. Each reading also renews the states that depend on the time.
-fn controller(client: &Client, namespace: &str) -> Changes {
+/// Polls the controller's Lease. Each read also triggers an assessment, which refreshes the states
+/// that depend on the current time.
+fn poll_controller(client: &Client, namespace: &str) -> Changes {
     let start = (client.clone(), namespace.to_owned(), Duration::ZERO);
     let readings = futures::stream::unfold(start, |(client, namespace, pause)| async move {
         tokio::time::sleep(pause).await;
@@ -133,7 +144,9 @@ fn controller(client: &Client, namespace: &str) -> Changes {
     readings.boxed()
 }
 
-fn changes<K>(
+/// Watches one kind, and restarts the watch after each error. `content` selects the part of an
+/// object that is kept.
+fn watch_changes<K>(
     kind: &'static str,
     objects: Api<K>,
     config: watcher::Config,
@@ -143,18 +156,21 @@ where
     K: Resource + Clone + DeserializeOwned + Debug + Send + 'static,
 {
     use watcher::Error::{InitialListFailed, WatchError, WatchFailed, WatchStartFailed};
-    // A change of rights, or the end of a token, takes effect when a watch is renewed.
+    // The API server checks permissions and tokens only when a watch starts. The timeout renews the
+    // watch, so that a revoked permission or an expired token takes effect.
     let config = config.timeout(60);
-    // A watch that is back says nothing until an object changes. So a new list follows each error.
+    // A resumed watch sends nothing until an object changes, so the end of an outage would go
+    // unnoticed. Each error therefore starts a new watcher, which begins with a list.
     let start = move || watcher(objects.clone(), config.clone()).boxed();
     let events = futures::stream::unfold(
         (start(), Duration::ZERO, false),
         move |(mut events, mut pause, has_failed)| {
-            let again = has_failed.then(&start);
+            let restarted = has_failed.then(&start);
             async move {
-                if let Some(again) = again {
+                if let Some(restarted) = restarted {
                     tokio::time::sleep(pause).await;
-                    (events, pause) = (again, (pause * 2 + PAUSE_FIRST).min(PAUSE_MAX));
+                    events = restarted;
+                    pause = (pause * 2 + PAUSE_STEP).min(PAUSE_MAX);
                 }
                 let event = events.next().await?;
                 if matches!(event, Ok(watcher::Event::Apply(_))) {
@@ -168,14 +184,14 @@ where
     let change = move |event| match event {
         Ok(watcher::Event::Init) => Change::ListBegan,
         Ok(watcher::Event::InitDone) => Change::ListEnded,
-        Ok(watcher::Event::Apply(it) | watcher::Event::InitApply(it)) => {
-            Change::Set(K::name_any(&it).into(), content(it))
+        Ok(watcher::Event::Apply(object) | watcher::Event::InitApply(object)) => {
+            Change::Set(K::name_any(&object).into(), content(object))
         }
-        Ok(watcher::Event::Delete(it)) => Change::Set(it.name_any().into(), None),
+        Ok(watcher::Event::Delete(object)) => Change::Set(object.name_any().into(), None),
         Err(InitialListFailed(error) | WatchStartFailed(error) | WatchFailed(error)) => {
             Change::Failed(failed(ActionError::Kube(error)))
         }
-        // The watch was too far behind.
+        // 410 Gone means that the watch fell too far behind. A new list follows.
         Err(WatchError(status)) if status.code == 410 => Change::ListBegan,
         Err(WatchError(status)) => Change::Failed(failed(kube::Error::Api(status))),
         Err(other) => Change::Failed(failed(other)),
@@ -183,23 +199,30 @@ where
     events.map(move |event| (kind, change(event))).boxed()
 }
 
-/// What is known besides the table.
-struct Progress {
+/// Applies changes to the table, and keeps the data from which states are derived.
+struct Tracker {
     namespace: String,
     inventory: Inventory,
     /// Whether something has changed since the last assessment.
     is_outdated: bool,
+    /// Number of kinds that are watched or polled.
     kinds: usize,
+    /// The kinds that were listed once, or that the user may not read.
     listed: HashSet<&'static str>,
-    /// The objects that a list in progress has not returned yet.
+    /// For each list in progress, the known objects that it has not returned yet. Those that remain
+    /// at the end of the list were deleted.
     unseen: HashMap<&'static str, HashSet<Arc<str>>>,
+    /// The error of each kind whose watch is failing.
     outages: BTreeMap<&'static str, String>,
+    /// The clusters without their states. They enter the table during an assessment.
     clusters: BTreeMap<Arc<str>, ichor_api::Cluster>,
+    /// Discovery's Events, by name.
     findings: HashMap<Arc<str>, Event>,
+    /// Set when the API server rejects the user's credentials, which ends all watches.
     rejected: Option<ConnectError>,
 }
 
-impl Progress {
+impl Tracker {
     fn new(namespace: &str, kinds: usize) -> Self {
         Self {
             namespace: namespace.to_owned(),
@@ -215,7 +238,7 @@ impl Progress {
         }
     }
 
-    /// Returns whether the table has changed.
+    /// Applies a batch of changes. Returns whether the table has changed.
     fn apply(&mut self, table: &mut Table, batch: Vec<(&'static str, Change)>) -> bool {
         let mut changed = false;
         for (kind, change) in batch {
@@ -238,10 +261,9 @@ impl Progress {
                 Change::Failed(error) => {
                     self.outages
                         .insert(kind, error.message.clone().unwrap_or_default());
-                    self.rejected = self
-                        .rejected
-                        .take()
-                        .or((error.code == ErrorCode::Unauthenticated).then_some(error));
+                    if self.rejected.is_none() && error.code == ErrorCode::Unauthenticated {
+                        self.rejected = Some(error);
+                    }
                     false
                 }
             };
@@ -253,9 +275,12 @@ impl Progress {
             changed = true;
         }
         let outage = self.outages.values().next().cloned().unwrap_or_default();
-        std::mem::replace(&mut table.outage, outage) != table.outage || changed
+        changed |= table.outage != outage;
+        table.outage = outage;
+        changed
     }
 
+    /// Returns the names of the known objects of a kind.
     fn names(&self, table: &Table, kind: &'static str) -> HashSet<Arc<str>> {
         match kind {
             EVENT => self.findings.keys().cloned().collect(),
@@ -267,6 +292,8 @@ impl Progress {
         }
     }
 
+    /// Ends the list of a kind, and removes the objects that it did not return. `forbidden` is set
+    /// if the user may not list the kind. Returns whether the table has changed.
     fn end_list(
         &mut self,
         table: &mut Table,
@@ -284,17 +311,22 @@ impl Progress {
         table.set((FORBIDDEN, kind.into()), forbidden) || changed
     }
 
+    /// Stores an object, or removes it for `None`. Returns whether the table has changed.
     fn set(&mut self, table: &mut Table, key: Key, content: Option<Content>) -> bool {
         if let Some(unseen) = self.unseen.get_mut(key.0) {
             unseen.remove(&key.1);
         }
         match content {
-            Some(Content::Finding(event)) => drop(self.findings.insert(key.1, *event)),
+            Some(Content::Finding(event)) => {
+                self.findings.insert(key.1, *event);
+            }
             Some(Content::Summary(content)) => {
                 let (summary, digest) = *content;
                 self.inventory.insert(&key.1, digest);
                 match summary {
-                    Summary::Cluster(cluster) => drop(self.clusters.insert(key.1, cluster)),
+                    Summary::Cluster(cluster) => {
+                        self.clusters.insert(key.1, cluster);
+                    }
                     Summary::Machine(mut machine) => {
                         machine.state =
                             summary::machine_state(&self.inventory, &key.1, clock::now()).into();
@@ -306,8 +338,12 @@ impl Progress {
             None => {
                 self.inventory.remove(key.0, &key.1);
                 match key.0 {
-                    EVENT => drop(self.findings.remove(&key.1)),
-                    CLUSTER => drop(self.clusters.remove(&key.1)),
+                    EVENT => {
+                        self.findings.remove(&key.1);
+                    }
+                    CLUSTER => {
+                        self.clusters.remove(&key.1);
+                    }
                     _ => {}
                 }
                 return table.set(key, None);
@@ -316,10 +352,12 @@ impl Progress {
         false
     }
 
-    /// Sets everything that depends on several objects. Returns whether the table has changed.
+    /// Updates the states of clusters and machines, and the overview, which all depend on several
+    /// objects. Returns whether the table has changed.
     fn assess(&mut self, table: &mut Table) -> bool {
         self.is_outdated = false;
-        // With a part of the objects, a cluster could look better or worse than it is.
+        // Wait until every kind is listed. With only some of the objects, a cluster could look
+        // better or worse than it is.
         if self.listed.len() < self.kinds {
             return false;
         }
@@ -330,16 +368,14 @@ impl Progress {
                 return None;
             };
             let state = summary::machine_state(&self.inventory, &key.1, now);
-            let is_outdated = machine.state.as_option() != Some(&state);
-            is_outdated.then(|| {
-                (
-                    key.clone(),
-                    ichor_api::Machine {
-                        state: state.into(),
-                        ..machine.clone()
-                    },
-                )
-            })
+            if machine.state.as_option() == Some(&state) {
+                return None;
+            }
+            let updated = ichor_api::Machine {
+                state: state.into(),
+                ..machine.clone()
+            };
+            Some((key.clone(), updated))
         });
         for (key, machine) in outdated.collect::<Vec<_>>() {
             changed |= table.set(key, Some(Summary::Machine(machine)));
@@ -348,7 +384,11 @@ impl Progress {
         table.set((OVERVIEW, "".into()), Some(overview)) || changed
     }
 
-    /// "Both are derived from the latest Event per address and drop an address that a non-rejected TalosMachine of the cluster now has"
+    /// Writes each cluster to the table, with its state and the addresses at which discovery found
+    /// orphans or configured machines. Returns whether the table has changed.
+    ///
+    /// Both lists of addresses come from the latest Event for each address. They leave out an
+    /// address that now belongs to a TalosMachine of the cluster, unless that machine is rejected
     /// (record 0136).
     fn set_clusters(&mut self, table: &mut Table, now: Timestamp) -> bool {
         let mut changed = false;
@@ -356,24 +396,27 @@ impl Progress {
             let events = self
                 .findings
                 .values()
-                .filter(|it| it.involved_object.name.as_deref() == Some(name));
+                .filter(|event| event.involved_object.name.as_deref() == Some(name));
             let addresses = table
                 .of_kind(MACHINE)
                 .filter_map(|(_, summary)| match summary {
-                    Summary::Machine(it) if *it.cluster == **name && it.approval != "Rejected" => {
-                        it.address.parse().ok()
+                    Summary::Machine(machine)
+                        if *machine.cluster == **name && machine.approval != "Rejected" =>
+                    {
+                        machine.address.parse().ok()
                     }
                     _ => None,
                 });
             let taken: LazyCell<HashSet<NodeAddress>, _> = LazyCell::new(|| addresses.collect());
             let [orphan_addresses, already_configured_addresses]: [Vec<String>; 2] =
                 [Reason::Orphan, Reason::AlreadyConfigured].map(|reason| {
-                    let found = discovery::addresses(events.clone(), reason).into_iter();
-                    found
-                        .filter(|it| !taken.contains(it))
-                        .map(|it| it.to_string())
+                    discovery::addresses(events.clone(), reason)
+                        .into_iter()
+                        .filter(|address| !taken.contains(address))
+                        .map(|address| address.to_string())
                         .collect()
                 });
+            // `taken` borrows the table, which is written below.
             drop(taken);
             self.inventory.set_orphans(name, orphan_addresses.clone());
             let cluster = ichor_api::Cluster {

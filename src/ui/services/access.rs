@@ -1,4 +1,4 @@
-//! Decides requests for access to the Talos API.
+//! Approves or denies requests for access to the Talos API.
 
 use super::fields;
 use crate::actions::credentials::access;
@@ -16,9 +16,10 @@ impl api::AccessService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::DecideAccessRequestRequest>,
     ) -> ServiceResult<api::DecideAccessRequestResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
         let name = fields::name("name", &request.name)?;
-        let mut found = access::find(&user.client, &self.namespace, &name)
+        let mut access_request = access::find(&user.client, &self.namespace, &name)
             .await
             .map_err(failed)?;
         let approval = if request.approve {
@@ -26,23 +27,24 @@ impl api::AccessService for Ui {
         } else {
             AccessApproval::Denied
         };
-        access::check(&found, approval).map_err(failed)?;
-        access::decide(&user.client, &found, approval, true)
+        access::check(&access_request, approval).map_err(failed)?;
+        // A dry run, so that admission rejects a forbidden decision before the user reviews it.
+        access::decide(&user.client, &access_request, approval, true)
             .await
             .map_err(failed)?;
-        let mut dialog = Dialog::new(&found.metadata.uid);
-        dialog.show(&access::rows(&found, request.approve));
+        let mut dialog = Dialog::new(&access_request.metadata.uid);
+        dialog.show(&access::rows(&access_request, request.approve));
         if request.approve {
             dialog.ask_name(Question::name(
-                found.spec.role.as_str(),
+                access_request.spec.role.as_str(),
                 "approve the request",
             ));
         }
-        found.spec.approval = approval;
-        dialog.writes(&found);
+        access_request.spec.approval = approval;
+        dialog.writes(&access_request);
         let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
         if review.is_none() {
-            access::decide(&user.client, &found, approval, false)
+            access::decide(&user.client, &access_request, approval, false)
                 .await
                 .map_err(failed)?;
         }

@@ -21,10 +21,13 @@ impl api::BackupService for Ui {
         let request = request.to_owned_message();
         let client = &user.client;
         let name = fields::name("name", &request.name)?;
-        let backup = wanted(&request)?.build(&name, &self.namespace);
-        let backup = backup.map_err(|why| invalid("recipient", why))?;
-        let cluster = find_cluster(client, &self.namespace, Some(&backup.spec.cluster_ref.name));
-        let cluster = cluster.await.map_err(failed)?;
+        let backup = requested_backup(&request)?
+            .build(&name, &self.namespace)
+            .map_err(|why| invalid("recipient", why))?;
+        let cluster = find_cluster(client, &self.namespace, Some(&backup.spec.cluster_ref.name))
+            .await
+            .map_err(failed)?;
+        // A dry run, so that admission rejects an invalid backup before the user reviews it.
         object::create(client, &backup, true)
             .await
             .map_err(failed)?;
@@ -56,7 +59,8 @@ impl api::BackupService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::RequestSnapshotRequest>,
     ) -> ServiceResult<api::RequestSnapshotResponse> {
-        let (user, name) = (self.user(&context)?, fields::name("name", request.name)?);
+        let user = self.user(&context)?;
+        let name = fields::name("name", request.name)?;
         let backup = find_backup(&user.client, &self.namespace, &name)
             .await
             .map_err(failed)?;
@@ -67,7 +71,8 @@ impl api::BackupService for Ui {
     }
 }
 
-fn wanted(request: &api::CreateBackupRequest) -> Result<NewBackup, ConnectError> {
+/// Validates the fields of the request, and returns the backup that they describe.
+fn requested_backup(request: &api::CreateBackupRequest) -> Result<NewBackup, ConnectError> {
     let mut bucket = None;
     if let Some(url) = fields::given(&request.to) {
         let url = url.parse().map_err(|why| invalid("bucket", why))?;

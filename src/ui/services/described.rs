@@ -1,7 +1,8 @@
-//! The details of a cluster and of a machine as data. Hidden characters are escaped.
+//! Converts the details of a cluster or a machine to API messages. Hidden characters are escaped.
 
 use super::settings::policies;
 use crate::actions::text::rows::visible;
+use crate::actions::view::ImageContent;
 use crate::ui::summary::{text, time};
 use ichor_api as api;
 use ichor_core::Parsed;
@@ -12,21 +13,26 @@ use ichor_core::overview::Appointment;
 use ichor_crds::{BootImage, HardwareDisk, HardwareLink, TalosCluster, TalosMachine};
 use kube::ResourceExt as _;
 
-fn texts<'a>(all: impl IntoIterator<Item = &'a String>) -> Vec<String> {
-    all.into_iter().map(|one| visible(one)).collect()
+/// Escapes the hidden characters in each text.
+fn texts<'a>(values: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+    values.into_iter().map(|value| visible(value)).collect()
 }
 
+/// Returns the details of a cluster. `agenda` is the work that is scheduled for it.
 pub fn cluster(
     cluster: &TalosCluster,
     machines: &[Parsed<TalosMachine>],
     agenda: Vec<Appointment>,
 ) -> api::ClusterDetails {
     let spec = &cluster.spec;
-    let approved = machines.iter().map(|machine| &**machine);
-    let approved: Vec<_> = approved.filter(|machine| machine.is_approved()).collect();
+    let approved: Vec<_> = machines
+        .iter()
+        .map(Parsed::object)
+        .filter(|machine| machine.is_approved())
+        .collect();
     let schematic = shared_schematic(spec, &approved);
-    let ends = cluster.status.iter().flat_map(|status| &status.ca_expiry);
-    let authorities = ends.map(|(name, end)| api::Authority {
+    let expiries = cluster.status.iter().flat_map(|status| &status.ca_expiry);
+    let authorities = expiries.map(|(name, end)| api::Authority {
         name: visible(name),
         end_time: time(Some(end)),
         ..Default::default()
@@ -60,46 +66,46 @@ fn appointment(appointment: Appointment) -> api::Appointment {
     }
 }
 
+/// Returns the details of a machine.
 pub fn machine(machine: &TalosMachine) -> api::MachineDetails {
     let status = machine.status.clone().unwrap_or_default();
     let hardware = status.hardware.unwrap_or_default();
-    let runs = status
+    let boot_image = status
         .running_image
         .as_deref()
         .or(hardware.boot_image.as_ref());
-    let labels = machine.labels().iter().chain(&machine.spec.labels);
     api::MachineDetails {
         manufacturer: text(hardware.manufacturer.as_ref()),
         product: text(hardware.product.as_ref()),
         serial: visible(&machine.spec.identity.serial),
-        image: runs.map(image).into(),
+        image: boot_image.map(image).into(),
         disks: hardware.disks.iter().map(disk).collect(),
         links: hardware.links.iter().map(link).collect(),
-        labels: labels
-            .map(|(key, value)| visible(&format!("{key}={value}")))
-            .collect(),
+        labels: labels(machine).collect(),
         upgrade_hold: text(machine.spec.upgrade_hold.as_ref()),
         unknown_settings: texts(status.settings.iter().flat_map(|record| &record.unknown)),
         ..Default::default()
     }
 }
 
-fn image(runs: &BootImage) -> api::Image {
-    let definition = runs.definition.as_deref();
-    let schematic = definition.and_then(|text| Schematic::parse(text).ok());
+/// Returns the labels from a machine's metadata and its spec, each as `key=value`.
+pub fn labels(machine: &TalosMachine) -> impl Iterator<Item = String> {
+    machine
+        .labels()
+        .iter()
+        .chain(&machine.spec.labels)
+        .map(|(key, value)| visible(&format!("{key}={value}")))
+}
+
+fn image(boot_image: &BootImage) -> api::Image {
+    let content = ImageContent::of(boot_image);
     api::Image {
-        platform: text(runs.platform.as_ref()),
-        secure_boot: runs.secure_boot == Some(true),
-        schematic: text(runs.schematic.as_ref()),
-        // Talos lists the index of kernel modules as an extension.
-        extensions: texts(runs.extensions.iter().filter(|name| *name != "modules.dep")),
-        overlay: visible(
-            schematic
-                .as_ref()
-                .and_then(Schematic::overlay)
-                .unwrap_or_default(),
-        ),
-        kernel_arguments: texts(schematic.iter().flat_map(Schematic::kernel_arguments)),
+        platform: text(boot_image.platform.as_ref()),
+        secure_boot: boot_image.secure_boot == Some(true),
+        schematic: text(boot_image.schematic.as_ref()),
+        extensions: texts(&content.extensions),
+        overlay: text(content.overlay.as_ref()),
+        kernel_arguments: texts(&content.kernel_arguments),
         ..Default::default()
     }
 }

@@ -1,4 +1,4 @@
-//! Everything that the page shows about one object.
+//! Reads everything that the web UI shows about one object.
 
 use super::{described, fields};
 use crate::actions::api::error::bounded;
@@ -17,6 +17,7 @@ use crate::ui::error::{failed, invalid};
 use crate::ui::summary::{self, time};
 use connectrpc::ConnectError;
 use ichor_api::{self as api, GetObjectResponse};
+use ichor_core::MachineExt as _;
 use ichor_crds::text::escape_lines;
 use ichor_crds::{MachineReclaim, TalosCluster, TalosConfigPatch, TalosMachine, TalosOperation};
 use k8s_openapi::api::core::v1::Event;
@@ -27,6 +28,7 @@ use kube::{Api, Client, ResourceExt as _};
 /// Maximum number of Events that are read.
 const EVENTS_MAX: u32 = 500;
 
+/// Reads an object by its name. Fails if it is not found, or cannot be decoded.
 pub async fn get<K: Namespaced>(
     client: &Client,
     namespace: &str,
@@ -39,6 +41,7 @@ pub async fn get<K: Namespaced>(
         .map_err(failed)
 }
 
+/// Reads the details of the referenced object.
 pub async fn read(
     client: &Client,
     namespace: &str,
@@ -48,9 +51,13 @@ pub async fn read(
         let found = find_machine(client, namespace, None, &fields::machine(&object.name)?)
             .await
             .map_err(failed)?;
-        let inventory = overview::of_machine(client, &found).await;
-        let view = machine_view(&found, &inventory.map_err(failed)?, clock::now());
-        return Ok(machine(&found, view, common(client, &found).await));
+        let inventory = overview::of_machine(client, &found).await.map_err(failed)?;
+        let view = machine_view(&found, &inventory, clock::now());
+        return Ok(machine_details(
+            &found,
+            view,
+            common_details(client, &found).await,
+        ));
     }
     let name = fields::name("name", &object.name)?;
     Ok(match object.kind.as_str() {
@@ -59,29 +66,27 @@ pub async fn read(
             let machines = machines_of(client, namespace, &name)
                 .await
                 .map_err(failed)?;
-            let inventory = overview::of_one_cluster(client, &found, &machines).await;
-            let inventory = inventory.map_err(failed)?;
+            let inventory = overview::of_one_cluster(client, &found, &machines)
+                .await
+                .map_err(failed)?;
             let agenda = inventory.agenda.of(&name, clock::now());
             let view = cluster_view(&found, &machines, &inventory, clock::now());
             GetObjectResponse {
                 cluster: described::cluster(&found, &machines, agenda).into(),
                 digest: digest(&found.spec),
-                ..with_view(&view, common(client, &found).await)
+                ..with_view(&view, common_details(client, &found).await)
             }
         }
         "TalosOperation" => {
             let found: TalosOperation = get(client, namespace, &name).await?;
             GetObjectResponse {
                 planned_machines: planned_machines(client, &found).await,
-                ..common(client, &found).await
+                ..common_details(client, &found).await
             }
         }
         "MachineReclaim" => {
-            common(
-                client,
-                &get::<MachineReclaim>(client, namespace, &name).await?,
-            )
-            .await
+            let found: MachineReclaim = get(client, namespace, &name).await?;
+            common_details(client, &found).await
         }
         "TalosConfigPatch" => {
             let found: TalosConfigPatch = get(client, namespace, &name).await?;
@@ -89,7 +94,7 @@ pub async fn read(
                 text: found.spec.patch.clone(),
                 digest: digest(&found.spec),
                 patch: summary::patch(&found).into(),
-                ..common(client, &found).await
+                ..common_details(client, &found).await
             }
         }
         _ => {
@@ -101,6 +106,7 @@ pub async fn read(
     })
 }
 
+/// Adds the facts and the next step of a view to the details.
 fn with_view(view: &View, details: GetObjectResponse) -> GetObjectResponse {
     GetObjectResponse {
         facts: facts(&view.rows),
@@ -109,23 +115,18 @@ fn with_view(view: &View, details: GetObjectResponse) -> GetObjectResponse {
     }
 }
 
-fn machine(
+/// Adds the details that only a machine has, such as the disks and links to choose from.
+fn machine_details(
     machine: &TalosMachine,
     mut view: View,
     details: GetObjectResponse,
 ) -> GetObjectResponse {
-    // The state and the conditions have their own fields.
+    // Replace the view's rows, because they include the state and the conditions. The API has
+    // separate fields for those.
     view.rows = [machine_rows(machine), device_rows(machine)].concat();
-    let labels = machine.labels().iter().chain(&machine.spec.labels);
-    view.rows.push(rows::list(
-        "labels",
-        labels.map(|(key, value)| visible(&format!("{key}={value}"))),
-    ));
-    let hardware = machine
-        .status
-        .as_ref()
-        .and_then(|it| it.hardware.clone())
-        .unwrap_or_default();
+    view.rows
+        .push(rows::list("labels", described::labels(machine)));
+    let hardware = machine.hardware().cloned().unwrap_or_default();
     let choice = |value: &String, label| api::Choice {
         value: value.clone(),
         label,
@@ -136,43 +137,49 @@ fn machine(
         disks: hardware
             .disks
             .iter()
-            .map(|it| choice(&it.path, describe_disk(it)))
+            .map(|disk| choice(&disk.path, describe_disk(disk)))
             .collect(),
         links: hardware
             .links
             .iter()
-            .map(|it| choice(&it.name, visible(&format!("{} ({})", it.name, it.mac))))
+            .map(|link| {
+                choice(
+                    &link.name,
+                    visible(&format!("{} ({})", link.name, link.mac)),
+                )
+            })
             .collect(),
         ..with_view(&view, details)
     }
 }
 
-/// The Events are left out if the user may not read them.
-async fn common<K: Namespaced>(client: &Client, object: &K) -> GetObjectResponse {
-    let about = format!("involvedObject.uid={}", object.uid().unwrap_or_default());
-    let about = ListParams::default().fields(&about).limit(EVENTS_MAX);
-    let events: Api<Event> =
+/// Returns the details that every kind has: its conditions, its Events and its YAML. The Events are
+/// left out if they cannot be read, for example without the permission.
+async fn common_details<K: Namespaced>(client: &Client, object: &K) -> GetObjectResponse {
+    let selector = format!("involvedObject.uid={}", object.uid().unwrap_or_default());
+    let params = ListParams::default().fields(&selector).limit(EVENTS_MAX);
+    let event_api: Api<Event> =
         Api::namespaced(client.clone(), &object.namespace().unwrap_or_default());
-    let mut events = bounded("reading the Events", events.list(&about))
+    let mut events = bounded("reading the Events", event_api.list(&params))
         .await
-        .map(|it| it.items)
+        .map(|list| list.items)
         .unwrap_or_default();
-    events.sort_by_key(|it| std::cmp::Reverse(discovery::time(it)));
-    let event = |it: &Event| api::Event {
-        reason: visible(it.reason.as_deref().unwrap_or_default()),
-        message: escape_lines(it.message.as_deref().unwrap_or_default()).into_owned(),
-        time: discovery::time(it)
-            .map(|it| it.to_string())
+    events.sort_by_key(|event| std::cmp::Reverse(discovery::time(event)));
+    let event = |event: &Event| api::Event {
+        reason: visible(event.reason.as_deref().unwrap_or_default()),
+        message: escape_lines(event.message.as_deref().unwrap_or_default()).into_owned(),
+        time: discovery::time(event)
+            .map(|timestamp| timestamp.to_string())
             .unwrap_or_default(),
-        warning: it.type_.as_deref() == Some("Warning"),
+        warning: event.type_.as_deref() == Some("Warning"),
         ..api::Event::default()
     };
-    let condition = |it: &Condition| api::Condition {
-        r#type: visible(&it.type_),
-        status: visible(&it.status),
-        reason: visible(&it.reason),
-        message: escape_lines(&it.message).into_owned(),
-        time: time(Some(&it.last_transition_time)),
+    let condition = |condition: &Condition| api::Condition {
+        r#type: visible(&condition.type_),
+        status: visible(&condition.status),
+        reason: visible(&condition.reason),
+        message: escape_lines(&condition.message).into_owned(),
+        time: time(Some(&condition.last_transition_time)),
         ..api::Condition::default()
     };
     let conditions =

@@ -1,4 +1,7 @@
-//! Streams the vitals and the logs of a machine. No task runs besides a stream, so a closed tab ends the call to the machine.
+//! Streams a machine's vitals and logs, and shows its configuration.
+//!
+//! No background task feeds the streams. Closing a tab drops its stream, which ends the call to the
+//! machine.
 
 use super::{configuration, fields};
 use crate::actions::api::find::find_machine;
@@ -20,23 +23,24 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::{Instant, sleep, timeout_at};
 
 /// Time between two readings of the vitals.
-const READING: Duration = Duration::from_secs(2);
-/// Time for which lines are collected for one message.
-const BATCH: Duration = Duration::from_millis(100);
-/// Size at which a message is sent earlier, in bytes.
+const VITALS_INTERVAL: Duration = Duration::from_secs(2);
+/// Time for which log lines are collected into one message.
+const BATCH_TIME: Duration = Duration::from_millis(100);
+/// Size at which a message is sent before [`BATCH_TIME`] is over.
 const BATCH_BYTES: usize = 128 << 10;
 /// Time after which an idle log gets an empty message, so that proxies keep it open.
 const HEARTBEAT: Duration = Duration::from_secs(20);
+/// Maximum number of past log lines that a request may ask for.
 const TAIL_MAX: u32 = 10_000;
 
-/// The right to one stream.
+/// Allows one stream from a machine, until the user's access to the machine expires.
 struct Ticket {
     expires_at: Timestamp,
     permit: OwnedSemaphorePermit,
 }
 
 impl Ticket {
-    /// Waits until the stream must end.
+    /// Waits until the access expires, and holds the permit until then.
     async fn expiry(self) {
         sleep(elapsed(clock::now(), self.expires_at)).await;
         drop(self.permit);
@@ -56,7 +60,7 @@ impl api::InspectionService for Ui {
             |(mut monitor, pause)| async move {
                 sleep(pause).await;
                 let vitals = monitor.read().await.map_err(failed)?;
-                Ok::<_, ConnectError>(Some((reading(vitals), (monitor, READING))))
+                Ok::<_, ConnectError>(Some((vitals_message(vitals), (monitor, VITALS_INTERVAL))))
             },
         );
         Response::stream_ok(readings.take_until(ticket.expiry()))
@@ -75,10 +79,12 @@ impl api::InspectionService for Ui {
             logs: live::log_names(&connection).await.map_err(failed)?,
             ..Default::default()
         };
-        let log = LogReader::open(&connection, request.log, Some(request.tail), true).await;
-        let batches = stream::try_unfold(log.map_err(failed)?, batch);
-        let all = stream::iter([Ok(first)]).chain(batches);
-        Response::stream_ok(all.take_until(ticket.expiry()))
+        let log = LogReader::open(&connection, request.log, Some(request.tail), true)
+            .await
+            .map_err(failed)?;
+        let batches = stream::try_unfold(log, next_batch);
+        let messages = stream::iter([Ok(first)]).chain(batches);
+        Response::stream_ok(messages.take_until(ticket.expiry()))
     }
 
     async fn get_configuration(
@@ -86,25 +92,32 @@ impl api::InspectionService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::GetConfigurationRequest>,
     ) -> ServiceResult<api::GetConfigurationResponse> {
-        let (user, name) = (self.user(&context)?, fields::machine(request.machine)?);
-        let machine = find_machine(&user.client, &self.namespace, None, &name).await;
+        let user = self.user(&context)?;
+        let name = fields::machine(request.machine)?;
+        let machine = find_machine(&user.client, &self.namespace, None, &name)
+            .await
+            .map_err(failed)?;
         let dialer = live::dialer(self.may_dial_local_addresses());
-        let read = configuration::read(&user.client, machine.map_err(failed)?, &dialer);
+        let read = configuration::read(&user.client, machine, &dialer);
         Response::ok(Box::pin(read).await.map_err(failed)?)
     }
 }
 
 impl Ui {
+    /// Connects to a machine with the user's read access. Fails if too many streams are open.
     async fn connect(
         &self,
         context: &RequestContext,
         name: &str,
     ) -> Result<(Connection, Ticket), ConnectError> {
-        let (user, name) = (self.user(context)?, fields::machine(name)?);
-        let machine = find_machine(&user.client, &self.namespace, None, &name).await;
-        let machine = machine.map_err(failed)?;
-        let access = live::access_to(&user.client, &machine, &self.keyring).await;
-        let access = access.map_err(failed)?;
+        let user = self.user(context)?;
+        let name = fields::machine(name)?;
+        let machine = find_machine(&user.client, &self.namespace, None, &name)
+            .await
+            .map_err(failed)?;
+        let access = live::access_to(&user.client, &machine, &self.keyring)
+            .await
+            .map_err(failed)?;
         let permit = Arc::clone(&self.streams).try_acquire_owned().map_err(|_| {
             ConnectError::unavailable(
                 "Too many tabs show machines. Close some, or try again later.",
@@ -117,55 +130,60 @@ impl Ui {
     }
 }
 
-/// Collects the lines of the next message.
-async fn batch(
+/// Collects the log lines for the next message. Returns `None` at the end of the log.
+async fn next_batch(
     mut log: LogReader,
 ) -> Result<Option<(api::FollowLogResponse, LogReader)>, ConnectError> {
     let mut message = api::FollowLogResponse::default();
-    let (mut deadline, mut bytes) = (Instant::now() + HEARTBEAT, 0);
+    let mut deadline = Instant::now() + HEARTBEAT;
+    let mut bytes = 0;
     while bytes < BATCH_BYTES
         && let Ok(lines) = timeout_at(deadline, log.lines()).await
     {
         let Some(lines) = lines.map_err(failed)? else {
             return Ok((bytes > 0).then_some((message, log)));
         };
-        // An empty line needs memory, too.
+        // Count the `String` itself, too. Otherwise a flood of empty lines would never reach the
+        // limit.
         bytes += lines
             .iter()
-            .map(|it| it.len() + size_of::<String>())
+            .map(|line| line.len() + size_of::<String>())
             .sum::<usize>();
         message.lines.extend(lines);
-        deadline = deadline.min(Instant::now() + BATCH);
+        deadline = deadline.min(Instant::now() + BATCH_TIME);
     }
     Ok(Some((message, log)))
 }
 
-fn reading(vitals: Vitals) -> api::WatchMachineResponse {
-    let time = |time: Option<Timestamp>| time.map(|it| it.to_string()).unwrap_or_default();
+fn vitals_message(vitals: Vitals) -> api::WatchMachineResponse {
+    let time = |time: Option<Timestamp>| time.map(|time| time.to_string()).unwrap_or_default();
     let usage = |size: u64, available: u64| api::Usage {
         size,
         used: size.saturating_sub(available),
         ..Default::default()
     };
-    let disks = vitals.disks.into_iter().map(|it| api::FileSystem {
-        usage: usage(it.size, it.available).into(),
-        path: it.path,
-        device: it.device,
+    let disks = vitals.disks.into_iter().map(|disk| api::FileSystem {
+        usage: usage(disk.size, disk.available).into(),
+        path: disk.path,
+        device: disk.device,
         ..Default::default()
     });
-    let services = vitals.services.into_iter().map(|it| api::Service {
-        failing: is_failing(&it),
-        time: time(it.changed_at),
-        name: it.id,
-        state: it.state,
-        event: it.event,
+    let services = vitals.services.into_iter().map(|service| api::Service {
+        failing: is_failing(&service),
+        time: time(service.changed_at),
+        name: service.id,
+        state: service.state,
+        event: service.event,
         ..Default::default()
     });
-    let diagnostics = vitals.diagnostics.into_iter().map(|it| api::Diagnostic {
-        message: it.message,
-        details: it.details,
-        ..Default::default()
-    });
+    let diagnostics = vitals
+        .diagnostics
+        .into_iter()
+        .map(|diagnostic| api::Diagnostic {
+            message: diagnostic.message,
+            details: diagnostic.details,
+            ..Default::default()
+        });
     api::WatchMachineResponse {
         boot_time: time(vitals.load.booted_at),
         cpus: vitals.load.cpus.try_into().unwrap_or_default(),

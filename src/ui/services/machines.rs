@@ -18,6 +18,7 @@ use connectrpc::{RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
 use ichor_crds::{Approval, TalosMachine};
 
+/// The advice for a typed fingerprint that does not match.
 const OTHER_FINGERPRINT: &str = "Talos issues a new certificate at each boot, so use the last line \"server certificate issued\" on the console. \
     If they still differ after Look for machines, another machine may be responding at its address";
 
@@ -27,11 +28,14 @@ impl api::MachineService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::DiscoverMachinesRequest>,
     ) -> ServiceResult<api::DiscoverMachinesResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
-        let (client, name) = (&user.client, fields::name("cluster", &request.cluster)?);
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
+        let client = &user.client;
+        let name = fields::name("cluster", &request.cluster)?;
         let mut review = None;
         if let Some(address) = fields::given(&request.address) {
             let address = fields::address("address", &address)?;
+            // This copy is only changed for the review. `register_address` does the write.
             let mut cluster = find_cluster(client, &self.namespace, Some(&name))
                 .await
                 .map_err(failed)?;
@@ -67,13 +71,13 @@ impl api::MachineService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::ApproveMachineRequest>,
     ) -> ServiceResult<api::ApproveMachineResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
         let gateways = request
             .gateways
             .iter()
-            .map(|it| fields::address("gateway", it));
-        let nameservers = request.nameservers.iter();
-        let nameservers = nameservers.map(|address| {
+            .map(|gateway| fields::address("gateway", gateway));
+        let nameservers = request.nameservers.iter().map(|address| {
             approval::name_server(address).map_err(|why| invalid("name server", why))
         });
         let wanted = ApprovalRequest {
@@ -86,7 +90,8 @@ impl api::MachineService for Ui {
             gateways: gateways.collect::<Result<_, _>>()?,
             nameservers: nameservers.collect::<Result<_, _>>()?,
         };
-        let (client, name) = (&user.client, fields::machine(&request.machine)?);
+        let client = &user.client;
+        let name = fields::machine(&request.machine)?;
         let machine = find_new_machine(client, &self.namespace, wanted.cluster.as_deref(), &name)
             .await
             .map_err(failed)?;
@@ -102,12 +107,15 @@ impl api::MachineService for Ui {
             spec: approval.spec.clone(),
             ..machine.clone()
         };
-        // Nobody should type a fingerprint for settings that admission refuses. A conflict only says that the status has changed.
+        // A dry run, so that the user does not type a fingerprint for settings that admission
+        // rejects. A conflict is ignored, because it only means that the status has changed since
+        // the read.
         match object::replace(client, &approved, true).await {
             Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {}
             tested => drop(tested.map_err(failed)?),
         }
-        // [compare-at-the-console]
+        // The review shows a placeholder, because the user must read the fingerprint from the
+        // console [compare-at-the-console].
         approved.spec.maintenance_fingerprint = Some("FINGERPRINT FROM THE CONSOLE".to_owned());
         dialog.writes(&approved);
         let fingerprint = approval.fingerprint.clone();
@@ -140,7 +148,8 @@ impl api::MachineService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::RejectMachineRequest>,
     ) -> ServiceResult<api::RejectMachineResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
         let name = fields::machine(&request.machine)?;
         let mut machine = find_machine(&user.client, &self.namespace, None, &name)
             .await

@@ -1,4 +1,5 @@
-//! The services of `web/api/proto`. Each method checks its fields, and calls `actions`.
+//! Implements the services of `web/api/proto`. Each method validates the fields of its request, and
+//! then calls `actions`.
 
 #![allow(
     refining_impl_trait,
@@ -31,6 +32,7 @@ use ichor_api::{
 };
 use std::sync::Arc;
 
+/// Returns a router with all services.
 pub fn router(ui: Arc<Ui>) -> Router {
     let services = [
         AccessServiceExt::register,
@@ -44,8 +46,9 @@ pub fn router(ui: Arc<Ui>) -> Router {
         SettingsServiceExt::register,
         VersionServiceExt::register,
     ];
-    let router = services
-        .iter()
-        .fold(Router::new(), |router, add| add(Arc::clone(&ui), router));
+    let mut router = Router::new();
+    for register in services {
+        router = register(Arc::clone(&ui), router);
+    }
     SessionServiceExt::register(ui, router)
 }

@@ -27,7 +27,8 @@ impl api::ObjectService for Ui {
         _: ServiceRequest<'_, api::ListObjectsRequest>,
     ) -> ServiceResult<api::ListObjectsResponse> {
         let user = self.user(&context)?;
-        session::who(&user).await?;
+        // The cache may outlive the user's token, so check the credentials first.
+        session::authenticate(&user).await?;
         let objects = self.mirrors.list(user, &self.namespace).await?;
         Response::ok(api::ListObjectsResponse {
             objects: objects.into(),
@@ -41,9 +42,9 @@ impl api::ObjectService for Ui {
         _: ServiceRequest<'_, api::WatchObjectsRequest>,
     ) -> ServiceResult<ServiceStream<api::WatchObjectsResponse>> {
         let user = self.user(&context)?;
-        // The objects may still be here from the time when the token was valid.
+        // The cache may outlive the user's token, so check that the token is still valid.
         if user.authorization.is_some() {
-            session::who(&user).await?;
+            session::authenticate(&user).await?;
         }
         Response::stream_ok(self.mirrors.follow(user, &self.namespace))
     }
@@ -53,15 +54,10 @@ impl api::ObjectService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::GetObjectRequest>,
     ) -> ServiceResult<api::GetObjectResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
-        Response::ok(
-            Box::pin(details::read(
-                &user.client,
-                &self.namespace,
-                &request.object,
-            ))
-            .await?,
-        )
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
+        let read = details::read(&user.client, &self.namespace, &request.object);
+        Response::ok(Box::pin(read).await?)
     }
 
     async fn delete_object(
@@ -69,8 +65,10 @@ impl api::ObjectService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::DeleteObjectRequest>,
     ) -> ServiceResult<api::DeleteObjectResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
-        let (client, name) = (&user.client, fields::name("name", &request.object.name)?);
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
+        let client = &user.client;
+        let name = fields::name("name", &request.object.name)?;
         let review = match request.object.kind.as_str() {
             "TalosOperation" => {
                 let found: TalosOperation = details::get(client, &self.namespace, &name).await?;
@@ -96,13 +94,8 @@ impl api::ObjectService for Ui {
             }
             "TalosConfigPatch" => {
                 let found: TalosConfigPatch = details::get(client, &self.namespace, &name).await?;
-                delete(
-                    &user,
-                    &found,
-                    patches::deletion(client, &found).await?,
-                    &request,
-                )
-                .await?
+                let dialog = patches::deletion(client, &found).await?;
+                delete(&user, &found, dialog, &request).await?
             }
             _ => {
                 return Err(invalid(
@@ -118,6 +111,8 @@ impl api::ObjectService for Ui {
     }
 }
 
+/// Deletes the object if the request is confirmed. Otherwise it sends the deletion as a dry run,
+/// and returns the review.
 async fn delete<K: Namespaced + Sync>(
     user: &User,
     found: &K,
@@ -135,7 +130,8 @@ async fn delete<K: Namespaced + Sync>(
         preconditions,
         ..DeleteParams::default()
     };
-    let (objects, name) = (object::siblings(&user.client, found), found.name_any());
+    let objects = object::siblings(&user.client, found);
+    let name = found.name_any();
     bounded("deleting the object", objects.delete(&name, &params))
         .await
         .map_err(failed)?;

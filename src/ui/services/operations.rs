@@ -16,9 +16,10 @@ use crate::ui::state::Ui;
 use crate::ui::user::{Patient, User};
 use connectrpc::{ConnectError, RequestContext, Response, ServiceRequest, ServiceResult};
 use ichor_api as api;
+use ichor_core::OperationExt as _;
 use ichor_core::operations::steps::Step;
 use ichor_core::operations::{Kind, Request};
-use ichor_crds::{MachineTarget, OperationKind, TalosOperation};
+use ichor_crds::{MachineTarget, OperationKind, OperationPhase, TalosOperation};
 use kube::{Client, ResourceExt as _};
 
 impl api::OperationService for Ui {
@@ -27,42 +28,44 @@ impl api::OperationService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::CreateOperationRequest>,
     ) -> ServiceResult<api::CreateOperationResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
         let kind = serde_json::from_value(request.kind.clone().into())
             .map_err(|why| invalid("kind", why))?;
-        let (client, namespace) = (&user.client, self.namespace.as_str());
+        let client = &user.client;
+        let namespace = self.namespace.as_str();
         let mut plan = if request.machine.is_empty() {
-            Box::pin(of_cluster(client, namespace, kind, &request)).await?
+            Box::pin(cluster_plan(client, namespace, kind, &request)).await?
         } else {
-            Box::pin(of_machine(client, namespace, kind, &request)).await?
+            Box::pin(machine_plan(client, namespace, kind, &request)).await?
         };
-        // The digest ends with the name that the review has shown.
+        // A confirmed digest ends with the name that the review showed. Reusing that name makes the
+        // call safe to repeat: if the operation already exists, return it instead of creating
+        // another.
         if let Some((_, name)) = request.confirmation.digest.split_once('.') {
             let name = fields::name("digest", name)?;
             plan.operation.metadata.name = Some(name.clone());
             let found = object::find(client, &plan.operation)
                 .await
                 .map_err(failed)?;
-            if found.is_some_and(|it| {
-                (it.spec.kind, it.spec.cluster_ref)
-                    == (kind, plan.operation.spec.cluster_ref.clone())
-            }) {
+            if let Some(existing) = found
+                && existing.spec.kind == kind
+                && existing.spec.cluster_ref == plan.operation.spec.cluster_ref
+            {
                 return Response::ok(api::CreateOperationResponse {
                     name,
                     ..Default::default()
                 });
             }
         }
-        // Record 0067 has the words for an operation that runs.
-        let other = operation::blocker(client, &plan.operation)
+        // A paused operation needs the user, so point to its place in the web UI. For a running
+        // operation, `refusal` below has the message of record 0067.
+        let blocker = operation::blocker(client, &plan.operation)
             .await
             .map_err(failed)?;
-        if let Some(other) = other.filter(|other| {
-            other
-                .status
-                .iter()
-                .any(|status| status.phase == ichor_crds::OperationPhase::Paused)
-        }) {
+        if let Some(other) = blocker
+            && other.phase() == Some(OperationPhase::Paused)
+        {
             let text = format!(
                 "{} is not finished. Wait for it, or open it under Operations to continue or cancel it.",
                 operation::title(&other)
@@ -75,10 +78,16 @@ impl api::OperationService for Ui {
         {
             return Err(ConnectError::failed_precondition(why));
         }
+        // A dry run, so that admission rejects an invalid operation before the user reviews it.
         object::create(client, &plan.operation, true)
             .await
             .map_err(failed)?;
-        let dialog = Box::pin(describe(client, &mut plan, self.may_dial_local_addresses())).await?;
+        let dialog = Box::pin(plan_dialog(
+            client,
+            &mut plan,
+            self.may_dial_local_addresses(),
+        ))
+        .await?;
         let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
         if review.is_some() {
             return Response::ok(api::CreateOperationResponse {
@@ -87,7 +96,7 @@ impl api::OperationService for Ui {
             });
         }
         let created = creation::create(client, &plan.operation, |_| true, &mut Patient).await;
-        let name = created.map_err(|it| not_created(*it))?.name_any();
+        let name = created.map_err(|failure| not_created(*failure))?.name_any();
         Response::ok(api::CreateOperationResponse {
             name,
             ..Default::default()
@@ -99,8 +108,10 @@ impl api::OperationService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::SetOperationPausedRequest>,
     ) -> ServiceResult<api::SetOperationPausedResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
-        let (client, name) = (&user.client, fields::name("name", &request.name)?);
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
+        let client = &user.client;
+        let name = fields::name("name", &request.name)?;
         let found = find_operation(client, &self.namespace, &name)
             .await
             .map_err(failed)?;
@@ -115,10 +126,15 @@ impl api::OperationService for Ui {
                 ..Default::default()
             });
         }
-        let failure = operation::failure(&found).filter(|_| !request.paused);
+        let failure = if request.paused {
+            None
+        } else {
+            operation::failure(&found)
+        };
         let mut dialog = Dialog::new(&(found.uid(), failure));
         let mut review = None;
-        // "… behind a confirmation that says it re-runs the failed step" (record 0095).
+        // Resuming a failed operation runs the failed step again, so it needs a confirmation
+        // (record 0095). A pause and a plain resume need none.
         if let Some(reason) = failure {
             dialog.say(format!(
                 "Resuming re-runs the step that failed: {}",
@@ -143,7 +159,8 @@ impl api::OperationService for Ui {
     }
 }
 
-/// Lets an operation go on outside the windows, or in spite of its findings.
+/// Lets an operation continue outside the maintenance windows (`now`), or despite its failed
+/// preflight checks (`confirm_findings`). Returns the review until the user confirms.
 async fn release(
     user: &User,
     found: &TalosOperation,
@@ -160,10 +177,11 @@ async fn release(
     let mut dialog = Dialog::new(&(found.uid(), &findings, failure));
     if request.now {
         dialog.say("The operation no longer waits for a maintenance window. Its machines may go down at once.");
-        let again =
+        let retry =
             failure.map(|reason| format!("The step that failed runs again: {}", visible(reason)));
-        dialog.review.warnings.extend(again);
-        // It may also wait for an older operation, which it would then pass.
+        dialog.review.warnings.extend(retry);
+        // Show what the operation waits for. That may be an older operation, which it would
+        // overtake.
         let waits = operation::message(found).map(|why| format!("Until now: {}", visible(why)));
         dialog.review.paragraphs.extend(waits);
     } else if findings.is_empty() {
@@ -178,28 +196,30 @@ async fn release(
         .warnings
         .extend(operation::resume_warning(found));
     let review = dialog.unless_confirmed(user, request.confirmation.as_option())?;
-    if review.is_none() && request.now {
+    if review.is_some() {
+        return Ok(review);
+    }
+    if request.now {
         operation::resume_now(&user.client, found)
             .await
             .map_err(failed)?;
-    } else if review.is_none() {
+    } else {
         operation::confirm(&user.client, found)
             .await
             .map_err(failed)?;
     }
-    Ok(review)
+    Ok(None)
 }
 
-async fn of_machine(
+/// Builds the plan for an operation on one machine.
+async fn machine_plan(
     client: &Client,
     namespace: &str,
     kind: OperationKind,
     request: &api::CreateOperationRequest,
 ) -> Result<Plan, ConnectError> {
-    let (name, cluster) = (
-        fields::machine(&request.machine)?,
-        fields::cluster(&request.cluster)?,
-    );
+    let name = fields::machine(&request.machine)?;
+    let cluster = fields::cluster(&request.cluster)?;
     let machine = find_machine(client, namespace, cluster.as_deref(), &name)
         .await
         .map_err(failed)?;
@@ -219,11 +239,11 @@ async fn of_machine(
         power_cycle: request.power_cycle,
     };
     let operation = if kind == OperationKind::ReplaceControlPlane {
-        let new = fields::machine(&request.replacement)?;
-        let new = find_machine(client, namespace, Some(node.cluster), &new)
+        let replacement_name = fields::machine(&request.replacement)?;
+        let replacement = find_machine(client, namespace, Some(node.cluster), &replacement_name)
             .await
             .map_err(failed)?;
-        node.replace(&new.name_any(), namespace)
+        node.replace(&replacement.name_any(), namespace)
     } else {
         node.build(namespace)
     };
@@ -234,7 +254,8 @@ async fn of_machine(
         .ok_or_else(|| invalid("kind", "does not act on one machine"))
 }
 
-async fn of_cluster(
+/// Builds the plan for an operation on a whole cluster.
+async fn cluster_plan(
     client: &Client,
     namespace: &str,
     kind: OperationKind,
@@ -256,8 +277,8 @@ async fn of_cluster(
                 .await
                 .map_err(failed)?;
             let secret = fields::given(&request.identity_secret);
-            let plan = Plan::restore_from(&backup, Some(&request.snapshot), secret.as_deref());
-            let plan = plan.map_err(|why| invalid("snapshot", why))?;
+            let plan = Plan::restore_from(&backup, Some(&request.snapshot), secret.as_deref())
+                .map_err(|why| invalid("snapshot", why))?;
             return if backup.spec.cluster_ref.name == name {
                 Ok(plan)
             } else {
@@ -271,12 +292,13 @@ async fn of_cluster(
         role: Some(role),
         ..MachineTarget::default()
     });
+    // An invalid version is only an error for the kinds that take one. That is checked below.
     let version = plan::version(&request.version);
     let wanted = ClusterRequest {
         version: version.clone().unwrap_or_default(),
         image: fields::given(&request.image),
         target,
-        max_unavailable: Some(request.max_unavailable).filter(|it| *it != 0),
+        max_unavailable: Some(request.max_unavailable).filter(|count| *count != 0),
         prune: if request.prune {
             plan::obsolete(&cluster)
         } else {
@@ -301,7 +323,8 @@ async fn of_cluster(
     Ok(Plan::of_cluster(operation, &cluster))
 }
 
-async fn describe(
+/// Previews the operation of a plan, and builds the dialog in which the user confirms it.
+async fn plan_dialog(
     client: &Client,
     plan: &mut Plan,
     allow_local_addresses: bool,
@@ -312,19 +335,20 @@ async fn describe(
             .await
             .map_err(failed)?,
     };
-    // The digest covers the spec, so a person confirms only the findings that the review has shown.
+    // Write the findings of the preflight checks into the spec before the digest is taken. The user
+    // then confirms only the findings that the review has shown.
     preview.confirm_in(&mut plan.operation.spec);
     let spec = &plan.operation.spec;
     let batch = |machines: &[String], steps: Vec<&str>| api::Batch {
-        machines: machines.iter().map(|it| visible(it)).collect(),
+        machines: machines.iter().map(|name| visible(name)).collect(),
         steps: steps.into_iter().map(str::to_owned).collect(),
         ..api::Batch::default()
     };
     let stages = plan
         .stages
         .iter()
-        .filter(|it| !it.is_empty())
-        .map(|it| batch(it, vec!["powering off"]));
+        .filter(|stage| !stage.is_empty())
+        .map(|stage| batch(stage, vec!["powering off"]));
     let batches = preview
         .batches
         .iter()
@@ -337,8 +361,8 @@ async fn describe(
     }
     dialog.show(&plan.rows);
     dialog.writes(&plan.operation);
-    let upgrades = preview.upgrades.iter().map(|it| {
-        let [machine, from, to, changes] = it.cells();
+    let upgrades = preview.upgrades.iter().map(|upgrade| {
+        let [machine, from, to, changes] = upgrade.cells();
         format!("{machine}: {from} to {to}, extensions: {changes}")
     });
     dialog.review.paragraphs = [plan.texts.clone(), upgrades.collect(), preview.changes()].concat();
@@ -347,7 +371,7 @@ async fn describe(
     dialog
         .review
         .warnings
-        .extend(preview.warnings.iter().map(|it| visible(it)));
+        .extend(preview.warnings.iter().map(|warning| visible(warning)));
     for question in &plan.questions {
         dialog.ask_name(question.clone());
     }

@@ -24,19 +24,21 @@ impl api::PatchService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::SavePatchRequest>,
     ) -> ServiceResult<api::SavePatchResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
-        let (client, name) = (&user.client, fields::name("name", &request.name)?);
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
+        let client = &user.client;
+        let name = fields::name("name", &request.name)?;
         let patches: Api<TalosConfigPatch> = Api::namespaced(client.clone(), &self.namespace);
         let stored = bounded("reading the patch", patches.get_opt(&name))
             .await
             .map_err(failed)?;
-        // The controller writes the status at any time, so the resource version would refuse too much.
-        if stored
+        // Detect a concurrent edit by the digest of the spec. The resource version would report
+        // false conflicts, because the controller writes the status at any time.
+        let stored_digest = stored
             .as_ref()
-            .map(|it| digest(&it.spec))
-            .unwrap_or_default()
-            != request.base
-        {
+            .map(|patch| digest(&patch.spec))
+            .unwrap_or_default();
+        if stored_digest != request.base {
             return Err(ConnectError::aborted(if request.base.is_empty() {
                 format!("A patch named {name} exists. Choose another name.")
             } else {
@@ -64,7 +66,7 @@ impl api::PatchService for Ui {
         let mut patch = wanted.object(stored.as_ref()).map_err(failed)?;
         patch.metadata.namespace = Some(self.namespace.clone());
         config::test_patch(client, &patch).await.map_err(failed)?;
-        let mut dialog = effect(
+        let mut dialog = preview_dialog(
             objects,
             patch.clone(),
             "store the patch",
@@ -94,7 +96,8 @@ impl api::PatchService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::AcceptChangesRequest>,
     ) -> ServiceResult<api::AcceptChangesResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
         let name = fields::name("cluster", &request.cluster)?;
         let (cluster, pending) = acceptance::pending(&user.client, &self.namespace, &name)
             .await
@@ -134,11 +137,11 @@ impl api::PatchService for Ui {
         let dropped = pending
             .dropped
             .iter()
-            .map(|it| format!("no longer accepted: {it}"));
+            .map(|entry| format!("no longer accepted: {entry}"));
         dialog.review.diff = changes
             .flatten()
             .chain(dropped)
-            .map(|it| visible(&it) + "\n")
+            .map(|line| visible(&line) + "\n")
             .collect();
         let mut accepted = cluster.clone();
         accepted.spec.accept = pending.accept.iter().cloned().collect();
@@ -157,16 +160,15 @@ impl api::PatchService for Ui {
     }
 }
 
-/// Shows what changes without a patch.
+/// Builds the dialog for deleting a patch. It shows how the configurations change without the
+/// patch.
 pub async fn deletion(client: &Client, stored: &TalosConfigPatch) -> Result<Dialog, ConnectError> {
-    let (namespace, cluster) = (
-        stored.namespace().unwrap_or_default(),
-        &stored.spec.cluster_ref.name,
-    );
+    let namespace = stored.namespace().unwrap_or_default();
+    let cluster = &stored.spec.cluster_ref.name;
     let (objects, left_out) =
         match config::read_for_preview(client, &namespace, Some(cluster)).await {
             Ok(read) => read,
-            // Its cluster may be gone.
+            // The patch's cluster may be gone, and the patch must still be deletable.
             Err(error) => {
                 let mut dialog = Dialog::new(&stored.spec);
                 dialog
@@ -177,27 +179,28 @@ pub async fn deletion(client: &Client, stored: &TalosConfigPatch) -> Result<Dial
                 return Ok(dialog);
             }
         };
-    let mut for_nobody = stored.clone();
-    for_nobody.spec.cluster_ref.name.clear();
-    let mut dialog = effect(objects, for_nobody, "delete the patch", false).await?;
-    // Somebody may have to delete a patch while another one is broken.
+    // A patch without a cluster applies to no machine, so its preview equals that of a deletion.
+    let mut detached = stored.clone();
+    detached.spec.cluster_ref.name.clear();
+    let mut dialog = preview_dialog(objects, detached, "delete the patch", false).await?;
+    // A broken patch must not block the deletion of another patch.
     dialog.review.refusal.clear();
     dialog.review.warnings.extend(left_out);
     Ok(dialog)
 }
 
-/// Shows what changes if the patch replaces the stored one. With `may_skip_name`, a harmless change needs no typed name.
-async fn effect(
+/// Builds a dialog that shows how the configurations change if `patch` replaces the stored patch.
+/// The user must type the name of the patch, unless `may_skip_name` is set and the change is
+/// harmless.
+async fn preview_dialog(
     objects: ClusterObjects,
     patch: TalosConfigPatch,
     action: &str,
     may_skip_name: bool,
 ) -> Result<Dialog, ConnectError> {
-    let (question, spec) = (
-        Question::name(&patch.name_any(), action),
-        patch.spec.clone(),
-    );
-    // It renders each machine twice.
+    let question = Question::name(&patch.name_any(), action);
+    let spec = patch.spec.clone();
+    // The preview renders each machine twice, which is too slow for an async worker thread.
     let previews =
         tokio::task::spawn_blocking(move || objects.preview(&objects.machines, &[patch]))
             .await
@@ -207,7 +210,7 @@ async fn effect(
     if previews.is_empty() {
         dialog.say("The patch applies to no approved machine.");
     }
-    if previews.iter().any(|it| it.result.is_err()) {
+    if previews.iter().any(|preview| preview.result.is_err()) {
         "Some machines would get no configuration.".clone_into(&mut dialog.review.refusal);
     }
     dialog.review.diff = escape_lines(&diff).into_owned();

@@ -1,4 +1,4 @@
-//! The plan of an operation as data. Hidden characters are escaped.
+//! Converts the plan of an operation to an API message. Hidden characters are escaped.
 
 use crate::actions::operation::Preview;
 use crate::actions::text::rows::visible;
@@ -8,10 +8,11 @@ use ichor_api as api;
 use ichor_core::operations::Request;
 use std::collections::{HashMap, HashSet};
 
-/// `batches` are those of the review.
+/// Combines a plan with its preview. `batches` are the batches that the review shows, in which the
+/// names are already escaped.
 pub fn as_data(plan: &Plan, preview: &Preview, batches: &[api::Batch]) -> api::Plan {
-    let mut known = versions(plan, preview);
-    let cycled: HashSet<_> = preview
+    let mut upgrades = upgrades_by_machine(plan, preview);
+    let power_cycled: HashSet<_> = preview
         .power_cycled
         .iter()
         .map(|name| visible(name))
@@ -23,8 +24,8 @@ pub fn as_data(plan: &Plan, preview: &Preview, batches: &[api::Batch]) -> api::P
                 name: name.clone(),
                 batch: number,
                 steps: batch.steps.clone(),
-                power_cycle: cycled.contains(name),
-                ..known.entry(name.clone()).or_default().clone()
+                power_cycle: power_cycled.contains(name),
+                ..upgrades.entry(name.clone()).or_default().clone()
             });
         }
     }
@@ -48,11 +49,12 @@ pub fn as_data(plan: &Plan, preview: &Preview, batches: &[api::Batch]) -> api::P
     }
 }
 
-/// Returns what each machine runs and gets in an upgrade, by its name.
-fn versions(plan: &Plan, preview: &Preview) -> HashMap<String, api::PlannedMachine> {
-    let mut all = HashMap::new();
+/// Returns the version that each machine runs, and the changes that an upgrade makes to it. The key
+/// is the escaped name of the machine.
+fn upgrades_by_machine(plan: &Plan, preview: &Preview) -> HashMap<String, api::PlannedMachine> {
+    let mut machines = HashMap::new();
     for upgrade in &preview.upgrades {
-        let mut machine = change(&upgrade.from, &upgrade.to);
+        let mut machine = version_change(&upgrade.from, &upgrade.to);
         for part in &upgrade.changes {
             match part.split_at_checked(1) {
                 Some(("+", name)) => machine.gained.push(visible(name)),
@@ -60,20 +62,23 @@ fn versions(plan: &Plan, preview: &Preview) -> HashMap<String, api::PlannedMachi
                 Some(_) | None => machine.notes.push(visible(part)),
             }
         }
-        all.insert(visible(&upgrade.machine), machine);
+        machines.insert(visible(&upgrade.machine), machine);
     }
+    // The key `None` lists the machines whose running image is not known yet.
     for name in preview.images.get(&None).into_iter().flatten() {
-        let machine: &mut api::PlannedMachine = all.entry(visible(name)).or_default();
+        let machine: &mut api::PlannedMachine = machines.entry(visible(name)).or_default();
         machine.notes.push("not known yet".to_owned());
     }
     if let Request::KubernetesUpgrade(block) = Request::of(&plan.operation.spec) {
         let running = preview.kubernetes.iter();
-        all.extend(running.map(|(name, runs)| (visible(name), change(runs, &block.version))));
+        machines.extend(
+            running.map(|(name, runs)| (visible(name), version_change(runs, &block.version))),
+        );
     }
-    all
+    machines
 }
 
-fn change(from: &str, to: &str) -> api::PlannedMachine {
+fn version_change(from: &str, to: &str) -> api::PlannedMachine {
     api::PlannedMachine {
         from: visible(from),
         to: visible(to),

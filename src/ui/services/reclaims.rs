@@ -1,4 +1,5 @@
-//! "Reset and add" (record 0136).
+//! Creates, confirms and finishes MachineReclaims, which the web UI calls "Reset and add" (record
+//! 0136).
 
 use super::fields;
 use crate::actions::api::talosconfig;
@@ -22,12 +23,13 @@ impl api::ReclaimService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::CreateReclaimRequest>,
     ) -> ServiceResult<api::CreateReclaimResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
         let wanted = ReclaimRequest {
             address: fields::address("address", &request.address)?,
             cluster: fields::cluster(&request.cluster)?,
             credential_secret: fields::given(&request.credential_secret)
-                .map(|it| fields::name("credential_secret", &it))
+                .map(|secret| fields::name("credential_secret", &secret))
                 .transpose()?,
             force: request.force,
             force_ungraceful: request.force_ungraceful,
@@ -57,13 +59,15 @@ impl api::ReclaimService for Ui {
             }
         };
         let namespace = self.namespace.clone();
+        // The task continues if the user closes the tab. Stopping halfway could leave the Secret
+        // with the talosconfig behind.
         let started = tokio::spawn(async move {
             reclaim::start(&user.client, &namespace, wanted, talosconfig, &mut Patient).await
         });
         let started = started
             .await
             .map_err(failed)?
-            .map_err(|it| not_created(*it))?;
+            .map_err(|failure| not_created(*failure))?;
         Response::ok(api::CreateReclaimResponse {
             name: started.request.name_any(),
             ..Default::default()
@@ -75,21 +79,24 @@ impl api::ReclaimService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::ConfirmReclaimRequest>,
     ) -> ServiceResult<api::ConfirmReclaimResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
         let name = fields::name("name", &request.name)?;
         let mut found = reclaim::resume(&user.client, &self.namespace, &name)
             .await
             .map_err(failed)?
             .request;
-        let inspection = found.status.as_ref().and_then(|it| it.inspection.clone());
-        let inspection = inspection.filter(|_| reclaim::next(&found) == Next::Ask);
-        let inspection = inspection.ok_or_else(|| {
-            ConnectError::failed_precondition(format!("{name} does not wait for a confirmation"))
-        })?;
-        let (view, consent) = (
-            InspectionView::of(&inspection, ReclaimPhase::AwaitingConfirmation),
-            Consent::required(&found, &inspection),
-        );
+        let inspection = found
+            .status
+            .as_ref()
+            .and_then(|status| status.inspection.clone());
+        let (Some(inspection), Next::Ask) = (inspection, reclaim::next(&found)) else {
+            return Err(ConnectError::failed_precondition(format!(
+                "{name} does not wait for a confirmation"
+            )));
+        };
+        let view = InspectionView::of(&inspection, ReclaimPhase::AwaitingConfirmation);
+        let consent = Consent::required(&found, &inspection);
         let mut dialog = Dialog::new(&(
             found.uid(),
             &found.spec,
@@ -100,7 +107,7 @@ impl api::ReclaimService for Ui {
         dialog.review.warnings = view.warnings;
         dialog.review.paragraphs = reclaim::preamble(&found, &inspection)
             .iter()
-            .map(|it| visible(it))
+            .map(|paragraph| visible(paragraph))
             .collect();
         let wrong = "That is not the machine's UUID".to_owned();
         dialog.ask("Type the machine's UUID to wipe it", wrong, move |typed| {
@@ -115,8 +122,11 @@ impl api::ReclaimService for Ui {
                 reclaim::is_cluster_name(typed, &name)
             });
         }
-        (found.spec.confirm_uuid, found.spec.confirm_cluster_name) =
-            (Some(consent.uuid.clone()), consent.cluster_name.clone());
+        found.spec.confirm_uuid = Some(consent.uuid.clone());
+        found
+            .spec
+            .confirm_cluster_name
+            .clone_from(&consent.cluster_name);
         dialog.writes(&found);
         let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
         if review.is_none() {
@@ -135,8 +145,10 @@ impl api::ReclaimService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::FinishReclaimRequest>,
     ) -> ServiceResult<api::FinishReclaimResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
-        let (client, name) = (&user.client, fields::name("name", &request.name)?);
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
+        let client = &user.client;
+        let name = fields::name("name", &request.name)?;
         let started = reclaim::resume(client, &self.namespace, &name)
             .await
             .map_err(failed)?;
@@ -145,27 +157,22 @@ impl api::ReclaimService for Ui {
                 "{name} has not ended"
             )));
         };
-        // A user who may not delete the Secret leaves it to its owner, the request.
+        // The user may lack permission to delete the Secret. The MachineReclaim owns it, so
+        // Kubernetes then deletes both together.
         if let Some(secret) = &started.secret {
             secret.delete().await.ok();
         }
         let mut message = String::new();
-        let cluster = started
-            .request
-            .spec
-            .cluster_ref
-            .as_ref()
-            .filter(|_| request.discover);
-        if let (ReclaimPhase::Done, Some(cluster)) = (phase, cluster) {
-            let text = reclaim::returned_address(&started.request);
-            let registered = register_address(
-                client,
-                &self.namespace,
-                &cluster.name,
-                fields::address("address", text)?,
-            )
-            .await;
-            message = registered.map_err(failed)?.describe(text, &cluster.name);
+        if request.discover
+            && phase == ReclaimPhase::Done
+            && let Some(cluster) = &started.request.spec.cluster_ref
+        {
+            let address_text = reclaim::returned_address(&started.request);
+            let address = fields::address("address", address_text)?;
+            let registered = register_address(client, &self.namespace, &cluster.name, address)
+                .await
+                .map_err(failed)?;
+            message = registered.describe(address_text, &cluster.name);
             discovery::request(client, &self.namespace, &cluster.name)
                 .await
                 .map_err(failed)?;

@@ -1,4 +1,4 @@
-//! Who the user is, and which buttons they cannot use.
+//! Logs the user in, and reports their name and the permissions that they lack.
 
 use crate::actions::api::error::bounded;
 use crate::ui::error::failed;
@@ -13,8 +13,9 @@ use k8s_openapi::api::authorization::v1::{
 use kube::Api;
 use kube::api::PostParams;
 
-/// The verb and the resource that buttons need, with the least role that has them.
-const RIGHTS: [(&str, &str, &str); 16] = [
+/// The permissions that the buttons of the web UI need. Each entry has a verb, a resource, and the
+/// least privileged role that allows it.
+const PERMISSIONS: [(&str, &str, &str); 16] = [
     ("create", "talosoperations", "operator"),
     ("patch", "talosoperations", "operator"),
     ("delete", "talosoperations", "operator"),
@@ -51,35 +52,38 @@ impl api::SessionService for Ui {
         context: RequestContext,
         _: ServiceRequest<'_, api::GetSessionRequest>,
     ) -> ServiceResult<api::GetSessionResponse> {
-        let (user, namespace) = (self.user(&context)?, &self.namespace);
-        let name = who(&user).await?;
+        let user = self.user(&context)?;
+        let namespace = &self.namespace;
+        let name = authenticate(&user).await?;
         let review = SelfSubjectRulesReview {
             spec: SelfSubjectRulesReviewSpec {
                 namespace: Some(namespace.clone()),
             },
             ..Default::default()
         };
-        let (reviews, params) = (Api::all(user.client), PostParams::default());
+        let reviews = Api::all(user.client);
+        let params = PostParams::default();
         let review: SelfSubjectRulesReview =
             bounded("reading your permissions", reviews.create(&params, &review))
                 .await
                 .map_err(failed)?;
-        // An authorizer that is not RBAC may allow more. Then the call itself finds out.
+        // The list of rules is incomplete if an authorizer other than RBAC may allow more. Then no
+        // permission is reported as missing, and the API server decides when the user tries.
         let rules = review
             .status
-            .filter(|it| !it.incomplete)
-            .map(|it| it.resource_rules);
-        let missing = RIGHTS.iter().filter(|(verb, resource, _)| {
+            .filter(|status| !status.incomplete)
+            .map(|status| status.resource_rules);
+        let missing = PERMISSIONS.iter().filter(|(verb, resource, _)| {
             rules
                 .as_ref()
-                .is_some_and(|all| !all.iter().any(|it| allows(it, verb, resource)))
+                .is_some_and(|rules| !rules.iter().any(|rule| allows(rule, verb, resource)))
         });
         let forbidden = missing.map(|(verb, resource, role)| {
-            let right = format!("{verb} {resource}");
+            let permission = format!("{verb} {resource}");
             let why = format!(
-                "You may not {right} in namespace {namespace}. The role ichor-{role} allows it."
+                "You may not {permission} in namespace {namespace}. The role ichor-{role} allows it."
             );
-            (right, why)
+            (permission, why)
         });
         Response::ok(api::GetSessionResponse {
             user: name,
@@ -92,12 +96,10 @@ impl api::SessionService for Ui {
 }
 
 /// Returns the name of the user. Fails if the API server does not accept their credentials.
-pub async fn who(user: &User) -> Result<String, ConnectError> {
-    let (reviews, params, review) = (
-        Api::all(user.client.clone()),
-        PostParams::default(),
-        SelfSubjectReview::default(),
-    );
+pub async fn authenticate(user: &User) -> Result<String, ConnectError> {
+    let reviews = Api::all(user.client.clone());
+    let params = PostParams::default();
+    let review = SelfSubjectReview::default();
     let review = bounded(
         "checking your credentials",
         reviews.create(&params, &review),
@@ -106,13 +108,17 @@ pub async fn who(user: &User) -> Result<String, ConnectError> {
     .map_err(failed)?;
     Ok(review
         .status
-        .and_then(|it| it.user_info?.username)
+        .and_then(|status| status.user_info?.username)
         .unwrap_or_default())
 }
 
+/// Whether a rule allows the verb on one of Ichor's resources.
 fn allows(rule: &ResourceRule, verb: &str, resource: &str) -> bool {
-    let has = |all: Option<&Vec<String>>, one: &str| {
-        all.into_iter().flatten().any(|it| it == one || it == "*")
+    let has = |entries: Option<&Vec<String>>, wanted: &str| {
+        entries
+            .into_iter()
+            .flatten()
+            .any(|entry| entry == wanted || entry == "*")
     };
     has(Some(&rule.verbs), verb)
         && has(rule.resources.as_ref(), resource)

@@ -19,7 +19,8 @@ use ichor_crds::{
 use kube::Client;
 use serde_json::{Value, json};
 
-/// Maximum number of writes that may meet a new status.
+/// Maximum number of attempts to save a cluster. An attempt fails with a conflict if the controller
+/// writes the status at the same time.
 const WRITES_MAX: usize = 5;
 
 impl api::SettingsService for Ui {
@@ -30,22 +31,23 @@ impl api::SettingsService for Ui {
     ) -> ServiceResult<api::ListExtensionsResponse> {
         let user = self.user(&context)?;
         let name = fields::name("cluster", request.cluster)?;
-        let cluster = find_cluster(&user.client, &self.namespace, Some(&name)).await;
-        let spec = &cluster.map_err(failed)?.spec;
-        let factory = Factory::new(&factory_url(spec), self.may_dial_local_addresses());
-        let factory = factory.map_err(failed)?;
-        let offers = factory.offers("extensions", &spec.talos_version).await;
-        let offers = offers.map_err(failed)?.into_iter();
-        let extensions = offers.map(|offer| api::Extension {
-            name: visible(&offer.name),
-            description: visible(
-                &offer
-                    .description
-                    .split_whitespace()
-                    .collect::<Vec<_>>()
-                    .join(" "),
-            ),
-            ..Default::default()
+        let cluster = find_cluster(&user.client, &self.namespace, Some(&name))
+            .await
+            .map_err(failed)?;
+        let spec = &cluster.spec;
+        let factory =
+            Factory::new(&factory_url(spec), self.may_dial_local_addresses()).map_err(failed)?;
+        let offers = factory
+            .offers("extensions", &spec.talos_version)
+            .await
+            .map_err(failed)?;
+        let extensions = offers.into_iter().map(|offer| {
+            let words: Vec<_> = offer.description.split_whitespace().collect();
+            api::Extension {
+                name: visible(&offer.name),
+                description: visible(&words.join(" ")),
+                ..Default::default()
+            }
         });
         Response::ok(api::ListExtensionsResponse {
             extensions: extensions.collect(),
@@ -62,10 +64,11 @@ impl api::SettingsService for Ui {
         let request = request.to_owned_message();
         let client = &user.client;
         let name = fields::name("cluster", &request.cluster)?;
-        let stored = find_cluster(client, &self.namespace, Some(&name)).await;
-        let stored = stored.map_err(failed)?;
+        let stored = find_cluster(client, &self.namespace, Some(&name))
+            .await
+            .map_err(failed)?;
         if !request.base.is_empty() && request.base != digest(&stored.spec) {
-            return Err(changed());
+            return Err(concurrent_edit());
         }
         let mut cluster = stored.clone();
         if let Some(extensions) = request.extensions.as_option() {
@@ -78,6 +81,7 @@ impl api::SettingsService for Ui {
             return Err(ConnectError::failed_precondition("Nothing is changed."));
         }
         let patch = merge_patch(&stored.spec, &cluster.spec);
+        // A dry run, so that admission rejects an invalid spec before the user reviews it.
         object::try_merge(client, &stored, &patch)
             .await
             .map_err(failed)?;
@@ -102,14 +106,15 @@ impl api::SettingsService for Ui {
     }
 }
 
-/// Returns `spec.schematic` with these extensions. Its text stays as it was written if they are the same.
+/// Returns the value of `spec.schematic` that has the named extensions. If the extensions do not
+/// change, the stored text is kept as the user wrote it.
 async fn schematic(
     client: &Client,
     cluster: &TalosCluster,
     names: &[String],
 ) -> Result<Option<String>, ConnectError> {
-    let machines = approved_machines(client, cluster).await.map_err(failed)?;
-    let machines: Vec<_> = machines.iter().collect();
+    let approved = approved_machines(client, cluster).await.map_err(failed)?;
+    let machines: Vec<_> = approved.iter().collect();
     let old =
         shared_schematic(&cluster.spec, &machines).map_err(|why| invalid("extensions", why))?;
     let new = old.clone().with_extensions(names);
@@ -137,7 +142,8 @@ pub fn policies(spec: &TalosClusterSpec) -> api::Policies {
     }
 }
 
-/// A policy that stays is not touched, so the YAML differs only in what was changed.
+/// Writes the policies and the maintenance windows into the spec. An unchanged policy keeps its
+/// stored form, so the YAML differs only in the fields that the user changed.
 fn set_policies(spec: &mut TalosClusterSpec, new: &api::Policies) {
     let old = policies(spec);
     if new.upgrades != old.upgrades {
@@ -160,7 +166,8 @@ fn set_policies(spec: &mut TalosClusterSpec, new: &api::Policies) {
     spec.maintenance_windows = windows.collect();
 }
 
-/// Returns the changed fields as a merge patch, so that those of a newer Ichor stay.
+/// Returns a merge patch with only the changed fields. Replacing the whole spec would drop fields
+/// that only a newer Ichor knows.
 fn merge_patch(old: &TalosClusterSpec, new: &TalosClusterSpec) -> Value {
     let before = json!(old);
     let after = json!(new);
@@ -173,7 +180,8 @@ fn merge_patch(old: &TalosClusterSpec, new: &TalosClusterSpec) -> Value {
     json!({"spec": spec})
 }
 
-/// Writes the patch, unless the spec is no longer that of `stored`. The controller may write the status in between.
+/// Writes the patch, unless the spec has changed since `stored` was read. A conflict that only
+/// comes from a status update is retried.
 async fn save(
     client: &Client,
     stored: &TalosCluster,
@@ -181,10 +189,11 @@ async fn save(
 ) -> Result<(), ConnectError> {
     for _ in 0..WRITES_MAX {
         let found = object::find(client, stored).await.map_err(failed)?;
-        let is_same =
-            |now: &TalosCluster| now.metadata.uid == stored.metadata.uid && now.spec == stored.spec;
-        let now = found.filter(is_same).ok_or_else(changed)?;
-        patch["metadata"] = json!({"resourceVersion": now.metadata.resource_version});
+        let is_unchanged = |current: &TalosCluster| {
+            current.metadata.uid == stored.metadata.uid && current.spec == stored.spec
+        };
+        let current = found.filter(is_unchanged).ok_or_else(concurrent_edit)?;
+        patch["metadata"] = json!({"resourceVersion": current.metadata.resource_version});
         match object::merge(client, stored, patch.clone(), "changing the cluster").await {
             Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {}
             written => return written.map(drop).map_err(failed),
@@ -195,13 +204,13 @@ async fn save(
     ))
 }
 
-fn changed() -> ConnectError {
+fn concurrent_edit() -> ConnectError {
     ConnectError::aborted(
         "Somebody changed the cluster after you opened this form, so nothing was saved. Close it, and open it again.",
     )
 }
 
-/// Says what Ichor begins by itself after a change.
+/// Describes the work that Ichor starts by itself once the new spec is saved.
 fn consequences(old: &TalosClusterSpec, new: &TalosClusterSpec) -> Vec<String> {
     let before = policies(old);
     let after = policies(new);

@@ -1,4 +1,5 @@
-//! Offers versions for an upgrade, and writes those that run into the spec afterwards.
+//! Lists the Talos versions for an upgrade, and saves the running versions in a cluster's spec
+//! afterwards.
 
 use super::fields;
 use crate::actions::api::cluster::find_cluster;
@@ -17,16 +18,17 @@ impl api::VersionService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::ListTalosVersionsRequest>,
     ) -> ServiceResult<api::ListTalosVersionsResponse> {
-        let (user, name) = (
-            self.user(&context)?,
-            fields::name("cluster", request.cluster)?,
-        );
-        let cluster = find_cluster(&user.client, &self.namespace, Some(&name)).await;
-        let cluster = cluster.map_err(failed)?;
+        let user = self.user(&context)?;
+        let name = fields::name("cluster", request.cluster)?;
+        let cluster = find_cluster(&user.client, &self.namespace, Some(&name))
+            .await
+            .map_err(failed)?;
         let allow_local = self.may_dial_local_addresses();
-        let versions = Box::pin(talos_versions(&user.client, &cluster, allow_local)).await;
+        let versions = Box::pin(talos_versions(&user.client, &cluster, allow_local))
+            .await
+            .map_err(failed)?;
         Response::ok(api::ListTalosVersionsResponse {
-            versions: versions.map_err(failed)?,
+            versions,
             ..Default::default()
         })
     }
@@ -36,10 +38,13 @@ impl api::VersionService for Ui {
         context: RequestContext,
         request: ServiceRequest<'_, api::SaveRunningVersionsRequest>,
     ) -> ServiceResult<api::SaveRunningVersionsResponse> {
-        let (user, request) = (self.user(&context)?, request.to_owned_message());
-        let (client, name) = (&user.client, fields::name("cluster", &request.cluster)?);
-        let cluster = find_cluster(client, &self.namespace, Some(&name)).await;
-        let mut cluster = cluster.map_err(failed)?;
+        let user = self.user(&context)?;
+        let request = request.to_owned_message();
+        let client = &user.client;
+        let name = fields::name("cluster", &request.cluster)?;
+        let mut cluster = find_cluster(client, &self.namespace, Some(&name))
+            .await
+            .map_err(failed)?;
         let edit = running_versions(client, &cluster).await.map_err(failed)?;
         if edit == Edit::default() {
             return Err(ConnectError::failed_precondition(
@@ -52,8 +57,9 @@ impl api::VersionService for Ui {
         dialog.writes(&cluster);
         let review = dialog.unless_confirmed(&user, request.confirmation.as_option())?;
         if review.is_none() {
-            let saved = object::merge(client, &cluster, edit.patch(), "changing the versions");
-            saved.await.map_err(failed)?;
+            object::merge(client, &cluster, edit.patch(), "changing the versions")
+                .await
+                .map_err(failed)?;
         }
         Response::ok(api::SaveRunningVersionsResponse {
             review: review.into(),
