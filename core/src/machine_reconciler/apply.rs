@@ -1,4 +1,5 @@
-//! Carries out the plan for a changed configuration: takes the turn, stores the record, sends the call, and writes its response.
+//! Carries out the plan for a changed configuration: takes the turn, stores the record, sends the
+//! call, and writes its response.
 
 use super::memory::Converged;
 use super::process::{Process, cluster_of, uid};
@@ -15,7 +16,7 @@ use crate::machines::{
 use crate::talos::calls::Answer;
 use kube::ResourceExt as _;
 
-/// Sends a changed configuration when the machine has its turn.
+/// Sends a changed configuration, or reports that the machine must wait for its turn.
 pub async fn apply<W: Writer>(
     process: &W,
     facts: &mut Facts,
@@ -30,65 +31,65 @@ pub async fn apply<W: Writer>(
     with_rollout(process, &facts.machine, |rollout| {
         plan.adapt(rollout, settings);
     });
-    let before = facts.machine.status.clone();
+    let status_before = facts.machine.status.clone();
     let sent = Box::pin(send(process, facts, &mut plan)).await;
     let answer = match &sent {
-        Ok(Sent::Called(applied)) => Some(&applied.answer),
+        Ok(Sent::Called(response)) => Some(&response.answer),
         Ok(Sent::Outdated | Sent::GaveWay(_)) | Err(_) => None,
     };
     with_rollout(process, &facts.machine, |rollout| {
         plan.note_answer(rollout, answer, process.instant());
     });
-    // The time of a try counts from the answer.
+    // Start the timer of a try now, because its time counts from Talos's response.
     tried_for(process, &facts.machine);
+    // If the machine did not get the change, the report builds on the status from before the call.
+    // That takes the record of the change back.
     let unrecorded = || {
         let mut unrecorded = Box::new(facts.clone());
-        unrecorded.machine.status = before;
+        unrecorded.machine.status = status_before;
         unrecorded
     };
     let sent = sent?;
     if !matches!(sent, Sent::Outdated) {
         turns::used(process, &facts.machine);
     }
-    let applied = match sent {
+    let response = match sent {
         Sent::Outdated => return Ok(Next::After(settings.watch)),
         Sent::GaveWay(operation) => {
             let waits = report_operation(&unrecorded(), &operation, settings);
             return report(process, facts, waits).await;
         }
-        Sent::Called(applied) => applied,
+        Sent::Called(response) => response,
     };
     process
-        .publish_warnings(&facts.machine, applied.warnings)
+        .publish_warnings(&facts.machine, response.warnings)
         .await;
-    match applied.answer {
+    match response.answer {
         Answer::Accepted => {
             remember_replaced(process, facts);
             report(process, facts, plan.report).await
         }
-        // The next reading shows what the machine runs.
+        // The response was lost. The next reading shows whether the change has arrived.
         Answer::Unknown => Ok(Next::After(settings.watch)),
         Answer::NotCarriedOut { why, .. } => {
-            report(
-                process,
-                facts,
-                report_refusal(&unrecorded(), &why, settings),
-            )
-            .await
+            let refused = report_refusal(&unrecorded(), &why, settings);
+            report(process, facts, refused).await
         }
     }
 }
 
-/// What has become of a plan.
+/// The result of [`send`].
 enum Sent {
-    /// Its objects have changed.
+    /// Nothing was stored or sent, because the objects have changed since the decision.
     Outdated,
-    /// Its record is stored, but the operation with this name has begun on another control plane.
+    /// Nothing was sent, because the operation with this name has begun on another control plane.
+    /// The record of the change is stored already.
     GaveWay(String),
+    /// The configuration was sent.
     Called(Response),
 }
 
-/// Stores the record, and sends the configuration.
+/// Stores the record of the change, and then sends the configuration.
 async fn send<W: Writer>(
     process: &W,
     facts: &mut Facts,
@@ -105,18 +106,22 @@ async fn send<W: Writer>(
             plan.note_record(rollout, &facts.machine);
         });
     }
-    // The record of the change is stored, so an operation that begins after this read waits for it [one-control-plane-at-a-time].
+    // A change and an operation each store their own record first, and then read the other's
+    // [one-control-plane-at-a-time]. So an operation that began earlier is found here, and one that
+    // begins after this read sees the record and waits.
     if plan.gives_way && !facts.others.control_planes.is_empty() {
-        let beside =
-            process.live_operation_on(cluster_of(&facts.machine), &facts.others.control_planes);
-        if let Some(operation) = beside.await? {
+        let operation = process
+            .live_operation_on(cluster_of(&facts.machine), &facts.others.control_planes)
+            .await?;
+        if let Some(operation) = operation {
             return Ok(Sent::GaveWay(operation));
         }
     }
     Ok(Sent::Called(process.send(plan).await))
 }
 
-/// Makes the running configuration permanent. This may be repeated, so the record stays until the machine has accepted it.
+/// Makes the running configuration permanent. The call is safe to repeat, so the status keeps its
+/// record until Talos has accepted the call.
 pub async fn confirm<W: Writer>(
     process: &W,
     facts: &mut Facts,
@@ -124,7 +129,8 @@ pub async fn confirm<W: Writer>(
 ) -> anyhow::Result<Next> {
     let name = facts.machine.name_any();
     let settings = process.settings();
-    // The new API server must accept this process, and not only be ready [try-the-only-api-server].
+    // It is not enough that the new API server is ready. It must also accept Ichor's requests,
+    // which a renewal of the Lease proves [try-the-only-api-server].
     if tries_api_server(&facts.machine) {
         process.lease_renewed().await?;
     }
@@ -145,20 +151,24 @@ pub async fn confirm<W: Writer>(
     Ok(Next::After(settings.watch))
 }
 
-/// Whether the API server has the objects on which the decision rests [read-live-before-acting]. The stores may have a new patch
-/// before they have an earlier pause.
+/// Whether the objects on which the decision rests are still those in the API server
+/// [read-live-before-acting]. Each kind has its own watch, so the stores may show a new patch
+/// before they show that the cluster was paused earlier.
 async fn is_cluster_current(process: &impl Writer, facts: &Facts) -> anyhow::Result<bool> {
     let name = cluster_of(&facts.machine);
     let live = process.live_cluster(name).await?;
-    let clusters = facts.cluster.as_ref().ok().zip(live);
-    let is_same = clusters.is_some_and(|(before, live)| !spec_changed(before, &*live));
+    let is_same = match (&facts.cluster, live) {
+        (Ok(before), Some(live)) => !spec_changed(before, live.object()),
+        _ => false,
+    };
     Ok(is_same
         && process.are_sources_current(name).await?
-        // A stalled watch may have caught up since the render.
+        // A stalled watch may have delivered more edits since the render.
         && process.edits_end_in(name, process.instant()).is_none())
 }
 
-/// Remembers that the configuration for the next boot was replaced. It is not replaced again, even if Talos returns another text.
+/// Marks the machine as converged after a call that only replaced its staged configuration. Without
+/// this, Ichor would repeat the call if Talos returned that configuration with another text.
 fn remember_replaced(process: &impl Process, facts: &Facts) {
     if let Some(upkeep) = &facts.upkeep
         && let Comparison::Update(update) = &upkeep.comparison

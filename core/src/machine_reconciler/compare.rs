@@ -1,4 +1,5 @@
-//! Compares the configuration that a machine runs with the rendered one, and asks Talos about the change.
+//! Compares the configuration that a machine runs with the rendered one, and asks Talos about the
+//! change.
 
 use super::memory::Converged;
 use super::process::{Process, cluster_of, uid};
@@ -18,24 +19,27 @@ use ichor_crds::TalosMachine;
 use kube::ResourceExt as _;
 use std::time::Duration;
 
-/// Adds what is known about the configuration of a machine that runs, on the connection on which the machine was read.
+/// Fills `facts.upkeep` for a running machine: the comparison, the staged configuration and the dry
+/// run. All reads use the `connection` on which the machine's identity was just read.
 pub async fn add_upkeep<R: Reader>(
     process: &R,
     facts: &mut Facts,
     cluster: &R::Cluster,
-    read: &R::Running,
+    connection: &R::Running,
 ) -> Result<(), Unread> {
     let reported = process.objects_state(cluster);
-    let state = state_of(facts, &reported);
-    let compared = match known(process, facts, &state) {
+    let state = comparison_state(facts, &reported);
+    let compared = match remembered_comparison(process, facts, &state) {
         Some(comparison) => Compared {
             comparison,
             objects: None,
         },
-        None => process.compare(cluster, facts, read).await?,
+        None => process.compare(cluster, facts, connection).await?,
     };
     let objects = compared.objects.unwrap_or_else(|| reported.clone());
-    // The other machines learn of an edited Secret from the status of its patch. Until then, this one must not pass them [order-by-harm].
+    // The render may have read an edited Secret that the status of its patch does not show yet. The
+    // other machines learn of the edit only from that status. This machine waits until then, or it
+    // could get the change before machines that should go first [order-by-harm].
     let is_ahead = objects != reported;
     let mut upkeep = Upkeep {
         comparison: compared.comparison,
@@ -57,7 +61,7 @@ pub async fn add_upkeep<R: Reader>(
     }
     facts.upkeep = Some(upkeep);
     let staged = if needs_staged(facts) {
-        if_allowed(process.next_configuration(read).await)?
+        none_if_forbidden(process.next_configuration(connection).await)?
     } else {
         None
     };
@@ -65,21 +69,28 @@ pub async fn add_upkeep<R: Reader>(
         upkeep.staged = staged;
     }
     if may_miss_try(facts)
-        && let Some(live) = trying(process, facts).await?
+        && let Some(live) = live_machine_in_try(process, facts).await?
     {
-        (facts.machine, facts.upkeep, facts.moved_to) = (live, None, None);
+        // The store was behind. Stop here, because a dry run would cancel the rollback of the try.
+        facts.machine = live;
+        facts.upkeep = None;
+        facts.moved_to = None;
         facts.ages.tried = Duration::ZERO;
         return Ok(());
     }
     if needs_subnet_check(facts)
         && let Some(upkeep) = &mut facts.upkeep
     {
-        upkeep.addresses = Some(process.network(read).await?);
+        upkeep.addresses = Some(process.network(connection).await?);
     }
     if let Some(rendered) = converged(facts) {
-        process.memory().machines.note(uid(&facts.machine), |it| {
-            (it.converged, it.waits) = (Some(Converged::new(&state, rendered.hash())), None);
-        });
+        process
+            .memory()
+            .machines
+            .note(uid(&facts.machine), |known| {
+                known.converged = Some(Converged::new(&state, rendered.hash()));
+                known.waits = None;
+            });
     }
     facts.objects.edits_end_in = process
         .edits_end_in(cluster_of(&facts.machine), process.instant())
@@ -87,39 +98,45 @@ pub async fn add_upkeep<R: Reader>(
     if !needs_dry_run(facts, process.settings()) {
         return Ok(());
     }
-    // A holder that cannot be read delays nobody.
-    let holds = needs_addresses(facts)
+    // If the addresses cannot be read, assume that the machine does not hold the endpoint.
+    let has_endpoint_address = needs_addresses(facts)
         && process
-            .addresses(read)
+            .addresses(connection)
             .await
-            .is_ok_and(|own| holds_endpoint(facts, &own));
+            .is_ok_and(|addresses| holds_endpoint(facts, &addresses));
     if let Some(upkeep) = &mut facts.upkeep
         && let Comparison::Update(update) = &upkeep.comparison
     {
-        upkeep.holds_endpoint = holds;
-        upkeep.dry_run = Some(process.dry_run(read, &update.rendered).await?);
+        upkeep.holds_endpoint = has_endpoint_address;
+        upkeep.dry_run = Some(process.dry_run(connection, &update.rendered).await?);
     }
     Ok(())
 }
 
-/// Returns the machine if the API server has an open try for it, which the store does not show yet.
-async fn trying(process: &impl Reader, facts: &Facts) -> Result<Option<TalosMachine>, Unread> {
+/// Reads the machine from the API server, and returns it if it has an open try.
+async fn live_machine_in_try(
+    process: &impl Reader,
+    facts: &Facts,
+) -> Result<Option<TalosMachine>, Unread> {
     let name = facts.machine.name_any();
     let live = process.live_machine(&name).await.map_err(Unread::Retry)?;
     Ok(live.and_then(Parsed::into_complete).filter(is_trying))
 }
 
-/// Returns nothing if the machine does not allow this read. Then its next configuration is not known, as with Talos 1.9.
-fn if_allowed(read: Result<Option<String>, Unread>) -> Result<Option<String>, Unread> {
+/// Treats a rejected read of the staged configuration as `None`. That configuration is then
+/// unknown, as with Talos 1.9, which never returns it.
+fn none_if_forbidden(read: Result<Option<String>, Unread>) -> Result<Option<String>, Unread> {
     match read {
         Err(Unread::Failed(failure)) if failure.cause == Cause::Rejected => Ok(None),
         read => read,
     }
 }
 
-/// Returns the result of the last comparison if it is still valid. A machine that does not run, or that something else acts on, must not wait
-/// because of it.
-fn known(process: &impl Process, facts: &Facts, state: &str) -> Option<Comparison> {
+/// Returns the result of the last comparison if its inputs have not changed. This saves a render.
+///
+/// A machine that waited for its turn is compared again if it is unhealthy or rebooting, or if a
+/// request acts on it. The remembered wait must not delay such a machine.
+fn remembered_comparison(process: &impl Process, facts: &Facts, state: &str) -> Option<Comparison> {
     let machine = &facts.machine;
     // Only a render shows whether a failed change is corrected.
     if ChangeState::of(machine).is_judged() {
@@ -128,31 +145,40 @@ fn known(process: &impl Process, facts: &Facts, state: &str) -> Option<Compariso
     let (converged, waits) = process
         .memory()
         .machines
-        .known(uid(machine), |it| (it.converged, it.waits.clone()))?;
-    if converged.is_some_and(|it| it.is_current(state, machine.status.as_ref())) {
+        .known(uid(machine), |known| (known.converged, known.waits.clone()))?;
+    if converged.is_some_and(|converged| converged.is_current(state, machine.status.as_ref())) {
         return Some(Comparison::Unchanged);
     }
     let may_wait = facts.requests.actor.is_none()
         && reboot_since(machine).is_none()
         && !responds_unhealthy(facts, process.settings());
-    // The VIP may have moved to another machine. This one must then go first.
-    let waits =
-        waits.filter(|waits| may_wait && waits.state == state && waits.turn.rank != Rank::Last)?;
+    let waits = waits?;
+    // A machine goes last because it holds the endpoint. Its VIP may have moved to another machine
+    // meanwhile, so its rank is always determined again.
+    if !may_wait || waits.state != state || waits.turn.rank == Rank::Last {
+        return None;
+    }
     let waited = turns::wait(process, machine, &waits.turn, state)?;
     Some(Comparison::Waits(waited))
 }
 
-/// Adds the state of the machine. Its labels decide which patches apply. After a boot, another configuration may wait for the next one.
-fn state_of(facts: &Facts, objects: &str) -> String {
+/// Returns a hash of all inputs of a comparison. `objects` identifies those that the whole cluster
+/// shares. The machine's labels are included because they select its patches. The boot ID is
+/// included because the staged configuration may be a different one after a boot.
+fn comparison_state(facts: &Facts, objects: &str) -> String {
     let machine = &facts.machine;
     let runs = match &facts.reading {
         Reading::Running(seen) => {
-            let hash = seen.configuration.as_ref().map(|it| &it.hash);
+            let hash = seen
+                .configuration
+                .as_ref()
+                .map(|configuration| &configuration.hash);
             Some((hash, &seen.boot_id))
         }
         _ => None,
     };
-    let (generation, labels) = (machine.metadata.generation, machine.labels());
+    let generation = machine.metadata.generation;
+    let labels = machine.labels();
     hash(&format!("{objects} {generation:?} {labels:?} {runs:?}"))
 }
 
@@ -165,7 +191,7 @@ mod tests {
     fn a_machine_may_forbid_to_read_its_next_configuration() {
         for (cause, is_allowed) in [(Cause::Rejected, true), (Cause::Unreachable, false)] {
             let failed = Err(Unread::Failed(ReadFailure::new(cause, "no")));
-            let read = if_allowed(failed);
+            let read = none_if_forbidden(failed);
             assert_eq!(matches!(read, Ok(None)), is_allowed, "{cause:?}");
         }
     }

@@ -11,7 +11,7 @@ use crate::machines::{Facts, Plan};
 use crate::operations::holds_configurations;
 use kube::ResourceExt as _;
 
-/// Carries out a plan. Returns when the machine is reconciled again.
+/// Carries out a plan, and returns when to reconcile the machine next.
 pub async fn carry_out<W: Writer>(
     process: &W,
     facts: &mut Facts,
@@ -34,23 +34,27 @@ pub async fn carry_out<W: Writer>(
     }
 }
 
-/// Whether the machine or its cluster was edited or deleted while the machine was read. For example, a person may have paused it. So is
-/// the decision if its change has failed elsewhere meanwhile.
+/// Whether the decision became outdated while the machine was read. That happens if the machine or
+/// its cluster was edited or deleted, for example to pause it, or if the same change has failed on
+/// another machine. Refreshes `facts.others.unsettled` for the latter check.
 fn is_outdated(process: &impl Process, facts: &mut Facts) -> bool {
     facts.others.unsettled = stored::unsettled(process, &facts.machine);
     let machine = process.machine(&facts.machine.name_any());
     let cluster = process.cluster(cluster_of(&facts.machine));
-    let clusters = facts.cluster.as_ref().ok().zip(cluster);
-    machine.is_none_or(|now| spec_changed(&facts.machine, &**now))
-        || clusters.is_none_or(|(before, now)| spec_changed(before, &**now))
+    let (Some(machine), Some(cluster), Ok(cluster_before)) = (machine, cluster, &facts.cluster)
+    else {
+        return true;
+    };
+    spec_changed(&facts.machine, machine.object())
+        || spec_changed(cluster_before, cluster.object())
         || gate::is_held(facts, process.settings())
 }
 
-/// Whether an upgrade has begun since the machine was read. The configuration would undo its step.
+/// Whether an upgrade has begun since the machine was read. The planned configuration was rendered
+/// before that, and would undo a step of the upgrade.
 fn is_upgrading(process: &impl Process, facts: &Facts) -> bool {
     let cluster = cluster_of(&facts.machine);
-    let all = process.operations();
-    all.iter().any(|operation| {
+    process.operations().iter().any(|operation| {
         operation.spec.cluster_ref.name == cluster && holds_configurations(operation)
     })
 }

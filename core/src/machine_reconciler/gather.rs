@@ -1,4 +1,5 @@
-//! Reads everything that the decision about a machine needs: related objects, the machine, and before a Bootstrap the other control planes.
+//! Reads everything that the decision about a machine needs: the related objects, the machine
+//! itself, and, before etcd is bootstrapped, the other control planes.
 
 use super::compare::add_upkeep;
 use super::memory::Timer;
@@ -6,6 +7,7 @@ use super::process::{Process, cluster_of, uid};
 use super::reader::{ReadOn, Reader};
 use super::turns::with_rollout;
 use super::{stored, timers};
+use crate::MachineExt as _;
 use crate::last_change::{Content, is_trying, unproven_content};
 use crate::machines::{
     Connection, Facts, Fetched, FirstRender, NameServers, Reading, Servers, add_defects,
@@ -17,7 +19,8 @@ use crate::machines::{
 use ichor_crds::TalosMachine;
 use std::time::Duration;
 
-/// Reads the facts about a machine. Nothing is dialled before it is approved.
+/// Reads the facts about a machine, and returns them with the connection to it. Ichor does not
+/// connect to a machine that is not approved.
 pub async fn facts<R: Reader>(
     process: &R,
     machine: &TalosMachine,
@@ -40,10 +43,11 @@ pub async fn facts<R: Reader>(
     facts.objects.count = process.declared(cluster_name);
     facts.ages.bootstrap = process.bootstrap_age(R::cluster_object(&cluster));
     let connection = add_reading(process, &mut facts, &mut cluster).await?;
-    if let Connection::Running(read) = &connection {
-        add_health(process, &mut facts, &cluster, read).await;
+    if let Connection::Running(running) = &connection {
+        add_health(process, &mut facts, &cluster, running).await;
     }
-    // Without the lease, no machine answers.
+    // A process that has lost its Lease cannot reach any machine, so its reading would make this
+    // machine look dead. Retry the reconcile instead.
     if let Err(error) = process.require_lease() {
         error.into_fact()?;
     }
@@ -60,32 +64,34 @@ pub async fn facts<R: Reader>(
             facts.objects.first = FirstRender::Failed(why);
         }
     }
-    if let Connection::Running(read) = &connection
+    if let Connection::Running(running) = &connection
         && needs_comparison(&facts, process.settings())
     {
-        let compared = Box::pin(add_upkeep(process, &mut facts, &cluster, read)).await;
+        let compared = Box::pin(add_upkeep(process, &mut facts, &cluster, running)).await;
         if let Err(error) = compared {
             facts.reading = Reading::Failed(error.into_fact()?);
         }
     }
     add_change(process, &mut facts, &cluster, &connection).await;
     match &connection {
-        Connection::Running(read) if needs_evidence(&facts, process.settings()) => {
-            let evidence = process.evidence(&cluster, machine, read).await?;
+        Connection::Running(running) if needs_evidence(&facts, process.settings()) => {
+            let evidence = process.evidence(&cluster, machine, running).await?;
             facts.checks.evidence = Fetched::from_attempt(evidence);
         }
         _ => timers::stop(process, machine, Timer::Discovery),
     }
-    // The folder may have been pruned before the render.
+    // Count again: Flux or Argo CD may have pruned the patches between the first count and the
+    // render.
     facts.objects.count = process.declared(cluster_name);
     let edits_end_in = process.edits_end_in(cluster_name, read_at);
-    // The comparison may have waited, and then has made no dry run.
+    // Keep a wait that `add_upkeep` has set, even if the edits have stopped since. It may have
+    // skipped the dry run because of that wait.
     facts.objects.edits_end_in = edits_end_in.or(facts.objects.edits_end_in);
     facts.now = process.now();
     Ok((facts, connection))
 }
 
-/// Reads the machine at its address, or where it has moved.
+/// Reads the machine at its address. If it may have moved, searches for it at other addresses.
 async fn add_reading<R: Reader>(
     process: &R,
     facts: &mut Facts,
@@ -111,34 +117,37 @@ async fn add_reading<R: Reader>(
     Ok(connection)
 }
 
-/// Reads the Node, the volumes, and what the last change of a machine may have broken although Talos stays ready.
+/// Completes the health of a running machine with its Node, its volumes, and the defects that its
+/// last change may have caused although Talos reports it as ready.
 async fn add_health<R: Reader>(
     process: &R,
     facts: &mut Facts,
     cluster: &R::Cluster,
-    read: &R::Running,
+    running: &R::Running,
 ) {
     if needs_node(facts)
         && let Reading::Running(seen) = &mut facts.reading
     {
-        process.add_node(cluster, read, &mut seen.health).await;
+        process.add_node(cluster, running, &mut seen.health).await;
     }
     if needs_controller_log(facts) {
-        facts.checks.controller_log = process.controller_log(read).await;
+        facts.checks.controller_log = process.controller_log(running).await;
     }
     if needs_name_servers(facts) {
-        facts.checks.name_servers = process.name_servers(read).await;
+        facts.checks.name_servers = process.name_servers(running).await;
     }
     if needs_volumes(facts) {
-        facts.checks.volumes = Some(process.volumes(read).await);
+        facts.checks.volumes = Some(process.volumes(running).await);
     }
     add_defects(facts);
 }
 
-/// Adds what this process has seen of a machine over time.
+/// Adds the facts that need several readings: the state of the machine's trial, and for how long
+/// the machine or its volumes have been unhealthy.
 fn observe(process: &impl Process, facts: &mut Facts) {
     if facts.requests.actor.is_some() {
-        // The request may be deleted, and leave its cordon.
+        // Have the Node read again later: if the request is deleted, it may leave its cordon
+        // behind.
         process
             .memory()
             .machines
@@ -156,23 +165,19 @@ fn observe(process: &impl Process, facts: &mut Facts) {
         Duration::ZERO
     };
     if has_unready_volumes(facts) {
-        let applied_at = facts
-            .machine
-            .status
-            .as_ref()
-            .and_then(|status| status.applied_at.as_ref());
         facts.ages.volumes_unready = timers::age(
             process,
             &facts.machine,
             Timer::Volumes,
-            applied_at.map(|time| time.0),
+            facts.machine.applied_at(),
         );
     } else {
         timers::stop(process, &facts.machine, Timer::Volumes);
     }
 }
 
-/// Adds what the verdict on the last change of a machine, and its warnings, need.
+/// Adds the renders and checks that are needed to judge the machine's last change and to warn about
+/// it.
 async fn add_change<R: Reader>(
     process: &R,
     facts: &mut Facts,
@@ -180,7 +185,7 @@ async fn add_change<R: Reader>(
     connection: &ReadOn<R>,
 ) {
     if needs_render(facts) {
-        // Without a render, the change does not count as corrected.
+        // If this render fails, the failed change does not count as corrected.
         let declared = process.render_declared(cluster, &facts.machine).await;
         facts.objects.uncompared = Fetched::from_attempt(declared);
     }
@@ -197,19 +202,24 @@ async fn add_change<R: Reader>(
             .await;
         facts.objects.refused_patches = Fetched::from_attempt(patches);
     }
-    let Connection::Running(read) = connection else {
+    let Connection::Running(running) = connection else {
         return;
     };
     if facts.checks.name_servers == NameServers::NotNeeded && needs_name_servers_first(facts) {
-        facts.checks.name_servers = process.name_servers(read).await;
+        facts.checks.name_servers = process.name_servers(running).await;
     }
     if needs_links(facts) {
-        facts.checks.links = Fetched::from_attempt(process.links(read).await.ok().flatten());
+        facts.checks.links = Fetched::from_attempt(process.links(running).await.ok().flatten());
     }
     if needs_subnets(facts) {
-        facts.checks.subnets = Some(process.subnets(read, &facts.machine).await);
+        facts.checks.subnets = Some(process.subnets(running, &facts.machine).await);
     }
     if needs_servers(facts) {
-        facts.checks.servers = Some(process.servers(read).await.unwrap_or(Servers::NotChecked));
+        facts.checks.servers = Some(
+            process
+                .servers(running)
+                .await
+                .unwrap_or(Servers::NotChecked),
+        );
     }
 }

@@ -1,4 +1,5 @@
-//! What this process remembers about a machine between two reconciles. There may be 10,000 machines, so rare parts are boxed.
+//! What this process remembers about a machine between two reconciles. There may be 10,000
+//! machines, so rare parts are boxed.
 
 use crate::common::digest::{Digest, digest};
 use crate::common::memory::Memory;
@@ -11,20 +12,26 @@ use std::sync::Mutex;
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::{Duration, Instant};
 
-/// Time between two readings of a Node if nothing has changed.
-const RARELY: Duration = Duration::from_mins(30);
+/// Time between two readings of a machine's Node if neither its spec nor its boot has changed.
+const NODE_RECHECK: Duration = Duration::from_mins(30);
 
-/// A time in the status, and when this process first saw it.
-type Seen = (Option<Timestamp>, Instant);
+/// The start of a running [`Timer`].
+#[derive(Clone, Copy, Debug)]
+pub struct TimerStart {
+    /// The time in the status that the timer belongs to, if there is one.
+    pub status_time: Option<Timestamp>,
+    /// When this process first saw that time.
+    pub first_seen: Instant,
+}
 
 /// What all reconciles of one process share.
 #[derive(Debug)]
 pub struct SharedMemory {
-    /// What it remembers about each machine. The box keeps the free slots of the map small.
+    /// What the process remembers about each machine. The box keeps the map's empty slots small.
     pub machines: Memory<Box<Remembered>>,
-    /// The changes of machines, by cluster.
+    /// The rollout of each cluster, by cluster name.
     pub(super) rollouts: Mutex<HashMap<String, Rollout>>,
-    /// Counts the events after which any machine may need a change.
+    /// Counts the events after which any machine may need a change, such as the edit of a patch.
     epoch: AtomicU32,
 }
 
@@ -39,7 +46,7 @@ impl Default for SharedMemory {
 }
 
 impl SharedMemory {
-    /// Notes an event after which the last decisions of the machines are outdated.
+    /// Begins a new epoch, which marks the last decisions of all machines as outdated.
     pub fn begin_epoch(&self) {
         self.epoch.fetch_add(1, Ordering::SeqCst);
     }
@@ -52,70 +59,85 @@ impl SharedMemory {
 /// What this process remembers about one machine.
 #[derive(Clone, Debug, Default)]
 pub struct Remembered {
-    /// The configuration that it ran.
+    /// The configuration that the machine ran at its last reading.
     pub configuration: Option<RunningConfiguration>,
-    /// The last comparison in which its configuration was up to date.
+    /// The last comparison that found the machine's configuration up to date.
     pub converged: Option<Converged>,
-    /// The turn for which it had to wait.
+    /// The turn for which the machine is waiting.
     pub waits: Option<Box<Waits>>,
-    /// The epoch in which its last decision began.
+    /// The epoch in which the machine's last decision began; 0 if its last reconcile did not
+    /// decide.
     pub decided: u32,
-    /// When its Kubernetes Node was read last.
+    /// The last reading of the machine's Kubernetes Node.
     pub node: Option<Look>,
-    /// The schematic that was registered for its first installation, with the factory and the version.
+    /// Identifies the schematic that was registered for the machine's first installation, together
+    /// with the Image Factory and the Talos version.
     pub registered: Option<Box<str>>,
-    /// The timers that run, by [`Timer`].
-    pub timers: [Option<Box<Seen>>; Timer::Unwell as usize + 1],
+    /// The running timers, indexed by [`Timer`].
+    pub timers: [Option<Box<TimerStart>>; Timer::Unwell as usize + 1],
 }
 
 /// Measures for how long this process has known something about a machine.
 #[derive(Clone, Copy, Debug)]
 pub enum Timer {
-    /// The time at which its configuration was applied.
+    /// Runs since the machine's configuration was applied.
     Applied,
-    /// The last step of a reboot.
+    /// Runs since the latest step of a reboot.
     Reboot,
-    /// The try of a network change.
+    /// Runs since a configuration was sent in try mode.
     Try,
-    /// What it discovers while it has no etcd.
+    /// Runs while Ichor reads which control planes a machine without etcd has discovered.
     Discovery,
-    /// That a declared volume does not work.
+    /// Runs while a declared volume does not work.
     Volumes,
-    /// That it answers without being healthy. This is the last timer.
+    /// Runs while the machine responds but is not healthy. This variant must stay last, because it
+    /// determines the length of `Remembered::timers`.
     Unwell,
 }
 
-/// A machine that had to wait for another one before its change.
+/// The state of a machine that waits for its turn in a rollout.
 #[derive(Clone, Debug)]
 pub struct Waits {
-    /// Identifies everything on which the comparison depends.
+    /// Identifies all inputs of the comparison that found the change.
     pub state: String,
-    /// The turn that it needs.
+    /// The turn that the machine needs.
     pub turn: Turn,
-    /// The epoch since which it only waits to let others go first.
+    /// The epoch since which the machine has waited only to let others go first.
     pub yields_since: Option<u32>,
 }
 
-/// A machine whose configuration was up to date. While this is current, the configuration is not rendered and compared again.
+/// Identifies a comparison that found a machine up to date. As long as it
+/// [`is_current`](Self::is_current), the configuration is not rendered and compared again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Converged(Digest);
 
 impl Converged {
-    /// `state` identifies the configuration of the machine, and the objects from which another one was rendered. `hash` is the hash of that one.
+    /// `state` identifies the inputs of the comparison, and `hash` is the hash of the rendered
+    /// configuration.
     pub fn new(state: &str, hash: &str) -> Self {
         Self(digest((state, hash)))
     }
 
-    /// Whether nothing has changed since then. The status must contain the hash, and say that Ichor knows the machine. Otherwise it was not written, for example because of a conflict,
-    /// and a later difference would not be recognized as drift.
+    /// Whether the comparison can be skipped: its inputs are the same, and `status` shows its
+    /// result.
+    ///
+    /// The write of the status may have failed, for example because of a conflict. The machine must
+    /// then be compared again, or Ichor would not recognize a later difference as drift.
     pub fn is_current(self, state: &str, status: Option<&TalosMachineStatus>) -> bool {
-        // Another configuration may wait for the next boot.
-        let status = status.filter(|status| LastChange::decode(status).reboot.is_none());
-        let status = status.filter(|it| it.applied_at.is_some() || it.matched_at.is_some());
-        // The status may have the hash of an edit that was reverted.
-        let status = status.filter(|status| status.config_hash == status.applied_hash);
-        let applied = status.and_then(|status| status.applied_hash.as_deref());
-        applied.is_some_and(|hash| self == Self::new(state, hash))
+        let Some(status) = status else {
+            return false;
+        };
+        let may_have_staged = LastChange::decode(status).reboot.is_some();
+        let is_known = status.applied_at.is_some() || status.matched_at.is_some();
+        // `configHash` may still be the hash of an edit that was reverted.
+        let has_stale_hash = status.config_hash != status.applied_hash;
+        if may_have_staged || !is_known || has_stale_hash {
+            return false;
+        }
+        status
+            .applied_hash
+            .as_deref()
+            .is_some_and(|hash| self == Self::new(state, hash))
     }
 }
 
@@ -124,16 +146,17 @@ impl Converged {
 pub struct Look {
     /// Identifies the spec and the boot of the machine.
     pub state: Digest,
-    /// Its time.
+    /// When the Node was read.
     pub at: Instant,
-    /// Whether the Node has no cordon of Ichor that nothing explains.
+    /// Whether the Node is certain to have no leftover cordon from Ichor.
     pub is_clean: bool,
 }
 
 impl Look {
-    /// Whether the Node must be read again. `has_settings` says whether Ichor sets labels or taints on it.
+    /// Whether the Node must be read again. `has_settings` says whether Ichor sets labels or taints
+    /// on it.
     pub fn is_due(&self, state: Digest, has_settings: bool, now: Instant) -> bool {
-        let is_late = now.saturating_duration_since(self.at) >= RARELY;
+        let is_late = now.saturating_duration_since(self.at) >= NODE_RECHECK;
         self.state != state || (is_late && (has_settings || !self.is_clean))
     }
 }
@@ -189,7 +212,7 @@ mod tests {
         for (what, is_clean, state, has_settings, after, want) in [
             ("unchanged", true, "a", true, Duration::ZERO, false),
             ("a change", true, "b", true, Duration::ZERO, true),
-            ("a while later", true, "a", true, RARELY, true),
+            ("a while later", true, "a", true, NODE_RECHECK, true),
             (
                 "the last setting was removed",
                 true,
@@ -198,9 +221,16 @@ mod tests {
                 Duration::ZERO,
                 true,
             ),
-            ("no settings", true, "a", false, RARELY, false),
+            ("no settings", true, "a", false, NODE_RECHECK, false),
             ("a failure", false, "a", false, Duration::ZERO, false),
-            ("a while after a failure", false, "a", false, RARELY, true),
+            (
+                "a while after a failure",
+                false,
+                "a",
+                false,
+                NODE_RECHECK,
+                true,
+            ),
         ] {
             let look = Look {
                 state: digest("a"),

@@ -1,6 +1,8 @@
-//! The order of the reads, turns, writes and calls in the reconcile of a TalosMachine. The decisions are in [`crate::machines`].
+//! Reconciles one TalosMachine: gathers the facts, decides, and carries out the plan. This module
+//! determines the order of all reads, writes and calls. The decisions are in [`crate::machines`].
 //!
-//! The controller and the simulation both run [`reconcile`]. Each supplies a [`Process`], a [`Reader`] and a [`Writer`].
+//! The controller and the simulation both run [`reconcile`]. Each supplies its own [`Process`],
+//! [`Reader`] and [`Writer`].
 
 mod apply;
 mod compare;
@@ -26,27 +28,29 @@ use crate::machines::decide;
 use ichor_crds::TalosMachine;
 use kube::ResourceExt as _;
 
-/// Reconciles a machine from the store. Returns when it is reconciled again.
+/// Reconciles a machine, and returns when to reconcile it next.
 pub async fn reconcile(process: &impl Writer, machine: &TalosMachine) -> anyhow::Result<Next> {
-    let began = process.memory().epoch();
-    // A worker whose facts were not read, or that still waits for edits, has not decided. Otherwise, a control plane would pass it.
-    let mut epoch = 0;
+    let epoch_at_start = process.memory().epoch();
+    // Control planes wait until the workers have decided in the current epoch (see `turns`). If
+    // this reconcile fails to read its facts, or still waits for more edits, it reports epoch 0,
+    // which means "not decided". Otherwise, a control plane could get a change first.
+    let mut decided_in = 0;
     let mut wants_turn = false;
     let next = async {
         let (mut facts, connection) = Box::pin(gather::facts(process, machine)).await?;
         let plan = decide(&facts, connection, process.settings());
         if facts.objects.edits_end_in.is_none() {
-            epoch = began;
+            decided_in = epoch_at_start;
         }
         wants_turn = plan.wants_turn(&facts);
         Box::pin(execute::carry_out(process, &mut facts, plan)).await
     }
     .await;
-    turns::finish(process, machine, epoch, wants_turn);
+    turns::finish(process, machine, decided_in, wants_turn);
     next
 }
 
-/// Forgets a machine that was deleted, so that no other waits for it.
+/// Forgets a deleted machine, so that no other machine waits for it.
 pub fn forget(process: &impl Process, machine: &TalosMachine) {
     process.memory().machines.forget(uid(machine));
     turns::with_rollout(process, machine, |rollout| {

@@ -1,4 +1,5 @@
-//! What a reconcile gets from its process without a request: the clock, the memory, the queue and the stores.
+//! The [`Process`] trait: what a reconcile can use without a network request, namely the clocks,
+//! the memory, the queue and the stores.
 
 use super::memory::SharedMemory;
 use crate::Parsed;
@@ -14,7 +15,7 @@ pub trait Process: Sync {
     /// Returns the intervals and timeouts.
     fn settings(&self) -> &Settings;
 
-    /// Returns what it remembers.
+    /// Returns the memory that all reconciles share.
     fn memory(&self) -> &SharedMemory;
 
     /// Reads the wall clock.
@@ -26,10 +27,10 @@ pub trait Process: Sync {
     /// Queues the reconcile of a machine.
     fn wake(&self, machine: String);
 
-    /// Returns a cluster.
+    /// Returns the cluster with this name.
     fn cluster(&self, name: &str) -> Option<Arc<Parsed<TalosCluster>>>;
 
-    /// Returns a machine.
+    /// Returns the machine with this name.
     fn machine(&self, name: &str) -> Option<Stored>;
 
     /// Returns the machines of a cluster.
@@ -38,13 +39,14 @@ pub trait Process: Sync {
     /// Returns the control planes of a cluster.
     fn control_planes(&self, cluster: &str) -> Vec<Stored>;
 
-    /// Returns the machines of a cluster that the gate must see.
+    /// Returns the machines of a cluster whose change has failed or is being tried. The gate checks
+    /// every other change against them.
     fn unsettled(&self, cluster: &str) -> Vec<Stored>;
 
-    /// Returns the machines that may have the UUID, the host name or an address of this one.
+    /// Returns the machines that may share a UUID, a host name or an address with `machine`.
     fn rivals(&self, machine: &TalosMachine) -> Vec<Stored>;
 
-    /// Returns the reclaims that may be for a machine.
+    /// Returns the reclaims that may target `machine`.
     fn reclaims(&self, machine: &TalosMachine) -> Vec<Arc<Parsed<MachineReclaim>>>;
 
     /// Returns the operations of all clusters.
@@ -53,17 +55,23 @@ pub trait Process: Sync {
     /// Counts the patches and storages of a cluster.
     fn declared(&self, cluster: &str) -> Count;
 
-    /// Returns the time for which a decision must wait that began to read the objects of a cluster at `read_at` [whole-commits].
+    /// Returns how long a decision must wait for further edits of the cluster's objects; `None` if
+    /// the edits have stopped [whole-commits]. `read_at` is when the decision began to read the
+    /// objects.
     fn edits_end_in(&self, cluster: &str, read_at: Instant) -> Option<Duration>;
 
-    /// Returns for how long it has known the Bootstrap that is in progress.
+    /// Returns for how long this process has known of the cluster's unfinished Bootstrap; zero if
+    /// there is none.
     fn bootstrap_age(&self, cluster: &TalosCluster) -> Duration;
 }
 
 /// Returns the name of the cluster of a machine; empty if it has none.
 pub fn cluster_of(machine: &TalosMachine) -> &str {
-    let cluster = machine.spec.cluster_ref.as_ref();
-    cluster.map_or("", |cluster| &cluster.name)
+    machine
+        .spec
+        .cluster_ref
+        .as_ref()
+        .map_or("", |cluster| &cluster.name)
 }
 
 /// Returns the UID of a machine.

@@ -1,14 +1,14 @@
-//! What the reconcile of a machine can read. No read changes a machine or an object.
+//! The [`Reader`] trait: what the reconcile of a machine can read over the network. No read changes
+//! a machine or an object.
 
 use super::process::Process;
 use crate::Parsed;
 use crate::config::configuration::Rendered;
 use crate::config::links::{Links, Network};
 use crate::last_change::Content;
-use crate::machines::FirstRender;
 use crate::machines::{
-    Comparison, Connection, ControllerLog, DryRun, Evidence, Facts, Leader, NameServers, Reading,
-    Servers, Stored,
+    Comparison, Connection, ControllerLog, DryRun, Evidence, Facts, FirstRender, Leader,
+    NameServers, Reading, Servers, Stored,
 };
 use crate::talos::calls::ReadFailure;
 use crate::talos::controllers::Subnets;
@@ -21,29 +21,30 @@ use std::net::IpAddr;
 /// The connection on which a machine was read.
 pub type ReadOn<R> = Connection<<R as Reader>::Maintenance, <R as Reader>::Running>;
 
-/// Serves the reads of machines, secrets and the API server.
+/// Reads from machines, Secrets and the API server.
 #[async_trait]
 pub trait Reader: Process {
     /// A cluster with its secrets.
     type Cluster: Send + Sync;
     /// The connection to a machine in maintenance mode.
     type Maintenance: Send + Sync;
-    /// The connection to a machine that runs.
+    /// The connection to a configured machine.
     type Running: Send + Sync;
 
     /// Reads the secrets of a cluster.
     async fn open_cluster(&self, name: &str) -> Result<Self::Cluster, Unread>;
 
-    /// Returns the object for which the secrets were read.
+    /// Returns the TalosCluster whose secrets were read.
     fn cluster_object(cluster: &Self::Cluster) -> &TalosCluster;
 
-    /// Returns the leader, if it runs in this cluster.
+    /// Returns where Ichor's leader runs, if it runs in this cluster.
     fn leader_in(&self, cluster: &Self::Cluster) -> Option<Leader>;
 
     /// Fails if the process has lost its lease.
     fn require_lease(&self) -> Result<(), Unread>;
 
-    /// Dials and reads a machine, `at` another address than its own if there is one. This may replace outdated secrets.
+    /// Connects to a machine and reads its state. `at` overrides the machine's own address. If the
+    /// secrets in `cluster` are outdated, this may replace them.
     async fn visit(
         &self,
         cluster: &mut Self::Cluster,
@@ -51,7 +52,8 @@ pub trait Reader: Process {
         at: Option<NodeAddress>,
     ) -> Result<(Reading, ReadOn<Self>), Unread>;
 
-    /// Reads a machine at another address than its own, if it has moved there. It may have kept the address that it has `tried`.
+    /// Looks for a machine that may have moved, and returns its new address with the reading.
+    /// `tried` is the address from its last try, which the machine may have kept.
     async fn search(
         &self,
         cluster: &Self::Cluster,
@@ -70,16 +72,17 @@ pub trait Reader: Process {
     /// Reads the log of Talos's controllers.
     async fn controller_log(&self, connection: &Self::Running) -> ControllerLog;
 
-    /// Lets a machine ask its name servers.
+    /// Checks from the machine whether its name servers respond.
     async fn name_servers(&self, connection: &Self::Running) -> NameServers;
 
-    /// Lets a machine ask its name servers and time servers.
+    /// Checks from the machine whether its name servers and its time servers respond.
     async fn servers(&self, connection: &Self::Running) -> Result<Servers, Unread>;
 
     /// Compares the links of a machine with those in its configuration.
     async fn links(&self, connection: &Self::Running) -> Result<Option<Links>, Unread>;
 
-    /// Compares the subnets that a machine runs with its addresses.
+    /// Checks whether the subnets in the machine's running configuration select any of its
+    /// addresses.
     async fn subnets(&self, connection: &Self::Running, machine: &TalosMachine) -> Subnets;
 
     /// Reads the declared volumes of a machine.
@@ -88,7 +91,8 @@ pub trait Reader: Process {
     /// Reads the addresses that a machine has now, including virtual ones.
     async fn addresses(&self, connection: &Self::Running) -> Result<Vec<IpAddr>, Unread>;
 
-    /// Reads the addresses and links from which Talos picks the addresses of the kubelet and of etcd.
+    /// Reads the addresses and links from which Talos picks the addresses of the kubelet and of
+    /// etcd.
     async fn network(&self, connection: &Self::Running) -> Result<Network, Unread>;
 
     /// Reads the hash of the configuration for the next boot; `None` if Talos does not return it.
@@ -97,14 +101,15 @@ pub trait Reader: Process {
         connection: &Self::Running,
     ) -> Result<Option<String>, Unread>;
 
-    /// Asks whether Talos would reboot the machine for a configuration, or why it rejects it.
+    /// Asks Talos whether it accepts a configuration, and whether that needs a reboot.
     async fn dry_run(
         &self,
         connection: &Self::Running,
         rendered: &Rendered,
     ) -> Result<DryRun, Unread>;
 
-    /// Reads what shows whether the cluster has etcd; `None` if the machine does not respond.
+    /// Collects the evidence of whether the cluster already has etcd; `None` if the machine does
+    /// not respond.
     async fn evidence(
         &self,
         cluster: &Self::Cluster,
@@ -112,7 +117,8 @@ pub trait Reader: Process {
         connection: &Self::Running,
     ) -> anyhow::Result<Option<Evidence>>;
 
-    /// Identifies the state of the objects that determine the configurations. A Secret has the version in the status of its patch.
+    /// Returns a text that identifies the state of the objects from which configurations are
+    /// rendered. For the Secret of a patch, it uses the version in the status of that patch.
     fn objects_state(&self, cluster: &Self::Cluster) -> String;
 
     /// Reads the configuration of a machine, and compares it with the rendered one.
@@ -133,17 +139,20 @@ pub trait Reader: Process {
         facts: &Facts,
     ) -> Result<FirstConfiguration, Unread>;
 
-    /// Sends the schematic of a new machine to its Image Factory. The machine could not pull its installer otherwise.
+    /// Registers the schematic of a new machine with its Image Factory, so that the machine can
+    /// pull its installer.
     async fn register_schematic(&self, facts: &Facts) -> Result<(), String>;
 
-    /// Renders what the objects declare for a machine whose configuration was not read; `None` if that fails.
+    /// Renders what the objects declare for a machine whose configuration was not read; `None` if
+    /// that fails.
     async fn render_declared(
         &self,
         cluster: &Self::Cluster,
         machine: &TalosMachine,
     ) -> Option<Rendered>;
 
-    /// Returns the patches that have parts of a change of a machine; `None` if they cannot be rendered.
+    /// Returns the names of the patches from which the parts of `change` come; `None` if the
+    /// patches cannot be rendered.
     async fn patches_of_change(
         &self,
         cluster: &Self::Cluster,
@@ -157,14 +166,16 @@ pub trait Reader: Process {
     /// Reads a cluster from the API server.
     async fn live_cluster(&self, name: &str) -> anyhow::Result<Option<Parsed<TalosCluster>>>;
 
-    /// Asks the API server for the operation that has one of these control planes in progress.
+    /// Asks the API server for the name of an operation that is working on one of these control
+    /// planes.
     async fn live_operation_on(
         &self,
         cluster: &str,
         control_planes: &[Stored],
     ) -> anyhow::Result<Option<String>>;
 
-    /// Whether the stores have the patches and storages that the API server has, and Ichor's namespace is not being deleted.
+    /// Whether the stores have the patches and storages that the API server has, and Ichor's
+    /// namespace is not being deleted.
     async fn are_sources_current(&self, cluster: &str) -> anyhow::Result<bool>;
 }
 
@@ -173,11 +184,13 @@ pub trait Reader: Process {
 pub enum Unread {
     /// The API server has failed, or the process is no longer the leader. The reconcile is retried.
     Retry(anyhow::Error),
-    /// The machine or its secrets cannot be read. This is part of the decision.
+    /// The machine or its cluster's secrets cannot be read. The reconcile continues, and reports
+    /// this failure.
     Failed(ReadFailure),
 }
 
 impl Unread {
+    /// Returns the failure that belongs into the facts, or the error that ends the reconcile.
     pub(super) fn into_fact(self) -> anyhow::Result<ReadFailure> {
         match self {
             Self::Failed(failure) => Ok(failure),
@@ -189,9 +202,10 @@ impl Unread {
 /// The result of a comparison.
 #[derive(Debug)]
 pub struct Compared {
-    /// How the configuration differs.
+    /// How the running configuration differs from the rendered one.
     pub comparison: Comparison,
-    /// The state of the objects with the Secrets that the render has read. `None` if it has read none.
+    /// Like [`Reader::objects_state`], but with the versions of the Secrets that the render has
+    /// read. `None` if it has read no Secret.
     pub objects: Option<String>,
 }
 
@@ -200,6 +214,6 @@ pub struct Compared {
 pub struct FirstConfiguration {
     /// Hash of the keys in the secrets bundle.
     pub keys: String,
-    /// The configuration, or why there is none.
+    /// The configuration, or the reason why it cannot be rendered.
     pub rendered: FirstRender,
 }

@@ -1,4 +1,4 @@
-//! Writes the status of a machine together with its place in the rollout.
+//! Writes the status of a machine, including the state of its trial, which only the rollout knows.
 
 use super::process::Process;
 use super::turns::with_rollout;
@@ -8,7 +8,7 @@ use crate::machines::{Facts, Report};
 use ichor_crds::TalosMachineStatus;
 use kube::ResourceExt as _;
 
-/// Writes a report, and returns when the machine is reconciled again.
+/// Writes a report, and returns when to reconcile the machine next.
 pub async fn report(
     process: &impl Writer,
     facts: &Facts,
@@ -18,7 +18,8 @@ pub async fn report(
     process.store_report(facts, report).await
 }
 
-/// Adds to a status what the next leader must know about the last change of the machine.
+/// Adds the state of the machine's trial to a status, so that the next leader can resume the
+/// rollout.
 pub fn with_trial(
     process: &impl Process,
     facts: &Facts,

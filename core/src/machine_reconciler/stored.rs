@@ -3,6 +3,7 @@
 use super::memory::Timer;
 use super::process::{Process, cluster_of};
 use super::timers::{age, tried_for};
+use crate::MachineExt as _;
 use crate::machines::{
     Ages, Declarations, ExtraChecks, Facts, Leader, Others, Reading, Requests, Stored, Trial,
     reboot_since,
@@ -13,27 +14,36 @@ use crate::operations::beside::operation_on;
 use crate::operations::reboot_policy::{self, RebootProgress};
 use crate::talos::calls::{Cause, ReadFailure};
 use ichor_crds::TalosMachine;
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 use std::time::Duration;
 
-/// Returns the facts of a machine that was not read yet.
+/// Returns the facts that are known without contacting the machine. `gather` fills in the rest.
 pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
     let name = machine.name_any();
-    let cluster = machine.spec.cluster_ref.as_ref();
-    let control_planes = cluster.map(|cluster| process.control_planes(&cluster.name));
-    let control_planes = approved_others(control_planes.unwrap_or_default(), machine);
-    let status = machine.status.as_ref();
+    let control_planes = match &machine.spec.cluster_ref {
+        Some(cluster) => approved_others(process.control_planes(&cluster.name), machine),
+        None => Vec::new(),
+    };
     let reclaims = process.reclaims(machine);
     let operations = process.operations();
-    let operations = || operations.iter().map(|one| &**one);
-    let applied = status.and_then(|status| status.applied_at.as_ref());
-    let age =
-        |timer, at: Option<_>| at.map_or(Duration::ZERO, |_| age(process, machine, timer, at));
-    let actor = actor(machine, reclaims.iter().map(|one| &**one), operations());
+    let operations = || operations.iter().map(|operation| &**operation);
+    let age_of = |timer: Timer, status_time: Option<Timestamp>| {
+        if status_time.is_some() {
+            age(process, machine, timer, status_time)
+        } else {
+            Duration::ZERO
+        }
+    };
+    let actor = actor(
+        machine,
+        reclaims.iter().map(|reclaim| &**reclaim),
+        operations(),
+    );
     let now = process.now();
     let ages = Ages {
-        applied: age(Timer::Applied, applied.map(|at| at.0)),
-        reboot: age(Timer::Reboot, reboot_since(machine)),
+        applied: age_of(Timer::Applied, machine.applied_at()),
+        reboot: age_of(Timer::Reboot, reboot_since(machine)),
         tried: tried_for(process, machine),
         ..Ages::default()
     };
@@ -74,7 +84,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
     }
 }
 
-/// Returns the other machines of the cluster that the gate must see.
+/// Returns the other approved machines of the cluster whose change has failed or is being tried.
 pub fn unsettled(process: &impl Process, machine: &TalosMachine) -> Vec<Stored> {
     approved_others(process.unsettled(cluster_of(machine)), machine)
 }
@@ -84,13 +94,17 @@ fn approved_others(mut found: Vec<Stored>, machine: &TalosMachine) -> Vec<Stored
     found
 }
 
+/// Returns how far the cluster's reboot policy has got with this machine.
 fn policy_reboot(process: &impl Process, machine: &TalosMachine) -> RebootProgress {
     let name = cluster_of(machine);
     let Some(cluster) = process.cluster(name) else {
         return RebootProgress::None;
     };
-    let all = process.operations();
-    let all = all.iter().map(|it| &***it);
-    let own: Vec<_> = all.filter(|it| it.spec.cluster_ref.name == name).collect();
-    reboot_policy::progress(&cluster, &machine.name_any(), &own)
+    let operations = process.operations();
+    let of_cluster: Vec<_> = operations
+        .iter()
+        .map(|operation| operation.object())
+        .filter(|operation| operation.spec.cluster_ref.name == name)
+        .collect();
+    reboot_policy::progress(&cluster, &machine.name_any(), &of_cluster)
 }

@@ -1,38 +1,42 @@
 //! Measures for how long this process has known something about a machine.
 
-use super::memory::Timer;
+use super::memory::{Timer, TimerStart};
 use super::process::{Process, uid};
 use crate::last_change::try_record;
 use ichor_crds::TalosMachine;
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
-/// Returns for how long this process has known the try of a machine.
+/// Returns for how long this process has known of the machine's try. Without a try, stops the timer
+/// and returns zero.
 pub fn tried_for(process: &impl Process, machine: &TalosMachine) -> Duration {
     let Some(record) = try_record(machine) else {
         stop(process, machine, Timer::Try);
         return Duration::ZERO;
     };
-    age(
-        process,
-        machine,
-        Timer::Try,
-        record.recorded_at.as_ref().map(|at| at.0),
-    )
+    let recorded_at = record.recorded_at.as_ref().map(|time| time.0);
+    age(process, machine, Timer::Try, recorded_at)
 }
 
-/// Returns for how long a timer of a machine has run. It starts at the first call, and again with another time `at` in the status.
+/// Returns for how long a timer of a machine has run. The first call starts the timer. It restarts
+/// whenever `status_time`, the time in the status that it belongs to, changes.
 pub fn age(
     process: &impl Process,
     machine: &TalosMachine,
     timer: Timer,
-    at: Option<Timestamp>,
+    status_time: Option<Timestamp>,
 ) -> Duration {
     let now = process.instant();
     process.memory().machines.note(uid(machine), |known| {
-        let timer = &mut known.timers[timer as usize];
-        timer.take_if(|seen| seen.0 != at);
-        now.saturating_duration_since(timer.get_or_insert_with(|| Box::new((at, now))).1)
+        let slot = &mut known.timers[timer as usize];
+        slot.take_if(|start| start.status_time != status_time);
+        let start = slot.get_or_insert_with(|| {
+            Box::new(TimerStart {
+                status_time,
+                first_seen: now,
+            })
+        });
+        now.saturating_duration_since(start.first_seen)
     })
 }
 

@@ -1,7 +1,10 @@
-//! Asks the rollout for the turn of a machine, and tells it what the other machines wait for [order-by-harm].
+//! Lets the machines of a cluster take turns with a change, in the order of the rollout
+//! [order-by-harm].
 //!
-//! An edit wakes all machines at once, so a control plane may ask before any worker has seen the edit. The epoch shows which machines have
-//! decided since. The others are woken, and the control plane asks again.
+//! An edit wakes all machines at once, so a control plane may ask for its turn before any worker
+//! has seen the edit. To notice this, each edit begins a new epoch, and each machine remembers the
+//! epoch of its last decision. The control plane wakes the workers that have not decided yet, and
+//! asks again later.
 
 use super::memory::Waits;
 use super::process::{Process, cluster_of, uid};
@@ -11,8 +14,9 @@ use kube::ResourceExt as _;
 use std::sync::PoisonError;
 use std::time::Duration;
 
-/// Returns the time since another machine, which must run first, began to change; `None` if the machine may change now. `state` identifies
-/// the comparison that has led to the turn.
+/// Returns `None` if the machine may change now. Otherwise, returns how long ago the machine that
+/// it waits for began its change, or zero if that machine has yet to begin. `state` identifies the
+/// comparison that found the change.
 pub fn wait(
     process: &impl Process,
     machine: &TalosMachine,
@@ -26,8 +30,11 @@ pub fn wait(
     let may_yield =
         waited.is_none() && with_rollout(process, machine, |rollout| rollout.may_yield(turn));
     let yields_since = process.memory().machines.note(uid(machine), |known| {
-        let earlier = known.waits.take().filter(|waits| waits.state == state);
-        let since = earlier.and_then(|waits| waits.yields_since);
+        let since = known
+            .waits
+            .take()
+            .filter(|waits| waits.state == state)
+            .and_then(|waits| waits.yields_since);
         let yields_since = may_yield.then(|| since.unwrap_or_else(|| process.memory().epoch()));
         known.waits = Some(Box::new(Waits {
             state: state.to_owned(),
@@ -43,21 +50,24 @@ pub fn wait(
     waited
 }
 
-/// Lets a machine change. The error is the result of [`wait`].
+/// Gives the machine its turn. If it must wait, the error is the duration that [`wait`] returns.
 pub fn begin(
     process: &impl Process,
     machine: &TalosMachine,
     turn: Turn,
     state: &str,
 ) -> Result<(), Duration> {
-    wait(process, machine, &turn, state).map_or(Ok(()), Err)?;
+    if let Some(waited) = wait(process, machine, &turn, state) {
+        return Err(waited);
+    }
     let overdue = process.settings().overdue;
     with_rollout(process, machine, |rollout| {
         rollout.begin(turn, process.instant(), overdue)
     })
 }
 
-/// Notes that a machine has used its turn. If its record cannot be stored, for example because of a conflict, it keeps its place instead.
+/// Notes that a machine has used its turn. This is not called if the record of its change cannot be
+/// stored, for example because of a conflict, so the machine keeps its place in that case.
 pub fn used(process: &impl Process, machine: &TalosMachine) {
     process
         .memory()
@@ -65,42 +75,52 @@ pub fn used(process: &impl Process, machine: &TalosMachine) {
         .note(uid(machine), |known| known.waits = None);
 }
 
-/// Notes the end of a reconcile that began in this epoch.
+/// Notes the `epoch` in which a reconcile has decided, and forgets a turn that is no longer wanted.
 pub fn finish(process: &impl Process, machine: &TalosMachine, epoch: u32, wants_turn: bool) {
-    // Thousands of pending machines must not take memory.
+    // There may be thousands of machines that await approval, so nothing is remembered about them.
     if machine.is_approved() {
         process.memory().machines.note(uid(machine), |known| {
             known.decided = epoch;
-            known.waits.take_if(|_| !wants_turn);
+            if !wants_turn {
+                known.waits = None;
+            }
         });
     }
 }
 
-/// Uses the changes of all machines in the cluster of a machine. Wakes those that no longer have to wait.
+/// Calls `action` with the locked rollout of the machine's cluster, and then wakes the machines
+/// that no longer have to wait. The first call for a cluster resumes its rollout from the statuses.
 pub fn with_rollout<T>(
     process: &impl Process,
     machine: &TalosMachine,
-    with: impl FnOnce(&mut Rollout) -> T,
+    action: impl FnOnce(&mut Rollout) -> T,
 ) -> T {
     let cluster = cluster_of(machine);
-    let rollouts = &process.memory().rollouts;
     // Nothing panics while the map is locked.
-    let mut all = rollouts.lock().unwrap_or_else(PoisonError::into_inner);
-    let rollout = all.entry(cluster.to_owned()).or_insert_with(|| {
+    let mut rollouts = process
+        .memory()
+        .rollouts
+        .lock()
+        .unwrap_or_else(PoisonError::into_inner);
+    let rollout = rollouts.entry(cluster.to_owned()).or_insert_with(|| {
         let machines = process.machines(cluster);
-        let machines = machines.iter().map(|machine| &***machine);
-        Rollout::resumed(machines, process.now(), process.instant())
+        Rollout::resumed(
+            machines.iter().map(|stored| stored.object()),
+            process.now(),
+            process.instant(),
+        )
     });
-    let result = with(rollout);
+    let result = action(rollout);
     let next = rollout.take_next();
-    drop(all);
+    drop(rollouts);
     for name in next {
         process.wake(name);
     }
     result
 }
 
-/// Wakes the machines that go first, or may. Returns whether there are any.
+/// Wakes the machines that must get the change first, including those that may have to but have not
+/// decided since `epoch`. Returns whether there are any.
 fn wake_earlier(process: &impl Process, machine: &TalosMachine, turn: &Turn, epoch: u32) -> bool {
     let mut others = process.machines(cluster_of(machine));
     others.retain(|other| other.is_complete() && other.is_approved() && uid(other) != uid(machine));

@@ -1,4 +1,4 @@
-//! What the reconcile of a machine can change.
+//! The [`Writer`] trait: how the reconcile of a machine changes objects and machines.
 
 use super::reader::Reader;
 use crate::Next;
@@ -10,20 +10,23 @@ use ichor_crds::{TalosMachine, TalosMachineStatus};
 /// Writes objects, and sends the calls that change machines.
 #[async_trait]
 pub trait Writer: Reader {
-    /// Stores a status with the record of a call, over this version of the machine. Returns the machine as stored.
+    /// Stores a status that contains the record of a call, and returns the stored machine. Fails if
+    /// the object has changed since `machine` was read.
     async fn store_record(
         &self,
         machine: &TalosMachine,
         record: TalosMachineStatus,
     ) -> anyhow::Result<TalosMachine>;
 
-    /// Writes the statuses of a machine and its cluster. Returns when the machine is reconciled again.
+    /// Writes the statuses of a machine and its cluster, and returns when to reconcile the machine
+    /// next.
     async fn store_report(&self, facts: &Facts, report: Report) -> anyhow::Result<Next>;
 
     /// Writes an Event for each warning of Talos about a configuration.
     async fn publish_warnings(&self, machine: &TalosMachine, warnings: Vec<String>);
 
-    /// Sets the labels and taints of the Node of a machine that runs. Returns what to write.
+    /// Sets the labels and taints on the Node of a running machine. Returns the report to write,
+    /// which differs from `report` if that has failed.
     async fn settle_node(&self, facts: &Facts, report: Report) -> Report;
 
     /// Records and sends the first configuration [at-most-once].
@@ -53,7 +56,7 @@ pub trait Writer: Reader {
 /// The response of Talos to a configuration.
 #[derive(Debug)]
 pub struct Response {
-    /// Whether Talos has accepted it.
+    /// Whether Talos has accepted the configuration.
     pub answer: Answer,
     /// The warnings of Talos, without secrets.
     pub warnings: Vec<String>,
