@@ -1,4 +1,4 @@
-//! The rules for the cluster in which Ichor runs.
+//! The rules that apply only to the cluster in which Ichor itself runs.
 
 use super::hold::{Hold, set_condition};
 use super::{Facts, Reading};
@@ -9,12 +9,13 @@ use ichor_crds::conditions::{LOCKED_OUT, machine as reason};
 use kube::ResourceExt as _;
 use std::time::Duration;
 
-/// Sets the condition `LockedOut`. The machine is certainly on then, so nobody may be advised to remove it.
-pub(super) fn show_lockout(status: &mut TalosMachineStatus, facts: &Facts) {
+/// Sets or removes the condition `LockedOut`, which marks an unreachable machine on which Ichor's
+/// leader runs. That machine is certainly on, so no message may advise removing it.
+pub(super) fn set_lockout_condition(status: &mut TalosMachineStatus, facts: &Facts) {
     let is_silent =
         matches!(&facts.reading, Reading::Failed(failure) if failure.cause == Cause::Unreachable);
-    let is_own = facts.leader.node.is_some() && facts.leader.node == node_of(&facts.machine);
-    let text = (is_silent && is_own).then(|| {
+    let runs_leader = facts.leader.node.is_some() && facts.leader.node == node_of(&facts.machine);
+    let text = (is_silent && runs_leader).then(|| {
         format!(
             "Ichor runs on this machine, so it is on. Its firewall probably closes port 50000 to the pod network. Correct the rule, and move Ichor to \
              another machine: kubectl delete pod {} -n {}",
@@ -30,8 +31,12 @@ pub(super) fn show_lockout(status: &mut TalosMachineStatus, facts: &Facts) {
     );
 }
 
-/// `NodeDrifted`: a person who has brought the API server back with talosctl can correct the objects only when Ichor's webhook runs again. By
-/// then, Ichor would have undone the repair [repair-by-hand-wins].
+/// Delays the correction of drift on a control plane after Ichor or its API server has returned.
+/// The reason is `NodeDrifted`.
+///
+/// A person who has repaired the API server with talosctl can correct the objects only once Ichor's
+/// webhook runs again. Without this delay, Ichor would have undone the repair by then
+/// [repair-by-hand-wins].
 pub(super) fn spared_repair(facts: &Facts, again: Duration) -> Option<Hold> {
     let left = facts.leader.spares_repairs_for;
     let text = "the control plane was changed by hand, and Ichor or its API server has just returned. If that was a repair, correct the objects \

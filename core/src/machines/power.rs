@@ -8,7 +8,7 @@ use crate::talos::membership::{condition_of, is_in_maintenance, is_powered_off};
 use ichor_crds::conditions::{HEALTHY, MACHINE_OFF, POWERED_OFF, WAITING, machine as reason};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 
-/// Whether Ichor has powered off the worker, and the reading does not show it either.
+/// Whether Ichor has powered off the worker, and the current reading does not show it back on.
 pub(super) fn is_off(facts: &Facts) -> bool {
     let is_expected = is_powered_off(&facts.machine)
         || (facts.requests.was_powered_off && !is_in_maintenance(&facts.machine));
@@ -17,7 +17,8 @@ pub(super) fn is_off(facts: &Facts) -> bool {
         && (is_absent(facts) || matches!(facts.reading, Reading::Nothing))
 }
 
-/// Another machine may have got its address from DHCP.
+/// Whether nothing responds at the machine's address, or a different machine does. DHCP may have
+/// given the address away.
 fn is_absent(facts: &Facts) -> bool {
     matches!(&facts.reading, Reading::Failed(failure) if failure.cause == Cause::Unreachable)
         || facts
@@ -25,7 +26,8 @@ fn is_absent(facts: &Facts) -> bool {
             .is_some_and(|seen| !is_same(&facts.machine, seen))
 }
 
-/// Whether nothing needs to wait for the worker: Ichor has powered it off, or it is unreachable and has an `upgradeHold`.
+/// Whether nothing needs to wait for the worker: Ichor has powered it off, or it is unreachable and
+/// has an `upgradeHold`.
 pub(crate) fn is_left_off(machine: &TalosMachine) -> bool {
     condition_of(machine, WAITING).is_some_and(|waiting| waiting.reason == MACHINE_OFF)
 }
@@ -46,7 +48,8 @@ fn describe(facts: &Facts) -> String {
     )
 }
 
-/// `CurrentConfigUnavailable`, so that its alerts stay.
+/// Returns the hold of a worker that is off. The reason is `CurrentConfigUnavailable`, as for any
+/// unreachable machine, so that the alerts on that reason still apply.
 pub(super) fn hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     is_off(facts).then(|| {
         Hold::time(
@@ -57,12 +60,17 @@ pub(super) fn hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     })
 }
 
-/// Sets or removes the conditions `PoweredOff` and `Waiting`. It must run before `Healthy` is set: a machine that returns gets a new time
-/// there. With the time of its power-off, its staged change would fail in the first second of its boot.
-pub(super) fn show(status: &mut TalosMachineStatus, facts: &Facts) {
+/// Sets or removes the conditions `PoweredOff` and `Waiting`.
+///
+/// This must run before `Healthy` is set. It removes that condition from a machine that has
+/// returned, so that the condition gets a new transition time. With the old time, the machine would
+/// seem unhealthy since its power-off, and its staged change would fail as soon as it boots.
+pub(super) fn set_power_conditions(status: &mut TalosMachineStatus, facts: &Facts) {
     let off = is_off(facts).then(|| describe(facts));
     if off.is_none() && is_powered_off(&facts.machine) {
-        status.conditions.retain(|one| one.type_ != HEALTHY);
+        status
+            .conditions
+            .retain(|condition| condition.type_ != HEALTHY);
     }
     set_condition(
         status,

@@ -1,4 +1,5 @@
-//! Questions about a faulty machine that `judge`, `on_send` and the rollout all ask.
+//! Decides whether a machine is down, and whether its last change is to blame. `judge`, `on_send`
+//! and the rollout share these checks.
 
 use super::contact::{Arrival, Contact};
 use super::observation::Observation;
@@ -6,8 +7,8 @@ use crate::last_change::{ChangeState, Failure, LastChange};
 use crate::machines::Trial;
 use std::time::Duration;
 
-/// Whether the machine is silent or unhealthy. The endpoint of the cluster counts only through the
-/// trial, because it may depend on another machine.
+/// Whether the machine is silent or unhealthy. A dead cluster endpoint counts only if it has failed
+/// the machine's trial, because the endpoint may depend on another machine.
 pub(super) fn is_down(contact: &Contact<'_>, trial: Trial) -> bool {
     let works = contact
         .response()
@@ -15,7 +16,7 @@ pub(super) fn is_down(contact: &Contact<'_>, trial: Trial) -> bool {
     trial == Trial::Failed || !works
 }
 
-/// Whether the machine has been healthy for the settle time with what it runs.
+/// Whether the machine has been healthy with its running configuration for the settle time.
 pub(super) fn has_stayed_healthy(seen: &Observation<'_>, trial: Trial, settle: Duration) -> bool {
     trial == Trial::Passed
         && !is_down(&seen.contact, trial)

@@ -1,6 +1,9 @@
-//! Keeps half of a commit [whole-commits], and the loss of a whole folder [pruning-changes-nothing], from the machines.
+//! Holds a change while the objects are incomplete. Flux or Argo CD applies a commit object by
+//! object, so Ichor waits until the edits stop [whole-commits]. And if all patches vanish at once,
+//! the machines keep their settings until a person accepts the loss [pruning-changes-nothing].
 
 use super::acceptance::accept_command;
+use crate::MachineExt as _;
 use crate::config::configuration::Update;
 use crate::config::risks::change;
 use crate::git::pruned::{Folder, Scope};
@@ -10,7 +13,7 @@ use crate::machines::{Facts, Settings};
 use crate::talos::membership::ready;
 use ichor_crds::conditions::machine as reason;
 
-/// `ChangePending`, while more edits may follow.
+/// Holds a change with `ChangePending` while more edits may follow.
 pub(crate) fn incomplete(facts: &Facts) -> Option<Hold> {
     let text = "the change begins when the objects of the cluster have stopped changing, and the machine has its turn";
     Some(Hold::time(
@@ -20,26 +23,29 @@ pub(crate) fn incomplete(facts: &Facts) -> Option<Hold> {
     ))
 }
 
-/// The same before any other rule, because half of a commit may look invalid or risky, and a tool would report that as a failure. A machine
-/// whose render is as before keeps its reason: an unrelated edit must not end its drain, or hide what a person has to do.
+/// Like [`incomplete`], but runs before the rules that judge a configuration. Half of a commit may
+/// look invalid or risky, and Flux or Argo CD would report that as a failure.
+///
+/// If the edits have not changed the machine's render, the machine keeps its current reason. An
+/// unrelated edit must not end its drain, or hide what a person has to do.
 pub(crate) fn unjudged(facts: &Facts) -> Option<Hold> {
     let reported = ready(&facts.machine).map(|ready| ready.reason.as_str());
-    let known = facts
-        .machine
-        .status
-        .as_ref()
-        .and_then(|status| status.config_hash.as_deref());
     let is_new = match facts.rendered() {
-        Some(rendered) => known != Some(rendered.hash()),
+        Some(rendered) => facts.machine.config_hash() != Some(rendered.hash()),
         None => !matches!(
             reported,
             Some(reason::RENDER_FAILED | reason::CONFIG_DIFF_FAILED)
         ),
     };
-    incomplete(facts).filter(|_| is_new || reported == Some(reason::CHANGE_PENDING))
+    if is_new || reported == Some(reason::CHANGE_PENDING) {
+        incomplete(facts)
+    } else {
+        None
+    }
 }
 
-/// `AwaitingAcceptance` for a first configuration, and for an update that takes settings away, after the folder was pruned.
+/// Holds a first configuration, or an update that takes settings away, after the cluster's patches
+/// were pruned. The reason is `AwaitingAcceptance` once the cluster has reported the loss.
 pub(crate) fn pruned(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let cluster = facts.cluster.as_ref().ok()?;
     let scope = Scope::of(cluster);
@@ -65,19 +71,25 @@ pub(crate) fn pruned(facts: &Facts, settings: &Settings) -> Option<Hold> {
             }
         }
     };
-    (facts.waiting().is_some() || takes_away(facts, facts.update()?)).then_some(hold)
+    let would_lack_settings = facts.waiting().is_some() || takes_away(facts, facts.update()?);
+    would_lack_settings.then_some(hold)
 }
 
-/// Whether an update removes or replaces a value that no failed change has set. A pruned setting may fall back to its default.
+/// Whether an update removes or replaces a value, other than by reverting a failed change.
+/// Replacements count because a pruned setting may fall back to its default.
 fn takes_away(facts: &Facts, update: &Update) -> bool {
-    let machines = facts
+    let failed: Vec<_> = facts
         .others
         .unsettled
         .iter()
-        .map(|other| &***other)
-        .chain([&facts.machine]);
-    let failed = machines.filter(|machine| ChangeState::of(machine).is_judged());
-    let failed: Vec<_> = failed.filter_map(unproven_content).collect();
-    let mut lost = update.parts.iter().filter(|part| part.before.is_some());
-    lost.any(|part| !failed.iter().any(|change| change.is_reverted_by(part)))
+        .map(|other| other.object())
+        .chain([&facts.machine])
+        .filter(|machine| ChangeState::of(machine).is_judged())
+        .filter_map(unproven_content)
+        .collect();
+    update
+        .parts
+        .iter()
+        .filter(|part| part.before.is_some())
+        .any(|part| !failed.iter().any(|change| change.is_reverted_by(part)))
 }

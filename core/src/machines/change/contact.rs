@@ -12,7 +12,8 @@ pub(crate) enum Contact<'a> {
     NotRead,
     /// The machine does not respond, and Ichor has powered it off.
     PoweredOff,
-    /// The machine does not respond. Another one may have its address [match-whole-identity].
+    /// The machine does not respond, or another machine responds at its address
+    /// [match-whole-identity].
     Silent,
     /// The machine is in maintenance mode, so it has no configuration.
     Wiped,
@@ -41,6 +42,7 @@ pub(crate) struct Response<'a> {
 /// Whether a change has taken effect at some time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Arrival {
+    /// The machine runs the change, or has run it.
     Arrived,
     /// The change waits for a boot, or its call was lost.
     Pending,

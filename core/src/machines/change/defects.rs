@@ -1,8 +1,10 @@
-//! Finds what the last change of a machine has broken, although Talos stays ready: a controller that the next boot needs, or all name servers
-//! [ask-talos-about-use]. Such a defect makes the machine unhealthy, so the change fails like any other.
+//! Finds defects: faults that a machine's last change has caused although Talos stays ready
+//! [ask-talos-about-use]. A defect is a failing Talos controller that the next boot needs, or the
+//! silence of all name servers. It makes the machine unhealthy, so the change fails as usual.
 //!
-//! A fault from before the change is none. But a correction finds the fault of the change that it corrects, so the condition `FailedChecks`
-//! remembers what Ichor's changes have broken until the machine is healthy again.
+//! A fault that is older than the change is normally not a defect. But a correction always starts
+//! with the fault that it is meant to fix, and must fail if that fault remains. So the condition
+//! `FailedChecks` remembers what Ichor's changes have broken, until the machine is healthy again.
 
 use super::contact::{Arrival, arrival};
 use crate::last_change::{
@@ -15,30 +17,33 @@ use crate::talos::membership::health;
 use ichor_crds::conditions::controller as reason;
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 
-/// The starts of the paths of the name servers.
+/// Path prefixes of the settings for name servers.
 const NAME_SERVER_PATHS: [&str; 2] = ["machine.network.nameservers", "ResolverConfig"];
 
 /// What the defects of a machine mean for its trial.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Usability {
-    /// It has none, or none that is known.
+    /// No defect is known.
     Usable,
-    /// It has one that may pass, like a failed health check.
+    /// The name servers are silent. Like a failed health check, this may be temporary.
     Impaired,
-    /// A controller has failed, and has not run with the current configuration yet. Until then, the change neither passes nor fails.
+    /// A controller has failed and has not yet run with the current configuration, or the log that
+    /// would show its recovery is unreadable. Meanwhile, the change neither passes nor fails.
     Undecided,
     /// A controller cannot use the configuration.
     Unusable,
 }
 
-/// Whether the log of the controllers is read: while a change is unproven, and while a warning lasts. A machine at rest costs nothing.
+/// Whether the log of Talos's controllers must be read. That is only the case while a change is
+/// unproven or the status reports a fault, so a machine at rest causes no extra call.
 pub fn needs_controller_log(facts: &Facts) -> bool {
     let checks = LastChange::of(&facts.machine).checks;
     is_own_reading(facts)
         && (runs_unproven(facts) || checks.failed.is_some() || checks.controller_warning.is_some())
 }
 
-/// Whether the name servers are checked because the machine runs an unproven change of them.
+/// Whether the name servers must be checked, because the machine runs an unproven change of them,
+/// or because an earlier change has broken them.
 pub fn needs_name_servers(facts: &Facts) -> bool {
     let were_changed = unproven_content(&facts.machine)
         .is_some_and(|change| change.paths().iter().any(|path| is_of_name_servers(path)));
@@ -46,14 +51,21 @@ pub fn needs_name_servers(facts: &Facts) -> bool {
         && ((were_changed && runs_unproven(facts)) || remembered(&facts.machine).name_servers)
 }
 
-/// Whether they are checked because the machine is about to get such a change.
+/// Whether the name servers must be checked before the machine gets a change of them. The result
+/// later shows whether they were silent already.
 pub fn needs_name_servers_first(facts: &Facts) -> bool {
     let is_due = facts.upkeep.iter().any(|upkeep| upkeep.dry_run.is_some());
-    let mut parts = facts.update().into_iter().flat_map(|update| &update.parts);
-    is_due && parts.any(|part| is_of_name_servers(&part.path))
+    is_due
+        && facts.update().is_some_and(|update| {
+            update
+                .parts
+                .iter()
+                .any(|part| is_of_name_servers(&part.path))
+        })
 }
 
-/// Adds the defects to the health of the machine. It must follow the readings above, and precede every decision.
+/// Adds the defects to the health of the machine. Call this after the controllers' log and the name
+/// servers were read, and before any rule looks at the health.
 pub fn add_defects(facts: &mut Facts) {
     let defect = describe(facts);
     if let Reading::Running(seen) = &mut facts.reading {
@@ -61,6 +73,7 @@ pub fn add_defects(facts: &mut Facts) {
     }
 }
 
+/// Returns what the machine's defects mean for its trial.
 pub(crate) fn usability(facts: &Facts) -> Usability {
     let blamed = blamed_controllers(facts);
     if blamed.iter().any(|failed| failed.is_current) {
@@ -74,19 +87,22 @@ pub(crate) fn usability(facts: &Facts) -> Usability {
     }
 }
 
-/// Whether a controller that the next boot needs has failed, whatever the cause. It would hide the same fault of a change.
+/// Whether a controller that the next boot needs has failed, whatever the cause. Such a machine
+/// cannot prove a change, because the old fault would hide the same fault in the change.
 pub(crate) fn may_not_boot(facts: &Facts) -> bool {
     failed_controllers(facts).any(Failed::breaks_boot)
 }
 
-/// Whether such a controller has not run since the configuration changed, and no change is blamed for its failure.
+/// Whether a controller that the next boot needs has failed, is not blamed on a change, and has not
+/// yet run with the current configuration.
 pub(crate) fn has_undecided_fault(facts: &Facts) -> bool {
     let blamed = blamed_controllers(facts);
     failed_controllers(facts)
         .any(|failed| failed.breaks_boot() && !failed.is_current && !blamed.contains(failed))
 }
 
-/// Whether Talos may have defined no static Pods for the running configuration. The old API server then stays ready, and proves nothing.
+/// Whether Talos may have failed to update the static Pods for the running configuration. The old
+/// API server then stays ready, so its readiness proves nothing about the change.
 pub(crate) fn may_keep_old_pods(facts: &Facts) -> bool {
     facts.checks.controller_log == ControllerLog::Unreadable
         || failed_controllers(facts)
@@ -110,7 +126,8 @@ pub fn is_known_not_to_boot(machine: &TalosMachine) -> bool {
     is_warned || (is_unhealthy && !checks.into_failed().controllers.is_empty())
 }
 
-/// Writes the results of the checks after a reading. `status` has the verdict on the change already.
+/// Writes the results of the checks after a reading. `status` must already contain the verdict on
+/// the change, which decides whether earlier defects are kept.
 pub(crate) fn write_defects(status: &mut TalosMachineStatus, facts: &Facts) {
     LastChange::edit(status, |last| {
         if facts.waiting().is_some() {
@@ -129,7 +146,8 @@ pub(crate) fn write_defects(status: &mut TalosMachineStatus, facts: &Facts) {
     });
 }
 
-/// Writes what the verdict on the next change has to know about the time before that change.
+/// Records the state of the checks before a change is sent, so that its verdict can tell old faults
+/// from new ones.
 pub(super) fn write_baseline(
     status: &mut TalosMachineStatus,
     facts: &Facts,
@@ -144,8 +162,8 @@ pub(super) fn write_baseline(
     });
 }
 
-/// Returns the defects of this reading. Earlier ones stay if `keeps_earlier` says so, and for as
-/// long as the machine has any defect.
+/// Returns the defects to store. The remembered defects stay in the result if `keeps_earlier` is
+/// set, or if the machine still has any defect.
 fn failed_checks(facts: &Facts, keeps_earlier: bool) -> Option<Stated<FailedChecks>> {
     let mut failed = if keeps_earlier || usability(facts) != Usability::Usable {
         remembered(&facts.machine)
@@ -160,6 +178,7 @@ fn failed_checks(facts: &Facts, keeps_earlier: bool) -> Option<Stated<FailedChec
     (failed != FailedChecks::default()).then(|| Stated::new(failed, facts.stamp()))
 }
 
+/// Sets or removes the warning about failing controllers that are not blamed on a change.
 fn update_warning(checks: &mut Checks, facts: &Facts) {
     let warning = match &facts.checks.controller_log {
         ControllerLog::NotNeeded => return,
@@ -170,7 +189,8 @@ fn update_warning(checks: &mut Checks, facts: &Facts) {
         }),
         ControllerLog::Read(failed) => {
             let blamed = blamed_controllers(facts);
-            // A single failure is common while the network changes.
+            // Controllers often fail once while the network changes. So warn only about a failure
+            // with the current configuration, or one from before that configuration.
             let mut others = failed.clone();
             others.retain(|other| !blamed.contains(other) && (other.is_current || other.is_older));
             let why = if others.iter().any(Failed::breaks_boot) {
@@ -187,7 +207,7 @@ fn update_warning(checks: &mut Checks, facts: &Facts) {
     checks.controller_warning = warning.map(|warning| Stated::new(warning, facts.stamp()));
 }
 
-/// Says what the last change has broken on the machine.
+/// Describes what the last change has broken on the machine; `None` if there is no defect.
 pub(super) fn describe(facts: &Facts) -> Option<String> {
     let blamed = blamed_controllers(facts);
     if !blamed.is_empty() {
@@ -206,6 +226,7 @@ pub(super) fn describe(facts: &Facts) -> Option<String> {
     })
 }
 
+/// Returns the failing controllers that the next boot needs and that a change of Ichor has broken.
 fn blamed_controllers(facts: &Facts) -> Vec<Failed> {
     let is_by_change = |failed: &&Failed| {
         let has_begun_with_it = runs_unproven(facts) && !failed.is_older;
@@ -215,17 +236,21 @@ fn blamed_controllers(facts: &Facts) -> Vec<Failed> {
     if is_accepted(facts) {
         return Vec::new();
     }
-    let blamed = failed_controllers(facts).filter(is_by_change);
-    blamed.copied().collect()
+    failed_controllers(facts)
+        .filter(is_by_change)
+        .copied()
+        .collect()
 }
 
-/// Without this, one failed read would prove a change that is known to have failed.
+/// Whether a change has broken controllers, and the log that would show their recovery is
+/// unreadable. The defect then stays, or one failed read would prove a change that has failed.
 fn is_recovery_unread(facts: &Facts) -> bool {
     facts.checks.controller_log == ControllerLog::Unreadable
         && !is_accepted(facts)
         && !remembered(&facts.machine).controllers.is_empty()
 }
 
+/// Whether a change of Ichor has left the machine without a responding name server.
 fn has_lost_name_servers(facts: &Facts) -> bool {
     let was_lost = remembered(&facts.machine).name_servers;
     let is_lost = match facts.checks.name_servers {
@@ -242,7 +267,8 @@ fn has_lost_name_servers(facts: &Facts) -> bool {
     is_lost && needs_name_servers(facts) && !is_accepted(facts)
 }
 
-/// A person has said that the change is not the cause, so its defects become warnings.
+/// Whether a person has accepted `tryAgain`, and so has declared that the change is not the cause.
+/// Its defects are then only warnings.
 fn is_accepted(facts: &Facts) -> bool {
     ChangeState::of(&facts.machine) == ChangeState::Released(Release::Accepted)
 }
@@ -254,13 +280,15 @@ fn failed_controllers(facts: &Facts) -> impl Iterator<Item = &Failed> {
     }
 }
 
-/// Whether the machine may run a change with which it has not been healthy yet. A revert has only a trial.
+/// Whether the machine may be running a change with which it has not yet stayed healthy. This
+/// includes a revert, which has a trial but no record.
 pub(crate) fn runs_unproven(facts: &Facts) -> bool {
     let last = LastChange::of(&facts.machine);
     last.trial.is_some()
         || (last.unproven().is_some() && (!last.was_staged() || arrival(facts) == Arrival::Arrived))
 }
 
+/// Whether a configured machine has responded, and has the identity of this TalosMachine.
 pub(crate) fn is_own_reading(facts: &Facts) -> bool {
     facts
         .running()
@@ -273,6 +301,7 @@ fn is_of_name_servers(path: &str) -> bool {
         .any(|start| path.starts_with(start))
 }
 
+/// Returns the defects that the machine's status remembers.
 fn remembered(machine: &TalosMachine) -> FailedChecks {
     LastChange::of(machine).checks.into_failed()
 }

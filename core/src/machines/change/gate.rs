@@ -1,4 +1,5 @@
-//! Keeps a change that has failed on one machine from all others [one-gate]. `blocker` is the only place that compares changes for this.
+//! The gate keeps a change that has failed on one machine from all other machines [one-gate].
+//! Updates, first configurations and reboots all pass through the same function, `blocker`.
 
 use super::contact::{Arrival, Contact, arrival};
 use super::reboot::next_hash;
@@ -18,9 +19,9 @@ use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
 
 /// How a machine would get a configuration.
 enum Delivery<'a> {
-    /// It is applied, tried or staged. The text identifies the state of the objects.
+    /// The update is applied, tried or staged. The string identifies the state of the objects.
     Update(&'a Update, &'a str),
-    /// It is the first one.
+    /// The machine gets its first configuration.
     First(&'a Rendered),
     /// The machine boots into this staged change.
     Boot(Content),
@@ -30,13 +31,14 @@ enum Delivery<'a> {
 #[derive(Debug)]
 pub struct Blocker {
     reason: &'static str,
-    /// The change and its machine, without a remedy.
+    /// Names the failed change and its machine. The caller adds the remedy.
     pub cause: String,
-    /// The acceptance with which the change goes on.
+    /// The entry for `spec.accept` that releases the change.
     pub consent: Option<RiskyChange>,
 }
 
-/// Whether the gate must see a machine. The store indexes these few, because a cluster may have thousands of others.
+/// Whether a machine's last change can hold other machines. The store keeps an index of these few
+/// machines, because a cluster may have thousands.
 pub fn concerns_others(machine: &TalosMachine) -> bool {
     ChangeState::of(machine).is_judged()
         || try_record(machine).is_some()
@@ -50,12 +52,16 @@ pub fn is_held(facts: &Facts, settings: &Settings) -> bool {
         .is_some()
 }
 
-/// Asks before a running machine applies, tries or stages its configuration, and before it is due for the reboot policy.
+/// Holds an update that has a part of a change that has failed on another machine. This applies
+/// before the update is applied, tried or staged, and before the reboot policy may act on it.
+///
+/// A machine that its own change has broken is not held, because any edit may be its repair.
 pub(crate) fn of_update(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let update = facts.update()?;
     let delivery = Delivery::Update(update, &facts.upkeep.as_ref()?.objects);
     let blocker = blocker(&facts.machine, &delivery, others(facts))?;
-    // After a repair by hand, the machine needs a while to recover. It must not get its change back meanwhile.
+    // A machine that was repaired by hand looks broken until it has recovered. It must be held
+    // nevertheless, or it would get its failed change back.
     let was_repaired = ChangeState::of(&facts.machine).is_judged()
         && !has_staged_edit(facts)
         && unproven_content(&facts.machine)
@@ -63,12 +69,12 @@ pub(crate) fn of_update(facts: &Facts, settings: &Settings) -> Option<Hold> {
     (was_repaired || !is_broken(facts)).then(|| hold(facts, blocker, settings))
 }
 
-/// Asks before a first configuration. The change may have failed on this very machine, before a person wiped it.
+/// Holds a first configuration that has a part of a failed change. The machine's own record counts
+/// too, because the change may have failed on this machine before a person wiped it.
 pub(crate) fn of_first(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
-    let own = judged_state(facts, settings)
-        .failure()
-        .map(|_| &facts.machine);
+    let has_failed_here = judged_state(facts, settings).failure().is_some();
+    let own = has_failed_here.then_some(&facts.machine);
     let blocker = blocker(
         &facts.machine,
         &Delivery::First(facts.rendered()?),
@@ -77,7 +83,8 @@ pub(crate) fn of_first(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(hold(facts, blocker, settings))
 }
 
-/// Asks before an operation reboots a machine.
+/// Returns why an operation must not reboot a machine: it has staged a failed change, or its status
+/// has the condition `UnsafeToReboot`.
 pub fn of_boot<'a>(
     machine: &TalosMachine,
     others: impl IntoIterator<Item = &'a TalosMachine>,
@@ -95,8 +102,9 @@ pub fn of_boot<'a>(
     })
 }
 
-/// Whether the machine has staged a failed change, and its objects no longer have all of that. If it has to wait for its new configuration,
-/// it drops the staged one meanwhile.
+/// Whether the machine has staged a change that has failed elsewhere, and the objects no longer
+/// have all of that change. If the corrected configuration has to wait, the machine drops the
+/// staged one meanwhile.
 pub(crate) fn has_staged_too_much(facts: &Facts, update: &Update) -> bool {
     ChangeState::of(&facts.machine) == ChangeState::Staged
         && arrival(facts) == Arrival::Pending
@@ -104,8 +112,12 @@ pub(crate) fn has_staged_too_much(facts: &Facts, update: &Update) -> bool {
         && unproven_content(&facts.machine).is_some_and(|staged| !staged.is_in(&update.rendered))
 }
 
-/// Sets or removes the condition `UnsafeToReboot`. After a revert, the failed machine forgets its change at once, while this machine may have
-/// it staged for seconds, or for as long as it is paused. Without the condition, a held upgrade would go on in that moment.
+/// Sets or removes the condition `UnsafeToReboot`, which marks a machine that has staged a failed
+/// change.
+///
+/// After a revert, the machine on which the change failed forgets it at once. This machine may
+/// still have it staged, for a few seconds or for as long as it is paused. Without the condition, a
+/// held upgrade would continue in that gap, and boot the failed change.
 pub(crate) fn write_boot_safety(
     status: &mut TalosMachineStatus,
     facts: &Facts,
@@ -117,7 +129,8 @@ pub(crate) fn write_boot_safety(
         && let Some(blocker) = blocker(&facts.machine, &Delivery::Boot(staged), others(facts))
     {
         let cause = Stated::new(blocker.cause, facts.stamp());
-        return LastChange::edit(status, |last| last.unsafe_to_reboot = Some(cause));
+        LastChange::edit(status, |last| last.unsafe_to_reboot = Some(cause));
+        return;
     }
     let is_replaced_or_wanted = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
         Some(Comparison::Unchanged) => true,
@@ -133,7 +146,8 @@ pub(crate) fn write_boot_safety(
     }
 }
 
-/// The first machine by name is reported, so that the message stays the same.
+/// Returns why one of the `others` forbids this delivery. If several do, the first by name is
+/// reported, so that the message is the same in every reconcile.
 fn blocker<'a>(
     machine: &TalosMachine,
     delivery: &Delivery<'_>,
@@ -145,13 +159,13 @@ fn blocker<'a>(
         .collect();
     others.sort_by_key(|other| &other.metadata.name);
     others.into_iter().find_map(|other| {
-        let by_network = unconfirmed_network(machine, delivery, other);
-        by_network
+        unconfirmed_network(machine, delivery, other)
             .or_else(|| failed_change(machine, delivery, other))
             .or_else(|| failed_trial(delivery, other))
     })
 }
 
+/// Blocks a delivery that has any part of the change that has failed on `other`.
 fn failed_change(
     machine: &TalosMachine,
     delivery: &Delivery<'_>,
@@ -186,19 +200,26 @@ fn failed_change(
     })
 }
 
-/// Addresses and links differ between machines, so a failed try holds every change of the network. A first configuration cannot be tried, and
-/// also waits for an open try.
+/// Blocks a delivery while `other` has a try that is not confirmed.
+///
+/// A failed try holds every change of the network, because addresses and links differ between
+/// machines, so that their parts cannot be compared. A first configuration cannot be sent in try
+/// mode, so it also waits for a try that is still open.
 fn unconfirmed_network(
     machine: &TalosMachine,
     delivery: &Delivery<'_>,
     other: &TalosMachine,
 ) -> Option<Blocker> {
-    // A machine that answers ends the record of its try by itself.
+    // A responding machine removes the record of its try in its own reconcile. A silent one keeps
+    // the record, so it is ignored here once the change is released.
     let is_released =
         matches!(ChangeState::of(other), ChangeState::Released(_)) && is_silent(other);
-    try_record(other).filter(|_| !is_released)?;
+    if is_released || try_record(other).is_none() {
+        return None;
+    }
     let reason = match delivery {
-        // Two machines of one batch must not wait for each other.
+        // A machine whose own try has failed is not held. Otherwise, two machines of one batch
+        // would wait for each other.
         Delivery::Update(update, _)
             if update.risks.network.is_some()
                 && has_failed_try(other)
@@ -210,17 +231,23 @@ fn unconfirmed_network(
         Delivery::First(_) => reason::CLUSTER_TRANSITIONING,
         Delivery::Update(..) | Delivery::Boot(_) => return None,
     };
+    let consent = if has_failed_try(other) && is_silent(other) {
+        try_again(other)
+    } else {
+        None
+    };
     Some(Blocker {
         reason,
         cause: format!(
             "machine {} has a change of the network that is not confirmed",
             other.label()
         ),
-        consent: try_again(other).filter(|_| has_failed_try(other) && is_silent(other)),
+        consent,
     })
 }
 
-/// Releases up to 0.4.0 have recorded no parts, so their trials hold what they held there.
+/// Blocks an update whose trial has failed on `other` under Ichor 0.4.0 or earlier. Those releases
+/// recorded no parts, so only an update with exactly the same ID is held.
 fn failed_trial(delivery: &Delivery<'_>, other: &TalosMachine) -> Option<Blocker> {
     let (Delivery::Update(update, objects), Some(recorded)) = (delivery, held_trial(other)) else {
         return None;
@@ -235,7 +262,8 @@ fn failed_trial(delivery: &Delivery<'_>, other: &TalosMachine) -> Option<Blocker
     })
 }
 
-/// Returns the ID of the change in such a trial, for as long as that change is held.
+/// Returns the ID of the change in a trial that Ichor 0.4.0 or earlier began. Returns `None` once
+/// the machine is ready, or a person has accepted the change.
 fn held_trial(machine: &TalosMachine) -> Option<&str> {
     let change = inherited_trial(machine)?;
     let is_accepted = ChangeState::of(machine) == ChangeState::Released(Release::Accepted);
@@ -243,12 +271,15 @@ fn held_trial(machine: &TalosMachine) -> Option<&str> {
 }
 
 fn others(facts: &Facts) -> impl Iterator<Item = &TalosMachine> {
-    facts.others.unsettled.iter().map(|other| &***other)
+    facts.others.unsettled.iter().map(|other| other.object())
 }
 
 fn hold(facts: &Facts, blocker: Blocker, settings: &Settings) -> Hold {
-    let warning = of_boot(&facts.machine, others(facts))
-        .map(|_| " Do not reboot this machine, which has staged it.");
+    let warning = if of_boot(&facts.machine, others(facts)).is_some() {
+        " Do not reboot this machine, which has staged it."
+    } else {
+        ""
+    };
     let remedy = if blocker.consent.is_some() {
         REVERT
     } else {
@@ -256,8 +287,7 @@ fn hold(facts: &Facts, blocker: Blocker, settings: &Settings) -> Hold {
     };
     let text = format!(
         "{}, so this machine waits.{} {remedy}",
-        blocker.cause,
-        warning.unwrap_or_default()
+        blocker.cause, warning
     );
     Hold {
         awaits: Vec::from_iter(blocker.consent),

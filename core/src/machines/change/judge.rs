@@ -1,4 +1,5 @@
-//! Judges the last change of a machine after a reading. What was not read leaves the state as it is.
+//! Judges the last change of a machine after a reading. Missing information never changes its
+//! state.
 
 use super::blame::{has_staged_edit, has_stayed_healthy, is_blamed, is_down};
 use super::contact::{Arrival, Contact};
@@ -80,7 +81,7 @@ impl ReadTransition {
     }
 }
 
-/// The rules, in the order in which they apply.
+/// Picks the transition. The first rule that applies wins, so their order matters.
 fn choose(
     last: &LastChange,
     seen: &Observation<'_>,
@@ -111,7 +112,7 @@ fn choose(
         return ReadTransition::Unchanged;
     };
 
-    // `None` if the objects were not rendered.
+    // Whether the objects still have the change; `None` if they were not rendered.
     let is_declared = || {
         let declared = seen.declared?;
         Some(
@@ -310,7 +311,8 @@ fn record_in(
                 describe_failure(failure, last, &patches, seen.declared, seen.cause(failure));
             Some(Verdict::Failed { failure, message })
         }
-        // As `Corrected`, the parts that the objects still have would bring the hold back.
+        // Keep the verdict `CorrectedInPart`. Under the verdict `Corrected`, the parts that the
+        // objects still have would bring the hold back.
         ChangeState::Released(Release::Corrected)
             if last.record.verdict() == Some(&Verdict::CorrectedInPart)
                 && last.unproven().is_some() =>
@@ -327,6 +329,7 @@ fn record_in(
     }
 }
 
+/// Returns the stored change, updated for its new state and for what the reading shows.
 fn change_in(state: ChangeState, stored: &Unproven, seen: &Observation<'_>) -> Unproven {
     let mut change = stored.clone();
     change.is_undone = state == ChangeState::Failed(Failure::Undone);

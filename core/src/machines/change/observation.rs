@@ -5,6 +5,7 @@ use super::defects;
 use super::reboot::next_hash;
 use super::text::try_again;
 use super::tries::running_hash;
+use crate::MachineExt as _;
 use crate::common::time::elapsed;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::{Failure, Stamp};
@@ -28,7 +29,7 @@ pub(super) struct Observation<'a> {
 
     /// The running configuration, compared with the rendered one.
     pub(super) compared: Compared<'a>,
-    /// Whether that difference takes effect only at a boot.
+    /// Whether the difference between the two configurations takes effect only at a boot.
     pub(super) needs_reboot: bool,
     /// The hash of the configuration that Ichor has last applied or found.
     pub(super) applied_hash: Option<&'a str>,
@@ -54,20 +55,23 @@ pub(super) struct Observation<'a> {
 /// The result of comparing the running configuration with the rendered one.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Compared<'a> {
-    /// One of the two is not available, or the machine waits for its turn.
+    /// A configuration is not available, or the machine waits for its turn.
     Unknown,
-    /// They were equal, and neither has changed since then.
+    /// The configurations were equal, and neither has changed since then.
     Unchanged,
-    /// They were compared just now. The update may have no differences.
+    /// The configurations were compared just now. The update may have no differences.
     Now(&'a Update),
 }
 
 /// Whether a request that has not failed acts on the machine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Awaited {
+    /// No request acts on the machine, or the request has failed.
     No,
     /// The reboot policy has the machine in progress, but has not sent the reboot yet.
     BeforePolicyReboot,
+    /// Any other operation or reclaim acts on the machine, or the reboot policy has sent the
+    /// reboot.
     ByRequest,
 }
 
@@ -87,7 +91,6 @@ impl<'a> Observation<'a> {
         } else {
             Awaited::ByRequest
         };
-        let status = facts.machine.status.as_ref();
         Self {
             stamp: facts.stamp(),
             contact: Contact::of(facts),
@@ -96,7 +99,7 @@ impl<'a> Observation<'a> {
             awaited,
             compared,
             needs_reboot: upkeep.is_some_and(|upkeep| upkeep.effect() == Effect::Reboot),
-            applied_hash: status.and_then(|status| status.applied_hash.as_deref()),
+            applied_hash: facts.machine.applied_hash(),
             running_hash: running_hash(facts),
             next_hash: next_hash(facts),
             declared: facts.declared(),
@@ -131,8 +134,8 @@ impl<'a> Observation<'a> {
     }
 }
 
-/// Returns since when the condition `Healthy` has had this status. If it has another one, or if the
-/// machine was powered off, the current reading is the first that counts.
+/// Returns since when the condition `Healthy` has had this status. Returns the current time if the
+/// condition has another status, or if the machine was powered off.
 fn health_since(facts: &Facts, status: &str) -> Timestamp {
     match health(&facts.machine) {
         Some(healthy) if healthy.status == status && !is_powered_off(&facts.machine) => {

@@ -1,6 +1,9 @@
-//! Keeps `status.reboot`: the configuration that a machine has staged, and the progress of the operation that reboots it for that.
+//! Maintains `status.reboot`, which records the configuration that a machine has staged, and the
+//! progress of the operation that reboots the machine into it.
 //!
-//! Releases up to 0.3.0 have rebooted machines without an operation. Such an inherited record keeps others waiting until the machine is back.
+//! Ichor 0.3.0 and earlier rebooted machines without an operation. A record that such a release
+//! left behind is called an inherited reboot. It keeps other machines waiting until the machine is
+//! back.
 
 use super::tries::running_hash;
 use crate::cluster::disruption::Transition;
@@ -9,45 +12,50 @@ use crate::last_change::{
     LastChange, has_inherited_reboot, is_active, may_have_inherited_reboot, reboot_record,
     staged_hash,
 };
-use crate::machines::RebootProgress;
-use crate::machines::Settings;
-use crate::machines::facts::Facts;
-use crate::machines::facts::Trial;
+use crate::machines::{Facts, RebootProgress, Settings, Trial};
 use ichor_crds::{RebootRecord, TalosMachine};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 /// Returns the hash of the configuration that Ichor sent for the next boot.
-pub(crate) fn recorded(facts: &Facts) -> Option<&str> {
+pub(crate) fn recorded_hash(facts: &Facts) -> Option<&str> {
     staged_hash(&facts.machine)
 }
 
-/// Returns the hash of the configuration for the next boot. Talos 1.9 does not return it, so the record stands in.
+/// Returns the hash of the configuration for the next boot. If Talos has not returned it, as Talos
+/// 1.9 never does, this falls back to the recorded hash, and then to the running configuration.
 pub(crate) fn next_hash(facts: &Facts) -> Option<&str> {
-    let read = facts
+    facts
         .upkeep
         .as_ref()
-        .and_then(|upkeep| upkeep.staged.as_deref());
-    read.or(recorded(facts)).or(running_hash(facts))
+        .and_then(|upkeep| upkeep.staged.as_deref())
+        .or(recorded_hash(facts))
+        .or(running_hash(facts))
 }
 
-/// Returns the time of the last step of a reboot.
+/// Returns the time of the latest step of a reboot in progress: the request, or else the start of
+/// the drain.
 pub fn reboot_since(machine: &TalosMachine) -> Option<Timestamp> {
     let record = reboot_record(machine).filter(|record| is_active(record))?;
-    let at = record.recorded_at.as_ref();
-    at.or(record.drain_started_at.as_ref()).map(|at| at.0)
+    record
+        .recorded_at
+        .as_ref()
+        .or(record.drain_started_at.as_ref())
+        .map(|time| time.0)
 }
 
+/// Whether a reboot was requested, and the machine has had another boot ID since.
 fn has_rebooted(record: &RebootRecord, facts: &Facts) -> bool {
     let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
     record.recorded_at.is_some() && boot.is_some_and(|boot| Some(boot) != record.boot_id.as_ref())
 }
 
-/// Whether a reboot was requested on this boot. It is not requested again [at-most-once].
+/// Whether a reboot was already requested on the current boot. Ichor never requests it twice
+/// [at-most-once].
 pub(crate) fn was_requested(facts: &Facts) -> bool {
     reboot_record(&facts.machine)
-        .is_some_and(|it| it.recorded_at.is_some() && !has_rebooted(it, facts))
+        .is_some_and(|record| record.recorded_at.is_some() && !has_rebooted(record, facts))
 }
 
 /// Whether the machine is rebooting at Ichor's request, and is not overdue.
@@ -63,7 +71,8 @@ pub(crate) fn has_inherited(facts: &Facts) -> bool {
     has_inherited_reboot(&facts.machine)
 }
 
-/// Whether an inherited reboot goes on: the machine has yet to stop, to come back, or to pass its trial [dead-machines-do-not-block].
+/// Whether an inherited reboot is still in progress: the machine has yet to stop, to come back, or
+/// to pass its trial. An overdue reboot no longer counts [dead-machines-do-not-block].
 pub(crate) fn awaits_inherited(facts: &Facts, settings: &Settings) -> bool {
     let has_ended = match facts.running() {
         Some(_) if was_requested(facts) => facts.ages.reboot >= settings.observe,
@@ -73,7 +82,11 @@ pub(crate) fn awaits_inherited(facts: &Facts, settings: &Settings) -> bool {
     has_inherited(facts) && !has_ended && facts.ages.reboot < settings.overdue
 }
 
-/// Repeats the progress of the operation in the record, or ends that. The machine is due only if [`note_staged`] says so again.
+/// Copies the progress of the reboot policy's operation into the record, or clears the progress
+/// when no reboot is under way.
+///
+/// This always clears `automatic`, which lets the reboot policy reboot the machine. A reconcile
+/// that finds the change still staged and due sets it again afterwards.
 pub(crate) fn note_progress(last: &mut LastChange, facts: &Facts, settings: &Settings) {
     let Some(record) = &mut last.reboot else {
         return;
@@ -101,7 +114,8 @@ pub(crate) fn note_progress(last: &mut LastChange, facts: &Facts, settings: &Set
     }
 }
 
-/// Records the configuration for the next boot. `boot` is the one on which the machine has accepted it.
+/// Records the configuration for the next boot. `boot` is the ID of the boot on which Talos has
+/// accepted it, or `None` before the call.
 pub(crate) fn note_staged(last: &mut LastChange, facts: &Facts, hash: &str, boot: Option<String>) {
     let change = staged_change(facts, hash);
     let record = last.reboot.get_or_insert_default();
@@ -115,17 +129,20 @@ pub(crate) fn note_staged(last: &mut LastChange, facts: &Facts, hash: &str, boot
     record.automatic = None;
 }
 
-/// Returns the ID of the change that has led to a configuration. An edit that leaves the configuration as it is staged is no new change.
+/// Returns the ID of the change behind the configuration with this hash. If that configuration is
+/// staged already, the recorded ID stays, because an edit that does not alter it is no new change.
 pub(crate) fn staged_change(facts: &Facts, hash: &str) -> Option<String> {
-    let same = reboot_record(&facts.machine).filter(|it| it.config_hash.as_deref() == Some(hash));
     let new = facts.update().map(Update::id);
-    same.and_then(|it| it.change.clone()).or(new)
+    reboot_record(&facts.machine)
+        .filter(|record| record.config_hash.as_deref() == Some(hash))
+        .and_then(|record| record.change.clone())
+        .or(new)
 }
 
 /// Records that no configuration is staged for the next boot.
 pub(crate) fn unstage(last: &mut LastChange) {
     last.reboot
-        .take_if(|it| !is_active(it) && it.recorded_at.is_none());
+        .take_if(|record| !is_active(record) && record.recorded_at.is_none());
     if let Some(record) = &mut last.reboot {
         record.config_hash = None;
         record.change = None;
@@ -141,10 +158,12 @@ pub(crate) fn postpone(last: &mut LastChange) {
 }
 
 impl Transition for TalosMachine {
-    /// Returns the cluster during an inherited reboot.
+    /// Returns the name of the machine's cluster if the machine has an inherited reboot.
     fn cluster(&self) -> Option<String> {
-        let is_away = has_inherited_reboot(self);
-        let cluster = self.spec.cluster_ref.as_ref().filter(|_| is_away)?;
+        if !has_inherited_reboot(self) {
+            return None;
+        }
+        let cluster = self.spec.cluster_ref.as_ref()?;
         Some(cluster.name.clone())
     }
 

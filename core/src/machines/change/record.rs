@@ -1,4 +1,5 @@
-//! Calls `judge` and `on_send` with the facts of a reconcile, and writes their records into statuses.
+//! Runs `judge` and `on_send` on the facts of a reconcile, and writes the resulting records into
+//! the machine's status.
 
 use super::defects::write_baseline;
 use super::judge::judge;
@@ -49,8 +50,9 @@ pub(crate) fn record_update(
     });
     LastChange::edit(&mut announced, |last| {
         last.record = sent.before;
-        // The reading may have ended an earlier failed try. Beside that try, the new record would
-        // look undone, and the rollout would let the next machine go.
+        // The reading may have removed the record of an earlier failed try, so copy that removal.
+        // Next to the failed try, the new record would look undone, and the rollout would let the
+        // next machine go.
         last.tried = tried;
     });
     announced

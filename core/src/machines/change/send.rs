@@ -13,11 +13,11 @@ use std::time::Duration;
 /// The configuration that a machine is about to get.
 #[derive(Clone, Copy, Debug)]
 pub(crate) enum Call<'a> {
-    /// Its first one, in maintenance mode.
+    /// The first configuration, for a machine in maintenance mode.
     First,
-    /// The one that it runs, which replaces the staged one.
+    /// The running configuration, sent again to replace the staged one.
     Unstage,
-    /// A changed one.
+    /// A changed configuration.
     Update(&'a Update, Mode),
 }
 
@@ -88,8 +88,8 @@ pub(super) fn on_send(
     };
     let judgement = judge(last, seen, trial, settle);
     let earlier = match &judgement.record.change {
-        // Whole sections do not show what an update reverts. If they have not arrived, the update
-        // has all that the machine will get.
+        // A record of whole sections has no values, so it cannot show what an update reverts. If
+        // that change has not arrived, drop it: the update has all that the machine will get.
         Some(Unproven {
             content: Content::Sections { .. },
             ..
@@ -145,9 +145,9 @@ struct Sending<'a> {
     mode: Mode,
     /// The record after the reading.
     judged: Record,
-    /// The failure in that record.
+    /// The failure in `judged`, if the change has failed.
     failure: Option<Failure>,
-    /// The content in that record.
+    /// The parts of the earlier change in `judged`.
     earlier: Content,
 }
 
@@ -220,8 +220,9 @@ impl Sending<'_> {
         }
     }
 
-    /// Only what replaces an edited part joins the record. A broken machine says nothing about
-    /// other settings, and they would be held on all other machines.
+    /// Keeps the verdict, and adds to the record only the values that replace its edited parts. A
+    /// machine that is broken anyway proves nothing about the update's other settings, and
+    /// recording them would hold them on all other machines.
     fn beside_failure(&self) -> Sent {
         // The verdict is stored before the call. If the process were killed in between, the next
         // one would wait for the trial of this update before it judges, and other machines could
@@ -315,8 +316,9 @@ impl Sending<'_> {
         };
         if self.mode == Mode::Stage {
             change.staged_on = self.seen.contact.boot_id().map(str::to_owned);
-            // A staged change passes here in each reconcile, and keeps its time. A new time would
-            // end its `tryAgain`, and would cause a write each time.
+            // This runs in every reconcile of a staged change, which must keep its first time. A
+            // new time would invalidate an accepted `tryAgain`, and would cause a write in each
+            // reconcile.
             if let Some(staged) = &self.judged.change
                 && staged.staged_on == change.staged_on
                 && staged.content.has_same_entries(&change.content)

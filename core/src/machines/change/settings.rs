@@ -1,5 +1,9 @@
-//! Records the settings of a machine that Ichor or an older Talos does not know [keep-unknown-documents]. A release of Ichor that has learned one of
-//! them would see it as a difference, so it is removed only with an acceptance [corrections-wait].
+//! Maintains `status.settings`, which lists the settings of a machine that Ichor or an older Talos
+//! does not know.
+//!
+//! Ichor leaves unknown settings on the machine [keep-unknown-documents]. A later release that
+//! knows such a setting would see it as a difference, and remove it. The record lets that release
+//! ask for an acceptance first [corrections-wait].
 
 use crate::config::configuration::Update;
 use crate::machines::facts::{Facts, configures_machines};
@@ -12,10 +16,11 @@ use std::collections::BTreeSet;
 const LISTED_MAX: usize = 64;
 /// Maximum length of a path in the status.
 const PATH_MAX: usize = 256;
-/// The newest minor version of Talos that the releases without this record knew.
+/// The newest minor version of Talos that Ichor knew before it had `status.settings`. To those
+/// releases, the settings of later versions were unknown.
 const KNOWN_WITHOUT_RECORD: usize = 14;
 
-/// Returns the record for a machine with this configuration that has none yet.
+/// Returns the record for a machine that runs `config` and has no record yet.
 pub fn first_settings_record(config: &Config) -> SettingsRecord {
     let unknown = config.unknown_settings().into_iter();
     let newer = config.newer_settings();
@@ -31,6 +36,7 @@ pub fn first_settings_record(config: &Config) -> SettingsRecord {
     }
 }
 
+/// Sorts and deduplicates paths, and cuts them to the limits of the status.
 fn listed(paths: impl Iterator<Item = String>) -> Vec<String> {
     let paths: BTreeSet<String> = paths.map(|path| bounded(&path, PATH_MAX)).collect();
     paths.into_iter().take(LISTED_MAX).collect()
@@ -40,30 +46,44 @@ fn listed(paths: impl Iterator<Item = String>) -> Vec<String> {
 pub(crate) fn record(facts: &Facts) -> Option<SettingsRecord> {
     let configuration = facts.running()?.configuration.as_ref()?;
     let mut record = configuration.settings.as_deref()?.clone();
-    let status = facts.machine.status.as_ref();
-    if let Some(stored) = status.and_then(|status| status.settings.as_deref()) {
-        let former = stored.unknown.iter().chain(&stored.formerly_unknown);
-        let former = former.filter(|path| !record.unknown.contains(path));
-        record.formerly_unknown = listed(former.cloned());
+    if let Some(status) = &facts.machine.status
+        && let Some(stored) = &status.settings
+    {
+        let now_known = stored
+            .unknown
+            .iter()
+            .chain(&stored.formerly_unknown)
+            .filter(|path| !record.unknown.contains(path));
+        record.formerly_unknown = listed(now_known.cloned());
     }
-    let matches = facts.upkeep.iter().any(|it| it.converged().is_some());
+    let is_converged = facts
+        .upkeep
+        .iter()
+        .any(|upkeep| upkeep.converged().is_some());
     let is_only_watched = facts
         .cluster
         .as_ref()
-        .is_ok_and(|it| !configures_machines(it));
-    if matches || is_only_watched {
+        .is_ok_and(|cluster| !configures_machines(cluster));
+    if is_converged || is_only_watched {
         record.formerly_unknown.clear();
     }
     Some(record)
 }
 
-/// Returns the differences that remove what an earlier release has kept because it did not know it.
+/// Returns the differences that would remove a setting which an earlier release of Ichor did not
+/// know, and therefore left on the machine.
 pub(crate) fn learned<'a>(facts: &Facts, update: &'a Update) -> Vec<&'a Difference> {
-    let former = record(facts).map(|record| record.formerly_unknown);
-    let removed = update.differences.iter().filter(|it| it.rendered.is_none());
-    let is_former = |difference: &&Difference| {
-        let mut former = former.iter().flatten();
-        former.any(|setting| is_in_setting(&difference.path, setting))
-    };
-    removed.filter(is_former).collect()
+    let formerly_unknown = record(facts)
+        .map(|record| record.formerly_unknown)
+        .unwrap_or_default();
+    update
+        .differences
+        .iter()
+        .filter(|difference| difference.rendered.is_none())
+        .filter(|difference| {
+            formerly_unknown
+                .iter()
+                .any(|setting| is_in_setting(&difference.path, setting))
+        })
+        .collect()
 }

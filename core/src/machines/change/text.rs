@@ -12,8 +12,8 @@ use kube::ResourceExt as _;
 pub(super) const REVERT: &str =
     "Revert or correct all of the change, or accept tryAgain if it is not the cause";
 
-/// Returns the acceptance that releases the last change of a machine. The next attempt has another
-/// time, and so needs another acceptance.
+/// Returns the `tryAgain` entry that releases the last change of a machine. Its value is the time
+/// of the change, so each new attempt needs a new acceptance.
 pub(super) fn try_again(machine: &TalosMachine) -> Option<RiskyChange> {
     let unproven = LastChange::of(machine).record.change?;
     let recorded_at = unproven.recorded_at?;

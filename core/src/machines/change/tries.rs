@@ -1,6 +1,10 @@
-//! Determines the state of a machine's try from `status.networkTry` [try-network-changes]
-//! [try-the-only-api-server].
+//! Decides which changes need a try, and reads the state of a try from `status.networkTry`.
+//!
+//! A try is a configuration that is sent in Talos's try mode, so Talos reverts it unless Ichor
+//! confirms it in time. It protects changes of the network [try-network-changes], and of the API
+//! server and the kubelet of the only control plane [try-the-only-api-server].
 
+use crate::MachineExt as _;
 use crate::cluster::runs_ichor;
 use crate::config::configuration::Update;
 use crate::config::risks::{change, is_of_network_or_api_server};
@@ -19,11 +23,12 @@ use ichor_crds::{Acceptance, NodeAddress, RiskyChange, TalosMachine};
 use ichor_machineconfig::{Effect, Part};
 use std::time::Duration;
 
-/// The cause of a failed try. Ichor cannot tell whether the change or something else prevented the connection.
+/// The message for a failed try. It is vague because Ichor cannot tell whether the change or
+/// something else prevented the connection.
 pub(crate) const NOT_CONFIRMED: &str =
     "Ichor could not confirm a change of the network on a new connection in time";
 
-/// The starts of the paths of the settings that restart the kubelet, or containerd below it.
+/// Path prefixes of the settings that restart the kubelet, or the containerd that it depends on.
 const KUBELET_PATHS: [&str; 11] = [
     "machine.baseRuntimeSpecOverrides",
     FILES,
@@ -37,7 +42,8 @@ const KUBELET_PATHS: [&str; 11] = [
     "KubeNodeConfig: skipNodeRegistration",
     "KubeNodeConfig: taints",
 ];
-/// Of all files, Talos applies only containerd's customization without a reboot, and only since 1.14.
+/// The path of the machine's files. Only containerd's customization file takes effect without a
+/// reboot, and only since Talos 1.14.
 const FILES: &str = "machine.files";
 /// Time after which a kubelet that is not ready counts as broken.
 const KUBELET_START: Duration = Duration::from_secs(90);
@@ -47,27 +53,31 @@ pub fn tries_api_server(machine: &TalosMachine) -> bool {
     try_record(machine).is_some_and(|record| record.api_server == Some(true))
 }
 
-/// Whether the last try of the machine needs a kubelet that works with new settings.
+/// Whether the last try of the machine has changed the kubelet of the only control plane.
 pub fn tries_kubelet(machine: &TalosMachine) -> bool {
     try_record(machine).is_some_and(|record| record.api_server.is_some())
         && changes_kubelet(&last_change(machine))
 }
 
-/// Whether a change could stop the only API server of the cluster in which Ichor runs. Ichor could not repair that.
+/// Whether a change could stop the only API server of the cluster in which Ichor runs. Ichor could
+/// not repair that.
 pub(crate) fn risks_only_api_server(facts: &Facts, update: &Update) -> bool {
     is_only_control_plane(facts) && !update.risks.api_server.is_empty()
 }
 
-/// Whether a change could stop the kubelet of that control plane. The webhook and DNS would lose their endpoints, so no revert could arrive.
+/// Whether a change could stop the kubelet of the only control plane of the cluster in which Ichor
+/// runs. The webhook and DNS would lose their endpoints, so nobody could store a revert.
 ///
-/// Talos must not undo a repair that works only in part. But for a while after a boot or a rollback, a good kubelet is not ready, either.
+/// The repair of a broken kubelet is exempt, because Talos must not undo a repair that works only
+/// in part. A kubelet counts as broken only after `KUBELET_START`, because a good one is also not
+/// ready for a while after a boot or a rollback.
 pub(crate) fn risks_only_kubelet(facts: &Facts, update: &Update) -> bool {
     let has_live_file = update.differences.iter().any(|difference| {
         difference.path.starts_with(FILES) && difference.effect == Effect::Immediate
     });
-    let restarts_it =
+    let restarts_kubelet =
         |part: &Part| is_of_kubelet(&part.path) && (has_live_file || !part.path.starts_with(FILES));
-    if !is_only_control_plane(facts) || !update.parts.iter().any(restarts_it) {
+    if !is_only_control_plane(facts) || !update.parts.iter().any(restarts_kubelet) {
         return false;
     }
     let is_down = facts.running().is_some_and(|seen| {
@@ -80,7 +90,7 @@ pub(crate) fn risks_only_kubelet(facts: &Facts, update: &Update) -> bool {
     let last = last_change(&facts.machine);
     let was_undone = !last.missing_before(update).paths().is_empty();
     let is_repair = is_down && !was_undone && facts.ages.stopped >= KUBELET_START;
-    // A revert of the last change leaves no part, and is never undone.
+    // A revert cancels out the last change, so it is not tried, and Talos never undoes it.
     !is_repair && changes_kubelet(&last.followed_by(update))
 }
 
@@ -109,8 +119,9 @@ fn is_of_kubelet(path: &str) -> bool {
     KUBELET_PATHS.iter().any(|start| path.starts_with(start))
 }
 
+/// Whether the machine is the only control plane of the cluster in which Ichor runs.
 pub(super) fn is_only_control_plane(facts: &Facts) -> bool {
-    // One that was only approved serves nothing yet.
+    // A control plane that is approved but has not joined serves nothing yet, so it does not count.
     let is_only = !facts
         .others
         .control_planes
@@ -124,15 +135,21 @@ pub fn tried_address(machine: &TalosMachine) -> Option<NodeAddress> {
     try_record(machine)?.address.as_deref()?.parse().ok()
 }
 
-/// Whether the status may be older than a try of the machine, so that it must be read from the API server [read-live-before-acting].
+/// Whether the cached status may lack the record of a try, so that the machine must be read from
+/// the API server [read-live-before-acting]. The sign of this is a running configuration that
+/// differs from the last applied one, or from the one for the next boot.
 pub fn may_miss_try(facts: &Facts) -> bool {
-    let Some(upkeep) = facts.upkeep.as_ref().filter(|it| it.update().is_some()) else {
+    let Some(upkeep) = facts
+        .upkeep
+        .as_ref()
+        .filter(|upkeep| upkeep.update().is_some())
+    else {
         return false;
     };
-    let status = facts.machine.status.as_ref();
-    let applied = status.and_then(|status| status.applied_hash.as_deref());
+    let running = running_hash(facts);
+    let applied = facts.machine.applied_hash();
     let saved = upkeep.staged.as_deref().or(applied);
-    [applied, saved] != [running_hash(facts); 2]
+    applied != running || saved != running
 }
 
 /// Returns the hash of the configuration that the machine runs.
@@ -140,43 +157,49 @@ pub(crate) fn running_hash(facts: &Facts) -> Option<&str> {
     Some(&facts.running()?.configuration.as_ref()?.hash)
 }
 
-/// Whether the machine runs the configuration of its try. If the rollback was cancelled, it does so even after the deadline.
+/// Whether the machine runs the configuration of its try. If the rollback was cancelled, it does so
+/// even after the deadline.
 pub(crate) fn runs_tried(facts: &Facts) -> bool {
     let is_own = facts
         .identity()
-        .is_some_and(|it| is_same(&facts.machine, it));
-    let tried = try_record(&facts.machine).and_then(|it| it.config_hash.as_deref());
+        .is_some_and(|identity| is_same(&facts.machine, identity));
+    let tried = try_record(&facts.machine).and_then(|record| record.config_hash.as_deref());
     is_own && tried.is_some() && tried == running_hash(facts)
 }
 
-/// Whether the machine gets nothing but the confirmation of its try. A wiped machine has nothing to confirm.
+/// Whether the machine has an open try, during which it gets no call except the confirmation. The
+/// try of a wiped machine is over, because there is nothing left to confirm.
 pub(crate) fn is_open(facts: &Facts) -> bool {
     let is_wiped = matches!(facts.reading, Reading::Maintenance(_))
         && facts
             .identity()
-            .is_some_and(|it| is_same(&facts.machine, it));
+            .is_some_and(|identity| is_same(&facts.machine, identity));
     runs_tried(facts) || (is_trying(&facts.machine) && !is_wiped)
 }
 
-/// Returns the acceptance that a change needs because the same one has failed. Ichor does not try it again by itself.
+/// Returns the `tryAgain` entry that an update needs if a try of the same network settings has
+/// failed. Ichor never repeats such a try by itself.
 pub(crate) fn same_failed_try(facts: &Facts, update: &Update) -> Option<RiskyChange> {
     let record = try_record(&facts.machine)?;
-    let at = record.recorded_at.as_ref()?.0.to_string();
+    let recorded_at = record.recorded_at.as_ref()?.0.to_string();
     let is_same = update.risks.network.is_some() && record.network_hash == update.risks.network;
-    is_same.then(|| change(Acceptance::TRY_AGAIN, &at, None))
+    is_same.then(|| change(Acceptance::TRY_AGAIN, &recorded_at, None))
 }
 
 /// Whether the objects no longer ask for the change whose try has failed.
 pub(crate) fn is_given_up(facts: &Facts) -> bool {
-    let comparison = facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison);
-    match comparison.filter(|_| facts.objects.edits_end_in.is_none()) {
+    if facts.objects.edits_end_in.is_some() {
+        return false;
+    }
+    match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
         Some(Comparison::Unchanged) => true,
         Some(Comparison::Update(update)) => same_failed_try(facts, update).is_none(),
         _ => false,
     }
 }
 
-/// `CurrentConfigUnavailable` for a machine that does not answer after the deadline.
+/// Returns the hold `CurrentConfigUnavailable` for a machine that still does not respond after the
+/// deadline of a network try.
 pub(crate) fn lost(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let Reading::Failed(failure) = &facts.reading else {
         return None;
@@ -187,6 +210,7 @@ pub(crate) fn lost(facts: &Facts, settings: &Settings) -> Option<Hold> {
     );
     let hold = Hold::time(reason::CURRENT_CONFIG_UNAVAILABLE, text, settings.recheck);
     let is_silent = matches!(failure.cause, Cause::Unreachable | Cause::NotReady);
-    let changed_network = try_record(&facts.machine).is_some_and(|it| it.network_hash.is_some());
+    let changed_network =
+        try_record(&facts.machine).is_some_and(|record| record.network_hash.is_some());
     (is_silent && changed_network && has_failed_try(&facts.machine)).then_some(hold)
 }

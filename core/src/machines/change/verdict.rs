@@ -1,4 +1,4 @@
-//! Answers the questions of the other rules about a machine's last change. Nothing here alters it.
+//! Read-only queries about a machine's last change, for the rules in other modules.
 
 use super::contact::{Arrival, Contact, arrival};
 use super::observation::Observation;
@@ -47,8 +47,8 @@ pub(crate) fn repeats_undone(facts: &Facts, update: &Update) -> bool {
     let Some(content) = unproven_content(&facts.machine) else {
         return false;
     };
-    // A staged edit has left two values of a setting in the record. While the objects have one of
-    // them, the other one must not look like a further edit.
+    // After a staged edit, the record may have two values for one setting. While the objects have
+    // one of these values, the absence of the other must not look like a further edit.
     let rest = content.rest_in(&update.rendered);
     let content = content.with_edits(&update.rendered, |part| {
         rest.parts().iter().any(|kept| kept.place == part.place)
@@ -57,8 +57,8 @@ pub(crate) fn repeats_undone(facts: &Facts, update: &Update) -> bool {
         .upkeep
         .iter()
         .any(|upkeep| upkeep.effect() == Effect::Immediate);
-    // The edit of a label must not take down the only control plane again. There, only the edit of
-    // a setting that is sent in try mode counts.
+    // On the only control plane, an edit counts only if its setting is sent in try mode. Otherwise,
+    // editing a harmless part, such as a label, would send the part that took it down again.
     let is_edited = content
         .missing_before(update)
         .edited_paths(&update.rendered)

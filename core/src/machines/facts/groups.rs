@@ -12,10 +12,10 @@ use std::time::Duration;
 /// The result of a read or a render that only some reconciles need.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Fetched<T> {
-    /// No rule has asked for it.
+    /// No rule has asked for the value.
     #[default]
     NotNeeded,
-    /// It was needed, but is not available.
+    /// The value was needed, but the read or the render has failed.
     Failed,
     /// The result.
     Found(T),
@@ -53,11 +53,12 @@ pub enum FirstRender {
 /// The other approved machines that matter for a machine.
 #[derive(Clone, Debug, Default)]
 pub struct Others {
-    /// Those that may have its UUID, its host name or one of its addresses.
+    /// The machines that may share its UUID, its host name or one of its addresses.
     pub rivals: Vec<Stored>,
-    /// The control planes of its cluster.
+    /// The other control planes of the machine's cluster.
     pub control_planes: Vec<Stored>,
-    /// Those of its cluster whose change has failed or is being tried. The gate must see them.
+    /// The machines of the cluster whose change has failed or is being tried. The gate checks each
+    /// change against them.
     pub unsettled: Vec<Stored>,
 }
 
@@ -86,33 +87,35 @@ impl fmt::Display for Actor {
 pub struct Requests {
     /// The request that acts on the machine.
     pub actor: Option<Actor>,
-    /// Whether there is such a request, and it has not failed.
+    /// Whether there is an `actor`, and it has not failed.
     pub is_awaited: bool,
-    /// The boot on which that request has rebooted the machine, if it is a reboot. Afterwards, the
-    /// request only waits for the machine's health.
+    /// If the `actor` is a reboot, the ID of the boot on which it sent the reboot. Once the boot ID
+    /// differs, the request only waits for the machine to become healthy.
     pub rebooted_on: Option<String>,
     /// Whether a completed power-off has ended the boot in the machine's status.
     pub was_powered_off: bool,
-    /// Where the reboot policy stands for the machine.
+    /// How far the reboot policy has got with the machine.
     pub policy_reboot: RebootProgress,
     /// Whether the machine replaces another control plane (`replaceControlPlane`).
     pub replaces: bool,
-    /// Whether a restore waits for the cluster's endpoint, which a change of this machine may repair.
+    /// Whether a restore waits for the cluster's endpoint, which a change of this machine may
+    /// repair.
     pub restore_awaits_endpoint: bool,
-    /// The operation that has another control plane in progress.
+    /// The name of an operation that is working on another control plane.
     pub operation_beside: Option<String>,
 }
 
 /// What the patches, storages and secrets of a machine's cluster declare.
 #[derive(Clone, Debug, Default)]
 pub struct Declarations {
-    /// The time for which more objects of a commit may arrive. `None` if the edits have stopped.
+    /// How long to wait for more objects of the current commit. `None` if the edits have stopped.
     pub edits_end_in: Option<Duration>,
     /// The number of patches and storages.
     pub count: Count,
     /// The first configuration of the machine.
     pub first: FirstRender,
-    /// The configuration for a machine whose change has failed, and that cannot be compared.
+    /// The rendered configuration of a machine whose change has failed, if the machine's own
+    /// configuration could not be compared. It shows whether the change was corrected.
     pub uncompared: Fetched<Rendered>,
     /// The patches that have parts of the machine's failed change.
     pub failed_patches: Fetched<Vec<String>>,
@@ -122,20 +125,21 @@ pub struct Declarations {
     pub keys: Option<String>,
 }
 
-/// For how long this process has known something. A restart of Ichor starts each time again.
+/// For how long this process has known certain states of a machine. The timers are in memory, so
+/// they start again when Ichor restarts.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Ages {
-    /// The time in the machine's `status.appliedAt`.
+    /// Time since this process first saw the machine's current `status.appliedAt`.
     pub applied: Duration,
-    /// The time in the cluster's `status.bootstrap`.
+    /// Time since this process first saw the cluster's unfinished `status.bootstrap`.
     pub bootstrap: Duration,
-    /// That the machine responds without being healthy.
+    /// For how long the machine has been responding without being healthy.
     pub stopped: Duration,
-    /// The latest step of the machine's reboot.
+    /// Time since the latest step of the machine's reboot.
     pub reboot: Duration,
-    /// The machine's try, at the moment when Ichor dialled the machine.
+    /// The age of the machine's try, measured before Ichor connected to the machine.
     pub tried: Duration,
-    /// That not all volumes work, since the machine's last boot or change.
+    /// For how long some volume has not worked, counted from the last boot or change at most.
     pub volumes_unready: Duration,
 }
 
@@ -143,17 +147,17 @@ pub struct Ages {
 /// its own, so `None` always means that the check was not needed.
 #[derive(Clone, Debug, Default)]
 pub struct ExtraChecks {
-    /// What the name servers and time servers do after a change of them.
+    /// Whether the name servers and time servers respond after a change of them.
     pub servers: Option<Servers>,
     /// What the log of Talos's controllers says.
     pub controller_log: ControllerLog,
-    /// What the name servers do, before and during the trial of a change of them.
+    /// Whether the name servers respond, before and during the trial of a change of them.
     pub name_servers: NameServers,
     /// Whether the machine has the links of its configuration.
     pub links: Fetched<Links>,
-    /// What the subnets in its configuration select.
+    /// Whether the subnets in the machine's configuration select any of its addresses.
     pub subnets: Option<Subnets>,
-    /// The state of its declared volumes.
+    /// The state of the machine's declared volumes.
     pub volumes: Option<Volumes>,
     /// Evidence of etcd in the cluster, before a Bootstrap.
     pub evidence: Fetched<Evidence>,

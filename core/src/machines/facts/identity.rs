@@ -11,24 +11,30 @@ pub fn is_same(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
     compare(&machine.spec.identity, seen) == IdentityMatch::Same
 }
 
-/// A handwritten TalosMachine may have only the UUID. That is enough if no other board has it. A board may report its UUID in either
-/// byte order [accept-both-byte-orders].
+/// Compares the identity in a spec with the one that a machine reports.
+///
+/// The UUIDs may differ in their byte order [accept-both-byte-orders]. A handwritten TalosMachine
+/// may have only the UUID, which is enough unless it is a placeholder that other boards report too.
 pub(crate) fn compare(own: &MachineIdentity, seen: &MachineIdentity) -> IdentityMatch {
-    let uuids = own.system_uuid().zip(seen.system_uuid());
-    let Some((uuid, _)) = uuids.filter(|(own, seen)| own.same_board(*seen)) else {
+    let (Some(uuid), Some(seen_uuid)) = (own.system_uuid(), seen.system_uuid()) else {
         return IdentityMatch::Different;
     };
+    if !uuid.same_board(seen_uuid) {
+        return IdentityMatch::Different;
+    }
     if own.serial.is_empty() && own.macs.is_empty() && uuid.is_distinctive() {
         return IdentityMatch::Same;
     }
+    // The UUIDs match, possibly in different byte orders, so compare only the other fields.
     own.compare(&MachineIdentity {
         uuid: own.uuid.clone(),
         ..seen.clone()
     })
 }
 
-/// Whether a machine has only a part of the identity of an approved one: the UUID, or a MAC address. Its board or a network card may have been
-/// replaced, so it may be this machine. But it may also be another one, so Ichor does not stop or wipe it [match-whole-identity].
+/// Whether the reported identity shares the UUID or a MAC address with the TalosMachine, but does
+/// not match it completely. It may be the same machine with a new board or network card. It may
+/// also be a different machine, so Ichor does not stop or wipe it [match-whole-identity].
 pub fn has_other_parts(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
     let own = &machine.spec.identity;
     let uuids = own.system_uuid().zip(seen.system_uuid());
@@ -37,15 +43,19 @@ pub fn has_other_parts(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
     (has_board || has_card) && !is_same(machine, seen)
 }
 
-/// Whether only the UUID differs. A new firmware or a new Talos may report another one for the same board.
+/// Whether only the UUID differs. After an update of the firmware or of Talos, a board may report a
+/// different UUID.
 pub(crate) fn has_new_uuid(machine: &TalosMachine, seen: &MachineIdentity) -> bool {
     let own = &machine.spec.identity;
     let has_card = seen.macs.iter().any(|mac| has_mac(own, mac));
     has_card && own.serial == seen.serial && compare(own, seen) == IdentityMatch::Different
 }
 
-/// Says what to do if a machine runs with the CA of its cluster, and has another identity. Only a person can decide that it is the same machine
-/// [match-whole-identity]. A new board has nothing in common with the old one, so the advice is given for any identity. It changes no machine.
+/// Returns advice for a machine that has the CA of its cluster, but a different identity. Only a
+/// person can decide that it is the same machine [match-whole-identity].
+///
+/// The advice is given however much the identity differs, because a new board has nothing in common
+/// with the old one. Following the advice changes no machine.
 pub fn describe_new_hardware(machine: &TalosMachine, seen: &MachineIdentity) -> Option<String> {
     let difference = match compare(&machine.spec.identity, seen) {
         IdentityMatch::Same => return None,
@@ -70,7 +80,7 @@ pub fn describe_new_hardware(machine: &TalosMachine, seen: &MachineIdentity) -> 
     ))
 }
 
-/// Compares a reported identity with a TalosMachine. One with other parts is a conflict.
+/// Compares a reported identity with a TalosMachine. A partial match is a conflict.
 pub fn recognise(machine: &TalosMachine, seen: &MachineIdentity) -> IdentityMatch {
     if is_same(machine, seen) {
         IdentityMatch::Same

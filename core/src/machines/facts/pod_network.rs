@@ -4,22 +4,31 @@ use super::Facts;
 use crate::talos::health::Node;
 use ichor_crds::{Acceptance, TalosMachineStatus};
 
-/// Whether the machine only lacks the pod network of a cluster that has never had one. It counts as ready, because people and tools wait for
-/// that before they install a CNI.
+/// Whether the machine's only problem is that its cluster has never had a pod network. Such a
+/// machine counts as ready, because people and tools wait for ready machines before they install a
+/// CNI.
 pub(crate) fn awaits_pod_network(facts: &Facts) -> bool {
     let Some(seen) = facts.running() else {
         return false;
     };
-    let others = facts.others.control_planes.iter().flat_map(|it| &it.status);
-    let own = seen
+    if !seen.health.may_lack_only_pod_network() {
+        return false;
+    }
+    let other_statuses = || {
+        facts
+            .others
+            .control_planes
+            .iter()
+            .flat_map(|other| &other.status)
+    };
+    let needs_own_cni = seen
         .control_plane()
-        .map(|it| &it.cluster_settings)
-        .into_iter();
-    let mut settings = own.chain(others.clone().map(|it| &it.cluster_settings));
-    let mut statuses = others.chain(&facts.machine.status);
-    seen.health.may_lack_only_pod_network()
-        && settings.any(|it| installs_no_cni(it))
-        && statuses.all(|it| it.pod_network_seen != Some(true))
+        .is_some_and(|own| installs_no_cni(&own.cluster_settings))
+        || other_statuses().any(|status| installs_no_cni(&status.cluster_settings));
+    let had_pod_network = other_statuses()
+        .chain(&facts.machine.status)
+        .any(|status| status.pod_network_seen == Some(true));
+    needs_own_cni && !had_pod_network
 }
 
 /// Records in the status of a control plane that the cluster has got its pod network.
@@ -30,6 +39,7 @@ pub(crate) fn note_pod_network(status: &mut TalosMachineStatus, node: &Node) {
 }
 
 fn installs_no_cni(settings: &[Acceptance]) -> bool {
-    let mut settings = settings.iter();
-    settings.any(|it| it.setting == Acceptance::CNI && it.value == "none")
+    settings
+        .iter()
+        .any(|entry| entry.setting == Acceptance::CNI && entry.value == "none")
 }

@@ -1,4 +1,5 @@
-//! Warns if the configuration of a machine has an address or a VIP on a link that the machine lacks. Talos waits for that link without a word.
+//! Warns if the configuration of a machine has an address or a VIP on a link that the machine
+//! lacks. Talos silently waits for such a link to appear.
 
 use crate::common::text::{LINE_MAX, shorten};
 use crate::config::links::Links;
@@ -11,7 +12,8 @@ use crate::talos::membership::condition_of;
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::LINK_MISSING;
 
-/// Whether the links are read now: when a change of the network has passed its trial, and while the warning lasts.
+/// Whether the links must be read: after a change of the network has passed its trial, and for as
+/// long as the condition `LinkMissing` is set.
 pub fn needs_links(facts: &Facts) -> bool {
     let were_changed = runs_unproven(facts)
         && unproven_content(&facts.machine)
@@ -21,8 +23,9 @@ pub fn needs_links(facts: &Facts) -> bool {
         && (were_changed || condition_of(&facts.machine, LINK_MISSING).is_some())
 }
 
-/// Sets or removes the condition `LinkMissing`. It does not name the missing link, because a Secret may have set it.
-pub(crate) fn show_links(status: &mut TalosMachineStatus, facts: &Facts) {
+/// Sets or removes the condition `LinkMissing`. The message does not name the missing link, because
+/// that name may come from a Secret.
+pub(crate) fn set_link_condition(status: &mut TalosMachineStatus, facts: &Facts) {
     let text = match facts.checks.links.found() {
         None if facts.waiting().is_none() => return,
         None | Some(Links::Complete) => None,

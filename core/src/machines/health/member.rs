@@ -1,11 +1,13 @@
-//! Says how to repair a control plane whose etcd has worked before, and does not work any more.
+//! Advises how to repair a control plane whose etcd member has stopped working.
 
 use crate::common::text::namespace_flag;
 use crate::last_change::ChangeState;
 use crate::machines::{Facts, Settings};
 use crate::talos::membership::{has_joined, is_running};
 
-/// Returns the advice once etcd has had the time to start. A wipe needs a quorum of the others, and repairs no failed change.
+/// Returns the advice, once etcd has had time to start. It suggests a reset only if the other
+/// members have a quorum, and if no change is unproven, because a reset does not repair a bad
+/// change.
 pub(crate) fn repair(facts: &Facts, settings: &Settings) -> Option<String> {
     if facts.ages.stopped < settings.settle
         || facts.requests.is_awaited

@@ -19,10 +19,13 @@ use std::time::Duration;
 pub const NO_POD_NETWORK: &str =
     "the machine runs, but its Node is not ready until you install a CNI";
 
-/// `Unhealthy`. This blocks no change, because the change may be the repair.
+/// Returns the hold `Unhealthy` if a health check fails. This hold blocks no change, because the
+/// change may be the repair.
 pub(crate) fn unhealthy(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    let problem = facts.running()?.health.problem();
-    let problem = problem.filter(|_| !awaits_pod_network(facts))?;
+    let problem = facts.running()?.health.problem()?;
+    if awaits_pod_network(facts) {
+        return None;
+    }
     Some(Hold::time(
         reason::UNHEALTHY,
         problem,
@@ -30,12 +33,18 @@ pub(crate) fn unhealthy(facts: &Facts, settings: &Settings) -> Option<Hold> {
     ))
 }
 
-/// Sets the condition `Healthy` from the reading alone, so that no waiting change affects it. A machine that was not read has none.
-pub(crate) fn show_health(status: &mut TalosMachineStatus, facts: &Facts) {
+/// Sets the condition `Healthy`. Unlike `Ready`, it depends only on the reading, and not on a
+/// change that waits. It is removed if Ichor has not tried to read the machine.
+pub(crate) fn set_healthy_condition(status: &mut TalosMachineStatus, facts: &Facts) {
     let unreachable = |text: &str| (health_reason::UNREACHABLE, text.to_owned());
     let not_running = |text: &str| (health_reason::NOT_RUNNING, text.to_owned());
     let (why, text) = match &facts.reading {
-        Reading::Nothing => return status.conditions.retain(|it| it.type_ != HEALTHY),
+        Reading::Nothing => {
+            status
+                .conditions
+                .retain(|condition| condition.type_ != HEALTHY);
+            return;
+        }
         Reading::Failed(_) => unreachable("the machine cannot be read"),
         Reading::Maintenance(_) => not_running("the machine is in maintenance mode"),
         Reading::Running(seen) if !is_same(&facts.machine, &seen.identity) => {
@@ -60,8 +69,14 @@ pub(crate) fn show_health(status: &mut TalosMachineStatus, facts: &Facts) {
     );
 }
 
-/// Sets the condition `EtcdHasLeader`, from which views tell whether the cluster has lost its quorum. A control plane that `runs` has a leader.
-pub(crate) fn show_leader(status: &mut TalosMachineStatus, facts: &Facts, runs: bool) {
+/// Sets or removes the condition `EtcdHasLeader`, which shows whether the cluster has lost its
+/// quorum. A control plane that `runs` as part of its cluster always has a leader, so it does not
+/// get the condition.
+pub(crate) fn set_etcd_leader_condition(
+    status: &mut TalosMachineStatus,
+    facts: &Facts,
+    runs: bool,
+) {
     let seen = facts
         .running()
         .filter(|seen| !runs && is_same(&facts.machine, &seen.identity));
@@ -75,19 +90,25 @@ pub(crate) fn show_leader(status: &mut TalosMachineStatus, facts: &Facts, runs: 
     set_condition(status, facts, ETCD_HAS_LEADER, value);
 }
 
-/// Whether Kubernetes must be asked about the Node. Once the machine has been healthy on this boot, the report of Talos is enough.
+/// Whether the machine's Node must be read from Kubernetes. Once the machine has been healthy on
+/// its current boot, Talos's own report is enough.
 pub fn needs_node(facts: &Facts) -> bool {
-    let (machine, status) = (&facts.machine, facts.machine.status.as_ref());
+    let machine = &facts.machine;
     facts.running().is_some_and(|seen| {
         let was_healthy = is_running(machine)
-            && ready(machine).is_some_and(|it| it.reason != reason::UNHEALTHY)
-            && health(machine).is_none_or(|it| it.status == "True")
-            && status.is_some_and(|it| it.boot_id == seen.boot_id);
+            && ready(machine).is_some_and(|ready| ready.reason != reason::UNHEALTHY)
+            && health(machine).is_none_or(|healthy| healthy.status == "True")
+            && machine
+                .status
+                .as_ref()
+                .is_some_and(|status| status.boot_id == seen.boot_id);
         !was_healthy && seen.stage.as_deref() == Some("running")
     })
 }
 
-/// Returns the polling interval for a machine that is not running yet. A member that has just started to answer is usually running within seconds.
+/// Returns the polling interval for a machine that is not running yet. The interval is short while
+/// the machine joins, reboots or has just begun to respond, because it is then usually running
+/// within seconds.
 pub(crate) fn pace(facts: &Facts, settings: &Settings) -> Duration {
     let may_be_starting = facts.ages.stopped < settings.settle && facts.trial != Trial::Failed;
     if has_joined(&facts.machine) && !is_rebooting(facts, settings) && !may_be_starting {

@@ -1,14 +1,14 @@
-//! Warns if a change has left a machine without name servers or time servers. Talos stays ready then, so the health check passes.
+//! Warns if a change has left a machine without working name servers or time servers. Talos stays
+//! ready in that case, so the health check does not notice.
 
-use crate::last_change::ChangeState;
-use crate::last_change::unproven_content;
+use crate::last_change::{ChangeState, unproven_content};
 use crate::machines::hold::set_condition;
 use crate::machines::{Facts, Servers, Trial, is_same};
 use crate::talos::membership::condition_of;
 use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::SERVERS_UNREACHABLE;
 
-/// The starts of the paths of these servers.
+/// Path prefixes of the settings for name servers and time servers.
 const PATHS: [&str; 4] = [
     "machine.network.nameservers",
     "machine.time",
@@ -16,8 +16,9 @@ const PATHS: [&str; 4] = [
     "TimeSyncConfig",
 ];
 
-/// Whether the servers are checked now: when a change of them has passed its trial, and while the warning lasts. A check at each reading of
-/// the trial would exceed the rate limits of public time servers.
+/// Whether the servers must be checked: after a change of them has passed its trial, and for as
+/// long as the condition `ServersUnreachable` is set. A check at each reading during the trial
+/// would exceed the rate limits of public time servers.
 pub fn needs_servers(facts: &Facts) -> bool {
     let machine = &facts.machine;
     let is_of_servers = |path: &String| PATHS.iter().any(|start| path.starts_with(start));
@@ -30,8 +31,9 @@ pub fn needs_servers(facts: &Facts) -> bool {
         && (were_changed || condition_of(machine, SERVERS_UNREACHABLE).is_some())
 }
 
-/// Sets or removes the condition `ServersUnreachable`. It names no server, because a Secret may have set them.
-pub(crate) fn show_servers(status: &mut TalosMachineStatus, facts: &Facts) {
+/// Sets or removes the condition `ServersUnreachable`. The message names no server, because the
+/// addresses may come from a Secret.
+pub(crate) fn set_servers_condition(status: &mut TalosMachineStatus, facts: &Facts) {
     let text = match facts.checks.servers {
         None if facts.waiting().is_none() => return,
         None | Some(Servers::NoProblemFound) => None,

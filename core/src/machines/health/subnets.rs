@@ -1,4 +1,5 @@
-//! Warns while a machine runs subnets that select none of its addresses. It works until its next boot, and Talos reports nothing.
+//! Warns if the subnets for a machine's kubelet or etcd select none of its addresses. The machine
+//! keeps working until its next boot, and Talos reports nothing.
 
 use crate::machines::Facts;
 use crate::machines::change::defects::{is_own_reading, runs_unproven};
@@ -8,20 +9,21 @@ use crate::talos::membership::condition_of;
 use ichor_crds::conditions::OUTSIDE_SUBNETS;
 use ichor_crds::{Acceptance, TalosMachineStatus};
 
-/// Whether the subnets are compared with the addresses now: after a change that `outsideSubnets` may have let pass, and while the warning lasts.
+/// Whether the subnets must be compared with the machine's addresses: after a change that the
+/// acceptance `outsideSubnets` may have let through, and for as long as the warning is set.
 pub fn needs_subnets(facts: &Facts) -> bool {
-    let mut accepted = facts
+    let is_accepted = facts
         .cluster
         .iter()
-        .flat_map(|cluster| &cluster.spec.accept);
-    let may_be_outside =
-        runs_unproven(facts) && accepted.any(|entry| entry.setting == Acceptance::OUTSIDE_SUBNETS);
+        .flat_map(|cluster| &cluster.spec.accept)
+        .any(|entry| entry.setting == Acceptance::OUTSIDE_SUBNETS);
+    let may_be_outside = runs_unproven(facts) && is_accepted;
     is_own_reading(facts)
         && (may_be_outside || condition_of(&facts.machine, OUTSIDE_SUBNETS).is_some())
 }
 
 /// Sets or removes the condition `OutsideSubnets`.
-pub(crate) fn show_subnets(status: &mut TalosMachineStatus, facts: &Facts) {
+pub(crate) fn set_subnets_condition(status: &mut TalosMachineStatus, facts: &Facts) {
     let text = match &facts.checks.subnets {
         None | Some(Subnets::Unread) if facts.waiting().is_none() => return,
         None | Some(Subnets::Unread | Subnets::NoProblemFound) => None,

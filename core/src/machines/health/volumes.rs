@@ -1,4 +1,5 @@
-//! Reports the declared volumes that do not work. They hold nothing, because a change or a reboot may be their repair.
+//! Reports the declared volumes that do not work. A failed volume blocks no change and no reboot,
+//! because either may be its repair.
 
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::machines::change::defects::is_own_reading;
@@ -10,7 +11,8 @@ use ichor_crds::TalosMachineStatus;
 use ichor_crds::conditions::{VOLUME_FAILED, volume as reason};
 use std::time::Duration;
 
-/// Whether the volumes are read now: on each visit to a machine that has booted, if it runs a configuration with any.
+/// Whether the volumes must be read. That happens in every reconcile of a machine that has finished
+/// booting, if its configuration declares volumes.
 pub fn needs_volumes(facts: &Facts) -> bool {
     has_volumes(facts) == Some(true)
         && facts
@@ -18,7 +20,7 @@ pub fn needs_volumes(facts: &Facts) -> bool {
             .is_some_and(|seen| seen.stage.as_deref() == Some("running"))
 }
 
-/// Whether the volumes were needed, and are not known to work.
+/// Whether some volume is not ready, or the attempt to read the volumes has failed.
 pub fn has_unready_volumes(facts: &Facts) -> bool {
     match &facts.checks.volumes {
         None => false,
@@ -27,8 +29,9 @@ pub fn has_unready_volumes(facts: &Facts) -> bool {
     }
 }
 
-/// Returns the time that such volumes still get. After a boot or an edit, a volume fails until its disk or its key server is there, and a
-/// large one is formatted for minutes.
+/// Returns how much longer unready volumes are tolerated before they are reported; `None` if there
+/// is nothing to wait for. After a boot or an edit, a volume fails until its disk or its key server
+/// appears, and formatting a large volume takes minutes.
 pub(crate) fn time_left(facts: &Facts, settings: &Settings) -> Option<Duration> {
     if !has_unready_volumes(facts) || condition_of(&facts.machine, VOLUME_FAILED).is_some() {
         return None;
@@ -48,8 +51,13 @@ pub(crate) fn time_left(facts: &Facts, settings: &Settings) -> Option<Duration> 
         .filter(|left| !left.is_zero())
 }
 
-/// Sets or removes the condition `VolumeFailed`. What was not read leaves it as it is.
-pub(crate) fn show_volumes(status: &mut TalosMachineStatus, facts: &Facts, settings: &Settings) {
+/// Sets or removes the condition `VolumeFailed`. If the volumes were not read, an existing
+/// condition stays.
+pub(crate) fn set_volume_condition(
+    status: &mut TalosMachineStatus,
+    facts: &Facts,
+    settings: &Settings,
+) {
     if time_left(facts, settings).is_some() {
         return;
     }
@@ -76,7 +84,7 @@ pub(crate) fn show_volumes(status: &mut TalosMachineStatus, facts: &Facts, setti
     set_condition(status, facts, VOLUME_FAILED, value);
 }
 
-/// `None` if the configuration of the machine was not read.
+/// Whether the running configuration declares volumes; `None` if that configuration was not read.
 fn has_volumes(facts: &Facts) -> Option<bool> {
     let configuration = facts.running()?.configuration.as_ref()?;
     is_own_reading(facts).then_some(configuration.has_volumes)

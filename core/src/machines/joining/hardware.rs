@@ -1,4 +1,5 @@
-//! The rules that withhold a first configuration with which a machine would not install, or would lose its network.
+//! The rules that withhold a first configuration with which a machine would not install, or would
+//! lose its network.
 
 use crate::config::configuration::install_image;
 use crate::machines::Settings;
@@ -8,17 +9,23 @@ use crate::{config::image, talos::installation};
 use ichor_crds::conditions::machine::RENDER_FAILED;
 use ichor_machineconfig::Config;
 
-/// The machine must be able to start what it installs. An image in a patch takes the place of one that Ichor cannot choose
-/// [install-what-was-booted].
+/// Holds a first configuration if Ichor cannot choose an installer image, or if the image does not
+/// suit the machine [install-what-was-booted]. If a patch sets the image, Ichor need not choose
+/// one.
 pub(crate) fn installer(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    let (seen, cluster) = (facts.waiting()?, facts.cluster.as_ref().ok()?);
+    let seen = facts.waiting()?;
+    let cluster = facts.cluster.as_ref().ok()?;
     let config = Config::parse(facts.rendered()?.text()).ok()?;
     let rendered = install_image(&config);
-    let own = facts.machine.spec.install.as_ref();
-    let named = own.and_then(|it| it.image.as_deref());
-    let named = named.or(cluster.spec.install_image.as_deref());
+    let in_specs = facts
+        .machine
+        .spec
+        .install
+        .as_ref()
+        .and_then(|install| install.image.as_deref())
+        .or(cluster.spec.install_image.as_deref());
     let text = match facts.install_image(cluster) {
-        Err(why) if rendered.is_none() || rendered == named => format!(
+        Err(why) if rendered.is_none() || rendered == in_specs => format!(
             "Ichor cannot choose an installer image for the machine: {why}. Set spec.install.image or spec.install.schematic of the \
              TalosMachine, or spec.installImage of its TalosCluster"
         ),
@@ -27,7 +34,8 @@ pub(crate) fn installer(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(RENDER_FAILED, text, settings.recheck))
 }
 
-/// A selector by the permanent MAC address does not fall back to the current one.
+/// Holds a first configuration that selects a link by a permanent MAC address which the link lacks.
+/// Talos does not fall back to the current MAC address, so it would not find the link.
 pub(crate) fn link(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let spec = &facts.machine.spec;
     let link = installation::link_with_current_mac(spec, &facts.waiting()?.hardware)?;

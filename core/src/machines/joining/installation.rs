@@ -1,7 +1,8 @@
-//! Says why the first installation of a machine has failed, and how to begin again.
+//! Explains why the first installation of a machine has failed, and how to start over.
 //!
-//! Until Talos is installed, its configuration is only in memory, so a restart brings back maintenance mode. An installer that has begun to write
-//! may leave the configuration on a disk that does not boot, and Talos then takes that disk for an installation.
+//! Until Talos is installed, its configuration is only in memory, so a restart brings back
+//! maintenance mode. But an installer that has begun to write may leave the configuration on a disk
+//! that does not boot. Talos then treats that disk as installed, so it must be erased first.
 
 use crate::common::earlier;
 use crate::common::time::in_words;
@@ -14,12 +15,13 @@ use crate::talos::membership::{condition_of, ready};
 use ichor_crds::conditions::{INSTALLER_FAILED, machine::INSTALLING};
 use ichor_crds::{TalosMachine, TalosMachineStatus};
 
-/// Talos puts this into the error of an installer that has run, and so may have written to the disk.
+/// The text in Talos's error that shows that the installer has run, and may have written to the
+/// disk.
 pub const INSTALLER_HAS_RUN: &str = "exit code";
 
 const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos";
 
-/// Returns the hold of a machine that answers, and reports an error of its installation.
+/// Returns the hold of a machine that responds, but whose installation has failed.
 pub(crate) fn failing(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.running()?;
     let text = match &seen.health.installation_error {
@@ -29,8 +31,9 @@ pub(crate) fn failing(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(INSTALLING, text, settings.watch))
 }
 
-/// Sets the condition `InstallerFailed`, because Talos's log forgets a failed installer. Only another boot shows that the disk works.
-pub(crate) fn show_failure(status: &mut TalosMachineStatus, facts: &Facts) {
+/// Sets or removes the condition `InstallerFailed`. The status must remember the failure, because
+/// Talos's log forgets it. The condition stays until another boot shows that the disk works.
+pub(crate) fn set_installer_condition(status: &mut TalosMachineStatus, facts: &Facts) {
     let text = match &facts.reading {
         Reading::Nothing | Reading::Failed(_) => {
             earlier_failure(&facts.machine, None).map(str::to_owned)
@@ -49,6 +52,7 @@ pub(crate) fn show_failure(status: &mut TalosMachineStatus, facts: &Facts) {
     set_condition(status, facts, INSTALLER_FAILED, value);
 }
 
+/// Returns the message of a recorded installer failure, unless `boot_id` shows a later boot.
 fn earlier_failure<'a>(machine: &'a TalosMachine, boot_id: Option<&str>) -> Option<&'a str> {
     let may_be_same_boot =
         boot_id.is_none() || machine.status.as_ref()?.boot_id.as_deref() == boot_id;
@@ -65,14 +69,15 @@ fn describe(facts: &Facts, why: &str, etcd: Etcd) -> String {
     )
 }
 
-/// Returns an error of Talos, and the way back to maintenance mode.
+/// Describes the installation error `why`, and how to get the machine back into maintenance mode.
 pub fn describe_failed_installation(why: &str, etcd: Etcd) -> String {
     if !why.contains(INSTALLER_HAS_RUN) {
         return format!(
             "installation: {why}. Talos tries again. If the image or the disk is wrong, correct it, restart the machine"
         );
     }
-    // Talos joins etcd by itself, so it may have done that when somebody reads this.
+    // Talos joins etcd by itself. So give this advice for every control plane, because it may have
+    // joined by the time that somebody reads the message.
     let leave = match etcd {
         Etcd::NotRead => "",
         Etcd::Starting | Etcd::Absent | Etcd::Learner | Etcd::Member | Etcd::Unhealthy => {
@@ -85,7 +90,8 @@ pub fn describe_failed_installation(why: &str, etcd: Etcd) -> String {
     )
 }
 
-/// Says what to do about a silent machine that was never seen to run. With contract v1.14, Talos installs at stage `booting`.
+/// Returns advice for a silent machine that has never reached the stage `running`. The stage
+/// `installing` would be too narrow, because with contract v1.14, Talos installs while `booting`.
 pub(crate) fn not_returned(facts: &Facts, settings: &Settings) -> Option<String> {
     let stage = facts.machine.status.as_ref()?.stage.as_deref();
     (is_new(&facts.machine) && stage != Some("running")).then(|| {
@@ -98,7 +104,8 @@ pub(crate) fn not_returned(facts: &Facts, settings: &Settings) -> Option<String>
     })
 }
 
-/// Says what to do about a machine that is in maintenance mode on a later boot than that of its first configuration.
+/// Returns advice for a machine that got its first configuration, has rebooted, and is in
+/// maintenance mode again.
 pub(crate) fn returned_unconfigured(facts: &Facts) -> Option<&'static str> {
     let recorded_boot = facts.machine.status.as_ref()?.boot_id.as_deref();
     let has_rebooted = !facts.waiting()?.is_boot(recorded_boot);

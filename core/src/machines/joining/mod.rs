@@ -1,4 +1,5 @@
-//! Takes an approved machine into its cluster: its first configuration, its turn, and the Bootstrap of etcd.
+//! Takes an approved machine into its cluster. This covers its first configuration, the order in
+//! which machines join, and the bootstrap of etcd.
 
 pub(super) mod bootstrap;
 pub(super) mod hardware;

@@ -1,5 +1,6 @@
-//! Renders a machine, and applies the rules that need the other objects of its cluster. Addresses are compared afterwards, by a
-//! [`Fleet`](crate::config::fleet::Fleet), because that may require more Secrets.
+//! Renders the configuration of a machine, and checks it against the other objects of its cluster.
+//! Addresses are checked afterwards by a [`Fleet`](crate::config::fleet::Fleet), because that may
+//! require more Secrets.
 
 use super::hostnames;
 use crate::config::configuration::{Objects, Rendered, Update};
@@ -10,11 +11,11 @@ use ichor_crds::TalosConfigPatch;
 use ichor_machineconfig::{Config, Secrets, network};
 use kube::ResourceExt as _;
 
-/// The surroundings of a machine.
+/// The other objects against which a machine's configuration is checked.
 pub struct Among<'a, Patches, Machines> {
     /// Iterates over all patches.
     pub patches: Patches,
-    /// Lists all machines. Few changes need them.
+    /// Lists all machines. This is a function because only a few changes need the list.
     pub machines: Machines,
     /// The secrets of the cluster.
     pub secrets: &'a Secrets,
@@ -43,7 +44,7 @@ where
         self.check(objects, current, update)
     }
 
-    /// Applies the rules to an update that is already rendered.
+    /// Checks an update that is already rendered, and returns it if it passes.
     pub(crate) fn check(
         &self,
         objects: &Objects,
@@ -51,9 +52,14 @@ where
         update: Update,
     ) -> Result<Update, String> {
         let cluster = objects.cluster.name_any();
-        let specs = self.patches.clone().map(|patch| &patch.spec);
-        let specs = specs.filter(|spec| spec.cluster_ref.name == cluster);
-        patch_text::awaited(&objects.cluster.spec, specs, current).map_or(Ok(()), Err)?;
+        let specs = self
+            .patches
+            .clone()
+            .map(|patch| &patch.spec)
+            .filter(|spec| spec.cluster_ref.name == cluster);
+        if let Some(why) = patch_text::awaited(&objects.cluster.spec, specs, current) {
+            return Err(why);
+        }
         if !update.differences.is_empty() {
             self.check_hostname(objects, network::hostname(current))?;
             repeats::check(objects, Some(current), self.secrets)?;
@@ -61,23 +67,24 @@ where
         Ok(update)
     }
 
-    /// Fails if a machine would get the host name of another one in its cluster.
+    /// Fails if the machine would get the host name of another machine in its cluster. `current` is
+    /// the host name that it has now, which is not checked again.
     fn check_hostname(&self, objects: &Objects, current: Option<&str>) -> Result<(), String> {
         let machine = &objects.machine;
-        let new = hostnames::of_machine(machine, &objects.patches);
-        let new = new.filter(|new| current != Some(new.as_str()));
-        let Some(new) =
-            new.filter(|new| hostnames::is_contested(machine, new, self.patches.clone()))
-        else {
+        let Some(new) = hostnames::of_machine(machine, &objects.patches) else {
             return Ok(());
         };
-        let all = (self.machines)();
-        let machines = all.iter().map(|other| &***other);
+        if current == Some(new.as_str())
+            || !hostnames::is_contested(machine, &new, self.patches.clone())
+        {
+            return Ok(());
+        }
+        let machines = (self.machines)();
         hostnames::check(
             &objects.cluster.name_any(),
             &machine.name_any(),
             &new,
-            machines,
+            machines.iter().map(|stored| stored.object()),
             self.patches.clone(),
         )
     }

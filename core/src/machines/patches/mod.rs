@@ -1,10 +1,11 @@
-//! Decides what a TalosConfigPatch reports about its machines.
+//! Builds the status of a TalosConfigPatch, which says whether its target machines have the patch.
 
 pub mod checked;
 pub mod hostnames;
 #[cfg(test)]
 mod tests;
 
+use crate::HasConditions as _;
 use crate::common::text::listed;
 use crate::config::patch_text::{empty_item_warning, other_contract, typo_warning};
 use crate::config::target::applies;
@@ -21,10 +22,13 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use k8s_openapi::jiff::Timestamp;
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 
-/// A rendered configuration that a machine was found to run. The status of a machine does not name its patches.
+/// A rendered configuration that a machine was found to run, and the patches and storages in it.
+/// The process remembers this because the status of a machine does not name its patches.
 #[derive(Clone, Debug)]
 pub struct Verified {
+    /// The short hash of the configuration.
     configuration: u64,
+    /// The revisions of the patches and storages from which the configuration was rendered.
     revisions: Box<[u64]>,
 }
 
@@ -32,12 +36,12 @@ impl Verified {
     /// Takes the hash of the configuration, and the patches from which it was rendered.
     pub fn new<'a>(hash: &str, patches: impl Iterator<Item = &'a TalosConfigPatch>) -> Self {
         Self {
-            configuration: short(hash),
+            configuration: short_hash(hash),
             revisions: patches.map(revision).collect(),
         }
     }
 
-    /// Adds the storages from which it was rendered.
+    /// Adds the storages from which the configuration was rendered.
     #[must_use]
     pub fn with_storages(mut self, storages: &[TalosStorage]) -> Self {
         self.revisions = self
@@ -48,7 +52,7 @@ impl Verified {
         self
     }
 
-    /// Whether it has the present spec of a storage.
+    /// Whether the configuration was rendered from the current spec of a storage.
     pub fn has_storage(&self, storage: &TalosStorage) -> bool {
         self.revisions.contains(&storage_revision(storage))
     }
@@ -69,7 +73,8 @@ pub fn targets(patch: &TalosConfigPatch, machine: &TalosMachine) -> bool {
     machine.is_approved() && applies(&spec.cluster_ref, spec.target.as_ref(), machine)
 }
 
-/// Like [`report`], with the resource version of the patch's Secret if it has one, or the reason why that cannot be used.
+/// Like [`report`], but also records the state of the patch's Secret. `secret` is the resource
+/// version of that Secret, `None` if the patch has no Secret, or the reason why it is unusable.
 pub fn report_with_secret(
     patch: &TalosConfigPatch,
     secret: &Result<Option<String>, String>,
@@ -77,24 +82,28 @@ pub fn report_with_secret(
     seen: &[Seen],
     now: Timestamp,
 ) -> TalosConfigPatchStatus {
-    let (mut patch, version) = (patch.clone(), secret.clone().ok().flatten());
+    let mut patch = patch.clone();
+    let version = secret.clone().ok().flatten();
     let stored = patch.status.get_or_insert_default();
     if stored.secret_version != version {
-        (stored.secret_version, stored.observed_generation) = (version, None);
+        // An edited Secret counts like an edited spec.
+        stored.secret_version = version;
+        stored.observed_generation = None;
     }
     let conditions = stored.conditions.clone();
     let mut status = report(&patch, cluster, seen, now);
     if let Err(why) = secret {
         status.conditions = conditions;
-        status.conditions.retain(|one| one.type_ != WAITING);
-        let (all, generation) = (&mut status.conditions, patch.metadata.generation);
+        status
+            .conditions
+            .retain(|condition| condition.type_ != WAITING);
         condition(
-            all,
+            &mut status.conditions,
             READY,
             false,
             reason::RENDER_FAILED,
             why,
-            generation,
+            patch.metadata.generation,
             now,
         );
     }
@@ -114,19 +123,29 @@ pub fn report(
     now: Timestamp,
 ) -> TalosConfigPatchStatus {
     let mut status = patch.status.clone().unwrap_or_default();
-    let (generation, machines) = (patch.metadata.generation, i32::try_from(seen.len()).ok());
-    // The report of the previous leader stays until this one has compared the machines [steady-state-writes-nothing].
+    let generation = patch.metadata.generation;
+    let machines = i32::try_from(seen.len()).ok();
     let is_current = status.observed_generation == generation && status.machines == machines;
-    let is_unread = |one: &Seen| one.verified.is_none() && is_ready(&one.machine);
-    let other_contract = cluster.and_then(|it| other_contract(&patch.spec, &it.spec));
+    let other_contract = cluster.and_then(|cluster| other_contract(&patch.spec, &cluster.spec));
     let is_used = cluster.is_some_and(configures_machines) && other_contract.is_none();
-    // The first report of a spec names no failure, because the machine has yet to judge that edit.
-    let failure = failure(patch, seen).filter(|_| status.observed_generation == generation);
+    // The first report after an edit names no failure, because the failed machine has yet to judge
+    // whether that edit corrects it.
+    let failure = if status.observed_generation == generation {
+        failure(patch, seen)
+    } else {
+        None
+    };
+    // A new leader keeps the previous report until it has compared the ready machines
+    // [steady-state-writes-nothing].
+    let is_unread = |target: &Seen| target.verified.is_none() && is_ready(&target.machine);
     if is_current && is_used && failure.is_none() && seen.iter().any(is_unread) {
         return status;
     }
-    let pending = seen.iter().filter(|one| !has_patch(one, patch));
-    let mut pending: Vec<_> = pending.map(|one| one.machine.label()).collect();
+    let mut pending: Vec<_> = seen
+        .iter()
+        .filter(|target| !has_patch(target, patch))
+        .map(|target| target.machine.label())
+        .collect();
     pending.sort_unstable();
     let name = &patch.spec.cluster_ref.name;
     let (reason, text) = match cluster.map(configures_machines) {
@@ -158,32 +177,42 @@ pub fn report(
         Some(typo) => format!("{text}. The patch {typo}"),
         None => text,
     };
-    let configured = seen.iter().filter(|one| runs_patch(one, patch)).count();
-    // A new leader cannot verify a machine whose next change waits.
-    let is_unverified = seen.iter().any(|one| one.verified.is_none());
-    let earlier = status
-        .configured_machines
-        .filter(|_| is_current && is_unverified);
+    let configured = seen
+        .iter()
+        .filter(|target| runs_patch(target, patch))
+        .count();
+    // A new leader cannot verify a machine whose next change waits. The count must not drop because
+    // of that, so the earlier count is its minimum.
+    let is_unverified = seen.iter().any(|target| target.verified.is_none());
+    let earlier = if is_current && is_unverified {
+        status.configured_machines
+    } else {
+        None
+    };
     status.configured_machines = i32::try_from(configured).ok().max(earlier);
     status.observed_generation = generation;
     status.machines = machines;
     status.applied_machines = i32::try_from(seen.len() - pending.len()).ok();
-    let (conditions, ready) = (&mut status.conditions, reason == READY);
+    let conditions = &mut status.conditions;
+    let ready = reason == READY;
     condition(conditions, READY, ready, reason, &text, generation, now);
     let waiting = seen
         .iter()
-        .filter(|one| is_current && reason == WAITING && !has_patch(one, patch));
-    show_wait(conditions, waiting.map(|one| &one.machine), generation, now);
+        .filter(|target| is_current && reason == WAITING && !has_patch(target, patch))
+        .map(|target| &target.machine);
+    set_waiting_condition(conditions, waiting, generation, now);
     status
 }
 
-/// Says on which machine a part of the patch has failed. That machine may not be in Git, so Flux and Argo CD would not see its failure.
+/// Describes the failure of a part of the patch on a machine. The patch repeats this failure
+/// because the TalosMachine may not be in Git, so that Flux and Argo CD would not see it there.
 fn failure(patch: &TalosConfigPatch, seen: &[Seen]) -> Option<String> {
     let name = patch.metadata.name.as_deref()?;
-    let machines = seen.iter().map(|one| &one.machine);
-    let failed =
-        machines.filter(|machine| failed_patches(machine).iter().any(|failed| failed == name));
-    let machine = failed.min_by_key(|machine| machine.label())?;
+    let machine = seen
+        .iter()
+        .map(|target| &target.machine)
+        .filter(|machine| failed_patches(machine).iter().any(|failed| failed == name))
+        .min_by_key(|machine| machine.label())?;
     Some(format!(
         "on {}, {}",
         machine.label(),
@@ -191,10 +220,13 @@ fn failure(patch: &TalosConfigPatch, seen: &[Seen]) -> Option<String> {
     ))
 }
 
+/// Explains why some target machines do not count as having the patch yet.
 fn why_pending(patch: &TalosConfigPatch, seen: &[Seen]) -> String {
-    let lacking = seen.iter().filter(|one| !runs_patch(one, patch));
-    let reboots: Option<Vec<_>> = lacking
-        .map(|one| condition_of(&one.machine, NEEDS_REBOOT))
+    // `None` if any machine lacks the patch for another reason than a pending reboot.
+    let reboots: Option<Vec<_>> = seen
+        .iter()
+        .filter(|target| !runs_patch(target, patch))
+        .map(|target| condition_of(&target.machine, NEEDS_REBOOT))
         .collect();
     match reboots.as_deref() {
         Some([]) => {
@@ -205,9 +237,12 @@ fn why_pending(patch: &TalosConfigPatch, seen: &[Seen]) -> String {
     }
 }
 
-/// Sets the condition `Waiting` if some machines lack an object, and all of them only wait for a maintenance window, or are off. The first report of a spec
-/// passes none, because their reasons may be older than that spec.
-pub(super) fn show_wait<'a>(
+/// Sets the condition `Waiting` on a patch or a storage if all machines that are `lacking` it are
+/// off or wait for a maintenance window. Otherwise, removes the condition.
+///
+/// For the first report after an edit, callers pass no machines, because the reasons in the
+/// machines' statuses may be older than that edit.
+pub(super) fn set_waiting_condition<'a>(
     conditions: &mut Vec<Condition>,
     lacking: impl Iterator<Item = &'a Stored>,
     generation: Option<i64>,
@@ -225,45 +260,56 @@ pub(super) fn show_wait<'a>(
             "the remaining machines wait for a maintenance window",
         )
     } else {
-        return conditions.retain(|one| one.type_ != WAITING);
+        conditions.retain(|condition| condition.type_ != WAITING);
+        return;
     };
     condition(conditions, WAITING, true, reason, text, generation, now);
 }
 
-/// Whether a machine is known to have the current patch. One that is not ready may have drifted, or may need a reboot.
+/// Whether a machine is known to have the current patch. The machine must be ready, because
+/// otherwise it may have drifted, or may still need a reboot.
 fn has_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
     let (Some(verified), Some(status)) = (&seen.verified, &seen.machine.status) else {
         return false;
     };
     is_ready(&seen.machine)
-        && status.applied_hash.as_deref().map(short) == Some(verified.configuration)
+        && status.applied_hash.as_deref().map(short_hash) == Some(verified.configuration)
         && verified.revisions.contains(&revision(patch))
 }
 
-/// Whether a machine has run the current patch, and has not drifted since. It may be sick, or wait for a later change.
+/// Whether a machine has run the current patch, and has not drifted since. Unlike [`has_patch`],
+/// this includes a machine that is unhealthy or waits for a later change.
 fn runs_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
-    let has_drifted = ready(&seen.machine).is_some_and(|it| it.reason == reason::NODE_DRIFTED);
-    let mut patches = seen.verified.iter().flat_map(|it| &it.revisions);
-    !has_drifted && !is_in_maintenance(&seen.machine) && patches.any(|it| *it == revision(patch))
+    let has_drifted =
+        ready(&seen.machine).is_some_and(|ready| ready.reason == reason::NODE_DRIFTED);
+    !has_drifted
+        && !is_in_maintenance(&seen.machine)
+        && seen
+            .verified
+            .as_ref()
+            .is_some_and(|verified| verified.revisions.contains(&revision(patch)))
 }
 
 fn is_ready(machine: &TalosMachine) -> bool {
-    let mut conditions = machine.status.iter().flat_map(|status| &status.conditions);
-    conditions.any(|one| one.type_ == READY && one.status == "True")
+    machine
+        .conditions()
+        .iter()
+        .any(|condition| condition.type_ == READY && condition.status == "True")
 }
 
 /// Identifies a patch, its generation, and the version of its Secret.
 fn revision(patch: &TalosConfigPatch) -> u64 {
     let meta = &patch.metadata;
-    short((&meta.uid, meta.generation, secret_version(patch)))
+    short_hash((&meta.uid, meta.generation, secret_version(patch)))
 }
 
 fn storage_revision(storage: &TalosStorage) -> u64 {
-    short((&storage.metadata.uid, storage.metadata.generation))
+    short_hash((&storage.metadata.uid, storage.metadata.generation))
 }
 
-/// Identifies a value within this process. The result is small, because it is kept for every machine.
-fn short(value: impl Hash) -> u64 {
+/// Returns a hash that is valid only within this process. It is short because it is kept for every
+/// machine.
+fn short_hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()

@@ -2,7 +2,6 @@
 
 pub(super) mod report;
 
-use crate::Notice;
 use crate::cluster::database;
 use crate::cluster::declares_versions;
 use crate::common::status::set_progress;
@@ -11,27 +10,29 @@ use crate::common::version::Minor;
 use crate::config::image::{self, Upgrade};
 use crate::last_change::LastChange;
 use crate::machines::change::{settings, tries};
-use crate::machines::facts::Trial;
 use crate::machines::facts::comparison::{Comparison, Upkeep};
 use crate::machines::facts::identity::is_same;
 use crate::machines::facts::pod_network::{awaits_pod_network, note_pod_network};
-use crate::machines::facts::{Facts, Reading, configures_machines};
+use crate::machines::facts::{Facts, Reading, Running, Trial, configures_machines};
 use crate::machines::health::api_server::{record_answers, with_unchecked};
-use crate::machines::health::links::show_links;
-use crate::machines::health::readiness::{NO_POD_NETWORK, show_health, show_leader};
-use crate::machines::health::servers::show_servers;
-use crate::machines::health::subnets::show_subnets;
+use crate::machines::health::links::set_link_condition;
+use crate::machines::health::readiness::{
+    NO_POD_NETWORK, set_etcd_leader_condition, set_healthy_condition,
+};
+use crate::machines::health::servers::set_servers_condition;
+use crate::machines::health::subnets::set_subnets_condition;
 use crate::machines::hold::{Hold, set_condition, set_ready};
-use crate::machines::inside::show_lockout;
-use crate::machines::joining::installation::show_failure;
+use crate::machines::inside::set_lockout_condition;
+use crate::machines::joining::installation::set_installer_condition;
 use crate::machines::power;
 use crate::machines::rules::pending;
 use crate::talos::address::record_address;
 use crate::talos::membership::{MAINTENANCE, condition_of, ready};
+use crate::{MachineExt as _, Notice};
 use ichor_crds::conditions::{
-    AWAITING_POD_NETWORK, PAUSED, READY, RECONCILING, STALLED, VERSIONS_DIFFER,
+    AWAITING_POD_NETWORK, CHANGE_ASSESSED, NEEDS_REBOOT, PAUSED, READY, RECONCILING, STALLED,
+    VERSIONS_DIFFER,
 };
-use ichor_crds::conditions::{CHANGE_ASSESSED, NEEDS_REBOOT};
 use ichor_crds::conditions::{cluster as cluster_reason, machine as reason};
 use ichor_crds::{TalosCluster, TalosMachine, TalosMachineStatus};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -41,19 +42,22 @@ use k8s_openapi::jiff::Timestamp;
 pub const ONLY_WATCHED: &str =
     "the machine runs its own configuration, which Ichor does not change";
 
-/// Builds the status of a machine from its reading and its `hold`. Without a hold, it is ready. `runs` says whether it is running as part of its
-/// cluster.
+/// Builds the status of a machine from its reading. Without a `hold`, the machine is ready. `runs`
+/// says whether it runs as part of its cluster.
 pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMachineStatus {
     let machine = &facts.machine;
     let mut status = machine.status.clone().unwrap_or_default();
-    // An edit of `spec.endpoint` overrides the observed address (record 0086), so lists must no longer show it.
+    // An edit of `spec.endpoint` overrides the observed address (record 0086), so lists must no
+    // longer show it.
     if status.observed_endpoint_for != machine.spec.endpoint {
-        (status.observed_endpoint, status.observed_endpoint_for) = (None, None);
+        status.observed_endpoint = None;
+        status.observed_endpoint_for = None;
     }
     if let Some(configuration) = facts.rendered() {
         status.config_hash = Some(configuration.hash().to_owned());
     }
-    // If the machine differs from it later, it has drifted.
+    // Remember that the machine runs the rendered configuration, so that a later difference is
+    // recognized as drift.
     if let Some(configuration) = facts.upkeep.as_ref().and_then(Upkeep::converged) {
         status.applied_hash = Some(configuration.hash().to_owned());
     }
@@ -68,7 +72,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         if !had_joined && status.node_name.is_some() {
             status.joined_at = Some(Time(facts.now));
         }
-        show_image(&mut status, facts);
+        update_image_status(&mut status, facts);
         if let Some(record) = settings::record(facts) {
             status.settings = Some(Box::new(record));
         }
@@ -77,7 +81,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         }
     }
     record_answers(&mut status, facts);
-    let (reason, text) = match (hold, unproven(facts), &facts.upkeep) {
+    let (reason, text) = match (hold, ready_during_trial(facts), &facts.upkeep) {
         (Some(hold), ..) => (hold.reason, hold.message.clone()),
         (None, Some(changed), _) => (changed.reason.as_str(), changed.message.clone()),
         (None, None, Some(_)) => {
@@ -93,19 +97,22 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
     let is_ready = hold.is_none();
     let lacks_cni = is_ready && awaits_pod_network(facts);
     let text = if lacks_cni { NO_POD_NETWORK } else { &text };
-    // The time of a wait, which alerts measure, starts again when the window opens.
-    let was_scheduled = ready(machine).is_some_and(|it| it.reason == reason::OUTSIDE_WINDOW);
+    // Alerts measure a wait by the age of the condition `Reconciling`. Restart it when the
+    // maintenance window opens, so that the time before the window does not count.
+    let was_scheduled = ready(machine).is_some_and(|ready| ready.reason == reason::OUTSIDE_WINDOW);
     if was_scheduled && reason != reason::OUTSIDE_WINDOW {
-        status.conditions.retain(|it| it.type_ != RECONCILING);
+        status
+            .conditions
+            .retain(|condition| condition.type_ != RECONCILING);
     }
     set_ready(&mut status, machine, is_ready, reason, text, facts.now);
-    power::show(&mut status, facts);
-    show_health(&mut status, facts);
-    show_servers(&mut status, facts);
-    show_links(&mut status, facts);
-    show_subnets(&mut status, facts);
-    show_pause(&mut status, facts);
-    show_lockout(&mut status, facts);
+    power::set_power_conditions(&mut status, facts);
+    set_healthy_condition(&mut status, facts);
+    set_servers_condition(&mut status, facts);
+    set_link_condition(&mut status, facts);
+    set_subnets_condition(&mut status, facts);
+    set_paused_condition(&mut status, facts);
+    set_lockout_condition(&mut status, facts);
     let cause = facts
         .update()
         .and_then(|update| update.reboot_cause.as_deref());
@@ -115,16 +122,17 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         NEEDS_REBOOT,
         cause.map(|text| (true, NEEDS_REBOOT, text)),
     );
-    show_basis(&mut status, facts);
-    show_failure(&mut status, facts);
-    show_leader(&mut status, facts, runs);
+    set_assessed_condition(&mut status, facts);
+    set_installer_condition(&mut status, facts);
+    set_etcd_leader_condition(&mut status, facts, runs);
     let awaited = lacks_cni.then_some((true, AWAITING_POD_NETWORK, NO_POD_NETWORK));
     set_condition(&mut status, facts, AWAITING_POD_NETWORK, awaited);
     status
 }
 
-/// Returns the complete status of a machine that discovery has just registered, so that the reconciler has nothing to add. `has_control_plane`
-/// says whether its cluster has an approved control plane.
+/// Returns the complete status of a machine that discovery has just registered, so that the
+/// reconciler has nothing to add. `has_control_plane` says whether its cluster has an approved
+/// control plane.
 pub fn first_status(
     machine: &TalosMachine,
     has_control_plane: bool,
@@ -137,15 +145,19 @@ pub fn first_status(
     status
 }
 
-/// Returns the condition `Ready` of a machine that was just changed. It stays until the change has passed its trial.
-fn unproven(facts: &Facts) -> Option<&Condition> {
-    let changed = ready(&facts.machine).filter(|ready| ready.status == "True");
-    changed.filter(|_| matches!(facts.trial, Trial::Watched(_)))
+/// Returns the true condition `Ready` of a machine whose change is on trial. Its reason and
+/// message, which name the change, stay until the trial has passed.
+fn ready_during_trial(facts: &Facts) -> Option<&Condition> {
+    if !matches!(facts.trial, Trial::Watched(_)) {
+        return None;
+    }
+    ready(&facts.machine).filter(|ready| ready.status == "True")
 }
 
-/// Sets or removes the condition `ChangeAssessed`. It describes `configHash`, so it stays while the machine cannot be compared, and while
-/// the change may still be undone.
-fn show_basis(status: &mut TalosMachineStatus, facts: &Facts) {
+/// Sets or removes the condition `ChangeAssessed`, which says that facts of this machine decide
+/// what its change needs. The condition describes the configuration in `configHash`. So it stays
+/// while the machine cannot be compared, and while the change may still be undone.
+fn set_assessed_condition(status: &mut TalosMachineStatus, facts: &Facts) {
     let reason = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
         Some(Comparison::Update(update)) if !update.differences.is_empty() => update.basis.reason(),
         Some(Comparison::Update(_) | Comparison::Unchanged)
@@ -165,18 +177,19 @@ fn show_basis(status: &mut TalosMachineStatus, facts: &Facts) {
 }
 
 /// Sets or removes the condition `Paused`.
-fn show_pause(status: &mut TalosMachineStatus, facts: &Facts) {
+fn set_paused_condition(status: &mut TalosMachineStatus, facts: &Facts) {
     let why = facts.paused();
-    // The cluster may just be temporarily unavailable.
+    // If the cluster cannot be read, it may still be paused, so the condition stays.
     if why.is_some() || facts.cluster.is_ok() {
         let value = why.as_deref().map(|why| (true, reason::PAUSED, why));
         set_condition(status, facts, PAUSED, value);
     }
 }
 
-/// Updates the record of images, and sets or removes the condition `VersionsDiffer`, which means that the machine's image differs from the specs.
-/// If this is unknown, both are left unchanged.
-fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
+/// Updates `status.imageRecord`, and sets or removes the condition `VersionsDiffer`, which says
+/// that the machine runs another image than the specs declare. Both stay as they are if the
+/// machine's image or configuration was not read.
+fn update_image_status(status: &mut TalosMachineStatus, facts: &Facts) {
     let machine = &facts.machine;
     let text = match (&facts.reading, &facts.cluster) {
         (Reading::Running(seen), Ok(cluster))
@@ -189,7 +202,7 @@ fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
             status.image_record = updated
                 .status
                 .as_ref()
-                .and_then(|it| it.image_record.clone());
+                .and_then(|status| status.image_record.clone());
             if is_image_declared(facts, cluster) {
                 other_image(&updated, cluster)
             } else {
@@ -205,7 +218,8 @@ fn show_image(status: &mut TalosMachineStatus, facts: &Facts) {
     set_condition(status, facts, VERSIONS_DIFFER, value);
 }
 
-/// Whether a spec or a patch names an image for the machine. Otherwise, the image in its configuration is only left over.
+/// Whether a spec or a patch names an image for the machine. If none does, the image in the
+/// machine's configuration is a leftover, and is not compared.
 fn is_image_declared(facts: &Facts, cluster: &TalosCluster) -> bool {
     if !configures_machines(cluster)
         || image::Source::of(&facts.machine.spec, &cluster.spec) != Ok(None)
@@ -219,28 +233,28 @@ fn is_image_declared(facts: &Facts, cluster: &TalosCluster) -> bool {
     }
 }
 
+/// Describes how the machine's running image differs from the declared one; `None` if they match.
 fn other_image(machine: &TalosMachine, cluster: &TalosCluster) -> Option<String> {
     if !declares_versions(cluster) {
         return None;
     }
-    let status = machine.status.as_ref()?;
-    let (version, runs) = (
-        status.talos_version.as_ref()?,
-        status.running_image.as_ref()?,
-    );
+    let version = machine.talos_version()?;
+    let running = machine.running_image()?;
     match Upgrade::new(version, None, machine, &cluster.spec) {
-        Ok(upgrade) => upgrade.difference(runs),
+        Ok(upgrade) => upgrade.difference(running),
         Err(why) => Some(why),
     }
 }
 
+/// Copies a reading into the status. In maintenance mode, this clears what the machine ran before.
 fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
     match reading {
         Reading::Maintenance(seen) => {
             status.stage = Some(MAINTENANCE.to_owned());
             status.talos_version = field(&seen.talos_version, 64);
             status.maintenance_fingerprint = Some(seen.fingerprint.clone());
-            // A person confirms a disk together with the fingerprint, so both are from the same reading.
+            // A person confirms a disk together with the fingerprint, so both are from the same
+            // reading.
             status.hardware = Some(seen.hardware.clone());
             status.kubernetes_version = None;
             status.keys_hash = None;
@@ -263,27 +277,7 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
             // An unread boot ID must not look like another boot.
             status.boot_id = seen.boot_id.clone().or(status.boot_id.take());
             status.talos_version.clone_from(&seen.talos_version);
-            if let Some(configuration) = &seen.configuration {
-                if let Some(version) = &configuration.kubernetes_version {
-                    status.kubernetes_version = Some(version.clone());
-                }
-                status.keys_hash.clone_from(&configuration.keys);
-                let version = seen.talos_version.as_deref().and_then(Minor::of);
-                let is_optional = version.is_some_and(|it| it < Minor::new(1, 12));
-                status.ignores_roles = (configuration.lacks_rbac && is_optional).then_some(true);
-                let settings = seen.control_plane().cloned().unwrap_or_default();
-                status.cluster_settings = settings.cluster_settings;
-                let exact = seen.health.database.as_deref();
-                let round = |it| database::round(it, settings.etcd_quota, status.etcd.as_deref());
-                status.etcd = exact.map(round).map(Box::new);
-                // Talos may revert a try, but the cluster would remember its VIP.
-                if LastChange::decode(status).tried.is_none() {
-                    status.virtual_addresses = settings.virtual_addresses;
-                }
-                // After a restore, this marks the machine as configured. It is no record that Ichor may change it [accept-risky-changes].
-                let applied = &mut status.applied_hash;
-                applied.get_or_insert_with(|| configuration.hash.clone());
-            }
+            add_configuration(status, seen);
             if runs {
                 status.node_name.clone_from(&seen.node_name);
                 note_pod_network(status, &seen.health.node);
@@ -293,29 +287,68 @@ fn add_reading(status: &mut TalosMachineStatus, reading: &Reading, runs: bool) {
     }
 }
 
-/// Returns an Event if the reason of the condition `Ready` changed. After `Applied` and `DriftCorrected`, `Converged` is nothing new.
-/// `ChangePending` precedes every change, and has no Event.
-pub fn notices(old: Option<&TalosMachineStatus>, new: &TalosMachineStatus) -> Vec<Notice> {
-    let before = old.and_then(|old| find(old, READY));
-    let ready = find(new, READY);
-    let is_new = |ready: &&Condition| {
-        before.is_none_or(|before| {
-            let was_ready = (before.status == "True" || before.reason == reason::CHANGE_PENDING)
-                && ready.reason == reason::CONVERGED;
-            before.reason != ready.reason && !was_ready
-        })
+/// Copies into the status what depends on the running configuration, if that was read.
+fn add_configuration(status: &mut TalosMachineStatus, seen: &Running) {
+    let Some(configuration) = &seen.configuration else {
+        return;
     };
-    let ready = ready
-        .filter(is_new)
-        .filter(|ready| ready.reason != reason::CHANGE_PENDING);
-    let notice = ready.map(|ready| Notice {
-        warning: find(new, STALLED).is_some() && ready.reason != reason::AWAITING_APPROVAL,
-        reason: ready.reason.clone(),
-        note: ready.message.clone(),
-    });
-    notice.into_iter().collect()
+    if let Some(version) = &configuration.kubernetes_version {
+        status.kubernetes_version = Some(version.clone());
+    }
+    status.keys_hash.clone_from(&configuration.keys);
+    let is_rbac_optional = seen
+        .talos_version
+        .as_deref()
+        .and_then(Minor::of)
+        .is_some_and(|minor| minor < Minor::new(1, 12));
+    status.ignores_roles = (configuration.lacks_rbac && is_rbac_optional).then_some(true);
+    let settings = seen.control_plane().cloned().unwrap_or_default();
+    status.cluster_settings = settings.cluster_settings;
+    status.etcd = seen
+        .health
+        .database
+        .as_deref()
+        .map(|exact| database::round(exact, settings.etcd_quota, status.etcd.as_deref()))
+        .map(Box::new);
+    // Do not report the VIPs of a try. Talos may revert it, but the cluster would remember them.
+    if LastChange::decode(status).tried.is_none() {
+        status.virtual_addresses = settings.virtual_addresses;
+    }
+    // If the status was lost, as after a restore, this marks the machine as configured. The hash
+    // alone does not allow Ichor to change the machine [accept-risky-changes].
+    status
+        .applied_hash
+        .get_or_insert_with(|| configuration.hash.clone());
 }
 
-fn find<'a>(status: &'a TalosMachineStatus, kind: &str) -> Option<&'a Condition> {
-    status.conditions.iter().find(|one| one.type_ == kind)
+/// Returns an Event if the reason of the condition `Ready` has changed.
+///
+/// There is no Event for `ChangePending`, which precedes every change. There is also none for
+/// `Converged` if the machine was ready already, or was only waiting in `ChangePending`.
+pub fn notices(old: Option<&TalosMachineStatus>, new: &TalosMachineStatus) -> Vec<Notice> {
+    let Some(ready) = find_condition(new, READY) else {
+        return Vec::new();
+    };
+    let before = old.and_then(|old| find_condition(old, READY));
+    let is_new = before.is_none_or(|before| {
+        let stays_ready = (before.status == "True" || before.reason == reason::CHANGE_PENDING)
+            && ready.reason == reason::CONVERGED;
+        before.reason != ready.reason && !stays_ready
+    });
+    if !is_new || ready.reason == reason::CHANGE_PENDING {
+        return Vec::new();
+    }
+    vec![Notice {
+        warning: find_condition(new, STALLED).is_some()
+            && ready.reason != reason::AWAITING_APPROVAL,
+        reason: ready.reason.clone(),
+        note: ready.message.clone(),
+    }]
+}
+
+fn find_condition<'a>(status: &'a TalosMachineStatus, kind: &str) -> Option<&'a Condition> {
+    status
+        .conditions
+        .iter()
+        .find(|condition| condition.type_ == kind)
 }

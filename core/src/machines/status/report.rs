@@ -1,10 +1,10 @@
-//! The status updates for a machine and its cluster.
+//! Builds the [`Report`] of a reconcile: the new statuses of a machine and its cluster, and the
+//! time of the next reconcile.
 
 use crate::Next;
 use crate::last_change::{ChangeState, LastChange};
 use crate::machines::change::{defects, gate, reboot, record};
-use crate::machines::facts::Facts;
-use crate::machines::facts::Trial;
+use crate::machines::facts::{Facts, Trial};
 use crate::machines::health::{api_server, readiness, volumes};
 use crate::machines::hold::Hold;
 use crate::machines::joining::bootstrap;
@@ -18,9 +18,10 @@ use std::time::Duration;
 pub struct Report {
     /// The status of the machine.
     pub status: TalosMachineStatus,
-    /// The status of its cluster, if the machine shows something new about etcd.
+    /// The new status of the cluster, if the machine has shown something new about etcd.
     pub cluster: Option<TalosClusterStatus>,
-    /// Whether the request for another Bootstrap is removed from the cluster, because it has no effect.
+    /// Whether to remove the cluster's request for another Bootstrap, because it would have no
+    /// effect.
     pub removes_retry: bool,
     /// Whether only a person can make the machine ready.
     pub needs_person: bool,
@@ -31,12 +32,15 @@ pub struct Report {
 }
 
 impl Report {
-    /// Writes a status whose condition `Ready` stays as it is until the machine is read again.
+    /// Returns a report that writes `status` as it is, without judging the reading, and reconciles
+    /// the machine again after `again`. The reboot policy leaves the machine alone meanwhile.
     pub(crate) fn unread(mut status: TalosMachineStatus, again: Duration) -> Self {
         LastChange::edit(&mut status, reboot::postpone);
-        let mut conditions = status.conditions.iter();
         Self {
-            needs_person: conditions.any(|one| one.type_ == STALLED),
+            needs_person: status
+                .conditions
+                .iter()
+                .any(|condition| condition.type_ == STALLED),
             status,
             cluster: None,
             removes_retry: false,
@@ -46,7 +50,8 @@ impl Report {
     }
 }
 
-/// The reasons of changes that may wait for days. Their messages also name a fault of the machine.
+/// The reasons for which a change may wait for days. If the machine is also unhealthy, the message
+/// of `Ready` names that fault too.
 pub const LONG_WAITS: [&str; 8] = [
     reason::AWAITING_ACCEPTANCE,
     reason::CHANGE_UNDONE,
@@ -58,7 +63,8 @@ pub const LONG_WAITS: [&str; 8] = [
     reason::REBOOT_REQUIRED,
 ];
 
-/// Builds the report for a machine. Without a `hold`, it is ready if it is healthy. `runs` says whether it runs as part of its cluster.
+/// Builds the report for a machine. Without a `hold`, a healthy machine is ready. `runs` says
+/// whether the machine runs as part of its cluster.
 pub(crate) fn report(
     facts: &Facts,
     hold: Option<&Hold>,
@@ -76,8 +82,8 @@ pub(crate) fn report(
             ..hold
         }),
         (hold, unhealthy) => hold.or(unhealthy),
-    };
-    let hold = hold.map(|hold| api_server::offer_acceptance(hold, facts, settings));
+    }
+    .map(|hold| api_server::offer_acceptance(hold, facts, settings));
     let hold = hold.as_ref();
     let mut status = status::report(facts, hold, runs);
     LastChange::edit(&mut status, |last| {
@@ -85,17 +91,19 @@ pub(crate) fn report(
     });
     let state = record::record_reading(&mut status, facts, settings);
     defects::write_defects(&mut status, facts);
-    volumes::show_volumes(&mut status, facts, settings);
+    volumes::set_volume_condition(&mut status, facts, settings);
     gate::write_boot_safety(&mut status, facts, state);
-    // A converged machine is read again, "so an unreachable node ends up Ready=False" (record 0086).
+    // A converged machine is read again, "so an unreachable node ends up Ready=False"
+    // (record 0086).
     let again = match facts.trial {
         Trial::Watched(again) => again,
         _ if facts.is_with_reboot_policy() => settings.watch,
-        // A change that came with a boot has no trial.
+        // A change that came with a boot has no trial, so poll until it is proven or has failed.
         _ if state == ChangeState::Settling || state.is_judged() => settings.settle,
         Trial::Passed | Trial::Failed => settings.probe,
     };
-    // A verdict and the change of a sick machine have waited for the edits, too.
+    // A hold, a verdict or the end of a try may be waiting for the edits to stop. If so, reconcile
+    // again as soon as they have stopped.
     let is_open = hold.is_some()
         || state != ChangeState::Settled
         || LastChange::decode(&status).tried.is_some();
@@ -111,8 +119,11 @@ pub(crate) fn report(
         Next::After(later) => Next::After(sooner.fold(later, Duration::min)),
         Next::OnEvent => Next::OnEvent,
     };
-    let cluster = facts.cluster.as_ref().ok();
-    let known = cluster.and_then(|cluster| cluster.status.as_ref());
+    let known = facts
+        .cluster
+        .as_ref()
+        .ok()
+        .and_then(|cluster| cluster.status.as_ref());
     Report {
         status,
         cluster: bootstrap::report(facts, settings).filter(|new| Some(new) != known),

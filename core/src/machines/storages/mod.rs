@@ -135,7 +135,7 @@ pub fn add_pending(
         set_ready(status, storage, (false, WAITING, &text), now);
     }
     let only_waits = before.is_some() && has_reason(status, WAITING);
-    patches::show_wait(
+    patches::set_waiting_condition(
         &mut status.conditions,
         pending.filter(|_| only_waits),
         generation,

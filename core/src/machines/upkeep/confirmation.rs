@@ -1,8 +1,10 @@
-//! Tries a change of the network [try-network-changes], or of the API server or the kubelet of the only control plane [try-the-only-api-server]. It is recorded, and sent in
-//! Talos's mode TRY. It becomes permanent when Ichor confirms it on a new connection; otherwise Talos reverts it.
+//! Starts, confirms and ends a try. A change of the network [try-network-changes], or of the API
+//! server or the kubelet of the only control plane [try-the-only-api-server], is recorded and then
+//! sent in Talos's try mode. It becomes permanent when Ichor confirms it on a new connection.
+//! Otherwise, Talos reverts it.
 //!
-//! While the record is open, the machine is not compared and gets no other call: it shows the tried configuration, and even a dry run would cancel
-//! the rollback.
+//! While the try is open, the machine is not compared and gets no other call. A comparison would
+//! see the tried configuration, and even a dry run would cancel the rollback.
 
 use crate::Next;
 use crate::common::time::{as_stored, elapsed};
@@ -17,7 +19,7 @@ use crate::machines::change::tries::{
     has_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
     tries_api_server, tries_kubelet,
 };
-use crate::machines::health::readiness::show_health;
+use crate::machines::health::readiness::set_healthy_condition;
 use crate::machines::hold::set_ready;
 use crate::machines::{Facts, Report, Settings, rules};
 use crate::talos::address::record_address;
@@ -27,17 +29,19 @@ use ichor_crds::{TalosMachineStatus, TryRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use std::time::Duration;
 
-/// Maximum duration of a try of the kubelet's settings. Five minutes after a Node has become unreachable, Kubernetes evicts its Pods.
+/// Maximum duration of a try of the kubelet's settings. It is below the five minutes after which
+/// Kubernetes evicts the Pods of an unreachable Node.
 const KUBELET_TRY_MAX: Duration = Duration::from_secs(270);
 
-/// The call that saves the running configuration for the next boot, with `C` as the new connection [same-connection].
+/// The call that saves the running configuration for the next boot. `C` is the type of the
+/// connection on which the machine was just read [same-connection].
 #[derive(Debug)]
 pub struct ConfirmPlan<C> {
-    /// The connection.
+    /// The connection on which the call is sent.
     pub connection: C,
-    /// Hash of the configuration, which the machine runs and gets again.
+    /// Hash of the running configuration, which the call sends again.
     pub hash: String,
-    /// The report to write if the machine accepts it.
+    /// The report to write if Talos accepts the call.
     pub report: Report,
 }
 
@@ -55,7 +59,8 @@ fn kubelet_timeout(settings: &Settings) -> Duration {
     settings.api_try_timeout.min(KUBELET_TRY_MAX)
 }
 
-/// Returns the reason of a machine during this try, and what must work for its confirmation.
+/// Returns the reason of the condition `Ready` during this try, and a text that says what must work
+/// for the confirmation.
 fn describe(record: &TryRecord) -> (&'static str, &'static str) {
     match record.api_server {
         Some(true) => (
@@ -70,7 +75,8 @@ fn describe(record: &TryRecord) -> (&'static str, &'static str) {
     }
 }
 
-/// Returns the status with the record of a try, and the report for after it was sent.
+/// Records the start of a try. Returns the status to store before the call, and the report to write
+/// after it.
 pub(super) fn begin(
     facts: &Facts,
     update: &Update,
@@ -79,13 +85,19 @@ pub(super) fn begin(
     settings: &Settings,
 ) -> (TalosMachineStatus, Report) {
     let now = as_stored(facts.now);
+    // `Some(false)` marks a try of the only control plane that changes just its kubelet.
+    let api_server = if risks_only_api_server(facts, update) {
+        Some(true)
+    } else if risks_only_kubelet(facts, update) {
+        Some(false)
+    } else {
+        None
+    };
     let record = Box::new(TryRecord {
         config_hash: Some(update.rendered.hash().to_owned()),
         network_hash: update.risks.network.clone(),
-        api_server: risks_only_api_server(facts, update)
-            .then_some(true)
-            .or(risks_only_kubelet(facts, update).then_some(false)),
-        address: update.risks.moves_to.map(|it| it.to_string()),
+        api_server,
+        address: update.risks.moves_to.map(|address| address.to_string()),
         recorded_at: Some(Time(now)),
         deadline: now.checked_add(timeout).ok().map(Time),
         failed: None,
@@ -125,7 +137,8 @@ fn has_new_api_server(facts: &Facts) -> bool {
         let health = &seen.health;
         let is_new = match health.api_server {
             ApiServer::Ready => health.readyz.is_some(),
-            // Talos cannot read the kubelet, and has defined the Pod minutes ago. A kubelet that works has stopped the old process by now.
+            // Talos cannot get the state of the Pod from the kubelet. But it defined the new Pod
+            // minutes ago, so if the Node is ready, the kubelet has stopped the old process by now.
             ApiServer::Unknown => health.has_answered() && health.node == Node::Ready,
             ApiServer::NotReady | ApiServer::Outdated => false,
         };
@@ -133,17 +146,22 @@ fn has_new_api_server(facts: &Facts) -> bool {
     })
 }
 
-/// Whether the kubelet has stayed healthy with the tried settings. Kubernetes needs almost a minute to notice one that runs, but does not report.
+/// Whether the kubelet has stayed healthy with the tried settings for long enough. Kubernetes needs
+/// almost a minute to notice a kubelet that runs but does not report.
 fn has_new_kubelet(facts: &Facts, settings: &Settings) -> bool {
     let needed = settings.settle.min(kubelet_timeout(settings) / 4);
-    let since = facts.running().and_then(|seen| seen.kubelet_healthy_since);
-    // After a change of containerd, the old kubelet may have yet to stop.
+    let Some(healthy_since) = facts.running().and_then(|seen| seen.kubelet_healthy_since) else {
+        return false;
+    };
+    // Count from the start of the try at the earliest. After a change of containerd, the healthy
+    // kubelet may be the old one, which has yet to stop.
     let tried_at = try_record(&facts.machine).and_then(|record| record.recorded_at.as_ref());
-    let since = since.map(|since| tried_at.map_or(since, |tried_at| since.max(tried_at.0)));
-    since.is_some_and(|since| elapsed(since, facts.now) >= needed) && has_node(facts)
+    let since = tried_at.map_or(healthy_since, |tried_at| healthy_since.max(tried_at.0));
+    elapsed(since, facts.now) >= needed && has_node(facts)
 }
 
-/// Drops the staged configuration of a machine. Talos has no call for that, so the machine gets what it runs.
+/// Plans to drop the staged configuration of a machine. Talos has no call for that, so Ichor sends
+/// the running configuration again.
 pub(super) fn drop_staged<C>(
     facts: &Facts,
     connection: C,
@@ -160,7 +178,9 @@ pub(super) fn drop_staged<C>(
     }
 }
 
-/// Confirms the try if the machine runs it on a connection that was made after Talos had time to change the network.
+/// Plans the confirmation of a try; `None` if it cannot be confirmed yet. The machine must run the
+/// tried configuration and work with it. The connection must have been made after `try_delay`,
+/// because Talos changes the network only after it has responded.
 pub(in crate::machines) fn confirm<C>(
     facts: &Facts,
     connection: C,
@@ -171,7 +191,9 @@ pub(in crate::machines) fn confirm<C>(
     }
     let is_for_api_server = tries_api_server(&facts.machine);
     let is_for_kubelet = tries_kubelet(&facts.machine);
-    // A try of the network that fails because of an earlier change would hold the revert of that change. The earlier verdict stays.
+    // If an earlier change has failed here, its defects do not count against a try of the network.
+    // Otherwise, the try would fail too, and would hold the revert of that earlier change. The
+    // verdict on the earlier change stays.
     let has_failed_before = !is_for_api_server
         && !is_for_kubelet
         && ChangeState::of(&facts.machine) == ChangeState::Failed(Failure::Unhealthy);
@@ -182,7 +204,9 @@ pub(in crate::machines) fn confirm<C>(
     {
         return None;
     }
-    let (machine, now, hash) = (&facts.machine, facts.now, running_hash(facts)?.to_owned());
+    let machine = &facts.machine;
+    let now = facts.now;
+    let hash = running_hash(facts)?.to_owned();
     let mut status = machine.status.clone().unwrap_or_default();
     let reason = if status.applied_hash.as_ref() == Some(&hash) {
         reason::DRIFT_CORRECTED
@@ -218,19 +242,22 @@ pub(in crate::machines) fn confirm<C>(
     })
 }
 
-/// Builds the report for an open try that cannot be confirmed now. It has failed when Talos has certainly reverted it.
+/// Builds the report for an open try that cannot be confirmed now. Marks the try as failed once
+/// Talos must have reverted it.
 pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
     let mut status = facts.machine.status.clone().unwrap_or_default();
-    // A try of the network may hide a healthy machine, but a kubelet that is down must show.
+    // `Healthy` normally stays as it is during a try, because a change of the network can make a
+    // healthy machine unreachable. But it must show a kubelet that is down, or a defect.
     let has_defect = usability(facts) != Usability::Usable;
     if (tries_kubelet(&facts.machine) || has_defect) && runs_tried(facts) {
-        show_health(&mut status, facts);
+        set_healthy_condition(&mut status, facts);
     }
     write_defects(&mut status, facts);
     let mut record = try_record(&facts.machine).cloned().unwrap_or_default();
     let times = record.recorded_at.as_ref().zip(record.deadline.as_ref());
     let timeout = times.map_or(Duration::ZERO, |(from, to)| elapsed(from.0, to.0));
-    // A process that could not start during the try has not measured its time. It sees the result instead.
+    // Normally, this process times the try itself. A process that started only after the try has no
+    // such timer, so it checks instead that the deadline has passed and the configuration is gone.
     let is_overdue = |deadline: &Time| elapsed(deadline.0, facts.now) >= settings.try_delay;
     let runs_other = running_hash(facts).is_some() && !runs_tried(facts);
     let is_reverted = runs_other && record.deadline.as_ref().is_some_and(is_overdue);
@@ -256,14 +283,18 @@ pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
         report.needs_person = true;
         return report;
     }
-    let text =
-        &format!("the machine is trying new settings, and Talos reverts them unless {condition}");
-    let mut conditions = status.conditions.iter();
-    if !conditions.any(|one| one.reason == reason) {
-        set_ready(&mut status, &facts.machine, false, reason, text, facts.now);
+    let is_reported = status
+        .conditions
+        .iter()
+        .any(|existing| existing.reason == reason);
+    if !is_reported {
+        let text = format!(
+            "the machine is trying new settings, and Talos reverts them unless {condition}"
+        );
+        set_ready(&mut status, &facts.machine, false, reason, &text, facts.now);
     }
-    let until = settings.try_delay.checked_sub(facts.ages.tried);
-    let mut report = Report::unread(status, until.unwrap_or(settings.watch));
+    let delay_left = settings.try_delay.checked_sub(facts.ages.tried);
+    let mut report = Report::unread(status, delay_left.unwrap_or(settings.watch));
     report.needs_person = false;
     report
 }

@@ -1,4 +1,4 @@
-//! Reports why a change that was planned is not made now.
+//! Builds the reports for a machine whose planned change cannot be made now.
 
 use super::rules::awaited_operation;
 use crate::last_change::ChangeState;
@@ -11,7 +11,8 @@ use ichor_crds::conditions::machine as reason;
 use ichor_crds::conditions::reclaim::KUBERNETES_UNAVAILABLE;
 use std::time::Duration;
 
-/// Reasons that no longer hold for a machine that only waits for its turn.
+/// Reasons of `Ready` that are obsolete once a machine only waits for its turn, and so must be
+/// replaced at once.
 const RESOLVED: [&str; 4] = [
     reason::AWAITING_ACCEPTANCE,
     reason::BUNDLE_DIFFERS,
@@ -27,13 +28,15 @@ pub fn report_wait(facts: &Facts, wait: Wait, settings: &Settings) -> Report {
     report(facts, Some(&hold), health.is_none(), settings)
 }
 
-/// Builds the report for a machine that did not accept its configuration: "node busy or restarting" (record 0060).
+/// Builds the report for a machine that did not accept its configuration: "node busy or restarting"
+/// (record 0060).
 pub fn report_refusal(facts: &Facts, why: &str, settings: &Settings) -> Report {
     let text = format!("the machine did not accept the configuration: {why}");
     report_wait(facts, Wait::new(reason::APPLY_FAILED, text), settings)
 }
 
-/// Builds the report for a control plane that has found an operation on another one after it stored its record.
+/// Builds the report for a control plane that gives way to an operation on another control plane.
+/// The operation was found only after the record of the change had been stored.
 pub fn report_operation(facts: &Facts, operation: &str, settings: &Settings) -> Report {
     let hold = awaited_operation(operation, settings);
     report_wait(facts, Wait::new(hold.reason, hold.message), settings)
@@ -52,13 +55,18 @@ pub fn report_node_failure(
         report = report_wait(facts, Wait::new(KUBERNETES_UNAVAILABLE, why), settings);
         report.status.matched_at = matched_at;
     }
-    // The spec is not processed yet.
-    let status = facts.machine.status.as_ref();
-    report.status.observed_generation = status.and_then(|status| status.observed_generation);
+    // Keep the old `observedGeneration`, because the labels and taints of this spec are not
+    // applied.
+    report.status.observed_generation = facts
+        .machine
+        .status
+        .as_ref()
+        .and_then(|status| status.observed_generation);
     report
 }
 
-/// Builds the report for a machine that waits for another one, whose change began this long ago.
+/// Builds the report for a machine that waits for its turn. `waited` is the time since the machine
+/// before it began its change.
 pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Report {
     if waited < settings.settle + settings.recheck
         && rules::health(facts, settings).is_none()
@@ -69,11 +77,12 @@ pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Repo
             .status
             .iter()
             .all(|status| status.awaiting_acceptance.is_empty())
-        && ready(&facts.machine).is_some_and(|it| !RESOLVED.contains(&it.reason.as_str()))
+        && ready(&facts.machine).is_some_and(|ready| !RESOLVED.contains(&ready.reason.as_str()))
     {
         // The wait is usually short, so the machine is not marked as not ready yet.
         let status = facts.machine.status.clone().unwrap_or_default();
-        // A machine is woken when its turn comes. Thousands of workers would keep the controller busy with shorter intervals.
+        // The rollout wakes a machine when its turn comes, so this interval is only a fallback. It
+        // is long for workers, because thousands of them would otherwise keep the controller busy.
         let again = if facts.is_control_plane() {
             settings.watch
         } else {
@@ -91,7 +100,8 @@ pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Repo
     )
 }
 
-/// Appends the hold to the machine's health problem, if it has one.
+/// Appends the message of `hold` to the machine's health problem. Without a problem, returns
+/// `hold`.
 pub(super) fn with_health(health: Option<&Hold>, hold: Hold) -> Hold {
     match health {
         Some(health) => health.clone().with_message_from(&hold),

@@ -1,4 +1,5 @@
-//! Asks the rules what they would do with a configuration, for a forecast. The reconciler reports only the first hold, and a forecast all.
+//! Runs the reconciler's rules on a configuration for a forecast. The reconciler reports only the
+//! first hold, but a forecast lists all of them.
 
 use super::reboot;
 use super::rules::{RULES_AFTER_DRY_RUN, RULES_BEFORE_DRY_RUN};

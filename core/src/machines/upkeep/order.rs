@@ -4,8 +4,7 @@ use super::rollout::{Rank, Turn, awaits_correction};
 use super::rules::needs_repair;
 use crate::common::text::host_of;
 use crate::config::configuration::Update;
-use crate::last_change::ChangeState;
-use crate::last_change::unproven_content;
+use crate::last_change::{ChangeState, unproven_content};
 use crate::machines::change::verdict::is_silent_or_unhealthy;
 use crate::machines::{Facts, Running, Settings, Trial};
 use crate::talos::health::Etcd;
@@ -13,19 +12,23 @@ use crate::talos::readyz::Answer;
 use kube::ResourceExt as _;
 use std::net::IpAddr;
 
-/// Maximum number of parts by which turns are compared. Thousands of machines may wait with theirs.
+/// Maximum number of part digests in a turn. The limit saves memory, because thousands of machines
+/// may be waiting at once.
 const MARKS_MAX: usize = 32;
 
-/// Whether the order depends on the addresses that the machine has now.
+/// Whether the machine's current addresses must be read. Among several control planes, the one that
+/// holds the endpoint goes last.
 pub fn needs_addresses(facts: &Facts) -> bool {
     facts.is_control_plane() && !facts.others.control_planes.is_empty()
 }
 
-/// Whether one of these addresses of the machine is the endpoint, or a VIP that may be behind its name.
+/// Whether one of the machine's `addresses` is the cluster's endpoint, or is a VIP, to which the
+/// endpoint's host name may resolve.
 pub fn holds_endpoint(facts: &Facts, addresses: &[IpAddr]) -> bool {
-    let settings = facts.running().and_then(Running::control_plane);
-    let vips = settings
-        .iter()
+    let vips = facts
+        .running()
+        .and_then(Running::control_plane)
+        .into_iter()
         .flat_map(|settings| &settings.virtual_addresses);
     let is_held = |text: &str| {
         text.parse()
@@ -38,63 +41,75 @@ pub fn holds_endpoint(facts: &Facts, addresses: &[IpAddr]) -> bool {
             .any(|cluster| is_held(host_of(&cluster.spec.endpoint)))
 }
 
+/// Returns the turn that the machine needs for an update.
 pub(super) fn turn(facts: &Facts, update: &Update, settings: &Settings) -> Turn {
     let seen = facts.running();
     let endpoint = seen.and_then(|seen| seen.health.endpoint.as_ref());
-    let votes = seen.is_some_and(|seen| seen.health.etcd == Etcd::Member);
+    let is_etcd_member = seen.is_some_and(|seen| seen.health.etcd == Etcd::Member);
     Turn {
         machine: facts.machine.name_any(),
         boot: seen.and_then(|seen| seen.boot_id.clone()),
         was_ready: seen.is_some_and(|seen| seen.health.is_good()),
-        endpoint_worked: endpoint.is_some_and(|it| it.answer == Answer::Ready),
+        endpoint_worked: endpoint.is_some_and(|probe| probe.answer == Answer::Ready),
         change: update.id(),
         marks: update.marks().take(MARKS_MAX).collect(),
         rank: rank(facts, update),
         alone: facts.is_control_plane(),
-        // Members of etcd change one at a time, even if only their API servers are down. A restored etcd has only one.
-        repairs: (!votes || facts.requests.restore_awaits_endpoint)
+        // A repair does not wait for other machines. Working etcd members must still change one at
+        // a time, even if their API servers are down. The exception is a restore, where etcd has
+        // only one member.
+        repairs: (!is_etcd_member || facts.requests.restore_awaits_endpoint)
             && needs_repair(facts, settings),
         follows_failure: follows_failure(facts, update),
     }
 }
 
+/// Whether the update touches a section in which a change has broken another machine, and so may be
+/// the correction of that change.
 fn follows_failure(facts: &Facts, update: &Update) -> bool {
-    let broken = facts
-        .others
-        .unsettled
-        .iter()
-        .filter(|other| awaits_correction(other));
-    let mut failed = broken.filter_map(|other| unproven_content(other));
     !ChangeState::of(&facts.machine).is_judged()
-        && failed.any(|change| change.shares_section(update))
+        && facts
+            .others
+            .unsettled
+            .iter()
+            .filter(|other| awaits_correction(other))
+            .filter_map(|other| unproven_content(other))
+            .any(|change| change.shares_section(update))
 }
 
+/// Ranks the machine by the harm that a bad change would do there.
 fn rank(facts: &Facts, update: &Update) -> Rank {
-    let machines = facts
+    let mut unproven = facts
         .others
         .unsettled
         .iter()
-        .map(|other| &***other)
-        .chain([&facts.machine]);
-    let mut unproven = machines.filter_map(unproven_content);
+        .map(|other| other.object())
+        .chain([&facts.machine])
+        .filter_map(unproven_content);
     let is_correction = update.differences.is_empty()
         || ChangeState::of(&facts.machine).is_judged()
         || unproven.any(|change| {
             change.is_touched_by(update) && !change.rest_in(&update.rendered).comes_with(update)
         });
+    if is_correction || facts.requests.restore_awaits_endpoint {
+        return Rank::First;
+    }
+    let is_down = is_silent_or_unhealthy(facts);
+    if !facts.is_control_plane() {
+        return if is_down { Rank::Later } else { Rank::First };
+    }
     let holds_endpoint = facts
         .upkeep
         .as_ref()
         .is_some_and(|upkeep| upkeep.holds_endpoint);
-    // A control plane that restarts in the trial of another change would otherwise look like the one that the cluster misses least.
-    let may_restart = facts.is_control_plane() && matches!(facts.trial, Trial::Watched(_));
-    match (
-        facts.is_control_plane(),
-        is_silent_or_unhealthy(facts) && !may_restart,
-    ) {
-        _ if is_correction || facts.requests.restore_awaits_endpoint => Rank::First,
-        (false, false) | (true, true) => Rank::First,
-        (true, false) if holds_endpoint => Rank::Last,
-        (true, false) | (false, true) => Rank::Later,
+    // A control plane that is down goes first, because the cluster misses it least. But during the
+    // trial of another change, it may only be restarting.
+    let may_be_restarting = matches!(facts.trial, Trial::Watched(_));
+    if is_down && !may_be_restarting {
+        Rank::First
+    } else if holds_endpoint {
+        Rank::Last
+    } else {
+        Rank::Later
     }
 }

@@ -11,7 +11,7 @@ use crate::common::time::as_stored;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::LastChange;
 use crate::machines::change::contact::{Arrival, arrival};
-use crate::machines::change::reboot::{note_staged, recorded, unstage};
+use crate::machines::change::reboot::{note_staged, recorded_hash, unstage};
 use crate::machines::change::record::record_update;
 use crate::machines::change::send::Mode;
 use crate::machines::health::readiness::unhealthy;
@@ -219,7 +219,7 @@ fn stage<C>(
 ) -> Change<C> {
     let (mut status, report) = staged(facts, update, health, settings);
     let hash = update.rendered.hash();
-    let announced = (recorded(facts) != Some(hash)
+    let announced = (recorded_hash(facts) != Some(hash)
         || Some(&status) != facts.machine.status.as_ref())
     .then(|| {
         // Without a boot ID, the record does not mark the configuration as accepted.

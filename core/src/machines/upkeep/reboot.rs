@@ -1,16 +1,17 @@
-//! Decides who reboots a machine that has staged its configuration, and says what it waits for.
+//! Decides whether the reboot policy or a person reboots a machine that has staged its
+//! configuration, and reports what the machine waits for.
 
 use super::rules::stopped_control_plane;
 use crate::config::configuration::Update;
 use crate::machines::change::reboot::{staged_change, was_requested};
 use crate::machines::hold::Hold;
-use crate::machines::{Facts, Settings};
-use crate::machines::{RebootProgress, is_rolling};
+use crate::machines::{Facts, RebootProgress, Settings, is_rolling};
 use crate::talos::membership::has_joined;
 use ichor_crds::conditions::machine as reason;
 use kube::ResourceExt as _;
 
-/// Whether the reboot policy may reboot the machine. One that has not joined its cluster has no Node to drain.
+/// Whether the reboot policy may reboot the machine. The machine must have joined its cluster,
+/// because otherwise it has no Node to drain.
 pub(super) fn is_automatic(facts: &Facts) -> bool {
     let is_free = facts.requests.actor.is_none() || facts.is_with_reboot_policy();
     facts.cluster.as_ref().is_ok_and(is_rolling)
@@ -21,7 +22,8 @@ pub(super) fn is_automatic(facts: &Facts) -> bool {
         && !is_only_suspected(facts)
 }
 
-/// Whether the change is staged only because another machine has rebooted after it. Somebody may have restarted that one.
+/// Whether the change is staged only because another machine rebooted right after getting it. That
+/// is no proof that the change needs a reboot: a person may have restarted that machine.
 fn is_only_suspected(facts: &Facts) -> bool {
     facts
         .upkeep
@@ -29,20 +31,21 @@ fn is_only_suspected(facts: &Facts) -> bool {
         .any(|upkeep| upkeep.effect() != upkeep.known_effect())
 }
 
-/// Whether etcd keeps its quorum while the machine reboots. If there is only one control plane, it does not matter.
+/// Whether etcd keeps its quorum while the machine reboots. A single control plane passes, because
+/// its reboot always interrupts etcd.
 fn keeps_quorum(facts: &Facts) -> bool {
     let is_one_of_two = facts.is_control_plane() && facts.others.control_planes.len() == 1;
     !is_one_of_two && stopped_control_plane(facts).is_none()
 }
 
-/// Returns what a machine waits for whose configuration is staged.
+/// Returns the hold of a machine that has staged its configuration and waits for the reboot.
 pub(super) fn awaited(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
     if !is_automatic(facts) {
         return reboot_required(facts, update, settings);
     }
     let change = staged_change(facts, update.rendered.hash());
     match &facts.requests.policy_reboot {
-        RebootProgress::Deleted(changes) if change.is_some_and(|it| changes.contains(&it)) => {
+        RebootProgress::Deleted(changes) if change.is_some_and(|id| changes.contains(&id)) => {
             reboot_required(facts, update, settings)
         }
         RebootProgress::None | RebootProgress::Deleted(_) => {
@@ -61,7 +64,7 @@ pub(super) fn awaited(facts: &Facts, update: &Update, settings: &Settings) -> Ho
         RebootProgress::Current {
             operation, entry, ..
         } => {
-            let details = entry.message.as_ref().map(|it| format!(": {it}"));
+            let details = entry.message.as_ref().map(|message| format!(": {message}"));
             let text = format!(
                 "talosoperation/{operation} drains the machine{}",
                 details.unwrap_or_default()
@@ -71,7 +74,7 @@ pub(super) fn awaited(facts: &Facts, update: &Update, settings: &Settings) -> Ho
     }
 }
 
-/// `RebootRequired` (record 0060).
+/// Returns the hold `RebootRequired`, which asks a person to reboot the machine (record 0060).
 fn reboot_required(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
     let why = if was_requested(facts) {
         "Ichor requested a reboot, but the machine kept running. Reboot it"
@@ -83,8 +86,8 @@ fn reboot_required(facts: &Facts, update: &Update, settings: &Settings) -> Hold 
     } else {
         "the new configuration requires a reboot. Reboot the machine"
     };
-    let machine = &facts.machine;
-    let (name, namespace) = (machine.name_any(), machine.namespace().unwrap_or_default());
+    let name = facts.machine.name_any();
+    let namespace = facts.machine.namespace().unwrap_or_default();
     let text = format!(
         "{why}: ichor machine reboot {name} -n {namespace}. Changed settings: {}",
         update.changed_paths()

@@ -10,7 +10,7 @@ use crate::last_change::{
     ChangeState, has_failed_try, is_staged_on, reboot_record, unproven_content,
 };
 use crate::machines::change::contact::{Arrival, arrival};
-use crate::machines::change::reboot::{is_rebooting, next_hash, recorded, was_requested};
+use crate::machines::change::reboot::{is_rebooting, next_hash, recorded_hash, was_requested};
 use crate::machines::change::text::in_patches;
 use crate::machines::change::verdict::{judged_state, may_have_staged_repair};
 use crate::machines::change::{acceptance, commit, defects, gate, tries};
@@ -199,7 +199,7 @@ pub fn needs_dry_run(facts: &Facts, settings: &Settings) -> bool {
 fn is_staged(facts: &Facts, upkeep: &Upkeep, update: &Update) -> bool {
     let hash = Some(update.rendered.hash());
     let next = upkeep.staged.as_deref();
-    recorded(facts) == hash && (next == hash || (next.is_none() && has_accepted(facts)))
+    recorded_hash(facts) == hash && (next == hash || (next.is_none() && has_accepted(facts)))
 }
 
 /// Whether the machine has accepted the recorded configuration on this boot.
@@ -215,7 +215,7 @@ fn waits_for_boot(facts: &Facts, rendered: &Rendered) -> bool {
 
 /// Whether Ichor may replace the configuration for the next boot. If Ichor has not sent it, this corrects drift.
 fn may_replace_staged(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> bool {
-    let is_own = recorded(facts).is_some();
+    let is_own = recorded_hash(facts).is_some();
     (is_own || obstacle(&[drift_policy, repair_by_hand], facts, upkeep, settings).is_none())
         && !may_have_staged_repair(facts, upkeep)
         && obstacle(&[paused, one_actor], facts, upkeep, settings).is_none()
@@ -237,7 +237,7 @@ fn drift_policy(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<H
 /// A change that Ichor has recorded, but not delivered, looks like drift, too.
 fn repair_by_hand(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let is_settled =
-        ChangeState::of(&facts.machine) == ChangeState::Settled && recorded(facts).is_none();
+        ChangeState::of(&facts.machine) == ChangeState::Settled && recorded_hash(facts).is_none();
     let is_drift = is_settled && acceptance::is_drift(facts, upkeep.update()?);
     inside::spared_repair(facts, settings.recheck).filter(|_| is_drift)
 }

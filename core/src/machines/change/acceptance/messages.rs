@@ -24,7 +24,7 @@ pub(super) enum Cause {
     UnknownSettings,
     /// Ichor has never seen the machine run what its objects declare.
     UnknownMachine,
-    /// This release renders the same objects differently than the one before.
+    /// This release of Ichor renders the same objects differently than an earlier release did.
     NewRelease,
     /// The update could cut off the cluster.
     Risky,
@@ -34,7 +34,7 @@ pub(super) enum Cause {
 pub(super) struct Missing<'a> {
     pub(super) cause: Cause,
     pub(super) entries: Vec<&'a RiskyChange>,
-    /// The entry among them that stands for several changes that Talos cannot try.
+    /// The combined entry for several changes that Talos cannot try, if it is among `entries`.
     pub(super) untried: Option<&'a Untried>,
 }
 
@@ -108,6 +108,7 @@ impl Missing<'_> {
     }
 }
 
+/// Returns the message for a secrets bundle that differs from the machine in these `fields`.
 pub(super) fn other_keys(cluster: &TalosCluster, fields: &[&str]) -> String {
     format!(
         "Secret {} has other values than the machine for {}. Ichor never replaces keys: store the bundle that the cluster uses ({COMPLETE_BUNDLE}), or repair the machine with talosctl",
@@ -116,11 +117,13 @@ pub(super) fn other_keys(cluster: &TalosCluster, fields: &[&str]) -> String {
     )
 }
 
+/// Returns the message for a first configuration with a setting that Ichor does not know.
 pub(super) fn unknown_first_setting(cluster: &TalosCluster, entry: &RiskyChange) -> String {
     let what = "a setting that this version of Ichor does not know";
     first_setting(cluster, what, entry)
 }
 
+/// Returns the message for a first configuration that disagrees with the control planes.
 pub(super) fn other_first_setting(cluster: &TalosCluster, entry: &RiskyChange) -> String {
     first_setting(
         cluster,
@@ -137,6 +140,7 @@ fn first_setting(cluster: &TalosCluster, what: &str, entry: &RiskyChange) -> Str
     )
 }
 
+/// Returns the message for a new control plane whose configuration lacks the endpoint's VIP.
 pub(super) fn missing_vip(address: &str) -> String {
     format!(
         "the control plane could not hold the VIP of the endpoint. {}",
@@ -150,6 +154,7 @@ pub(crate) fn accept_command(cluster: &TalosCluster) -> String {
     format!("ichor cluster accept {}{flag}", cluster.name_any())
 }
 
+/// Formats a change as `setting = value`.
 pub(super) fn describe(change: &RiskyChange) -> String {
     format!("{} = {}", change.setting, change.value)
 }

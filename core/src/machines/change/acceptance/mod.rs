@@ -1,4 +1,6 @@
-//! The rules that keep a risky change from a machine: until a person accepts it [accept-risky-changes], or for good [keys-never-change].
+//! The rules that keep a risky change from a machine. Most such changes wait until a person accepts
+//! them in `spec.accept` of the TalosCluster [accept-risky-changes]. A change of the cluster's keys
+//! is never sent [keys-never-change].
 
 mod messages;
 
@@ -6,12 +8,13 @@ pub(crate) use messages::accept_command;
 
 use super::text::try_again;
 use super::{tries, verdict};
+use crate::MachineExt as _;
 use crate::cluster::vip;
 use crate::config::configuration::{Update, hash};
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
 use crate::config::untried::Untried;
 use crate::last_change::{ChangeState, Content, Failure, unproven_content};
-use crate::machines::change::reboot::recorded;
+use crate::machines::change::reboot::recorded_hash;
 use crate::machines::change::settings::learned;
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
@@ -21,30 +24,39 @@ use ichor_machineconfig::network::virtual_addresses;
 use ichor_machineconfig::{Config, Effect, Keys, Part};
 use messages::{Cause, Missing, describe};
 
-/// Maximum number of changes in a status.
+/// Maximum number of entries in `status.awaitingAcceptance`.
 const LISTED_MAX: usize = 32;
 
-/// Whether Ichor knows that the objects describe the machine: it has sent it a configuration, or has found it running the rendered one. After a
-/// restore, patches may still be missing.
+/// Whether Ichor knows that the objects describe the machine, because it has sent the machine a
+/// configuration or has found it running the rendered one. Otherwise, a difference may only mean
+/// that the objects are being restored, and that a patch is still missing.
 fn has_record(facts: &Facts) -> bool {
-    let status = facts.machine.status.as_ref();
-    let is_known = status.is_some_and(|it| it.applied_at.is_some() || it.matched_at.is_some());
-    is_known || recorded(facts).is_some()
+    let is_known = facts
+        .machine
+        .status
+        .as_ref()
+        .is_some_and(|status| status.applied_at.is_some() || status.matched_at.is_some());
+    is_known || recorded_hash(facts).is_some()
 }
 
 /// Whether the machine had the rendered configuration before, and somebody has changed it.
 pub(crate) fn is_drift(facts: &Facts, update: &Update) -> bool {
-    let status = facts.machine.status.as_ref();
-    let applied = status.and_then(|status| status.applied_hash.as_deref());
-    has_record(facts) && applied == Some(update.rendered.hash())
+    has_record(facts) && facts.machine.applied_hash() == Some(update.rendered.hash())
 }
 
-/// `BundleDiffers`: with other keys, a cluster cannot read its Secrets, or its members do not trust each other. Drift is corrected only while a
-/// control plane still has the keys of the bundle. Drift of the encryption or the issuers is never corrected, because Secrets and tokens may
-/// depend on it.
+/// Holds an update that would replace keys on the machine, with the reason `BundleDiffers`. With
+/// other keys, a cluster cannot read its Secrets, or its members do not trust each other.
+///
+/// The exception is drift, which is corrected unless all control planes have left the keys of the
+/// bundle. Drift of the encryption keys or the token issuers is never corrected, because Secrets
+/// and tokens may already depend on the new values.
 pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
-    let others = facts.others.control_planes.iter().map(|other| &***other);
+    let others = facts
+        .others
+        .control_planes
+        .iter()
+        .map(|other| other.object());
     let is_rotated = keys_differ(
         facts.objects.keys.as_deref(),
         others.chain([&facts.machine]),
@@ -58,27 +70,38 @@ pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Optio
         return None;
     }
     let text = messages::other_keys(facts.cluster.as_ref().ok()?, &update.risks.keys);
-    // Secrets are not watched.
+    // Ichor does not watch Secrets, so it polls for a corrected bundle.
     Some(Hold::person(reason::BUNDLE_DIFFERS, text).with_recheck(settings.recheck))
 }
 
-/// `AwaitingAcceptance`, and `NetworkTryFailed` or `ChangeUndone` for a change that was sent before.
+/// Holds an update until `spec.accept` has all entries that it requires. The reason is
+/// `AwaitingAcceptance`, or `NetworkTryFailed` or `ChangeUndone` if the change was sent before.
 pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
-    let (cluster, update) = (facts.cluster.as_ref().ok()?, upkeep.update()?);
+    let cluster = facts.cluster.as_ref().ok()?;
+    let update = upkeep.update()?;
+    let is_missing = |change: &RiskyChange| !cluster.spec.accept.contains(&change.acceptance());
     let failed_try = tries::same_failed_try(facts, update);
     let is_undone = verdict::judged_state(facts, settings) == ChangeState::Failed(Failure::Undone)
         && verdict::repeats_undone(facts, update);
-    // A machine that has got the change back by hand only has to stay healthy.
-    let undone = try_again(&facts.machine).filter(|_| is_undone && !update.differences.is_empty());
-    let again = failed_try
-        .clone()
-        .filter(|tried| !cluster.spec.accept.contains(&tried.acceptance()))
-        .or(undone)
-        .or(failed_try.clone());
-    let required = again.iter().cloned().chain(risky(facts, upkeep, update));
-    let mut required: Vec<RiskyChange> = required.collect();
-    let is_missing = |change: &RiskyChange| !cluster.spec.accept.contains(&change.acceptance());
-    // Entries for single settings still count, also the one for those that did not fit into a status.
+    // Without differences, somebody has applied the undone change again by hand. Then it needs no
+    // acceptance, and the machine only has to stay healthy.
+    let undone = if is_undone && !update.differences.is_empty() {
+        try_again(&facts.machine)
+    } else {
+        None
+    };
+    // The `tryAgain` entry, if the update repeats a change. A failed try is asked about first.
+    let again = match &failed_try {
+        Some(entry) if is_missing(entry) => Some(entry.clone()),
+        _ => undone.or_else(|| failed_try.clone()),
+    };
+    let mut required: Vec<RiskyChange> = again
+        .iter()
+        .cloned()
+        .chain(risky(facts, upkeep, update))
+        .collect();
+    // Below, one combined entry replaces the changes that Talos cannot try. Accepting each of those
+    // changes on its own is just as valid, so check that first.
     if !within_limit(required.clone()).iter().any(is_missing) {
         return None;
     }
@@ -123,28 +146,31 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
     })
 }
 
-/// `AwaitingAcceptance` for a new machine that would get another endpoint or pod network than all control planes run, or a setting that
-/// Ichor does not know.
+/// Holds a first configuration with `AwaitingAcceptance` if it has a setting that Ichor does not
+/// know, or an endpoint or a pod network that no control plane runs.
 pub(crate) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok()?;
-    let statuses = facts
+    let running: Vec<_> = facts
         .others
         .control_planes
         .iter()
-        .flat_map(|other| &other.status);
-    let running: Vec<_> = statuses.flat_map(|it| &it.cluster_settings).collect();
+        .flat_map(|other| &other.status)
+        .flat_map(|status| &status.cluster_settings)
+        .collect();
     let first = Config::parse(facts.rendered()?.text()).ok()?;
-    let wanted = cluster_settings(&first).into_iter();
-    let wanted = wanted.filter(|it| !running.contains(&it) && !cluster.spec.accept.contains(it));
-    let awaits = wanted.filter_map(|new| {
-        let old = running.iter().find(|it| it.setting == new.setting)?;
-        Some(change(&new.setting, &new.value, Some(&old.value)))
-    });
+    let differing = cluster_settings(&first)
+        .into_iter()
+        .filter(|new| !running.contains(&new) && !cluster.spec.accept.contains(new))
+        .filter_map(|new| {
+            let old = running.iter().find(|old| old.setting == new.setting)?;
+            Some(change(&new.setting, &new.value, Some(&old.value)))
+        });
     let unknown = unknown_changes(None, &first, facts.rendered()?.concealed());
-    let awaits = within_limit(awaits.chain(unknown.clone()).collect());
-    let mut missing = awaits.iter();
-    let missing = missing.find(|it| !cluster.spec.accept.contains(&it.acceptance()))?;
+    let awaits = within_limit(differing.chain(unknown.clone()).collect());
+    let missing = awaits
+        .iter()
+        .find(|entry| !cluster.spec.accept.contains(&entry.acceptance()))?;
     let text = if unknown.contains(missing) {
         messages::unknown_first_setting(cluster, missing)
     } else {
@@ -156,9 +182,12 @@ pub(crate) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold>
     })
 }
 
-/// `AwaitingAcceptance` for a new control plane that could not hold the VIP of the endpoint [endpoint-survives].
+/// Holds the first configuration of a control plane with `AwaitingAcceptance` if the endpoint is a
+/// VIP, and the configuration lacks that VIP [endpoint-survives].
 pub(crate) fn of_missing_vip(facts: &Facts, settings: &Settings) -> Option<Hold> {
-    facts.waiting().filter(|_| facts.is_control_plane())?;
+    if facts.waiting().is_none() || !facts.is_control_plane() {
+        return None;
+    }
     let cluster = facts.cluster.as_ref().ok()?;
     let address = vip::required(cluster)?;
     let first = Config::parse(facts.rendered()?.text()).ok()?;
@@ -172,14 +201,15 @@ pub(crate) fn of_missing_vip(facts: &Facts, settings: &Settings) -> Option<Hold>
     })
 }
 
-/// Whether the addresses of the machine are read for a new list of subnets. A revert must not depend on them, and the preflight judges a
-/// list that is staged already.
+/// Whether the machine's addresses must be read, to check that a new list of subnets selects one of
+/// them. A revert and a correction of drift must not depend on that check. A list that is already
+/// staged is checked by the preflight of the reboot instead.
 pub fn needs_subnet_check(facts: &Facts) -> bool {
     let Some(update) = facts.update() else {
         return false;
     };
     if update.risks.subnets.is_empty()
-        || recorded(facts) == Some(update.rendered.hash())
+        || recorded_hash(facts) == Some(update.rendered.hash())
         || is_drift(facts, update)
     {
         return false;
@@ -187,18 +217,26 @@ pub fn needs_subnet_check(facts: &Facts) -> bool {
     let Some(new_parts) = beyond_reverts(facts, update) else {
         return true;
     };
-    let mut lists = update.risks.subnets.iter();
-    lists.any(|(list, _)| new_parts.iter().any(|part| part.path.contains(list.field)))
+    update
+        .risks
+        .subnets
+        .iter()
+        .any(|(list, _)| new_parts.iter().any(|part| part.path.contains(list.field)))
 }
 
-/// Returns the parts of an update that revert no unproven change, if any part reverts one.
+/// If an update reverts a part of an unproven change, returns the update's remaining parts. Returns
+/// `None` if the update reverts nothing.
 fn beyond_reverts<'a>(facts: &Facts, update: &'a Update) -> Option<Vec<&'a Part>> {
-    let others = facts.others.unsettled.iter().map(|other| &***other);
-    let mut unproven: Vec<_> = others
+    let mut unproven: Vec<_> = facts
+        .others
+        .unsettled
+        .iter()
+        .map(|other| other.object())
         .chain([&facts.machine])
         .filter_map(unproven_content)
         .collect();
-    // A record without values would pass each edit of its sections as a revert.
+    // Ignore records that name only whole sections. They have no values, so any edit of those
+    // sections would look like a revert.
     unproven.retain(|change| matches!(change, Content::Parts(_)));
     let is_new = |part: &&Part| !unproven.iter().any(|change| change.is_reverted_by(part));
     let new_parts: Vec<_> = update.parts.iter().filter(is_new).collect();
@@ -208,7 +246,7 @@ fn beyond_reverts<'a>(facts: &Facts, update: &'a Update) -> Option<Vec<&'a Part>
 /// Returns the changes that require an acceptance.
 fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     // A configuration that Ichor has staged takes effect at the next boot anyway.
-    if recorded(facts) == Some(update.rendered.hash()) {
+    if recorded_hash(facts) == Some(update.rendered.hash()) {
         return Vec::new();
     }
     let learned = learned(facts, update).into_iter().map(of_difference);
@@ -222,8 +260,10 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     if is_drift(facts, update) {
         return changes;
     }
-    let shared = update.shared.iter();
-    let shared = shared.map(|it| change(Acceptance::SHARED_ADDRESS, &it.to_string(), None));
+    let shared = update
+        .shared
+        .iter()
+        .map(|address| change(Acceptance::SHARED_ADDRESS, &address.to_string(), None));
     let guarded = update.risks.to_accept(upkeep.effect()).cloned();
     changes.extend(guarded.chain(shared));
     let is_revert = || beyond_reverts(facts, update).is_some_and(|new_parts| new_parts.is_empty());
@@ -236,7 +276,8 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
             .filter(|(list, _)| !list.selects_any(addresses));
         changes.extend(outside.map(|(_, entry)| entry.clone()));
     }
-    // Talos cannot try a change that needs a reboot.
+    // A change of the only API server is normally protected by try mode. Talos cannot try a change
+    // that needs a reboot, so that change needs an acceptance instead.
     if upkeep.effect() != Effect::Immediate && tries::risks_only_api_server(facts, update) {
         changes.extend(update.risks.api_server.iter().cloned());
     }
@@ -245,8 +286,11 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     } else {
         &update.differences
     };
-    let all = unexplained.iter().map(of_difference);
-    let others: Vec<_> = all.filter(|it| !changes.contains(it)).collect();
+    let others: Vec<_> = unexplained
+        .iter()
+        .map(of_difference)
+        .filter(|entry| !changes.contains(entry))
+        .collect();
     changes.extend(others);
     if !has_record(facts) && changes.is_empty() {
         changes.push(change(Acceptance::NEXT_BOOT, "running", None));
@@ -254,9 +298,11 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     changes
 }
 
-/// Returns those of the [`risky`] changes that one entry accepts together. A machine without a record asks for each difference anyway.
+/// Returns the [`risky`] changes that Talos cannot try because they need a reboot, with the one
+/// entry that accepts them together. A machine without a record gets no such entry, because each of
+/// its differences needs an acceptance anyway.
 fn untried<'a>(facts: &Facts, upkeep: &Upkeep, update: &'a Update) -> Option<&'a Untried> {
-    let is_known = recorded(facts) == Some(update.rendered.hash()) || is_drift(facts, update);
+    let is_known = recorded_hash(facts) == Some(update.rendered.hash()) || is_drift(facts, update);
     if is_known || upkeep.effect() == Effect::Immediate || !has_record(facts) {
         None
     } else if tries::risks_only_api_server(facts, update) {
@@ -266,7 +312,8 @@ fn untried<'a>(facts: &Facts, upkeep: &Upkeep, update: &'a Update) -> Option<&'a
     }
 }
 
-/// Replaces the changes that do not fit into a status by one that identifies them.
+/// Shortens a list to `LISTED_MAX` entries. The last entry then stands for all changes that do not
+/// fit, and identifies them by their number and a hash.
 fn within_limit(mut changes: Vec<RiskyChange>) -> Vec<RiskyChange> {
     if changes.len() > LISTED_MAX {
         let others = changes.split_off(LISTED_MAX - 1);

@@ -1,4 +1,5 @@
-//! The place of one machine in a rollout. A bad change should reach first the machine that the cluster misses least [order-by-harm].
+//! The place of one machine in a rollout. A bad change should reach first the machine that the
+//! cluster misses least [order-by-harm].
 
 use crate::last_change::ChangeState;
 use crate::talos::membership::health;
@@ -9,53 +10,61 @@ use ichor_crds::{MachineRole, TalosMachine};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct Turn {
-    /// Its name.
+    /// The name of the machine.
     pub machine: String,
-    /// Its boot ID before the change.
+    /// The machine's boot ID before the change.
     pub boot: Option<String>,
-    /// Whether it was healthy before the change. Without a pod network, no machine is.
+    /// Whether the machine was healthy before the change. This is false for all machines of a
+    /// cluster without a pod network.
     pub was_ready: bool,
     /// Whether the endpoint of the cluster worked before this change.
     pub endpoint_worked: bool,
     /// The ID of the change.
     pub change: String,
-    /// The marks of its first parts.
+    /// The digests of the first parts of the change. They show whether two machines get the same
+    /// part.
     pub marks: Box<[u64]>,
-    /// Which machines it lets go first.
+    /// Which other machines get the change first.
     pub rank: Rank,
-    /// Whether it must be changed on its own, because it is a control plane or the first with its change.
+    /// Whether the machine must change on its own, because it is a control plane or the first
+    /// machine with this change.
     pub alone: bool,
-    /// Whether it may need the change to recover while other machines are waiting for it. If so, it does not wait for them.
+    /// Whether the machine may need the change in order to recover, while other machines wait for
+    /// that recovery. It then does not wait for them, which would be a deadlock.
     pub repairs: bool,
-    /// Whether its change may correct one that has failed on another machine. That machine goes first, so a wrong correction breaks no other.
+    /// Whether the change may correct one that has failed on another machine. That machine goes
+    /// first, so that a wrong correction breaks no further machine.
     pub follows_failure: bool,
 }
 
-/// Which machines get a change before this one.
+/// A machine's position in the order of a rollout.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Rank {
-    /// None. It is a healthy worker or an unhealthy control plane, or it gets a revert or a correction.
+    /// Waits for no other machine. This is a healthy worker, an unhealthy control plane, or any
+    /// machine that gets a revert or a correction.
     #[default]
     First,
-    /// One healthy worker.
+    /// Lets one healthy worker go first. This is a healthy control plane or an unhealthy worker.
     Later,
-    /// One healthy worker, and the other control planes. It holds the address of the endpoint.
+    /// Lets one healthy worker and the other control planes go first. This is the control plane
+    /// that holds the address of the endpoint.
     Last,
 }
 
 /// What another machine does about the latest edit of the objects.
 #[derive(Clone, Copy, Debug)]
 pub enum Intent<'a> {
-    /// It has not been reconciled since.
+    /// The machine has not been reconciled since the edit.
     Unknown,
-    /// It only waits for this turn.
+    /// The machine has a change, and waits only for this turn.
     Waits(&'a Turn),
-    /// It has no change, or cannot take it now.
+    /// The machine has no change, or cannot take it now.
     Nothing,
 }
 
 impl Turn {
-    /// Whether it lets another machine go first. `is_new` says whether no machine has passed the trial of a turn's change.
+    /// Whether this machine lets `other` go first. `is_new` returns true for a turn whose change
+    /// has not yet passed its trial on any machine.
     pub(super) fn yields_to(
         &self,
         other: &TalosMachine,
@@ -76,14 +85,14 @@ impl Turn {
         } else {
             self.rank == Rank::Last
         };
-        let takes_it = match intent {
+        let may_take_change = match intent {
             Intent::Unknown => true,
             Intent::Waits(turn) => {
                 shares_part(turn) && turn.rank < self.rank && (!is_worker || is_new(turn))
             }
             Intent::Nothing => false,
         };
-        precedes && takes_it && health(other).is_some_and(|healthy| healthy.status == "True")
+        precedes && may_take_change && health(other).is_some_and(|healthy| healthy.status == "True")
     }
 }
 
