@@ -1,4 +1,5 @@
-//! Notes each edit of the objects of a cluster, so that changes wait for the rest of a commit [whole-commits].
+//! Tracks when the objects of each cluster were last edited. Tools apply a Git commit one object at
+//! a time, so a change of a machine waits until the edits have stopped [whole-commits].
 
 use crate::kit::digest::{Digest, digest};
 use crate::kit::memory::Memory;
@@ -18,32 +19,34 @@ use std::time::{Duration, Instant};
 /// The recent edits of all clusters.
 #[derive(Debug)]
 pub struct Commits {
+    /// Time without edits after which a commit counts as complete.
     quiet: Duration,
-    /// The last edits, by the name of their cluster.
+    /// The latest series of edits, by cluster name.
     bursts: Memory<Option<Burst>>,
-    /// The text that was last read from the Secret of each patch, by the name of the patch.
+    /// Digest of the text that was last read from each patch's Secret, by patch name.
     texts: Memory<Digest>,
 }
 
 impl Commits {
-    /// Starts to watch the objects. Those that exist count as edited now, because the process may have started in the middle of a commit.
+    /// Starts to watch the objects. Existing objects count as just edited, because the process may
+    /// have started in the middle of a commit.
     pub fn watch(manager: &mut Manager, quiet: Duration) -> Arc<Self> {
         let commits = Arc::new(Self {
             quiet,
             bursts: Memory::default(),
             texts: Memory::default(),
         });
-        let noting = || {
+        let recorder = || {
             let commits = Arc::clone(&commits);
             move |cluster: &str| commits.note(cluster)
         };
-        let note = noting();
+        let note = recorder();
         manager.on_change::<TalosCluster>(spec_changed, move |cluster| note(&cluster.name_any()));
-        let note = noting();
+        let note = recorder();
         manager.on_change::<TalosStorage>(spec_changed, move |storage| {
             note(&storage.spec.cluster_ref.name);
         });
-        let note = noting();
+        let note = recorder();
         manager.on_change::<TalosConfigPatch>(
             |before, now| {
                 spec_changed(before, now)
@@ -52,16 +55,13 @@ impl Commits {
             },
             move |patch| note(&patch.spec.cluster_ref.name),
         );
-        let note = noting();
+        let note = recorder();
         manager.on_change::<TalosMachine>(
             |before, now| spec_changed(before, now) || before.labels() != now.labels(),
             move |machine| {
-                // Discovery writes the others at any time.
-                if let Some(cluster) = machine
-                    .spec
-                    .cluster_ref
-                    .as_ref()
-                    .filter(|_| machine.is_approved())
+                // Only approved machines count. Discovery may write the other machines at any time.
+                if let Some(cluster) = &machine.spec.cluster_ref
+                    && machine.is_approved()
                 {
                     note(&cluster.name);
                 }
@@ -70,10 +70,12 @@ impl Commits {
         commits
     }
 
-    /// Notes the text that a patch has just got from its Secret. Secrets are not watched, so an edit counts from its first reading.
+    /// Notes the text that was just read from a patch's Secret. Secrets are not watched, so an edit
+    /// of a Secret counts from the moment when the new text is first read.
     pub fn note_text(&self, patch: &TalosConfigPatch) {
         let text = digest(&patch.spec.patch);
-        // Another reader must not find the new text before the edit is noted.
+        // Note the edit while `texts` is locked. Otherwise a concurrent reader could find the new
+        // text already known, and go on without waiting for the edit.
         self.texts.note(&patch.name_any(), |known| {
             if std::mem::replace(known, text) != text {
                 self.note(&patch.spec.cluster_ref.name);
@@ -81,13 +83,15 @@ impl Commits {
         });
     }
 
-    /// Returns the time for which a decision must wait that began to read the objects of a cluster at `read_at`.
+    /// Returns how long a decision must wait for the edits of a cluster to stop, or `None` if it
+    /// may go on. `read_at` is when the decision began to read the objects.
     pub fn wait(&self, cluster: &str, read_at: Instant) -> Option<Duration> {
         self.bursts
             .get(cluster)??
             .wait(read_at, clock::monotonic(), self.quiet)
     }
 
+    /// Records that an object of the cluster was edited just now.
     fn note(&self, cluster: &str) {
         self.bursts.note(cluster, |burst| {
             *burst = Some(Burst::after_edit(*burst, clock::monotonic(), self.quiet));
@@ -95,7 +99,8 @@ impl Commits {
     }
 }
 
-/// Counts the patches and storages of a cluster.
+/// Counts the TalosConfigPatches and TalosStorages of a cluster, so that Ichor can notice when they
+/// all vanish [pruning-changes-nothing].
 pub fn count_declared(
     cluster: &str,
     patches: &Store<TalosConfigPatch>,
@@ -104,18 +109,18 @@ pub fn count_declared(
     let mut count = Count::default();
     for patch in patches.all() {
         if patch.spec.cluster_ref.name == cluster {
-            add(&mut count, &**patch, is_new_and_failed(&patch));
+            add_to_count(&mut count, patch.object(), is_new_and_failed(&patch));
         }
     }
     for storage in storages.all() {
         if storage.spec.cluster_ref.name == cluster {
-            add(&mut count, &**storage, false);
+            add_to_count(&mut count, storage.object(), false);
         }
     }
     count
 }
 
-fn add(count: &mut Count, object: &impl Resource, has_failed: bool) {
+fn add_to_count(count: &mut Count, object: &impl Resource, has_failed: bool) {
     count.all += 1;
     count.from_git += usize::from(Tool::of(object.meta()).is_some());
     count.failed += usize::from(has_failed);
@@ -125,7 +130,8 @@ fn add(count: &mut Count, object: &impl Resource, has_failed: bool) {
     }
 }
 
-/// Wakes the objects of a cluster when that arrives, or when Ichor begins to manage it. Until then, they report that they have no effect.
+/// Reconciles the objects that refer to a cluster when the TalosCluster is created, or when Ichor
+/// begins to manage it. Until then, their statuses say that they have no effect.
 pub fn wake_on_adoption<K: Kind>(
     manager: &mut Manager,
     waker: &Waker,

@@ -1,5 +1,8 @@
-//! Keeps objects that a restore of etcd has turned back in time from acting (`ichor_core::backup::restored`). A new leader does this before it starts
-//! any reconciler [restores-start-nothing].
+//! Pauses the old requests and changes that a restore of etcd has brought back.
+//!
+//! A restore is recognized by the restore mark, a Lease that has a holder in every snapshot of
+//! Ichor's own cluster. A new leader checks the mark before it starts any reconciler
+//! [restores-start-nothing]. `ichor_core::backup::restored` decides the new statuses.
 
 use crate::kit::live;
 use crate::kit::status::{self, Reported};
@@ -15,28 +18,26 @@ use kube::{Api, Client, Resource, ResourceExt as _};
 use serde_json::json;
 use std::time::Duration;
 
-/// Time between two attempts.
+/// Time between two attempts to check for a restore and to pause the objects.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Sets or removes the mark of a restore.
+/// Sets or removes the restore mark, which is the holder of the Lease [`MARK`].
 pub async fn mark(leases: &Api<Lease>, is_set: bool) -> Result<(), kube::Error> {
     let found = leases.get_opt(MARK).await?;
     let mut lease = found.clone().unwrap_or_default();
     lease.metadata.name = Some(MARK.to_owned());
     lease.spec.get_or_insert_default().holder_identity = is_set.then(|| "restore".to_owned());
-    match found {
-        Some(_) => leases
-            .replace(MARK, &PostParams::default(), &lease)
-            .await
-            .map(drop),
-        None => leases
-            .create(&PostParams::default(), &lease)
-            .await
-            .map(drop),
+    let params = PostParams::default();
+    if found.is_some() {
+        leases.replace(MARK, &params, &lease).await?;
+    } else {
+        leases.create(&params, &lease).await?;
     }
+    Ok(())
 }
 
-/// Returns when there is no mark, or when all objects are held.
+/// Pauses all unfinished requests and changes if the restore mark is set, and then removes the
+/// mark. Retries until it has succeeded.
 pub async fn hold(client: &Client, namespace: &str) {
     while let Err(error) = Box::pin(hold_all(client, namespace)).await {
         tracing::warn!(%error, "no reconciler starts until Ichor has checked for a restore of etcd");
@@ -49,8 +50,8 @@ async fn hold_all(client: &Client, namespace: &str) -> Result<(), kube::Error> {
     let holder = leases
         .get_opt(MARK)
         .await?
-        .and_then(|it| it.spec?.holder_identity);
-    if holder.is_none_or(|it| it.is_empty()) {
+        .and_then(|lease| lease.spec?.holder_identity);
+    if holder.is_none_or(|holder| holder.is_empty()) {
         return Ok(());
     }
     tracing::warn!(
@@ -58,7 +59,12 @@ async fn hold_all(client: &Client, namespace: &str) -> Result<(), kube::Error> {
     );
     let now = clock::now();
     let operations: Api<TalosOperation> = Api::namespaced(client.clone(), namespace);
-    for operation in rewrite(client, namespace, |it| restored::operation(it, now)).await? {
+    for operation in rewrite_statuses(client, namespace, |operation| {
+        restored::operation(operation, now)
+    })
+    .await?
+    {
+        // A restored retry annotation would resume the operation that was just paused.
         if operation.annotations().contains_key(RETRY) {
             let removal = Patch::Merge(json!({"metadata": {"annotations": {RETRY: null}}}));
             operations
@@ -66,57 +72,64 @@ async fn hold_all(client: &Client, namespace: &str) -> Result<(), kube::Error> {
                 .await?;
         }
     }
-    rewrite::<MachineReclaim>(client, namespace, |it| restored::reclaim(it, now)).await?;
-    let machines: Vec<TalosMachine> = rewrite(client, namespace, restored::machine).await?;
-    let of_cluster = |cluster: &TalosCluster| {
-        let its = machines.iter().filter(|it| {
-            it.spec
-                .cluster_ref
-                .as_ref()
-                .is_some_and(|it| it.name == cluster.name_any())
-        });
-        restored::cluster(cluster, &its.collect::<Vec<_>>())
+    rewrite_statuses::<MachineReclaim>(client, namespace, |reclaim| {
+        restored::reclaim(reclaim, now)
+    })
+    .await?;
+    let machines: Vec<TalosMachine> =
+        rewrite_statuses(client, namespace, restored::machine).await?;
+    let cluster_status = |cluster: &TalosCluster| {
+        let name = cluster.name_any();
+        let members: Vec<_> = machines
+            .iter()
+            .filter(|machine| {
+                let cluster_ref = machine.spec.cluster_ref.as_ref();
+                cluster_ref.is_some_and(|reference| reference.name == name)
+            })
+            .collect();
+        restored::cluster(cluster, &members)
     };
-    rewrite(client, namespace, of_cluster).await?;
-    take_newer_cas(client, namespace).await?;
+    rewrite_statuses(client, namespace, cluster_status).await?;
+    record_newer_cas(client, namespace).await?;
     mark(&leases, false).await
 }
 
-/// Records the CAs that were rotated after the snapshot, which the restore has left in a Secret.
-async fn take_newer_cas(client: &Client, namespace: &str) -> Result<(), kube::Error> {
+/// Records in each cluster's status the CAs that were rotated after the snapshot was taken. The
+/// restore has left these CAs in a Secret.
+async fn record_newer_cas(client: &Client, namespace: &str) -> Result<(), kube::Error> {
     let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
     let api: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
-    for cluster in rewrite::<TalosCluster>(client, namespace, |_| None).await? {
+    for cluster in rewrite_statuses::<TalosCluster>(client, namespace, |_| None).await? {
         let secret = secrets
             .get_opt(&newer_cas_secret(&cluster.name_any()))
             .await?;
-        let record = secret.and_then(|it| it.data?.remove(NEWER_CAS_KEY));
-        let newer = record.and_then(|it| serde_json::from_slice::<NewerCas>(&it.0).ok());
-        if let Some(new) = newer.and_then(|it| it.status(&cluster)) {
-            status::put(&api, &cluster, new).await?;
+        let record = secret.and_then(|secret| secret.data?.remove(NEWER_CAS_KEY));
+        let newer = record.and_then(|bytes| serde_json::from_slice::<NewerCas>(&bytes.0).ok());
+        if let Some(new_status) = newer.and_then(|newer| newer.status(&cluster)) {
+            status::put(&api, &cluster, new_status).await?;
         }
     }
     Ok(())
 }
 
-/// Writes the new statuses of all objects of a kind, and returns the objects. No reconciler acts on one that cannot be decoded.
-async fn rewrite<K>(
+/// Lists all objects of a kind, and writes the status that `new_status` returns for each, if any.
+/// Returns the objects as they were before the write. Objects that cannot be decoded are skipped,
+/// because no reconciler acts on them.
+async fn rewrite_statuses<K>(
     client: &Client,
     namespace: &str,
-    new: impl Fn(&K) -> Option<K::Status>,
+    new_status: impl Fn(&K) -> Option<K::Status>,
 ) -> Result<Vec<K>, kube::Error>
 where
     K: Reported + InPart + Resource<Scope = NamespaceResourceScope>,
 {
     let stored: Api<Parsed<K>> = Api::namespaced(client.clone(), namespace);
-    let (all, api) = (
-        live::list(&stored, None, Parsed::into_complete).await?,
-        Api::namespaced(client.clone(), namespace),
-    );
-    for object in &all {
-        if let Some(new) = new(object) {
+    let objects = live::list(&stored, None, Parsed::into_complete).await?;
+    let api = Api::namespaced(client.clone(), namespace);
+    for object in &objects {
+        if let Some(new) = new_status(object) {
             status::put(&api, object, new).await?;
         }
     }
-    Ok(all)
+    Ok(objects)
 }

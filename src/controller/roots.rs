@@ -1,5 +1,8 @@
-//! Makes a replica trust both Kubernetes CAs of its own cluster from the first pass of a rotation. Talos gives Pods only the issuing CA, so without
-//! this, the leader would lose its lease in the second pass [rotate-in-passes].
+//! Makes a replica trust both Kubernetes CAs of its own cluster during a CA rotation.
+//!
+//! Talos gives Pods only the issuing CA. In the second pass of a rotation, the API server gets a
+//! certificate from the new CA. A leader that did not trust that CA yet could not renew its Lease.
+//! So replicas trust both CAs from the first pass on [rotate-in-passes].
 
 use crate::kit::Store;
 use crate::runtime::api_server::Roots;
@@ -10,10 +13,11 @@ use kube::Config;
 use std::time::Duration;
 use tokio_util::sync::CancellationToken;
 
-/// Time between two looks at the store and at the file with the CA. The first pass takes minutes.
+/// Time between two checks of the cached TalosClusters and of the CA file. Polling is fast enough,
+/// because the first pass of a rotation takes minutes.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Keeps the roots up to date until `stop`.
+/// Keeps the trusted CAs in `roots` up to date until `stop` is cancelled.
 pub async fn follow(
     roots: Roots,
     config: Config,
@@ -25,8 +29,10 @@ pub async fn follow(
         .await
         .is_some()
     {
-        let all = clusters.all();
-        let added = all.iter().flat_map(|it| of_own_cluster(&roots, it));
+        let stored = clusters.all();
+        let added = stored
+            .iter()
+            .flat_map(|cluster| cas_to_trust(&roots, cluster));
         if let Err(error) = roots.update(&config, added.collect()) {
             tracing::debug!(%error, "the CA of the API server could not be read again");
         }
@@ -34,15 +40,25 @@ pub async fn follow(
     Ok(())
 }
 
-/// Returns the Kubernetes CAs that a cluster uses, if one of its CAs verifies the API server of this process.
-fn of_own_cluster(roots: &Roots, cluster: &TalosCluster) -> Vec<Vec<u8>> {
+/// Returns the rotated Kubernetes CAs that a cluster uses, as DER, if this process runs in that
+/// cluster. Otherwise returns an empty list.
+fn cas_to_trust(roots: &Roots, cluster: &TalosCluster) -> Vec<Vec<u8>> {
     let der = |pem: &str| certificates(pem.as_bytes());
-    let rotation = cluster.rotated_cas().kubernetes.as_ref().filter(|it| {
-        let mut both = der(&it.previous).into_iter().chain(der(&it.certificate));
-        both.any(|it| roots.contains(&it))
-    });
-    let used = rotation.map(in_use).into_iter();
-    used.flat_map(|(issuing, accepted)| accepted.into_iter().chain([issuing]))
+    let Some(rotation) = &cluster.rotated_cas().kubernetes else {
+        return Vec::new();
+    };
+    // The cluster is this process's own if its old or its new CA is already trusted.
+    let is_own_cluster = der(&rotation.previous)
+        .into_iter()
+        .chain(der(&rotation.certificate))
+        .any(|certificate| roots.contains(&certificate));
+    if !is_own_cluster {
+        return Vec::new();
+    }
+    let (issuing, accepted) = in_use(rotation);
+    accepted
+        .into_iter()
+        .chain([issuing])
         .flat_map(der)
         .collect()
 }

@@ -21,13 +21,13 @@ use kube::{Api, ResourceExt};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-/// Reads [`Sources`].
+/// Reads the [`Sources`] of a cluster, from the caches or from the API server.
 pub struct SourceReader {
     services: Arc<Services>,
     machines: Store<TalosMachine>,
-    /// The patches in the store.
+    /// The cache of TalosConfigPatches.
     pub patches: Store<TalosConfigPatch>,
-    /// The storages in the store.
+    /// The cache of TalosStorages.
     pub storages: Store<TalosStorage>,
     clusters_live: Api<Parsed<TalosCluster>>,
     patches_live: Api<Parsed<TalosConfigPatch>>,
@@ -41,10 +41,10 @@ pub struct Sources {
     patches: Vec<Arc<Parsed<TalosConfigPatch>>>,
     storages: Vec<Arc<Parsed<TalosStorage>>>,
     secrets: Arc<CheckedSecrets>,
-    /// Reads the texts of patches, whenever a configuration is rendered.
+    /// Reads the Secrets that hold the texts of patches. They are read again for each render.
     patch_secrets: Api<Secret>,
     commits: Arc<Commits>,
-    /// Only read if a machine gets a new address or host name.
+    /// The other machines. They are only needed when a machine gets a new address or host name.
     machines: Store<TalosMachine>,
 }
 
@@ -63,7 +63,7 @@ impl SourceReader {
         }
     }
 
-    /// Takes the objects from the stores.
+    /// Returns the sources of a cluster from the caches, which may be some seconds old.
     pub async fn stored(&self, cluster: &Managed) -> Result<Sources, ReadError> {
         Ok(Sources {
             secrets: self.services.machines.visited_secrets(cluster).await?,
@@ -76,8 +76,9 @@ impl SourceReader {
         })
     }
 
-    /// Reads the objects from the API server, because a store may be late [read-live-before-acting]. `None` if the cluster of the machine or its
-    /// secrets cannot be used any more.
+    /// Reads the sources of a machine's cluster from the API server, because the caches may be
+    /// stale [read-live-before-acting]. Returns `None` if the cluster or its secrets can no longer
+    /// be used, or if Ichor's namespace is being deleted.
     pub async fn latest(&self, machine: &TalosMachine) -> anyhow::Result<Option<Sources>> {
         let Some(reference) = &machine.spec.cluster_ref else {
             return Ok(None);
@@ -113,7 +114,8 @@ impl SourceReader {
         }))
     }
 
-    /// Whether the stores have the patches and storages that the API server has. A watch may stall in the middle of a commit.
+    /// Whether the caches have the same patches and storages of a cluster as the API server. They
+    /// may differ if a watch has stalled while a commit was being applied.
     pub async fn are_current(&self, cluster: &str) -> Result<bool, kube::Error> {
         let patches = is_current(&self.patches, &self.patches_live, |patch| {
             patch.spec.cluster_ref.name == cluster
@@ -124,7 +126,8 @@ impl SourceReader {
         Ok(patches.await? && storages.await?)
     }
 
-    /// Whether Ichor's namespace is being deleted. Its patches may then be gone before its machines [removal-changes-no-machine].
+    /// Whether Ichor's namespace is being deleted. Kubernetes may then delete the patches before
+    /// the machines, which must not change the machines [removal-changes-no-machine].
     pub async fn is_being_removed(&self) -> Result<bool, kube::Error> {
         let namespaces = Api::<Namespace>::all(self.secrets.clone().into_client());
         let own = namespaces.get_metadata(self.secrets.namespace().unwrap_or_default());
@@ -158,12 +161,17 @@ impl Sources {
         };
         let mut new = machine.clone();
         new.status.get_or_insert_default().kubernetes_version = Some(version.to_owned());
-        // A rule reports why there is no image.
+        // An error can be ignored here, because a rule of the machine reconciler reports why there
+        // is no installer image.
         let image = facts.install_image(&self.cluster).ok().flatten();
         if let (Some(install), Some(image)) = (&mut new.spec.install, image) {
             install.image = Some(image);
         }
-        let others = facts.others.control_planes.iter().map(|other| &***other);
+        let others = facts
+            .others
+            .control_planes
+            .iter()
+            .map(|other| other.object());
         let secrets = encryption::beside(&self.secrets, others);
         match self.checked_first(&new, &secrets).await {
             Ok(rendered) => FirstRender::Rendered(rendered),
@@ -171,6 +179,7 @@ impl Sources {
         }
     }
 
+    /// Renders a first configuration, and checks that its addresses conflict with no other machine.
     async fn checked_first(
         &self,
         machine: &TalosMachine,
@@ -189,7 +198,8 @@ impl Sources {
         Ok(rendered)
     }
 
-    /// Renders the configuration of a machine that runs `current`, and compares them. Also returns the objects as they were used.
+    /// Renders the configuration of a machine, and compares it with `current`, which the machine
+    /// runs now. Also returns the objects from which the configuration was rendered.
     pub async fn update(
         &self,
         machine: &TalosMachine,
@@ -204,14 +214,16 @@ impl Sources {
         Ok((update, objects))
     }
 
-    /// Renders what the objects declare for a machine whose configuration was not read. The result is never sent.
+    /// Renders the configuration that the objects declare, for a machine whose current
+    /// configuration was not read. The result is never sent to the machine.
     pub async fn declared(&self, machine: &TalosMachine) -> Result<Rendered, String> {
         let objects = self.objects(machine).await?;
         content::declared(&objects, &self.secrets, unproven_content(machine).as_ref())
             .map_err(|error| error.to_string())
     }
 
-    /// Returns the patches that have parts of a change of the machine; `None` if they cannot be rendered.
+    /// Returns the names of the patches that contribute to a change of the machine. Returns `None`
+    /// if the patches cannot be rendered.
     pub async fn patches_of_change(
         &self,
         machine: &TalosMachine,
@@ -223,52 +235,68 @@ impl Sources {
             .map(Vec::from_iter)
     }
 
+    /// Returns the patches, machines and secrets against which a rendered configuration is checked.
     fn among(
         &self,
     ) -> Among<'_, impl Iterator<Item = &TalosConfigPatch> + Clone, impl Fn() -> Vec<Stored>> {
         Among {
-            patches: self.patches.iter().map(|patch| &***patch),
+            patches: self.patches.iter().map(|patch| patch.object()),
             machines: || self.machines.all(),
             secrets: &self.secrets,
         }
     }
 
+    /// Whether another machine may already have one of the `added` addresses.
     fn are_contested(&self, machine: &TalosMachine, added: &[Claim]) -> bool {
-        are_contested(machine, added, &self.patches.iter().map(|it| &***it))
+        let patches = self.patches.iter().map(|patch| patch.object());
+        are_contested(machine, added, &patches)
     }
 
-    /// Compares a machine with the others. Their Secrets may contain addresses, too. A machine without its Secret gets no new address.
+    /// Runs `check` against all machines of the cluster, to find conflicting addresses.
+    ///
+    /// Patches in Secrets may set addresses too, so these Secrets are read. A patch whose Secret is
+    /// missing or unusable is skipped, because its machines get no new address without it.
     async fn among_others<T>(
         &self,
         own: &Objects,
         check: impl FnOnce(&Fleet<'_>) -> Result<T, ConfigurationError>,
     ) -> Result<T, String> {
-        let (cluster, mut secret) = (self.cluster.name_any(), Vec::new());
+        let cluster = self.cluster.name_any();
+        let mut secret_patches = Vec::new();
         for patch in &self.patches {
             if patch.spec.secret_ref.is_some() && patch.spec.cluster_ref.name == cluster {
-                let mut copy = (***patch).clone();
+                let mut copy = patch.object().clone();
                 let read = read_secret(&self.patch_secrets, &mut copy).await;
-                if read.map_err(|error| unread(patch, &error))?.is_ok() {
-                    secret.push(copy);
+                if read
+                    .map_err(|error| secret_read_error(patch, &error))?
+                    .is_ok()
+                {
+                    secret_patches.push(copy);
                 }
             }
         }
-        let machines = self.machines.all();
-        let machines = machines.iter().map(|it| &***it);
-        let patches = self.patches.iter().map(|it| &***it);
-        let patches = patches.filter(|it| it.spec.secret_ref.is_none());
-        let storages = self.storages.iter().map(|it| &***it);
-        let fleet = Fleet::new(&self.cluster, machines, patches.chain(&secret), storages);
+        let stored_machines = self.machines.all();
+        let machines = stored_machines.iter().map(|machine| machine.object());
+        let patches = self
+            .patches
+            .iter()
+            .map(|patch| patch.object())
+            .filter(|patch| patch.spec.secret_ref.is_none())
+            .chain(&secret_patches);
+        let storages = self.storages.iter().map(|storage| storage.object());
+        let fleet = Fleet::new(&self.cluster, machines, patches, storages);
         check(&fleet).map_err(|error| own.concealed().message(&error.to_string()))
     }
 
+    /// Returns the objects that apply to a machine, with the texts of patches read from their
+    /// Secrets.
     async fn objects(&self, machine: &TalosMachine) -> Result<Objects, String> {
-        let mut patches = applied(&self.patches, |patch| {
+        let mut patches = applicable(&self.patches, |patch| {
             applies(&patch.spec.cluster_ref, patch.spec.target.as_ref(), machine)
         })?;
         for patch in &mut patches {
-            let read = read_secret(&self.patch_secrets, patch).await;
-            let read = read.map_err(|error| unread(patch, &error))?;
+            let response = read_secret(&self.patch_secrets, patch).await;
+            let read = response.map_err(|error| secret_read_error(patch, &error))?;
             if patch.spec.secret_ref.is_some() {
                 self.commits.note_text(patch);
             }
@@ -278,7 +306,7 @@ impl Sources {
             machine: machine.clone(),
             cluster: self.cluster.clone(),
             patches,
-            storages: applied(&self.storages, |storage| {
+            storages: applicable(&self.storages, |storage| {
                 let target = storage.spec.target.as_ref();
                 applies(&storage.spec.cluster_ref, target, machine)
             })?,
@@ -286,6 +314,8 @@ impl Sources {
     }
 }
 
+/// Whether the cache and the API server have the same generations of the objects that match
+/// `is_own`.
 async fn is_current<K: Kind>(
     store: &Store<K>,
     api: &Api<Parsed<K>>,
@@ -301,8 +331,10 @@ async fn is_current<K: Kind>(
     Ok(stored == BTreeSet::from_iter(live))
 }
 
-/// The cause is only logged, because it may differ with each attempt [steady-state-writes-nothing].
-fn unread(patch: &TalosConfigPatch, error: &kube::Error) -> String {
+/// Returns the status message for a patch whose Secret could not be read. The cause is only logged,
+/// because it may differ with each attempt and would then change the status each time
+/// [steady-state-writes-nothing].
+fn secret_read_error(patch: &TalosConfigPatch, error: &kube::Error) -> String {
     let patch = patch.name_any();
     tracing::warn!(%error, patch, "the Secret of a patch could not be read");
     format!(
@@ -310,15 +342,22 @@ fn unread(patch: &TalosConfigPatch, error: &kube::Error) -> String {
     )
 }
 
-/// Returns the objects that apply to a machine, by name, so that they always give the same configuration. Fails if one of them cannot be decoded,
-/// because its content is not known.
-fn applied<K: Kind>(all: &[Arc<Parsed<K>>], is_for: impl Fn(&K) -> bool) -> Result<Vec<K>, String> {
-    let mut all: Vec<_> = all.iter().filter(|object| is_for(object)).collect();
-    all.sort_by_key(|object| object.name_any());
-    let read = all.into_iter().map(|object| {
-        let text = || format!("the configuration is incomplete{}", object.note());
-        let complete = object.is_complete().then(|| (***object).clone());
-        complete.ok_or_else(text)
-    });
-    read.collect()
+/// Returns the objects that match `is_for`, sorted by name so that they always render the same
+/// configuration. Fails if one of them cannot be decoded, because its content is then unknown.
+fn applicable<K: Kind>(
+    all: &[Arc<Parsed<K>>],
+    is_for: impl Fn(&K) -> bool,
+) -> Result<Vec<K>, String> {
+    let mut matching: Vec<_> = all.iter().filter(|object| is_for(object)).collect();
+    matching.sort_by_key(|object| object.name_any());
+    matching
+        .into_iter()
+        .map(|stored| {
+            if stored.is_complete() {
+                Ok(stored.object().clone())
+            } else {
+                Err(format!("the configuration is incomplete{}", stored.note()))
+            }
+        })
+        .collect()
 }

@@ -1,7 +1,10 @@
-//! Keeps the taint of `ichor_core::operations::upcoming` on the Nodes of each TalosCluster.
+//! Taints the Nodes that a rollout is going to drain, so that evicted Pods avoid them
+//! [pods-move-once]. `ichor_core::operations::upcoming` decides which Nodes these are.
 //!
-//! The reconciler is woken when the upcoming machines of an operation change. A new leader also looks at each cluster once, because an operation
-//! may have been deleted while nobody led. It has its own queue, so that no rollout waits for a taint that cannot be set.
+//! The reconciler is woken when the upcoming machines of an operation change. A new leader also
+//! reconciles each cluster once, because an operation may have been deleted while there was no
+//! leader. The reconciler has its own queue, so that no rollout waits for a taint that cannot be
+//! set.
 
 use crate::controller::services::Services;
 use crate::kit::memory::Memory;
@@ -22,8 +25,9 @@ use std::time::Duration;
 
 /// Name of the controller in metrics.
 pub const NAME: &str = "taints";
+/// Number of clusters that are reconciled at the same time.
 const WORKERS: u16 = 4;
-/// Longest time for which a drain lets the taints go first.
+/// Maximum time for which a drain waits for the taints to be set.
 const HEAD_START: Duration = Duration::from_secs(2);
 
 /// This reconciler has no flags.
@@ -31,7 +35,7 @@ const HEAD_START: Duration = Duration::from_secs(2);
 #[group(id = "taints")]
 pub struct Args;
 
-/// The metrics of this reconciler: only those that all reconcilers have.
+/// A placeholder, because this reconciler has no metrics beyond those of all reconcilers.
 #[derive(Clone, Debug)]
 pub struct Metrics;
 
@@ -42,7 +46,7 @@ impl Metrics {
     }
 }
 
-/// Adds the reconciler.
+/// Adds the reconciler to the manager.
 pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
     let reconciler = Taints {
         operations: manager.store(),
@@ -59,12 +63,17 @@ pub fn add(_: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services
     );
 }
 
-/// Lets the taints go before the cordon of these tasks, because the scheduler places an evicted Pod within milliseconds.
+/// Waits briefly for the first attempt to set the taints, if one of these tasks is about to cordon
+/// its Node. The scheduler places an evicted Pod within milliseconds, so a later taint would not
+/// keep the Pod off the Nodes that are drained next.
 pub async fn await_first_attempt(services: &Services, facts: &OperationFacts, tasks: &[Task]) {
     let cordons = tasks
         .iter()
         .any(|task| task.step() == Some(&Step::Drain) && task.entry.cordoned.is_none());
-    let Some(cluster) = facts.cluster.as_ref().filter(|_| cordons) else {
+    if !cordons {
+        return;
+    }
+    let Some(cluster) = facts.cluster.as_ref() else {
         return;
     };
     let wanted = upcoming::tainted(cluster, &facts.operation);
@@ -80,8 +89,9 @@ pub async fn await_first_attempt(services: &Services, facts: &OperationFacts, ta
 struct Taints {
     operations: Store<TalosOperation>,
     machines: Store<TalosMachine>,
-    /// Whether each cluster is known to have no taint.
+    /// Whether a cluster is known to have no tainted Node, by cluster name.
     clean: Memory<bool>,
+    /// When this reconciler started. A cluster that was created later has no leftover taints.
     started: Timestamp,
     services: Arc<Services>,
 }
@@ -99,7 +109,7 @@ impl Reconciler for Taints {
             .iter()
             .flat_map(|operation| upcoming::tainted(&cluster, operation))
             .collect();
-        let is_done = self.attempt(cluster, &wanted).await;
+        let is_done = self.update(cluster, &wanted).await;
         self.clean
             .set(name.to_owned(), is_done && wanted.is_empty());
         self.services
@@ -113,15 +123,16 @@ impl Reconciler for Taints {
     }
 
     async fn deleted(&self, cluster: &TalosCluster) {
-        self.attempt(Arc::new(cluster.clone().into()), &[]).await;
+        self.update(Arc::new(cluster.clone().into()), &[]).await;
         self.clean.forget(&cluster.name_any());
         self.services.has_tainted.forget(&cluster.name_any());
     }
 }
 
 impl Taints {
-    /// Returns whether exactly the Nodes of these machines have the taint now.
-    async fn attempt(&self, cluster: Stored<TalosCluster>, machines: &[String]) -> bool {
+    /// Updates the taints of a cluster, and returns whether that has succeeded. The cluster is not
+    /// contacted if it needs no taints and is known to have none.
+    async fn update(&self, cluster: Stored<TalosCluster>, machines: &[String]) -> bool {
         let name = cluster.name_any();
         let is_new = cluster
             .creation_timestamp()
@@ -129,11 +140,19 @@ impl Taints {
         if machines.is_empty() && self.clean.get(&name).unwrap_or(is_new) {
             return true;
         }
-        let result = Box::pin(self.set(cluster, machines)).await;
-        result.inspect_err(|error| tracing::debug!(cluster = name, %error, "the taints of a rollout are not up to date")).is_ok()
+        let result = Box::pin(self.set_taints(cluster, machines)).await;
+        if let Err(error) = &result {
+            tracing::debug!(cluster = name, %error, "the taints of a rollout are not up to date");
+        }
+        result.is_ok()
     }
 
-    async fn set(&self, cluster: Stored<TalosCluster>, machines: &[String]) -> anyhow::Result<()> {
+    /// Adds the taint to the Nodes of these machines, and removes it from all other Nodes.
+    async fn set_taints(
+        &self,
+        cluster: Stored<TalosCluster>,
+        machines: &[String],
+    ) -> anyhow::Result<()> {
         let nodes = &self
             .services
             .machines

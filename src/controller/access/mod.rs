@@ -1,4 +1,5 @@
-//! Reconciles TalosAccessRequests: signs the certificate of an approved request with the Talos API CA of its cluster, once.
+//! Reconciles TalosAccessRequests. Once a request is approved, the reconciler signs its certificate
+//! with the Talos API CA of the cluster. Each request gets only one certificate.
 
 use crate::access::CredentialUnavailable;
 use crate::controller::services::Services;
@@ -33,7 +34,7 @@ pub struct Args {
     inspection_history: Duration,
 }
 
-/// The metrics of this reconciler: only those that all reconcilers have.
+/// A placeholder, because this reconciler has no metrics beyond those of all reconcilers.
 #[derive(Clone, Debug)]
 pub struct Metrics;
 
@@ -44,7 +45,7 @@ impl Metrics {
     }
 }
 
-/// Adds the reconciler.
+/// Adds the reconciler to the manager, and starts the task that deletes old inspection requests.
 pub fn add(args: &Args, _: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
     let reconciler = AccessReconciler {
         api: manager.api(),
@@ -76,18 +77,20 @@ impl Reconciler for AccessReconciler {
     type Kind = TalosAccessRequest;
 
     async fn reconcile(&self, name: &str) -> anyhow::Result<Next> {
-        let Some(request) = self.requests.get(name).filter(|it| it.is_complete()) else {
-            // It was deleted, or cannot be decoded.
+        let stored = self.requests.get(name);
+        let Some(request) = stored.filter(|request| request.is_complete()) else {
+            // The request was deleted, or cannot be decoded.
             return Ok(Next::OnEvent);
         };
         let request_id = request.request_id();
         let span = tracing::info_span!("access", request_id, request = name);
-        Box::pin(self.check(&request).instrument(span)).await
+        Box::pin(self.update(&request).instrument(span)).await
     }
 }
 
 impl AccessReconciler {
-    async fn check(&self, request: &TalosAccessRequest) -> anyhow::Result<Next> {
+    /// Issues the certificate if the request is approved, and writes the status.
+    async fn update(&self, request: &TalosAccessRequest) -> anyhow::Result<Next> {
         let now = clock::now();
         let mut status = request.status.clone().unwrap_or_default();
         let state = match state(request, now) {
@@ -95,12 +98,14 @@ impl AccessReconciler {
             other => other,
         };
         let next = report(&mut status, request, state, self.services.recheck, now);
-        // If the store is out of date, this fails, and nobody sees a second certificate.
+        // A stale cache may show a request as unsigned although it already has a certificate. This
+        // write then fails with a conflict, so the second certificate is never published.
         status::write(&self.api, &self.events, request, status, next).await?;
         Ok(next)
     }
 
-    /// Signs the certificate, and puts it into the status.
+    /// Signs the certificate and puts it into `status`. Returns the new state of the request, which
+    /// gives the reason if no certificate was issued.
     async fn issue(
         &self,
         request: &TalosAccessRequest,
@@ -108,14 +113,18 @@ impl AccessReconciler {
         status: &mut TalosAccessRequestStatus,
         now: Timestamp,
     ) -> anyhow::Result<State> {
-        let (spec, clusters) = (&request.spec, &self.services.clusters);
+        let spec = &request.spec;
+        let clusters = &self.services.clusters;
         let name = &spec.cluster_ref.name;
         let Some(cluster) = clusters.find(name).await? else {
             let message = format!("TalosCluster {name} does not exist");
             return Ok(State::Blocked(reason::CLUSTER_NOT_FOUND, message));
         };
-        let all = self.machines.find(&Key::Cluster(name.clone()));
-        if let Some(blocked) = ignored_role(spec.role.as_str(), all.iter().map(|it| &***it)) {
+        let machines = self.machines.find(&Key::Cluster(name.clone()));
+        if let Some(blocked) = ignored_role(
+            spec.role.as_str(),
+            machines.iter().map(|machine| machine.object()),
+        ) {
             return Ok(blocked);
         }
         let unavailable = |why| Ok(State::Blocked(reason::SECRETS_BUNDLE_UNAVAILABLE, why));
@@ -137,8 +146,8 @@ impl AccessReconciler {
             Ok(signed) => signed,
             Err(error) => return Ok(State::Ended(reason::INVALID, error.to_string())),
         };
-        let machines = self.machines.find(&Key::ControlPlane(name.clone()));
-        status.endpoints = endpoints(machines.iter().map(|machine| &***machine));
+        let control_planes = self.machines.find(&Key::ControlPlane(name.clone()));
+        status.endpoints = endpoints(control_planes.iter().map(|machine| machine.object()));
         status.ca = Some(ca.trusted_pem());
         status.certificate = Some(signed.certificate);
         status.issued_at = Some(Time(now));

@@ -15,7 +15,7 @@ struct Labels {
     taloscluster: String,
 }
 
-/// The metrics of the backup reconciler. Clones share them.
+/// The gauges for each TalosEtcdBackup. All clones update the same gauges.
 #[derive(Clone, Debug, Default)]
 pub struct BackupMetrics {
     last_success: Family<Labels, Gauge>,
@@ -24,7 +24,7 @@ pub struct BackupMetrics {
 }
 
 impl BackupMetrics {
-    /// Registers the families in `registry`.
+    /// Creates the metrics and registers them in `registry`.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
         registry.register(
@@ -45,8 +45,9 @@ impl BackupMetrics {
         metrics
     }
 
-    /// Reports the statuses. A deleted backup has no series.
-    pub(super) fn count(&self, backups: &[Stored<TalosEtcdBackup>]) {
+    /// Sets the gauges from the statuses of the backups. The gauges are cleared first, so that the
+    /// series of a deleted backup disappear.
+    pub(super) fn report(&self, backups: &[Stored<TalosEtcdBackup>]) {
         for family in [&self.last_success, &self.ready, &self.stale] {
             family.clear();
         }
@@ -55,19 +56,15 @@ impl BackupMetrics {
                 talosetcdbackup: backup.name_any(),
                 taloscluster: backup.spec.cluster_ref.name.clone(),
             };
+            let status = backup.status.as_ref();
             for (family, kind) in [(&self.ready, READY), (&self.stale, STALE)] {
-                let mut conditions = backup.status.iter().flat_map(|it| &it.conditions);
-                family.get_or_create(&labels).set(
-                    conditions
-                        .any(|it| it.type_ == kind && it.status == "True")
-                        .into(),
-                );
+                let is_true = status
+                    .iter()
+                    .flat_map(|status| &status.conditions)
+                    .any(|condition| condition.type_ == kind && condition.status == "True");
+                family.get_or_create(&labels).set(is_true.into());
             }
-            if let Some(time) = backup
-                .status
-                .as_ref()
-                .and_then(|it| it.last_successful_time.as_ref())
-            {
+            if let Some(time) = status.and_then(|status| status.last_successful_time.as_ref()) {
                 self.last_success
                     .get_or_create(&labels)
                     .set(time.0.as_second());

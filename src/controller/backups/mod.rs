@@ -1,5 +1,8 @@
-//! Reconciles TalosEtcdBackups: lists the store, takes a snapshot if one is due ([`take`]), and deletes the old ones. The store is the truth, and
-//! the status only repeats it.
+//! Reconciles TalosEtcdBackups. A reconcile lists the snapshots in the backup's store, takes a new
+//! snapshot if one is due ([`take`]), and deletes the expired snapshots.
+//!
+//! The store (a bucket or a volume) decides which snapshots exist. The status only mirrors the
+//! store [the-store-is-the-truth].
 
 mod metrics;
 mod objects;
@@ -23,8 +26,8 @@ use ichor_core::operations::is_restoring;
 use ichor_core::operations::steps::Halt;
 use ichor_crds::conditions::{backup as reason, machine::OPERATION_IN_PROGRESS};
 use ichor_crds::{
-    ActiveSnapshot, SnapshotCause, TalosConfigPatch, TalosEtcdBackup, TalosEtcdBackupStatus,
-    TalosMachine, TalosOperation, TalosStorage,
+    ActiveSnapshot, Snapshot, SnapshotCause, TalosConfigPatch, TalosEtcdBackup,
+    TalosEtcdBackupStatus, TalosMachine, TalosOperation, TalosStorage,
 };
 use k8s_openapi::api::coordination::v1::Lease;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::{Condition, Time};
@@ -37,7 +40,8 @@ use tracing::Instrument as _;
 
 /// Name of the controller in metrics.
 pub const NAME: &str = TalosEtcdBackup::NAME;
-/// Number of backups that are reconciled at the same time. Each snapshot needs some tens of megabytes.
+/// Number of backups that are reconciled at the same time. It is small because each snapshot in
+/// progress needs tens of megabytes of memory.
 const WORKERS: u16 = 2;
 
 /// The flags of this reconciler.
@@ -52,10 +56,13 @@ pub struct Args {
     pub backup_egress_ports: Vec<u16>,
 }
 
-/// Adds the reconciler.
+/// Adds the reconciler to the manager.
 pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
-    let (all, metrics) = (services.snapshots.backups.clone(), metrics.clone());
-    manager.metrics.on_scrape(move || metrics.count(&all.all()));
+    let backups = services.snapshots.backups.clone();
+    let metrics = metrics.clone();
+    manager
+        .metrics
+        .on_scrape(move || metrics.report(&backups.all()));
     let reconciler = Backups {
         events: manager.events.clone(),
         leases: manager.api(),
@@ -64,7 +71,7 @@ pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc
         storages: manager.store(),
         operations: manager.store(),
         services: Arc::clone(services),
-        ports: args.backup_egress_ports.clone(),
+        egress_ports: args.backup_egress_ports.clone(),
         marking: Mutex::default(),
         stop: manager.stop(),
     };
@@ -79,17 +86,19 @@ struct Backups {
     storages: Store<TalosStorage>,
     operations: Store<TalosOperation>,
     services: Arc<Services>,
-    ports: Vec<u16>,
-    /// Held while the mark of a restore is set for a snapshot. It is true until the mark is removed again.
+    /// The ports that the controller's NetworkPolicy allows. Empty if it allows all ports.
+    egress_ports: Vec<u16>,
+    /// Whether this process has set the restore mark and still has to remove it. A snapshot of
+    /// Ichor's own cluster holds the mutex for as long as it needs the mark.
     marking: Mutex<bool>,
     stop: CancellationToken,
 }
 
-/// Why the work has ended early.
+/// Why a reconcile has ended early.
 enum Failure {
-    /// The status says it.
+    /// A problem that is reported in the status of the backup.
     Problem(Problem),
-    /// The API server failed, or this process is no longer the leader.
+    /// The API server failed, or this process is no longer the leader. The reconcile is retried.
     Transient(anyhow::Error),
 }
 
@@ -113,24 +122,22 @@ impl Reconciler for Backups {
     }
 
     async fn reconcile(&self, name: &str) -> anyhow::Result<Next> {
-        let Some(stored) = self
-            .services
-            .snapshots
-            .backups
-            .get(name)
-            .filter(|it| it.is_complete())
-        else {
-            // It was deleted, or cannot be decoded.
+        let stored = self.services.snapshots.backups.get(name);
+        let Some(stored) = stored.filter(|backup| backup.is_complete()) else {
+            // The backup was deleted, or cannot be decoded.
             return Ok(Next::OnEvent);
         };
         let span = tracing::info_span!(
             "backup",
-            request_id = ichor_crds::request_id(&**stored),
+            request_id = ichor_crds::request_id(stored.object()),
             backup = name
         );
         let work = Box::pin(self.update(TalosEtcdBackup::clone(&stored))).instrument(span);
-        // A snapshot may take minutes, and the next leader takes it again.
+        // A snapshot may take minutes, so it is cancelled when the controller stops. The next
+        // leader takes the snapshot again.
         let next = self.stop.run_until_cancelled(work).await;
+        // A cancelled or failed snapshot may have left the restore mark behind. If the mutex is
+        // locked, another worker is using the mark and will remove it.
         if let Ok(mut is_marked) = self.marking.try_lock() {
             self.unmark(&mut is_marked).await?;
         }
@@ -139,11 +146,10 @@ impl Reconciler for Backups {
 }
 
 impl Backups {
+    /// Does the work of a reconcile, and writes the result to the status.
     async fn update(&self, mut backup: TalosEtcdBackup) -> anyhow::Result<Next> {
-        let (snapshots, mut status) = (
-            &self.services.snapshots,
-            backup.status.clone().unwrap_or_default(),
-        );
+        let snapshots = &self.services.snapshots;
+        let mut status = backup.status.clone().unwrap_or_default();
         let cluster = self
             .services
             .machines
@@ -154,7 +160,7 @@ impl Backups {
             is_inside(
                 &backup,
                 &cluster.object,
-                machines.iter().map(|it| &***it),
+                machines.iter().map(|machine| machine.object()),
                 self.services.machines.runs_in(cluster),
             )
         });
@@ -171,25 +177,32 @@ impl Backups {
             self.services.recheck,
             clock::now(),
         );
-        if backup.status.as_ref().is_some_and(|it| it.active.is_some()) {
-            // An edit during the snapshot must not make Ichor take it again.
+        if has_active_snapshot(&backup) {
+            // The backup may have been edited while the snapshot was being taken. Write the status
+            // to the latest version of the object. Otherwise the write would conflict, and Ichor
+            // would take the snapshot again.
             let latest = snapshots
                 .backups
                 .get(backup.metadata.name.as_deref().unwrap_or_default());
-            let latest = latest.filter(|it| {
-                it.metadata.uid == backup.metadata.uid
-                    && it.status.as_ref().is_some_and(|it| it.active.is_some())
-            });
-            backup = latest.map_or(backup, |it| TalosEtcdBackup::clone(&it));
+            if let Some(latest) = latest
+                && latest.metadata.uid == backup.metadata.uid
+                && has_active_snapshot(&latest)
+            {
+                backup = TalosEtcdBackup::clone(&latest);
+            }
         }
         status::write(&snapshots.api, &self.events, &backup, status, next).await?;
-        // Whoever waits for the request reads its result from the status.
+        // Remove the request annotation only after the status is written, because a client that
+        // waits for the request then reads the result from the status.
         if was_requested {
             snapshots.request(&backup, false).await?;
         }
         Ok(next)
     }
 
+    /// Lists the store, takes a snapshot if one is due, and applies the retention. The results go
+    /// into `status`. Before a snapshot begins, it is recorded in the API server, and `backup` is
+    /// replaced with the written object.
     async fn work(
         &self,
         backup: &mut TalosEtcdBackup,
@@ -200,16 +213,18 @@ impl Backups {
         let store = snapshots
             .store(backup)
             .await
-            .map_err(|it| Failure::Transient(it.into()))??;
+            .map_err(|error| Failure::Transient(error.into()))??;
         self.list(backup, &store, status, SNAPSHOTS_MAX).await?;
+        // If the active snapshot is not in the store, an earlier attempt was interrupted.
         let interrupted = status
             .active
             .take()
-            .filter(|active| status.snapshots.iter().all(|it| it.name != active.name));
+            .filter(|active| !lists_snapshot(status, &active.name));
         if let Some(active) = &interrupted
             && matches!(store.record(&active.name).await, Ok(None))
         {
-            // Without its record, it never counted.
+            // The record of a snapshot is written last. Files without a record are left over from
+            // the interrupted attempt, and can be deleted.
             store.delete(&active.name).await.ok();
         }
         let cluster = cluster.map_err(|error| match error {
@@ -222,17 +237,14 @@ impl Backups {
         let now = clock::now();
         let replacement = needs_replacement(backup, status).then_some(SnapshotCause::Schedule);
         let Some(cause) = due(backup, now)
-            .or(interrupted.map(|it| it.cause))
+            .or(interrupted.map(|active| active.cause))
             .or(replacement)
         else {
             return Ok(());
         };
-        if self
-            .operations
-            .all()
-            .iter()
-            .any(|it| it.spec.cluster_ref.name == cluster.name && is_restoring(it))
-        {
+        if self.operations.all().iter().any(|operation| {
+            operation.spec.cluster_ref.name == cluster.name && is_restoring(operation)
+        }) {
             return Err(Problem::new(
                 OPERATION_IN_PROGRESS,
                 "no snapshot is taken while etcd is being restored",
@@ -241,21 +253,20 @@ impl Backups {
         }
         let failed =
             |error: anyhow::Error| Problem::new(reason::SNAPSHOT_FAILED, format!("{error:#}"));
-        let source = self.services.machines.snapshot_source(&cluster).await;
-        let source = source.map_err(|it| {
-            failed(anyhow::anyhow!(
-                "no healthy member of etcd responds: {}",
-                it.message()
-            ))
-        })?;
-        // A name has whole seconds, and must not replace a snapshot.
-        let mut times = (0..)
-            .map(|seconds| backup::name(backup, now + jiff::SignedDuration::from_secs(seconds)));
-        let name = times
-            .find(|name| status.snapshots.iter().all(|it| it.name != *name))
-            .unwrap_or_default();
+        let source = self
+            .services
+            .machines
+            .snapshot_source(&cluster)
+            .await
+            .map_err(|error| {
+                failed(anyhow::anyhow!(
+                    "no healthy member of etcd responds: {}",
+                    error.message()
+                ))
+            })?;
+
         let active = ActiveSnapshot {
-            name,
+            name: unused_name(backup, status, now),
             started_at: Some(Time(now)),
             machine: source.machine.metadata.name.clone(),
             cause,
@@ -272,11 +283,12 @@ impl Backups {
         self.services
             .machines
             .still_leads()
-            .map_err(|it| Failure::Transient(anyhow::anyhow!(it.message())))?;
+            .map_err(|error| Failure::Transient(anyhow::anyhow!(error.message())))?;
         let taken = match taken {
             Ok(taken) => taken,
             Err(error) => {
-                // If the store is down, the next attempt deletes what is left.
+                // Delete the partial files. If that fails too, the snapshot stays active in the
+                // status, so that the next attempt deletes them.
                 status.active = store.delete(&active.name).await.is_err().then_some(active);
                 return Err(Problem {
                     has_read_etcd: true,
@@ -285,27 +297,41 @@ impl Backups {
                 .into());
             }
         };
-        (status.last_schedule_time, status.last_successful_time) =
-            (Some(Time(now)), Some(Time(clock::now())));
+        status.last_schedule_time = Some(Time(now));
+        status.last_successful_time = Some(Time(clock::now()));
         status.snapshots.insert(0, taken.clone());
         status.snapshots.truncate(SNAPSHOTS_MAX);
         if backup.spec.retention.is_some() {
-            let files = self.list(backup, &store, status, usize::MAX).await?;
-            for file in expired(backup, &files, &taken) {
-                let failed = |it| {
-                    Problem::new(
-                        reason::RETENTION_FAILED,
-                        format!("snapshot {} could not be deleted: {it}", file.name),
-                    )
-                };
-                store.delete(&file.name).await.map_err(failed)?;
-                status.snapshots.retain(|it| it.name != file.name);
-            }
+            self.delete_expired(backup, &store, status, &taken).await?;
         }
         Ok(())
     }
 
-    /// Lists the store, and puts the snapshots of the backup into the status.
+    /// Deletes the snapshots that the retention no longer keeps, now that `newest` was taken.
+    async fn delete_expired(
+        &self,
+        backup: &TalosEtcdBackup,
+        store: &Destination,
+        status: &mut TalosEtcdBackupStatus,
+        newest: &Snapshot,
+    ) -> Result<(), Problem> {
+        let files = self.list(backup, store, status, usize::MAX).await?;
+        for file in expired(backup, &files, newest) {
+            let failed = |error| {
+                Problem::new(
+                    reason::RETENTION_FAILED,
+                    format!("snapshot {} could not be deleted: {error}", file.name),
+                )
+            };
+            store.delete(&file.name).await.map_err(failed)?;
+            status
+                .snapshots
+                .retain(|snapshot| snapshot.name != file.name);
+        }
+        Ok(())
+    }
+
+    /// Lists at most `limit` of the backup's snapshots in the store, and notes them in `status`.
     async fn list(
         &self,
         backup: &TalosEtcdBackup,
@@ -315,33 +341,35 @@ impl Backups {
     ) -> Result<Vec<File>, Problem> {
         let name = backup.name_any();
         let files = store
-            .list(|it| is_taken_by(it, &name), &status.snapshots, limit)
+            .list(|file| is_taken_by(file, &name), &status.snapshots, limit)
             .await
             .map_err(|error| self.unavailable(backup, &error))?;
-        // Another cluster may use the same folder.
+        // Another cluster may write to the same folder. The cluster ID tells its snapshots apart.
         let cluster = self.services.clusters.named(&backup.spec.cluster_ref.name);
-        let id = cluster.and_then(|it| it.status.as_ref()?.cluster_id.clone());
+        let cluster_id = cluster.and_then(|cluster| cluster.status.as_ref()?.cluster_id.clone());
         let listing = Listing {
             location: &ichor_crds::text::bounded(store.place(), 1024),
             files: &files,
-            cluster_id: id.as_deref(),
+            cluster_id: cluster_id.as_deref(),
         };
         note_listing(status, backup, listing, clock::now());
         Ok(files)
     }
 
+    /// Describes an error of the store. If the store is unreachable and the NetworkPolicy does not
+    /// allow its port, the problem names that as the cause.
     fn unavailable(&self, backup: &TalosEtcdBackup, error: &StoreError) -> Problem {
         let url = backup
             .spec
             .destination
             .s3
             .as_ref()
-            .and_then(|it| reqwest::Url::parse(&it.endpoint).ok());
-        match url.and_then(|it| it.port_or_known_default()) {
+            .and_then(|s3| reqwest::Url::parse(&s3.endpoint).ok());
+        match url.and_then(|url| url.port_or_known_default()) {
             Some(port)
                 if error.is_unreachable
-                    && !self.ports.is_empty()
-                    && !self.ports.contains(&port) =>
+                    && !self.egress_ports.is_empty()
+                    && !self.egress_ports.contains(&port) =>
             {
                 let text = format!(
                     "the NetworkPolicy of Ichor does not allow port {port}; add it to the chart value networkPolicy.egressPorts. {error}"
@@ -351,6 +379,35 @@ impl Backups {
             _ => Problem::new(reason::STORE_UNAVAILABLE, error.to_string()),
         }
     }
+}
+
+/// Whether the status says that a snapshot is in progress.
+fn has_active_snapshot(backup: &TalosEtcdBackup) -> bool {
+    backup
+        .status
+        .as_ref()
+        .is_some_and(|status| status.active.is_some())
+}
+
+fn lists_snapshot(status: &TalosEtcdBackupStatus, name: &str) -> bool {
+    status
+        .snapshots
+        .iter()
+        .any(|snapshot| snapshot.name == name)
+}
+
+/// Returns a name for a new snapshot. A name contains the time in whole seconds. If the name for
+/// `now` is in use, a later second is chosen, so that no snapshot is overwritten.
+fn unused_name(
+    backup: &TalosEtcdBackup,
+    status: &TalosEtcdBackupStatus,
+    now: jiff::Timestamp,
+) -> String {
+    let mut candidates =
+        (0..).map(|seconds| backup::name(backup, now + jiff::SignedDuration::from_secs(seconds)));
+    candidates
+        .find(|name| !lists_snapshot(status, name))
+        .unwrap_or_default()
 }
 
 impl Reported for TalosEtcdBackup {

@@ -1,4 +1,6 @@
-//! Collects what brings a cluster back when its objects are lost, too: a List that `ichor backup restore` reads, and `kubectl create` accepts.
+//! Collects the Kubernetes objects that are stored beside a snapshot, so that a cluster can be
+//! restored even if Ichor's objects are lost too. They form a `List` that `ichor backup restore`
+//! reads and `kubectl create` accepts.
 
 use super::Backups;
 use crate::access::Managed;
@@ -11,50 +13,49 @@ use serde_json::{Value, json};
 use std::collections::BTreeSet;
 
 impl Backups {
-    /// Returns the secrets bundle, the Secrets of patches and rotations, and the objects of the cluster.
+    /// Returns a `List` with the secrets bundle, the Secrets of patches and CA rotations, and
+    /// Ichor's objects for the cluster.
     pub(super) async fn objects(
         &self,
         backup: &TalosEtcdBackup,
         cluster: &Managed,
     ) -> Result<Value> {
-        let (mut patches, mut storages) = (self.patches.all(), self.storages.all());
-        patches.retain(|it| it.spec.cluster_ref.name == cluster.name);
-        storages.retain(|it| it.spec.cluster_ref.name == cluster.name);
-        let secrets = patches
+        let mut patches = self.patches.all();
+        let mut storages = self.storages.all();
+        patches.retain(|patch| patch.spec.cluster_ref.name == cluster.name);
+        storages.retain(|storage| storage.spec.cluster_ref.name == cluster.name);
+        let secret_names: BTreeSet<_> = patches
             .iter()
-            .filter_map(|it| Some(it.spec.secret_ref.as_ref()?.name.as_str()));
-        let secrets: BTreeSet<_> = secrets
+            .filter_map(|patch| Some(patch.spec.secret_ref.as_ref()?.name.as_str()))
             .chain([cluster.object.spec.secrets_bundle_ref.name.as_str()])
             .chain(rotation::secret_names(&cluster.object))
             .collect();
         let mut items = Vec::new();
-        for name in secrets {
-            items.extend(
-                self.services
-                    .clusters
-                    .find_secret(name)
-                    .await?
-                    .map(|it| item(&it)),
-            );
+        for name in secret_names {
+            if let Some(secret) = self.services.clusters.find_secret(name).await? {
+                items.push(list_item(&secret));
+            }
         }
         let machines = self.machines.find(&Key::Cluster(cluster.name.clone()));
-        items.extend(patches.iter().map(|it| item(&***it)));
-        items.extend(storages.iter().map(|it| item(&***it)));
+        items.extend(patches.iter().map(|patch| list_item(patch.object())));
+        items.extend(storages.iter().map(|storage| list_item(storage.object())));
         items.extend(
             machines
                 .iter()
-                .filter(|it| it.is_approved())
-                .map(|it| item(&***it)),
+                .filter(|machine| machine.is_approved())
+                .map(|machine| list_item(machine.object())),
         );
         let mut backup = backup.clone();
         backup.status = None;
-        items.extend([item(&**cluster.object), item(&backup)]);
+        items.extend([list_item(cluster.object.object()), list_item(&backup)]);
         Ok(json!({"apiVersion": "v1", "kind": "List", "items": items}))
     }
 }
 
-/// Leaves out what belongs to the stored object, and what is large.
-fn item(object: &impl Serialize) -> Value {
+/// Serializes an object for the `List`. Of the metadata, only the name, namespace and labels are
+/// kept, so that the object can be created again. Of the status, which can be large, only the
+/// observed endpoint, the versions and the rotated CAs are kept.
+fn list_item(object: &impl Serialize) -> Value {
     let mut value = serde_json::to_value(object).unwrap_or_default();
     let mut keep = |part: &str, is_kept: fn(&str) -> bool| {
         if let Some(Value::Object(fields)) = value.get_mut(part) {

@@ -1,4 +1,5 @@
-//! Takes one snapshot, and stores it with the objects of its cluster and its record.
+//! Takes one etcd snapshot and writes it to the store, together with a record that describes it. An
+//! encrypted backup also stores the objects of the cluster.
 
 use super::Backups;
 use crate::access::store::{Store, encrypt};
@@ -11,7 +12,8 @@ use ichor_machineconfig::Keys;
 use tokio::sync::mpsc;
 
 impl Backups {
-    /// Returns the record of the new snapshot.
+    /// Streams a snapshot from `source` into `store`, and returns its description. The record is
+    /// written last, because it marks the snapshot as complete.
     pub(super) async fn take(
         &self,
         backup: &TalosEtcdBackup,
@@ -19,24 +21,23 @@ impl Backups {
         (source, store): (&Source, Store),
         active: &ActiveSnapshot,
     ) -> Result<Snapshot> {
-        let (name, recipients) = (
-            &active.name,
-            backup
-                .spec
-                .encryption
-                .as_ref()
-                .map(|it| it.recipients.as_slice()),
-        );
+        let name = &active.name;
+        let recipients = backup
+            .spec
+            .encryption
+            .as_ref()
+            .map(|encryption| encryption.recipients.as_slice());
         let secrets = self.services.clusters.secrets(&cluster.object).await?;
         let owner = owner(&cluster.bundle, &secrets)?;
         anyhow::ensure!(
-            recipients.is_none_or(|it| !it.is_empty()),
+            recipients.is_none_or(|recipients| !recipients.is_empty()),
             "spec.encryption has no recipient"
         );
         let (packing, parts) = store.pack(name, recipients.unwrap_or_default()).await?;
         let content = packing
             .finish(self.read(cluster, source, parts).await)
             .await?;
+        // The objects include Secrets, so they are stored only if they can be encrypted.
         if let Some(recipients) = recipients {
             let objects = serde_json::to_vec(&self.objects(backup, cluster).await?)?;
             store
@@ -50,7 +51,7 @@ impl Backups {
             .impact_of_restore(&cluster.name)
             .await;
         let snapshot = Snapshot {
-            lost_in_restore: impact.map(|it| it.for_record()),
+            lost_in_restore: impact.map(|impact| impact.for_record()),
             name: name.clone(),
             taken_at: active.started_at.clone(),
             machine: active.machine.clone(),
@@ -73,7 +74,8 @@ impl Backups {
         Ok(record.snapshot)
     }
 
-    /// Removes the mark that this process has set. If it stays, the next leader holds all objects.
+    /// Removes the restore mark if this process has set it. If the mark stayed, the next leader
+    /// would assume that etcd was restored, and would pause all requests.
     pub(super) async fn unmark(&self, is_marked: &mut bool) -> Result<()> {
         if *is_marked {
             mark(&self.leases, false).await?;
@@ -82,40 +84,51 @@ impl Backups {
         Ok(())
     }
 
-    /// Reads the snapshot. One of Ichor's own cluster must contain the mark of a restore, so that is set until the first part has arrived
-    /// [restores-start-nothing].
+    /// Reads the snapshot from `source`, and sends it to `parts` piece by piece.
+    ///
+    /// A snapshot of Ichor's own cluster must contain the restore mark, so that a leader that
+    /// starts from this snapshot knows that etcd was restored [restores-start-nothing]. The mark is
+    /// therefore set before the read begins, and removed when the first part has arrived.
     async fn read(
         &self,
         cluster: &Managed,
         source: &Source,
         parts: mpsc::Sender<Vec<u8>>,
     ) -> Result<()> {
-        let read = async |parts| source.read(parts).await.map_err(|it| anyhow!(it.message()));
+        let read = async |parts| {
+            source
+                .read(parts)
+                .await
+                .map_err(|error| anyhow!(error.message()))
+        };
         if !self.services.machines.runs_in(cluster) {
             return read(parts).await;
         }
-        let mut marking = self.marking.lock().await;
-        *marking = true;
-        let (send, mut received) = mpsc::channel(1);
+        let mut is_marked = self.marking.lock().await;
+        *is_marked = true;
+        let (sender, mut receiver) = mpsc::channel(1);
         let marked = mark(&self.leases, true).await;
-        let pass_on = async {
-            let mut part = received.recv().await;
-            self.unmark(&mut marking).await?;
-            drop(marking);
-            while let Some(next) = part.filter(|_| !parts.is_closed()) {
+        let forward = async {
+            let mut part = receiver.recv().await;
+            self.unmark(&mut is_marked).await?;
+            drop(is_marked);
+            while let Some(next) = part {
+                if parts.is_closed() {
+                    break;
+                }
                 parts.send(next).await.ok();
-                part = received.recv().await;
+                part = receiver.recv().await;
             }
-            drop(received);
+            drop(receiver);
             anyhow::Ok(())
         };
-        let (read, passed) = tokio::join!(
+        let (read_result, forward_result) = tokio::join!(
             async {
                 marked?;
-                read(send).await
+                read(sender).await
             },
-            pass_on
+            forward
         );
-        read.and(passed)
+        read_result.and(forward_result)
     }
 }

@@ -1,4 +1,6 @@
-//! Reads the objects of clusters. This runs beside the reconciler, which a slow cluster must not delay.
+//! Reads manifests, Cilium and Nodes from managed clusters in background tasks, so that a slow
+//! cluster does not delay the reconciler. One such read is called a look. The result of the last
+//! look is cached.
 
 use crate::access::{Machine, ManifestMode, ReadError};
 use crate::controller::runner::address;
@@ -16,26 +18,52 @@ use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 use tokio::sync::Semaphore;
 
-/// Time after which an unchanged cluster is read again, because people edit its objects.
+/// Time after which a cluster is read again although its state is unchanged, because users may have
+/// edited objects in the cluster.
 pub const AGAIN: Duration = Duration::from_mins(9);
-/// Time limit of a look.
+/// Time limit for one background read of a cluster.
 const TIMEOUT: Duration = Duration::from_mins(2);
-/// Limits the memory for manifests.
+/// Limits how many looks run at the same time, and thereby the memory that manifests take.
 static SLOTS: Semaphore = Semaphore::const_new(2);
 
 /// What a look has found, or why it has failed.
 pub type Seen<T> = Arc<Result<T, String>>;
 
-/// The last look at each cluster: for which state and when it began, and its result.
+/// Runs one kind of look, and caches the last result for each cluster.
 pub struct Looks<T> {
-    last: Memory<(Digest, Instant, Option<Seen<T>>)>,
-    /// Wakes the reconciler of a cluster.
+    last: Memory<LastLook<T>>,
+    /// Wakes the cluster's reconciler when a look has finished.
     pub waker: OnceLock<Waker>,
 }
 
-/// Returns what changes when a control plane may have other manifests.
+/// The latest look at one cluster.
+struct LastLook<T> {
+    /// Digest of the cluster's state when the look began.
+    state: Digest,
+    /// When the look finished, or when it began if it is still running.
+    updated_at: Instant,
+    /// `None` while the look is running.
+    seen: Option<Seen<T>>,
+}
+
+// A derived `Clone` would require `T: Clone`, although the result is behind an `Arc`.
+impl<T> Clone for LastLook<T> {
+    fn clone(&self) -> Self {
+        Self {
+            state: self.state,
+            updated_at: self.updated_at,
+            seen: self.seen.clone(),
+        }
+    }
+}
+
+/// Returns a digest that changes whenever the bootstrap manifests of a control plane may have
+/// changed. Returns `None` if the machine is not running.
 pub fn state(machine: &TalosMachine) -> Option<Digest> {
-    let status = machine.status.as_ref().filter(|_| is_running(machine))?;
+    let status = machine.status.as_ref()?;
+    if !is_running(machine) {
+        return None;
+    }
     Some(digest((
         &status.applied_hash,
         &status.talos_version,
@@ -51,26 +79,33 @@ impl<T: Send + Sync + 'static> Looks<T> {
         })
     }
 
-    /// Returns the result for this state if it is known. Begins another look if the last one is older than `again`.
+    /// Returns the cached result for the cluster `name`, or `None` while a look is running.
+    ///
+    /// If there is no result for this `state`, or the result is older than `max_age`, `read` is
+    /// started in the background. The reconciler is woken when it has finished.
     pub fn look<F>(
         self: &Arc<Self>,
         name: String,
-        (state, again): (Digest, Duration),
+        (state, max_age): (Digest, Duration),
         read: impl FnOnce() -> F,
     ) -> Option<Seen<T>>
     where
         F: Future<Output = Result<T, String>> + Send + 'static,
     {
-        if let Some((_, _, seen)) = self
-            .last
-            .get(&name)
-            .filter(|it| it.0 == state && (it.2.is_none() || clock::monotonic() < it.1 + again))
+        if let Some(last) = self.last.get(&name)
+            && last.state == state
+            && (last.seen.is_none() || clock::monotonic() < last.updated_at + max_age)
         {
-            return seen;
+            return last.seen;
         }
-        self.last
-            .set(name.clone(), (state, clock::monotonic(), None));
-        let (all, read) = (Arc::clone(self), Box::pin(read()));
+        let running = LastLook {
+            state,
+            updated_at: clock::monotonic(),
+            seen: None,
+        };
+        self.last.set(name.clone(), running);
+        let looks = Arc::clone(self);
+        let read = Box::pin(read());
         tokio::spawn(async move {
             let _slot = SLOTS.acquire().await;
             let seen = tokio::time::timeout(TIMEOUT, read)
@@ -83,12 +118,16 @@ impl<T: Send + Sync + 'static> Looks<T> {
                     "the objects of the cluster could not be read"
                 );
             }
-            all.last.known(&name, |it| {
-                if it.0 == state {
-                    (it.1, it.2) = (clock::monotonic(), Some(Arc::new(seen)));
+            looks.last.known(&name, |last| {
+                // Discard the result if a look for another state has begun meanwhile.
+                if last.state == state {
+                    last.updated_at = clock::monotonic();
+                    last.seen = Some(Arc::new(seen));
                 }
             });
-            all.waker.get().inspect(|it| it.wake(name));
+            if let Some(waker) = looks.waker.get() {
+                waker.wake(name);
+            }
         });
         None
     }
@@ -104,7 +143,8 @@ async fn connect(
     cluster: &str,
     machine: &TalosMachine,
 ) -> Result<Machine, ReadError> {
-    let (machines, address) = (&services.machines, address(machine)?);
+    let machines = &services.machines;
+    let address = address(machine)?;
     let access = machines.minted(&machines.visited(cluster).await?, address)?;
     machines.read(address, access, None).await
 }
@@ -132,11 +172,12 @@ pub async fn manifests(
     };
     outcome
         .await
-        .map(|it| it.objects)
-        .map_err(|it| it.to_string())
+        .map(|outcome| outcome.objects)
+        .map_err(|error| error.to_string())
 }
 
-/// Returns what the cluster and a control plane say about Cilium.
+/// Reads the state of Cilium from the Kubernetes API, and the settings that matter to Cilium from
+/// the control plane `machine`.
 pub async fn cilium(
     services: Arc<Services>,
     cluster: String,
@@ -157,7 +198,8 @@ pub async fn cilium(
             .cilium()
             .await
     };
-    Ok((found.await.map_err(|it| it.to_string())?, control_plane))
+    let found = found.await.map_err(|error| error.to_string())?;
+    Ok((found, control_plane))
 }
 
 /// Lists the cluster's Nodes.

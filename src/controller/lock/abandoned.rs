@@ -1,4 +1,6 @@
-//! Lets a request repair the machine of a reboot that was deleted. All other requests wait for as long as that machine may be leaving.
+//! Tracks reboots whose request was deleted while the machine may still be going down. A new
+//! request for the same machine may take over, so that the machine can be repaired. All other
+//! requests in the cluster wait.
 
 use super::lease::DisruptionLease;
 use super::{DisruptionLocks, Purpose};
@@ -10,23 +12,24 @@ use std::time::{Duration, Instant};
 /// A reboot whose request was deleted.
 pub(super) struct Abandoned {
     machine: String,
-    /// The request.
-    by: Purpose,
-    /// The lock that it has left.
+    /// The deleted request.
+    request: Purpose,
+    /// The disruption lock that the deleted request still holds.
     lease: Arc<DisruptionLease>,
-    /// The time until which the machine may be leaving.
+    /// When the reboot is overdue, and stops blocking other requests.
     until: Instant,
-    /// The request that has taken over the machine.
+    /// The request that has taken over the machine, if any.
     heir: Option<Purpose>,
 }
 
 impl DisruptionLocks {
-    /// Notes that a request was deleted while it rebooted this machine, which may take `longest`.
+    /// Notes that a request was deleted while it was rebooting `machine`. Other requests wait for
+    /// at most `longest`.
     pub fn abandon(&self, purpose: &Purpose, machine: &str, longest: Duration) {
         for ((cluster, _), lease) in self.leases_of(purpose) {
             let abandoned = Abandoned {
                 machine: machine.to_owned(),
-                by: purpose.clone(),
+                request: purpose.clone(),
                 lease,
                 until: clock::monotonic() + longest,
                 heir: None,
@@ -35,49 +38,54 @@ impl DisruptionLocks {
         }
     }
 
-    /// Releases the lock of a deleted reboot for a request that is only about the same machine.
+    /// Lets the request `heir` take over `machine` from a deleted reboot, and releases the lock of
+    /// that reboot. `heir` must affect no other machine.
     pub async fn take_over(&self, machine: &str, heir: &Purpose) {
         let lease = self
             .abandoned()
             .values_mut()
-            .find(|it| it.machine == machine)
-            .map(|it| {
-                it.heir = Some(heir.clone());
-                Arc::clone(&it.lease)
+            .find(|reboot| reboot.machine == machine)
+            .map(|reboot| {
+                reboot.heir = Some(heir.clone());
+                Arc::clone(&reboot.lease)
             });
         if let Some(lease) = lease {
             lease.release().await;
         }
     }
 
-    /// Notes that a request is completed, so the machine that it has taken over is no longer leaving.
+    /// Notes that the request `heir` has ended. If it had taken over a machine, the deleted reboot
+    /// of that machine no longer blocks other requests.
     pub fn repaired(&self, heir: &Purpose) {
         self.abandoned()
-            .retain(|_, it| it.heir.as_ref() != Some(heir));
+            .retain(|_, reboot| reboot.heir.as_ref() != Some(heir));
     }
 
-    /// Notes that the machine of a deleted reboot is no longer leaving because of it. A request that has taken it over keeps its turn.
+    /// Notes that the reboot of the request `deleted` is over. If another request has taken over
+    /// the machine, all others keep waiting until that request has ended.
     pub fn returned(&self, deleted: &Purpose) {
         self.abandoned()
-            .retain(|_, it| it.by != *deleted || it.heir.is_some());
+            .retain(|_, reboot| reboot.request != *deleted || reboot.heir.is_some());
     }
 
-    /// Returns the deleted request whose machine may still be leaving, unless `purpose` has taken it over.
+    /// Describes the deleted request that blocks `purpose` in a cluster, for use in a message.
+    /// Returns `None` if there is no such request, or if `purpose` has taken over its machine.
     pub(super) fn abandoned_by(&self, cluster: &str, purpose: &Purpose) -> Option<String> {
-        let all = self.abandoned();
-        let found = all
+        let reboots = self.abandoned();
+        let found = reboots
             .get(cluster)
-            .filter(|it| it.heir.as_ref() != Some(purpose))?;
-        Some(format!("{}, which was deleted,", found.by.name))
+            .filter(|reboot| reboot.heir.as_ref() != Some(purpose))?;
+        Some(format!("{}, which was deleted,", found.request.name))
     }
 
+    /// Locks the abandoned reboots, which are keyed by cluster, and drops those that are overdue.
     fn abandoned(&self) -> MutexGuard<'_, HashMap<String, Abandoned>> {
         // Nothing panics while the map is locked.
-        let mut all = self
+        let mut reboots = self
             .abandoned
             .lock()
             .unwrap_or_else(PoisonError::into_inner);
-        all.retain(|_, it| clock::monotonic() < it.until);
-        all
+        reboots.retain(|_, reboot| clock::monotonic() < reboot.until);
+        reboots
     }
 }

@@ -1,13 +1,14 @@
-//! Gives the reconcile of a machine the clock, the queue and the stores of the controller.
+//! Implements [`Process`], which gives the machine reconciler in `ichor_core` the controller's
+//! clock, work queue and caches.
 
 use super::context::Context;
 use crate::controller::commits::count_declared;
 use crate::kit::{Key, Kind};
 use crate::runtime::clock;
-use ichor_core::Parsed;
 use ichor_core::git::pruned::Count;
 use ichor_core::machine_reconciler::{Process, SharedMemory};
 use ichor_core::machines::{Settings, Stored};
+use ichor_core::{MachineExt as _, Parsed};
 use ichor_crds::{MachineReclaim, TalosCluster, TalosMachine, TalosOperation, node_name};
 use ichor_webhook::{Cache, Selector};
 use k8s_openapi::jiff::Timestamp;
@@ -59,9 +60,10 @@ impl Process for Context {
     }
 
     fn rivals(&self, machine: &TalosMachine) -> Vec<Stored> {
-        // The keys of a machine contain its host name, and a Kubernetes Node may have another one.
-        let named = machine.spec.hostname.as_deref().and_then(node_name);
-        let namesakes = named.and_then(|name| {
+        // The index keys of a machine contain the host name from its spec, but its Node may have
+        // registered under another name. So also look for machines whose Node has this host name.
+        let wanted_name = machine.spec.hostname.as_deref().and_then(node_name);
+        let namesakes = wanted_name.and_then(|name| {
             let by_node = Selector::Field("status.nodeName", name);
             Cache::find(&self.machines, &by_node)
         });
@@ -102,11 +104,11 @@ impl Process for Context {
     }
 }
 
+/// Returns the index keys that two different machines should not share: UUID, addresses and Node
+/// names.
 fn identifying_keys(machine: &TalosMachine) -> Vec<Key> {
     let mut keys = machine.keys();
     keys.retain(|key| matches!(key, Key::Uuid(_) | Key::Address(_) | Key::Node(_)));
-    let status = machine.status.as_ref();
-    let registered = status.and_then(|status| status.node_name.clone());
-    keys.extend(registered.map(Key::Node));
+    keys.extend(machine.node_name().map(|name| Key::Node(name.to_owned())));
     keys
 }

@@ -1,4 +1,5 @@
-//! Serves the reads of the reconcile of a machine.
+//! Implements [`Reader`], through which the machine reconciler in `ichor_core` reads machines,
+//! renders their configurations, and reads objects from the API server.
 
 use super::compare::{compare, state};
 use super::context::Context;
@@ -157,7 +158,8 @@ impl Reader for Context {
         let Some((registration, version)) = facts.schematic_to_register() else {
             return Ok(());
         };
-        // A machine may wait for its turn for a long time.
+        // A machine may wait for its turn through many reconciles. Remember the registration, so
+        // that the Image Factory is not asked again each time.
         let memory = &self.memory.machines;
         let uid = uid(&facts.machine);
         let key = format!(
@@ -165,7 +167,9 @@ impl Reader for Context {
             registration.factory,
             registration.schematic.id()
         );
-        if memory.known(uid, |known| known.registered.as_deref() == Some(&key)) != Some(true) {
+        let is_registered =
+            memory.known(uid, |known| known.registered.as_deref() == Some(&key)) == Some(true);
+        if !is_registered {
             let allow_local = self.services.allow_local_addresses;
             let prepared = Factory::prepare(&registration, &version, allow_local).await;
             prepared.map_err(|error| error.to_string())?;

@@ -1,4 +1,5 @@
-//! Serves the writes and calls of the reconcile of a machine.
+//! Implements [`Writer`], through which the machine reconciler in `ichor_core` writes statuses,
+//! publishes Events, and sends the calls that change a machine.
 
 use super::context::Context;
 use super::node;
@@ -81,7 +82,11 @@ impl Writer for Context {
     }
 }
 
-/// Writes the record of the first configuration, then sends it at most once [at-most-once].
+/// Records the first configuration in the machine's status, then sends the configuration at most
+/// once [at-most-once].
+///
+/// The plan was made from caches, so the objects are first read again from the API server. If they
+/// no longer agree with the plan, nothing is sent [read-live-before-acting].
 async fn configure(
     context: &Context,
     facts: &Facts,
@@ -97,11 +102,11 @@ async fn configure(
     let Some(sources) = sources.filter(|sources| !sources.is_paused()) else {
         return Ok(Next::After(settings.watch));
     };
-    let changed = match Box::pin(sources.first(&live, facts)).await {
+    let record = match Box::pin(sources.first(&live, facts)).await {
         FirstRender::Rendered(rendered) => plan.status(&live, &rendered),
         FirstRender::NotNeeded | FirstRender::AwaitsVersion | FirstRender::Failed(_) => None,
     };
-    let Some(changed) = changed else {
+    let Some(record) = record else {
         return Ok(Next::After(settings.watch));
     };
     let send = |order| async {
@@ -116,17 +121,18 @@ async fn configure(
     };
     let prove = |written: &_| plan.recorded(written);
     let called =
-        status::at_most_once(&context.statuses, &live, changed, prove, send, answered).await?;
+        status::at_most_once(&context.statuses, &live, record, prove, send, answered).await?;
     status::publish(&context.events, &live, called.latest()).await;
-    let again = if called.answered.is_some() {
+    let interval = if called.answered.is_some() {
         settings.recheck
     } else {
         settings.watch
     };
-    Ok(Next::After(again))
+    Ok(Next::After(interval))
 }
 
-/// Writes the record of the Bootstrap, then sends it at most once, as [`configure`] does.
+/// Records the Bootstrap call in the cluster's status, then sends the call at most once
+/// [at-most-once]. Nothing is sent if the objects in the API server no longer agree with the plan.
 async fn bootstrap(
     context: &Context,
     facts: &Facts,
@@ -134,15 +140,19 @@ async fn bootstrap(
 ) -> anyhow::Result<Next> {
     let next = Next::After(context.settings.watch);
     let name = facts.machine.name_any();
-    let machine = context.machines_live.get_opt(&name).await?;
-    let machine = machine.and_then(Parsed::into_complete);
+    let machine = context
+        .machines_live
+        .get_opt(&name)
+        .await?
+        .and_then(Parsed::into_complete);
     if machine.is_none_or(|machine| !plan.is_for(&machine)) {
         return Ok(next);
     }
     let live = context.clusters_live.get_opt(&plan.cluster()).await?;
-    let live = live.and_then(Parsed::into_complete);
-    let changed = live.and_then(|live| Some((plan.status(&live)?, live)));
-    let Some((changed, mut live)) = changed else {
+    let Some(mut live) = live.and_then(Parsed::into_complete) else {
+        return Ok(next);
+    };
+    let Some(record) = plan.status(&live) else {
         return Ok(next);
     };
     if plan.is_requested() {
@@ -153,7 +163,7 @@ async fn bootstrap(
         bootstrapped(latest, recorded, live.status.as_ref(), answer, clock::now())
     };
     let prove = |written: &_| plan.recorded(written);
-    let call = status::at_most_once(&context.clusters, &live, changed, prove, send, answered);
+    let call = status::at_most_once(&context.clusters, &live, record, prove, send, answered);
     Box::pin(call).await?;
     Ok(next)
 }

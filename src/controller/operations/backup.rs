@@ -1,4 +1,4 @@
-//! Takes the snapshot before an upgrade.
+//! Makes an upgrade wait for a recent etcd snapshot, and requests a snapshot if there is none.
 
 use super::context::Context;
 use ichor_core::Next;
@@ -6,16 +6,19 @@ use ichor_core::backup::{Before, before};
 use ichor_core::operations::{Halt, OperationFacts, Report, halted};
 use std::time::Duration;
 
-/// Returns what an upgrade does instead of starting its first machines, until it has a snapshot.
+/// Checks that an upgrade has its snapshot. Returns `None` if the first machines may start.
+/// Otherwise returns a report that records the snapshot in the status, or waits for a snapshot.
 pub async fn snapshot_first(
     context: &Context,
-    snapshot: &OperationFacts,
+    facts: &OperationFacts,
 ) -> Result<Option<Report>, kube::Error> {
-    let all = context.services.snapshots.backups.all();
-    let backups: Vec<_> = all.iter().map(|it| &***it).collect();
+    let stored = context.services.snapshots.backups.all();
+    let backups: Vec<_> = stored.iter().map(|backup| backup.object()).collect();
+    // The status of a backup may list a snapshot that has vanished from the store. So ask the
+    // store, and decide again without each snapshot that is absent [the-store-is-the-truth].
     let mut absent = Vec::new();
     let decision = loop {
-        match before(&snapshot.operation, &backups, &absent, snapshot.now) {
+        match before(&facts.operation, &backups, &absent, facts.now) {
             Before::Taken(backup, name) if !context.services.snapshots.has(backup, name).await => {
                 absent.push(name);
             }
@@ -25,7 +28,7 @@ pub async fn snapshot_first(
     Ok(match decision {
         Before::Nothing => None,
         Before::Taken(_, name) => {
-            let mut status = snapshot.status();
+            let mut status = facts.status();
             status.snapshot = Some(name.to_owned());
             Some(Report {
                 status: Some(status),
@@ -36,7 +39,7 @@ pub async fn snapshot_first(
             for backup in backups {
                 context.services.snapshots.request(backup, true).await?;
             }
-            Some(halted(snapshot, Halt::Wait(wait), &context.settings))
+            Some(halted(facts, Halt::Wait(wait), &context.settings))
         }
     })
 }

@@ -1,4 +1,5 @@
-//! Keeps the lock of a deleted operation for as long as one of its machines may be leaving [hold-lock-until-gone].
+//! Keeps the disruption lock of a deleted operation for as long as one of its machines may still be
+//! carrying out a call, such as a reboot [hold-lock-until-gone].
 
 use super::context::{Context, purpose};
 use futures::future::join_all;
@@ -8,25 +9,31 @@ use ichor_crds::{MachineOperationStatus, TalosOperation};
 use std::sync::Arc;
 use tokio::time::{sleep, timeout};
 
-/// Releases the lock at once if no call is outstanding. Otherwise, that happens in the background, when the calls have had their effect or are
-/// overdue. If this process ends before, the Lease keeps others waiting.
+/// Releases the disruption lock of a deleted operation.
+///
+/// If no call is outstanding, the lock is released at once. Otherwise a background task releases it
+/// when the calls have had their effect or are overdue. If this process ends first, the lock's
+/// Lease keeps other requests waiting until it expires.
 pub async fn release_lock(context: &Arc<Context>, operation: &TalosOperation) {
-    let (locks, holder) = (&context.services.locks, purpose(operation));
+    let locks = &context.services.locks;
+    let holder = purpose(operation);
     if outstanding_calls(operation).is_empty() {
         return locks.release(&holder).await;
     }
     if let Some(machine) = only_reboot(operation) {
         locks.abandon(&holder, machine, context.settings.overdue);
     }
-    let (context, operation) = (Arc::clone(context), operation.clone());
+    let context = Arc::clone(context);
+    let operation = operation.clone();
     tokio::spawn(async move {
         let calls = outstanding_calls(&operation).into_iter();
         let effects = join_all(calls.map(|entry| async {
-            while !Box::pin(has_ended(&context, &operation, entry)).await {
+            while !Box::pin(has_call_ended(&context, &operation, entry)).await {
                 sleep(context.settings.watch).await;
             }
         }));
-        // A machine that does not return blocks nobody for ever [dead-machines-do-not-block].
+        // The wait is limited, so that a machine that never returns does not block other requests
+        // forever [dead-machines-do-not-block].
         let _overdue = timeout(context.settings.overdue, effects).await;
         context.services.locks.release(&holder).await;
         context.services.locks.returned(&holder);
@@ -34,13 +41,15 @@ pub async fn release_lock(context: &Arc<Context>, operation: &TalosOperation) {
     });
 }
 
-/// Looks whether the call to one machine has had its effect.
-async fn has_ended(
+/// Whether the call to one machine has had its effect. Returns false if the TalosMachine or its
+/// cluster cannot be read.
+async fn has_call_ended(
     context: &Context,
     operation: &TalosOperation,
     entry: &MachineOperationStatus,
 ) -> bool {
-    let (machines, cluster) = (&context.services.machines, &operation.spec.cluster_ref.name);
+    let machines = &context.services.machines;
+    let cluster = &operation.spec.cluster_ref.name;
     let stored = context.machines_live.get_opt(&entry.name).await;
     let Some(machine) = stored.ok().flatten().and_then(Parsed::into_complete) else {
         return false;

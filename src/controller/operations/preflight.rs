@@ -1,58 +1,59 @@
-//! Runs the preflight before an operation touches its next machines.
+//! Runs the preflight checks before an operation starts its next machines. This module reads what
+//! the checks need, and `ichor_core::operations::preflight` decides.
 
 use super::context::Context;
 use crate::kit::Key;
 use futures::future::join_all;
+use ichor_core::MachineExt as _;
 use ichor_core::operations::preflight::{self, Facts, Reading, Readings, RunningEndpoint};
 use ichor_core::operations::steps::{StepError, Task};
 use ichor_core::operations::{Halt, Kind, OperationFacts, Procedure, Report, halted};
 use ichor_core::talos::controllers::NextBoot;
-use ichor_crds::{MachineRole, TalosMachine};
+use ichor_crds::TalosMachine;
 use kube::ResourceExt as _;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Time limit for the objects of operators, without which a drain may begin.
-const GUARDS: Duration = Duration::from_secs(10);
+/// Time limit for reading the objects of Longhorn and CloudNativePG. If they cannot be read in
+/// time, a drain may begin without that check.
+const GUARDS_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Returns what the operation does instead of starting these tasks. It reads only for the checks that can hold it.
-pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task]) -> Option<Report> {
+/// Runs the preflight checks for these tasks. Returns `None` if the tasks may start, and otherwise
+/// the report to write instead. Data is read only for the checks that can block the operation.
+pub async fn check(
+    context: &Context,
+    operation_facts: &OperationFacts,
+    tasks: &[Task],
+) -> Option<Report> {
     if tasks.is_empty() {
-        return preflight::hold(snapshot, &[], &context.settings);
+        return preflight::hold(operation_facts, &[], &context.settings);
     }
     // An operation without its cluster has no tasks.
-    let cluster = snapshot.cluster.as_ref()?;
-    // The operation reads only its own machines, but a change may have failed on any, and any may use a control plane as its endpoint.
-    let mut machines = Cow::Borrowed(snapshot.machines.as_slice());
+    let cluster = operation_facts.cluster.as_ref()?;
     let wipes_control_plane = tasks
         .iter()
-        .any(|task| task.wipes() && task.machine.spec.role == Some(MachineRole::ControlPlane));
+        .any(|task| task.wipes() && task.machine.is_control_plane());
+    // The operation has read only its own machines, but the checks need others too. A change may
+    // have failed on another machine. And any machine may have a control plane that is about to be
+    // wiped as its endpoint.
     let others = if wipes_control_plane {
         Key::Cluster(cluster.name_any())
     } else {
         Key::Unsettled(cluster.name_any())
     };
-    for other in context.machines.find(&others) {
-        if snapshot
-            .machines
-            .iter()
-            .all(|read| read.metadata.name != other.metadata.name)
-        {
-            machines.to_mut().push(TalosMachine::clone(&other));
-        }
-    }
+    let machines = with_other_machines(context, &operation_facts.machines, &others);
     let facts = Facts {
-        operation: &snapshot.operation,
+        operation: &operation_facts.operation,
         cluster,
         machines: &machines,
         plan: &Procedure::of_tasks(cluster, tasks),
-        now: snapshot.now,
+        now: operation_facts.now,
     };
     let mut readings = Readings::default();
     if !facts.drains().is_empty() {
         let machines = &context.services.machines;
-        let name = &snapshot.operation.spec.cluster_ref.name;
+        let name = &operation_facts.operation.spec.cluster_ref.name;
         let access = async { machines.nodes(&machines.cluster(name).await?, None) };
         (readings.capacity, readings.obstacles) = match access.await {
             Ok(nodes) => Box::pin(nodes.for_drains(&facts)).await,
@@ -68,7 +69,7 @@ pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task])
                 .guards(&facts)
                 .await
         };
-        if let Ok(read) = tokio::time::timeout(GUARDS, Box::pin(guards)).await {
+        if let Ok(read) = tokio::time::timeout(GUARDS_TIMEOUT, Box::pin(guards)).await {
             readings.guards = read.map_err(|refused| refused.to_string());
         }
         if let Err(why) = &readings.guards {
@@ -78,24 +79,45 @@ pub async fn check(context: &Context, snapshot: &OperationFacts, tasks: &[Task])
             );
         }
     }
-    // A shutdown or another request may have taken the API down. A rollout waits for that without a limit.
+    // The Kubernetes API may be down because of a shutdown or another request. If the disruption
+    // lock shows such a request, a rollout waits for that request without a time limit, instead of
+    // reporting a failed check.
     if readings.capacity.is_err()
         && !facts.drains().is_empty()
-        && Kind::of(&snapshot.operation.spec).is_rollout()
-        && let Err(busy) = context.runner(&snapshot.operation).lock().await
+        && Kind::of(&operation_facts.operation.spec).is_rollout()
+        && let Err(busy) = context.runner(&operation_facts.operation).lock().await
         && let StepError::Wait(wait) = StepError::from(busy)
     {
-        return Some(halted(snapshot, Halt::Wait(wait), &context.settings));
+        return Some(halted(operation_facts, Halt::Wait(wait), &context.settings));
     }
     readings.next_boots = Box::pin(next_boots(context, &facts)).await;
     if wipes_control_plane {
         readings.endpoints = Ok(Box::pin(endpoints(context, &facts)).await);
     }
     let findings = preflight::findings(&facts, &readings);
-    preflight::hold(snapshot, &findings, &context.settings)
+    preflight::hold(operation_facts, &findings, &context.settings)
 }
 
-/// Without the secrets of the cluster, no machine is read, and the operation waits for all of them.
+/// Returns the machines in `own`, followed by the other cached machines that match `key`.
+fn with_other_machines<'a>(
+    context: &Context,
+    own: &'a [TalosMachine],
+    key: &Key,
+) -> Cow<'a, [TalosMachine]> {
+    let mut machines = Cow::Borrowed(own);
+    for other in context.machines.find(key) {
+        if own
+            .iter()
+            .all(|machine| machine.metadata.name != other.metadata.name)
+        {
+            machines.to_mut().push(TalosMachine::clone(&other));
+        }
+    }
+    machines
+}
+
+/// Reads which control plane endpoint each machine uses, by machine name. If the cluster's secrets
+/// cannot be read, the map is empty, and the operation waits until the machines can be read.
 async fn endpoints(context: &Context, facts: &Facts<'_>) -> BTreeMap<String, RunningEndpoint> {
     let machines = &context.services.machines;
     match machines.visited(&facts.cluster.name_any()).await {
@@ -104,6 +126,8 @@ async fn endpoints(context: &Context, facts: &Facts<'_>) -> BTreeMap<String, Run
     }
 }
 
+/// Reads whether the next boot is at risk for each machine that the operation reboots. The results
+/// are keyed by machine name.
 async fn next_boots(
     context: &Context,
     facts: &Facts<'_>,

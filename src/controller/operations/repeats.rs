@@ -1,5 +1,5 @@
-//! Records the wipes and shutdowns of Flux and Argo CD, so that admission recognizes their next
-//! creation [git-repeats-nothing].
+//! Records the wipes and shutdowns that Flux or Argo CD has created. These tools create a deleted
+//! object again, and the record lets admission recognize the repeat [git-repeats-nothing].
 
 use crate::kit::{Manager, Store};
 use ichor_core::git::repeats::{LEASE, needs_record, record};
@@ -11,18 +11,19 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{Mutex, Notify};
 
-/// Time between two attempts.
+/// Time between two attempts to write the record.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Writes the Lease with the record.
+/// Writes the Lease that records the operations from Flux and Argo CD.
 pub struct Repeats {
     /// The mutex keeps concurrent writes from failing with a conflict.
     leases: Mutex<Api<Lease>>,
 }
 
 impl Repeats {
-    /// Starts to record the operations in the store. The reconciler is not enough for this: it skips
-    /// an operation that has ended under an earlier release, or before a tool took it over.
+    /// Starts a task that records the cached operations. Recording them in the reconciler is not
+    /// enough, because the reconciler skips ended operations. An operation may have ended under an
+    /// earlier release of Ichor, or before Flux or Argo CD took it over.
     pub(super) fn watch(manager: &mut Manager) -> Arc<Self> {
         let leases = Api::namespaced(manager.client.clone(), &manager.namespace);
         let repeats = Arc::new(Self {
@@ -47,7 +48,7 @@ impl Repeats {
         repeats
     }
 
-    /// Stores the record of the operations that need one.
+    /// Adds to the Lease each of these operations that needs a record.
     pub(super) async fn record(&self, operations: &[&TalosOperation]) -> Result<(), kube::Error> {
         if !operations.iter().copied().any(needs_record) {
             return Ok(());
@@ -68,6 +69,7 @@ impl Repeats {
         Ok(())
     }
 
+    /// Records all cached operations whenever `changed` is notified. A failed write is retried.
     async fn follow(self: Arc<Self>, store: Store<TalosOperation>, changed: Arc<Notify>) {
         loop {
             changed.notified().await;
@@ -75,7 +77,7 @@ impl Repeats {
             let operations: Vec<&TalosOperation> = stored
                 .iter()
                 .filter(|operation| operation.is_complete())
-                .map(|operation| &***operation)
+                .map(|operation| operation.object())
                 .collect();
             while let Err(error) = self.record(&operations).await {
                 tracing::warn!(%error, "the requests of Flux or Argo CD could not be recorded; retrying");

@@ -1,4 +1,7 @@
-//! Makes one step for each machine on which an operation works.
+//! Advances an operation by one step for each machine that it is working on.
+//!
+//! Most decisions are pure functions in `ichor_core::operations`. A few are made here, because they
+//! determine which read comes next, or depend on how long a read takes.
 
 use super::context::{Context, purpose};
 use super::execute::{request, write_machine};
@@ -12,7 +15,6 @@ use crate::runtime::fence::Fence;
 use futures::StreamExt as _;
 use futures::future::{join_all, try_join_all};
 use futures::stream::FuturesUnordered;
-use ichor_core::Parsed;
 use ichor_core::cluster::disruption::Transition as _;
 use ichor_core::operations::beside::{awaited_change, contender};
 use ichor_core::operations::preflight::needs_preflight;
@@ -22,15 +24,18 @@ use ichor_core::operations::{
     Halt, Kind, OperationFacts, Plan, Report, Request, Start, Turn, conclude, halted, may_act_on,
     moved, next, without_removal, worked_on,
 };
+use ichor_core::{OperationExt as _, Parsed};
 use ichor_crds::{MachineOperationPhase, TalosOperation};
 use kube::ResourceExt as _;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Time for which a request waits for the other machines of its batch. Its reading would be too old if it waited for one that hangs.
+/// How long a machine's call waits for the steps of the other machines in its batch. Without this
+/// limit, one step that hangs would make the reading behind the call too old to act on.
 const PATIENCE: Duration = Duration::from_secs(2);
 
-/// Reads the machines, decides, and carries out what was decided.
+/// Reads the machines, decides their next steps, and carries out those steps. Returns the report
+/// for the operation's status.
 pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Result<Report> {
     let settings = &context.settings;
     let tasks = match next(facts, settings) {
@@ -40,7 +45,7 @@ pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Resu
                 tasks.into_iter().partition(needs_preflight);
             match Box::pin(preflight::check(context, facts, &new)).await {
                 Some(report) if begun.is_empty() || new.is_empty() => return Ok(report),
-                // The other machines of the batch are finished first.
+                // The preflight blocks the new machines, so finish those that have begun first.
                 Some(_) => {}
                 None => begun.append(&mut new),
             }
@@ -70,23 +75,28 @@ pub async fn step(context: &Context, facts: &mut OperationFacts) -> anyhow::Resu
         return Ok(halted(facts, pause, settings));
     }
     let lock = lock.as_ref().ok().and_then(Option::as_ref);
-    let one = |(name, order): (String, _)| async move {
+    let send_one = |(name, order): (String, _)| async move {
         let answer = Box::pin(send(&context.services, &name, order, lock)).await;
         (name, answer)
     };
-    let send = |orders: Vec<_>| join_all(orders.into_iter().map(one));
-    let (record, prove) = (plan.status().clone(), |written: &_| plan.recorded(written));
-    Box::pin(request(context, facts, record, prove, send)).await
+    let send_all = |orders: Vec<_>| join_all(orders.into_iter().map(send_one));
+    let record = plan.status().clone();
+    let prove = |written: &_| plan.recorded(written);
+    Box::pin(request(context, facts, record, prove, send_all)).await
 }
 
-/// Returns what a rollout does instead of starting these tasks. Its end waits only for storage.
+/// Runs the checks before a batch in order: the gates, the storage, the preflight and the snapshot.
+/// Returns the report of the first check that stops the batch, or `None` if the tasks may start.
+///
+/// After the last batch, `tasks` is empty, and the rollout waits only for storage.
 async fn before_batch(
     context: &Context,
     facts: &OperationFacts,
     tasks: &[Task],
 ) -> Result<Option<Report>, kube::Error> {
     let preflight = || Box::pin(preflight::check(context, facts, tasks));
-    // A finding stays in sight when the maintenance window closes.
+    // If the status has findings, run the preflight before the gates. Otherwise a closed
+    // maintenance window would hide the findings.
     if !facts.status().findings.is_empty()
         && let Some(report) = preflight().await
     {
@@ -98,7 +108,8 @@ async fn before_batch(
     {
         return Ok(Some(halted(facts, Halt::Wait(wait), &context.settings)));
     }
-    // The other checks follow when the pull has worked. A snapshot for each attempt would push the older ones out of the store.
+    // A repeated image pull skips the remaining checks, which run once the pull has succeeded.
+    // Taking a snapshot for each attempt would push the older snapshots out of the store.
     if !tasks.is_empty() && tasks.iter().all(|task| pull::is_repeated(&task.entry)) {
         return Ok(None);
     }
@@ -111,17 +122,22 @@ async fn before_batch(
     super::backup::snapshot_first(context, facts).await
 }
 
-/// Returns what a rollout waits for before these tasks: the gates of its cluster, or an older rollout.
+/// Returns what a rollout must wait for before it starts these tasks: a maintenance window, a
+/// health check, an API server, or an older rollout.
 async fn gate(context: &Context, facts: &OperationFacts, tasks: &[Task]) -> Option<Wait> {
     let runner = context.runner(&facts.operation);
     runner.gate_for(facts, tasks).await.or_else(|| {
-        let all = context.store.all();
-        let complete = all.iter().filter(|it| it.is_complete());
-        older_rollout(facts, complete.map(|it| &***it))
+        let operations = context.store.all();
+        let complete = operations
+            .iter()
+            .filter(|operation| operation.is_complete())
+            .map(|operation| operation.object());
+        older_rollout(facts, complete)
     })
 }
 
-/// Returns the change of another control plane for whose verdict these tasks wait [one-control-plane-at-a-time].
+/// Returns a wait if these tasks would disrupt a control plane while another control plane must
+/// still prove healthy with a configuration change [one-control-plane-at-a-time].
 async fn change_beside(
     context: &Context,
     facts: &OperationFacts,
@@ -138,22 +154,30 @@ async fn change_beside(
     let live = try_join_all(reads).await?;
     Ok(awaited_change(
         task,
-        live.iter().flatten().map(|other| &**other),
+        live.iter().flatten().map(Parsed::object),
     ))
 }
 
-/// Whether an operation installs Cilium. A cluster without a pod network cannot wait for a window, a health check or a snapshot.
+/// Whether the operation installs Cilium for the first time. It then skips the checks before a
+/// batch, because a cluster without a pod network cannot wait for a maintenance window, a health
+/// check or a snapshot.
 fn installs_cilium(facts: &OperationFacts) -> bool {
-    let status = facts.cluster.as_ref().and_then(|it| it.status.as_ref());
+    let status = facts
+        .cluster
+        .as_ref()
+        .and_then(|cluster| cluster.status.as_ref());
     matches!(
         Request::of(&facts.operation.spec),
         Request::CiliumUpgrade(_)
-    ) && status.is_some_and(|it| it.cilium_version.is_none())
+    ) && status.is_some_and(|status| status.cilium_version.is_none())
 }
 
-/// The disruption lock if a task requires it, or what these tasks wait for.
+/// The result of acquiring the disruption lock: the lock, `None` if no task requires it, or the
+/// reason why the tasks that require it cannot run.
 type Acquired = Result<Option<Fence>, Halt>;
 
+/// Acquires the disruption lock if a task requires it. An operation on a single machine first takes
+/// over the lock from a deleted reboot of that machine.
 async fn lock(
     context: &Context,
     operation: &TalosOperation,
@@ -169,7 +193,7 @@ async fn lock(
     }
     if let Some(machine) = Kind::of(&operation.spec)
         .node()
-        .and_then(|it| it.machine.as_ref())
+        .and_then(|node| node.machine.as_ref())
     {
         context
             .services
@@ -180,7 +204,9 @@ async fn lock(
     Ok(Some(runner.lock().await?))
 }
 
-/// Makes the steps at the same time. A step that has not ended when the requests of others are due is made again later.
+/// Runs the steps of all tasks concurrently. Once a step is ready to send a call, the other steps
+/// have [`PATIENCE`] to finish. A step that takes longer is dropped, and runs again in a later
+/// reconcile.
 async fn steps(
     context: &Context,
     operation: &TalosOperation,
@@ -200,37 +226,48 @@ async fn steps(
         anyhow::Ok(progress)
     };
     let mut running: FuturesUnordered<_> = tasks.into_iter().map(step).collect();
-    let (mut all, mut due) = (Vec::new(), None);
+    let mut finished = Vec::new();
+    let mut deadline = None;
     loop {
-        let ended = match due {
-            Some(due) => timeout_at(due, running.next()).await.ok().flatten(),
+        let ended = match deadline {
+            Some(deadline) => timeout_at(deadline, running.next()).await.ok().flatten(),
             None => running.next().await,
         };
         let Some(progress) = ended.transpose()? else {
-            return Ok(all);
+            return Ok(finished);
         };
         if matches!(progress.state, State::Requests(..)) {
-            due.get_or_insert_with(|| Instant::now() + PATIENCE);
+            deadline.get_or_insert_with(|| Instant::now() + PATIENCE);
         }
-        all.push(progress);
+        finished.push(progress);
     }
 }
 
-/// Cleans up after a deleted operation: removes the condition `Removal`, and takes back the cordons of machines that are not away.
+/// Cleans up after a deleted operation. Removes the condition `Removal` from its machines, and
+/// uncordons each Node whose machine is not being stopped or used by another operation.
 pub async fn forget(context: &Context, operation: &TalosOperation) {
     for name in worked_on(operation).unwrap_or_default() {
-        // Nothing repeats this, so an older version of the machine is better than a cordon that stays.
-        let found = context.machines_live.get_opt(&name).await;
-        let found = found.unwrap_or_else(|_| Some(Parsed::clone(&*context.machines.get(&name)?)));
+        // This cleanup is never retried. If the API server fails, use the cached machine, because
+        // acting on an older version is better than leaving the Node cordoned.
+        let found = match context.machines_live.get_opt(&name).await {
+            Ok(live) => live,
+            Err(_) => context
+                .machines
+                .get(&name)
+                .map(|cached| Parsed::clone(&*cached)),
+        };
         let Some(machine) = found.and_then(Parsed::into_complete) else {
             continue;
         };
-        let mut entries = operation.status.iter().flat_map(|it| &it.machines);
-        let entry =
-            entries.find(|it| it.name == name && it.phase == MachineOperationPhase::InProgress);
-        let stays =
-            entry.is_some_and(|it| it.recorded_at.is_none() || operation.cluster().is_none());
-        if stays
+        let entry = operation
+            .entries()
+            .iter()
+            .find(|entry| entry.name == name && entry.phase == MachineOperationPhase::InProgress);
+        // A machine keeps running if no call to it is recorded, or if the operation is not stopping
+        // or removing any machine (`Transition::cluster`).
+        let keeps_running =
+            entry.is_some_and(|entry| entry.recorded_at.is_none() || operation.cluster().is_none());
+        if keeps_running
             && !context
                 .store
                 .all()

@@ -7,37 +7,45 @@ use ichor_core::operations::steps::{Task, storage};
 use ichor_core::operations::{Halt, OperationFacts, Report, halted};
 use std::time::Duration;
 
-/// Returns what a rollout does instead of starting these tasks: it notes the problems that are there already, or waits for new ones to end.
-/// Without tasks, the rollout is at its end.
+/// Checks the storage before a batch. Returns `None` if the tasks may start, and otherwise the
+/// report to write instead.
+///
+/// Before the first reboot, the existing problems are recorded in the status as a baseline. After
+/// that, the rollout waits while there are problems beyond the baseline [storage-no-worse]. At the
+/// end of the rollout, `tasks` is empty, and the baseline is removed.
 pub async fn await_storage(
     context: &Context,
-    snapshot: &OperationFacts,
+    facts: &OperationFacts,
     tasks: &[Task],
 ) -> Option<Report> {
-    let mut status = snapshot.status();
-    let is_on = snapshot
+    let mut status = facts.status();
+    let is_enabled = facts
         .cluster
         .iter()
-        .any(|it| it.spec.wait_for_storage == Some(true));
-    let runner = context.runner(&snapshot.operation);
-    let waits = |wait| halted(snapshot, Halt::Wait(wait), &context.settings);
+        .any(|cluster| cluster.spec.wait_for_storage == Some(true));
+    let runner = context.runner(&facts.operation);
+    let report_wait = |wait| halted(facts, Halt::Wait(wait), &context.settings);
     match &status.storage_baseline {
         Some(baseline) => {
-            if is_on {
+            if is_enabled {
                 let found = runner.storage_problems(storage::returned_at(&status)).await;
-                if let Some(wait) = storage::worse(baseline, found, &accepted(snapshot)) {
-                    return Some(waits(wait));
+                if let Some(wait) = storage::worse(baseline, found, &accepted(facts)) {
+                    return Some(report_wait(wait));
                 }
             }
-            status.storage_baseline.take_if(|_| tasks.is_empty())?;
+            if !tasks.is_empty() {
+                return None;
+            }
+            status.storage_baseline = None;
         }
-        None if is_on && tasks.iter().any(Task::reboots) => {
+        None if is_enabled && tasks.iter().any(Task::reboots) => {
             match runner.storage_problems(None).await {
                 Ok(problems) => status.storage_baseline = Some(problems),
                 Err(why) if tasks.iter().any(Task::needs_kubernetes) => {
-                    return storage::worse(&[], Err(why), &accepted(snapshot)).map(waits);
+                    return storage::worse(&[], Err(why), &accepted(facts)).map(report_wait);
                 }
-                // A reboot without a drain may be what repairs the Kubernetes API.
+                // Go on without a baseline, because a reboot without a drain may be the way to
+                // repair the Kubernetes API.
                 Err(_) => return None,
             }
         }

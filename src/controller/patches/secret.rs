@@ -1,11 +1,16 @@
-//! Reads the texts of patches from their Secrets. Secrets are not watched, and their texts are not kept.
+//! Reads the text of a TalosConfigPatch from its Secret. The controller neither watches Secrets nor
+//! caches their texts.
 
 use ichor_crds::TalosConfigPatch;
 use ichor_webhook::{PatchSecretError, patch_text};
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, ResourceExt};
 
-/// Puts the text and the resource version of its Secret into the copy of a patch, if it has a Secret. The inner error needs a person.
+/// Fills a local copy of a patch with the text and the resource version of its Secret. A patch
+/// without a `secretRef` is left unchanged.
+///
+/// The outer error means that the request to the API server failed. The inner error means that the
+/// Secret is missing or unusable, which a user has to fix.
 pub async fn read_secret(
     secrets: &Api<Secret>,
     patch: &mut TalosConfigPatch,

@@ -1,4 +1,5 @@
-//! Carries out the action of a step, and gives the result back to the step. It decides nothing.
+//! Carries out the action that a step has decided on, and passes the result back to the step. This
+//! module makes no decisions itself.
 
 use super::Runner;
 use crate::access::{Factory, FactoryError, Fresh, ManifestMode, Restorer};
@@ -14,6 +15,8 @@ use ichor_crds::conditions::reclaim::{KUBERNETES_UNAVAILABLE, NOT_READY};
 use serde_json::Value;
 
 impl Runner<'_> {
+    /// Carries out an action. An action has either the step's finished progress, or a callback
+    /// `then` that turns the result of the action into progress.
     pub(super) async fn carry_out(
         &self,
         task: &mut Task,
@@ -44,10 +47,11 @@ impl Runner<'_> {
             }
             Action::DeleteNode(then) => {
                 let change = Box::pin(self.delete_node(machine)).await;
-                let mut left_in_longhorn = None;
-                if change == Change::Done {
-                    left_in_longhorn = Box::pin(self.forget_in_longhorn(task)).await;
-                }
+                let left_in_longhorn = if change == Change::Done {
+                    Box::pin(self.forget_in_longhorn(task)).await
+                } else {
+                    None
+                };
                 then(
                     task,
                     NodeDeletion {
@@ -60,13 +64,13 @@ impl Runner<'_> {
                 then(task, Box::pin(self.delete_machine(machine)).await?)
             }
             Action::PullInstaller(pull, then) => {
-                pulled(task, then, Box::pin(self.pull(*pull))).await
+                await_pull(task, then, Box::pin(self.pull(*pull))).await
             }
             Action::PullComponents {
                 fresh,
                 images,
                 then,
-            } => pulled(task, then, Box::pin(fresh.pull_components(images))).await,
+            } => await_pull(task, then, Box::pin(fresh.pull_components(images))).await,
             Action::ApplyManifests {
                 manifests,
                 prune,
@@ -78,7 +82,7 @@ impl Runner<'_> {
                     None => ManifestMode::Update { operation },
                 };
                 let applied = Box::pin(self.apply_manifests(manifests, mode, lock)).await;
-                later(task, then, applied)
+                continue_step(task, then, applied)
             }
             Action::Helm(action, then) => then(
                 task,
@@ -89,10 +93,14 @@ impl Runner<'_> {
                 rotated,
                 progress,
             } => {
-                let mut new = cluster.status.clone().unwrap_or_default();
-                new.rotated_cas = Some(rotated);
-                let written =
-                    Box::pin(status::put(&self.services.cluster_objects, &*cluster, new)).await;
+                let mut new_status = cluster.status.clone().unwrap_or_default();
+                new_status.rotated_cas = Some(rotated);
+                let written = Box::pin(status::put(
+                    &self.services.cluster_objects,
+                    &*cluster,
+                    new_status,
+                ))
+                .await;
                 written.map_err(StepError::retry)?;
                 *progress
             }
@@ -114,12 +122,13 @@ impl Runner<'_> {
                 *progress
             }
             Action::Restore(action, then) => {
-                later(task, then, Box::pin(self.restore(action, lock)).await?)
+                continue_step(task, then, Box::pin(self.restore(action, lock)).await?)
             }
         })
     }
 
-    /// Checks that the extensions of an upgrade exist for its version, sends a new schematic to its Image Factory, and pulls the image.
+    /// Pulls the installer image of an upgrade. Before that, checks that the extensions exist for
+    /// the new version, and registers a new schematic with the Image Factory.
     async fn pull(&self, pull: Pull<Fresh>) -> Result<(), Halt> {
         let halt = |error: FactoryError| match error {
             FactoryError::Unavailable { .. } => Halt::wait(NOT_READY, error.to_string()),
@@ -138,7 +147,7 @@ impl Runner<'_> {
         pull.fresh.pull(&pull.image, pull.has_lifecycle).await
     }
 
-    /// Returns what has changed.
+    /// Applies the manifests to the cluster. Returns a summary of the changes, if there were any.
     async fn apply_manifests(
         &self,
         manifests: Vec<Value>,
@@ -152,15 +161,16 @@ impl Runner<'_> {
         manifests::result(&outcome.objects, &outcome.rejected, &outcome.skipped).map_err(Halt::Fail)
     }
 
+    /// Carries out one action of an etcd restore. An upload uses the verified copy of the snapshot.
     async fn restore(
         &self,
         action: RestoreAction<Fresh>,
         lock: Option<&Fence>,
-    ) -> Result<Done, StepError> {
-        let mut snapshot = None;
-        if let RestoreAction::Upload(_, restore) = &action {
-            snapshot = Some(self.verified_snapshot(restore).await?);
-        }
+    ) -> Result<RestoreResult, StepError> {
+        let snapshot = match &action {
+            RestoreAction::Upload(_, restore) => Some(self.verified_snapshot(restore).await?),
+            _ => None,
+        };
         let restorer = Restorer {
             snapshot: snapshot.as_ref(),
             kubernetes: self
@@ -173,25 +183,27 @@ impl Runner<'_> {
     }
 }
 
-/// The result of work on a machine. The step decides about its error.
-type Done = Result<(), String>;
+/// The result of a restore action on a machine. The step decides how to handle an error.
+type RestoreResult = Result<(), String>;
 
-async fn pulled(
+/// Waits for an image pull, within the task's time limit if it has one, and continues the step.
+async fn await_pull(
     task: &mut Task,
     then: Then<Result<(), Halt>, Fresh>,
     attempt: impl Future<Output = Result<(), Halt>>,
 ) -> Progress<Fresh> {
     let result = match pull::limit(task) {
-        Some((limit, late)) => tokio::time::timeout(limit, attempt)
+        Some((limit, too_late)) => tokio::time::timeout(limit, attempt)
             .await
-            .unwrap_or(Err(late)),
+            .unwrap_or(Err(too_late)),
         None => attempt.await,
     };
-    later(task, then, result)
+    continue_step(task, then, result)
 }
 
-/// Gives the step the result of work that may have taken minutes.
-fn later<T>(task: &mut Task, then: Then<T, Fresh>, result: T) -> Progress<Fresh> {
+/// Passes the result of an action to the step. The action may have taken minutes, so the task's
+/// time is updated first.
+fn continue_step<T>(task: &mut Task, then: Then<T, Fresh>, result: T) -> Progress<Fresh> {
     task.now = clock::now();
     then(task, result)
 }

@@ -1,27 +1,29 @@
-//! Looks at a machine: whether it is the right one, what answers at its address, and for how long it has not answered.
+//! Probes a machine: what responds at its address, whether that is the expected machine, and for
+//! how long the machine has been silent.
 
 use super::Runner;
 use crate::access::{self, Managed, ReadError};
 use crate::runtime::fence::Fence;
 use futures::future::join_all;
+use ichor_core::MachineExt as _;
 use ichor_core::cluster::etcd::Etcd;
 use ichor_core::machines::{
     describe_new_hardware, has_other_parts, is_same, other_addresses, recognise,
 };
 use ichor_core::operations::steps::Presence;
 use ichor_core::talos::calls::Cause;
-use ichor_crds::{MachineRole, NodeAddress, TalosMachine};
+use ichor_crds::{NodeAddress, TalosMachine};
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 use std::net::IpAddr;
 use std::time::Duration;
 
-/// Creates the error for a machine that may be read later.
+/// Returns the error for a machine that cannot be read now, but may be readable later.
 pub(super) fn not_ready(text: impl Into<String>) -> ReadError {
     ReadError::new(Cause::NotReady, text)
 }
 
-/// Returns the address of a machine.
+/// Returns the IP address at which Ichor dials a machine.
 pub fn address(machine: &TalosMachine) -> Result<IpAddr, ReadError> {
     let text = machine.dial_endpoint().unwrap_or_default();
     let address = text.parse::<NodeAddress>().map(NodeAddress::ip);
@@ -29,17 +31,21 @@ pub fn address(machine: &TalosMachine) -> Result<IpAddr, ReadError> {
 }
 
 impl Runner<'_> {
-    /// Reads a machine under the disruption lock, and checks that it is the right one: machines may have exchanged their addresses (omni#888).
+    /// Reads a machine and verifies its identity, because machines may have exchanged their
+    /// addresses (omni#888). With a `lock`, all calls on the connection end before the lock
+    /// expires.
     pub async fn read(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
         lock: Option<&Fence>,
     ) -> Result<access::Machine, ReadError> {
-        let (machines, address) = (&self.services.machines, address(machine)?);
+        let machines = &self.services.machines;
+        let address = address(machine)?;
         let access = machines.minted(cluster, address)?;
         let seen = machines.read(address, access, lock.cloned()).await?;
-        let (name, identity) = (machine.name_any(), &seen.description.identity);
+        let name = machine.name_any();
+        let identity = &seen.description.identity;
         if is_same(machine, identity) {
             return Ok(seen);
         }
@@ -52,7 +58,8 @@ impl Runner<'_> {
         Err(not_ready(text))
     }
 
-    /// Checks what answers at the address of a machine, and for how long it has not answered.
+    /// Returns what responds at the address of a machine, and for how long the machine has been
+    /// silent.
     pub async fn presence(
         &self,
         cluster: &Managed,
@@ -66,16 +73,24 @@ impl Runner<'_> {
         (seen, silent_for)
     }
 
-    /// Notes whether a machine answers. Returns for how long it has not.
+    /// Records whether a machine is silent now. Returns for how long it has been silent, or zero if
+    /// it responds.
     pub fn silence(&self, machine: &TalosMachine, is_silent: bool) -> Duration {
         let key = self.silence_key(&machine.name_any());
-        let since = is_silent.then_some(Timestamp::UNIX_EPOCH);
-        let silent_for = self.services.silences.age(&key, since);
-        since.map_or(Duration::ZERO, |_| silent_for)
+        // `age` restarts whenever its argument changes. The timestamp is only a marker for
+        // "silent".
+        let marker = is_silent.then_some(Timestamp::UNIX_EPOCH);
+        let silent_for = self.services.silences.age(&key, marker);
+        if is_silent {
+            silent_for
+        } else {
+            Duration::ZERO
+        }
     }
 
-    /// Returns another address in the spec of a machine at which it is in maintenance mode. After a wipe, a machine with a static address may get the
-    /// one that it had before its first configuration [follow-moved-machines].
+    /// Looks for a machine in maintenance mode at the other addresses in its spec, and returns the
+    /// first address where it is found. A wipe removes a static address, so the machine may return
+    /// at the address that it had before its first configuration [follow-moved-machines].
     pub async fn moved(&self, machine: &TalosMachine) -> Option<NodeAddress> {
         let machines = &self.services.machines;
         let recognise = &|seen: &_| recognise(machine, seen);
@@ -87,7 +102,7 @@ impl Runner<'_> {
         join_all(looks).await.into_iter().flatten().next()
     }
 
-    /// Checks what answers at an address where the machine may be.
+    /// Returns what responds at `address`, which is one of the addresses where the machine may be.
     pub async fn presence_at(
         &self,
         cluster: &Managed,
@@ -100,19 +115,20 @@ impl Runner<'_> {
         Box::pin(machines.presence(address, access.as_ref(), &recognise)).await
     }
 
-    /// Returns the members of etcd as the other control planes see them; none for a worker.
+    /// Returns the members of etcd as the other control planes list them. For a worker, the list is
+    /// empty.
     pub async fn etcd_without(
         &self,
         cluster: &Managed,
         machine: &TalosMachine,
     ) -> Result<Etcd, ReadError> {
-        if machine.spec.role != Some(MachineRole::ControlPlane) {
+        if !machine.is_control_plane() {
             return Ok(Etcd::default());
         }
         self.services.machines.etcd_without(cluster, machine).await
     }
 
-    /// Forgets for how long a machine has not answered.
+    /// Forgets for how long a machine has been silent.
     pub fn forget(&self, machine: &str) {
         self.services.silences.forget(&self.silence_key(machine));
     }

@@ -1,5 +1,8 @@
-//! Makes one step of a task (`ichor_core::operations::steps`): serves its reads, and carries out its action. It knows no step. The owner of
-//! the task stores the progress, and sends an order after its record is stored.
+//! Runs one step of a task: serves the step's reads, and carries out its action.
+//!
+//! The steps are in `ichor_core::operations::steps`, and the runner knows none of them. The caller
+//! stores the progress of the task. If a step orders a call to a machine, the caller first stores
+//! the record of the call, and then uses [`send()`].
 
 mod actions;
 mod look;
@@ -26,8 +29,8 @@ use kube::ResourceExt;
 use reader::StepReader;
 use std::time::Duration;
 
-/// Time for which a failed health check is not repeated.
-const CHECKED: Duration = Duration::from_secs(5);
+/// How long a failed health check is cached before the check runs again.
+const FAILED_CHECK_TTL: Duration = Duration::from_secs(5);
 
 /// Works on the machines of one cluster for one request.
 pub struct Runner<'a> {
@@ -38,7 +41,7 @@ pub struct Runner<'a> {
 }
 
 impl<'a> Runner<'a> {
-    /// `holder` is the request, which holds the disruption lock.
+    /// Creates a runner for the request `holder`, in whose name it acquires the disruption lock.
     pub fn new(
         services: &'a Services,
         sources: &'a SourceReader,
@@ -53,7 +56,9 @@ impl<'a> Runner<'a> {
         }
     }
 
-    /// Reads and decides about the current step, and carries out what needs no record. The caller acquires the `lock` if the step requires it.
+    /// Decides the task's current step and carries out its action. A call that must be recorded
+    /// first is not sent, but returned in the progress. If the step requires the disruption lock,
+    /// the caller must acquire it and pass it as `lock`.
     pub async fn step(
         &self,
         task: &mut Task,
@@ -63,47 +68,49 @@ impl<'a> Runner<'a> {
         Box::pin(self.carry_out(task, action, lock)).await
     }
 
-    /// Returns what a rollout waits for before it starts its next machines: a maintenance window, or a health check.
+    /// Returns the closed maintenance window or the failed health check that keeps a rollout from
+    /// starting its next machines.
     async fn gate(&self, facts: &OperationFacts) -> Option<Wait> {
         let cluster = facts.cluster.as_ref()?;
-        let failed = &self.services.failed_checks;
+        let failed_checks = &self.services.failed_checks;
         let windows = window::binding(cluster, &facts.operation.spec);
         let closed = || window::closed(windows, clock::now());
         if closed().is_some() || cluster.spec.health_checks.is_empty() {
             return closed();
         }
-        let (uid, generation) = (
-            cluster.uid().unwrap_or_default(),
-            cluster.metadata.generation,
-        );
-        if let Some((at, of, wait)) = failed.get(&uid)
-            && of == generation
-            && clock::monotonic() < at + CHECKED.min(self.services.recheck)
+        let uid = cluster.uid().unwrap_or_default();
+        let generation = cluster.metadata.generation;
+        if let Some((checked_at, checked_generation, wait)) = failed_checks.get(&uid)
+            && checked_generation == generation
+            && clock::monotonic() < checked_at + FAILED_CHECK_TTL.min(self.services.recheck)
         {
             return Some(wait);
         }
         let Some(wait) = Box::pin(self.services.machines.failed_check(cluster)).await else {
-            failed.forget(&uid);
+            failed_checks.forget(&uid);
+            // The window may have closed while the health checks ran.
             return closed();
         };
-        failed.set(uid, (clock::monotonic(), generation, wait.clone()));
+        failed_checks.set(uid, (clock::monotonic(), generation, wait.clone()));
         Some(wait)
     }
 
-    /// Returns what an operation waits for before it starts these tasks: a window, a health check, or an API server [ask-the-api-server].
+    /// Returns what an operation must wait for before it starts these tasks: a maintenance window,
+    /// a health check, or an API server that is down [ask-the-api-server].
     pub async fn gate_for(&self, facts: &OperationFacts, tasks: &[Task]) -> Option<Wait> {
         if let Some(wait) = self.gate(facts).await {
             return Some(wait);
         }
-        // A control plane is alone in its batch.
-        let task = tasks.iter().find(|it| it.needs_kubernetes())?;
+        // Checking one task is enough. The result is the same for all workers, and a control plane
+        // is alone in its batch.
+        let task = tasks.iter().find(|task| task.needs_kubernetes())?;
         self.outage(task).await
     }
 
-    /// Returns the API server or the endpoint that must work before this task begins.
+    /// Returns a wait if the cluster's endpoint or an API server that this task relies on is down.
     async fn outage(&self, task: &Task) -> Option<Wait> {
         let machines = &self.services.machines;
-        // If the secrets cannot be read, the first step reports that.
+        // If the secrets cannot be read, do not wait here. The task's first step reports the error.
         let cluster = machines.visited(self.cluster).await.ok()?;
         let problem = machines.outage_beside(&cluster, &task.machine).await?;
         let text = format!(
@@ -112,7 +119,7 @@ impl<'a> Runner<'a> {
         Some(Wait::new(KUBERNETES_UNAVAILABLE, text))
     }
 
-    /// Acquires the disruption lock of the cluster, or keeps it.
+    /// Acquires the cluster's disruption lock, or keeps the lock if this request already holds it.
     pub async fn lock(&self) -> Result<Fence, ReadError> {
         let locks = &self.services.locks;
         Ok(locks
@@ -120,8 +127,9 @@ impl<'a> Runner<'a> {
             .await?)
     }
 
-    /// Keeps the lock while a machine is away, also after another process became the leader [hold-lock-until-gone]. If the lock is not available,
-    /// the record alone blocks other requests.
+    /// Tries to hold the disruption lock while a machine is down, even after a change of leader
+    /// [hold-lock-until-gone]. A failure is only logged, because the recorded call in the status
+    /// also blocks other requests.
     pub async fn keep_lock(&self) {
         let is_held = self.services.locks.holds(self.cluster, &self.holder);
         if !is_held && let Err(error) = self.lock().await {
@@ -132,6 +140,7 @@ impl<'a> Runner<'a> {
         }
     }
 
+    /// Returns the cluster with its current secrets.
     async fn managed(&self) -> Result<Managed, StepError> {
         Ok(self.services.machines.managed(self.cluster).await?)
     }
@@ -141,7 +150,7 @@ impl<'a> Runner<'a> {
         Ok(self.services.machines.visited(self.cluster).await?)
     }
 
-    /// Returns an administrator's access to the cluster. With the disruption lock, it can change objects.
+    /// Returns admin access to the cluster's Kubernetes API. Changing objects requires `lock`.
     async fn kubernetes(&self, lock: Option<&Fence>) -> Result<Nodes, StepError> {
         Ok(self
             .services
@@ -150,7 +159,8 @@ impl<'a> Runner<'a> {
             .await?)
     }
 
-    /// Returns the copy of the snapshot that this restore keeps.
+    /// Returns this restore's local copy of the snapshot. The first call makes and verifies the
+    /// copy.
     async fn verified_snapshot(&self, restore: &EtcdRestore) -> Result<Packed, StepError> {
         let cluster = self.visited().await?;
         let copy = self

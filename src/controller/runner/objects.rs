@@ -1,4 +1,5 @@
-//! Changes the Kubernetes objects of a machine: drains, uncordons or deletes its Node, and deletes its TalosMachine.
+//! Changes the Kubernetes objects of a machine: drains, uncordons or deletes its Node, and deletes
+//! its TalosMachine.
 
 use super::Runner;
 use crate::access::{AccessRefused, Nodes, OwnNode, node_of};
@@ -11,7 +12,8 @@ use kube::ResourceExt;
 use kube::api::{DeleteParams, Preconditions};
 
 impl Runner<'_> {
-    /// Cordons the Node, and evicts the Pods that may be evicted now. The error says why Kubernetes is unavailable.
+    /// Cordons the Node `name`, and evicts the Pods that may be evicted now. An error says why the
+    /// Kubernetes API is unavailable.
     pub(super) async fn drain(
         &self,
         task: &Task,
@@ -20,20 +22,26 @@ impl Runner<'_> {
         lock: Option<&Fence>,
     ) -> Result<Drained, String> {
         let cluster = self.services.clusters.named(self.cluster);
-        let mut settings = DrainSettings::of(cluster.as_ref().map(|cluster| &***cluster));
+        let mut settings = DrainSettings::of(cluster.as_ref().map(|cluster| cluster.object()));
         if self.services.own_node.as_deref() == Some(name) {
             settings.own_namespace = task.machine.namespace();
             settings.own_pod.clone_from(&self.services.own_pod);
         }
-        let mut checks = task.entry.volumes.iter();
-        settings.keeps_instance_managers = checks.any(|check| check.has_last_replica == Some(true));
-        let own = [name.to_owned()];
+        settings.keeps_instance_managers = task
+            .entry
+            .volumes
+            .iter()
+            .any(|check| check.has_last_replica == Some(true));
+        let this_node = [name.to_owned()];
         let evictions = async {
             let (nodes, node) = self.own_node(&task.machine, name, lock).await?;
             let node = node.on_boot(boot_id);
-            let capacity = Box::pin(nodes.capacity(own.len())).await?;
+            let capacity = Box::pin(nodes.capacity(this_node.len())).await?;
             let capacity = self.services.machines.without_off(self.cluster, capacity);
-            if task.reboots() && !capacity.has_any_beside(&own) {
+            // The only Node of a cluster has nowhere to send its Pods. Before a reboot, evict only
+            // the Pods with CSI volumes, so that the volumes are unmounted while their drivers
+            // still run.
+            if task.reboots() && !capacity.has_any_beside(&this_node) {
                 let administrator = self
                     .services
                     .machines
@@ -41,9 +49,12 @@ impl Runner<'_> {
                     .await?;
                 settings.only_claims = Some(Box::pin(administrator.csi_claims()).await?);
             }
-            let is_last = !capacity.has_room_beside(&own) && settings.only_claims.is_none();
-            // The reboot policy tries again without a person, which would evict the Pods each time.
-            if is_last && !task.fails_if_blocked() && task.waited >= settings.timeout {
+            let lacks_room =
+                !capacity.has_room_beside(&this_node) && settings.only_claims.is_none();
+            // A drain that waits instead of failing, such as one of the reboot policy, is retried
+            // automatically. Each retry would evict the Pods again, although no other Node can run
+            // them. So after the time limit, leave the Node uncordoned until another Node has room.
+            if lacks_room && !task.fails_if_blocked() && task.waited >= settings.timeout {
                 nodes.uncordon(&node).await?;
                 let why = "the drain has exceeded its time limit, and goes on when another Node is healthy and has no DiskPressure";
                 return Ok(Drained {
@@ -53,18 +64,23 @@ impl Runner<'_> {
             }
             let mut cordoned = nodes.cordon(&node).await?;
             let drain = nodes.drain_step(&node, &settings, task.waited).await?;
-            // The evicted Pods must run somewhere until a person comes. A resume cordons the Node again.
+            // A failed drain pauses the operation until a user resumes it. If no other Node can run
+            // the evicted Pods meanwhile, uncordon this Node. The resume cordons it again.
             let has_failed = matches!(drain, Drain::Blocked(_)) && task.fails_if_blocked();
-            if has_failed && !capacity.has_room_beside(&own) && settings.only_claims.is_none() {
-                cordoned &= Box::pin(self.uncordon(&task.machine)).await != Change::Done;
+            if has_failed && lacks_room {
+                let is_uncordoned = Box::pin(self.uncordon(&task.machine)).await == Change::Done;
+                cordoned = cordoned && !is_uncordoned;
             }
-            let cordoned = Some(cordoned);
-            Ok(Drained { cordoned, drain })
+            Ok(Drained {
+                cordoned: Some(cordoned),
+                drain,
+            })
         };
         let drain = match evictions.await {
             Ok(drained) => return Ok(drained),
             Err(AccessRefused::NoNode { .. }) => Drain::Done,
-            // Only a person can know which Node is stale.
+            // The Node does not clearly belong to this machine. A user has to decide which Node is
+            // stale.
             Err(refused @ AccessRefused::NotOwn { .. }) => Drain::Blocked(refused.to_string()),
             Err(refused) => return Err(refused.to_string()),
         };
@@ -74,7 +90,7 @@ impl Runner<'_> {
         })
     }
 
-    /// Takes back the cordon of a machine's Node.
+    /// Uncordons the Node of a machine.
     pub async fn uncordon(&self, machine: &TalosMachine) -> Change {
         let Some(name) = node_of(machine) else {
             return Change::Done;
@@ -83,10 +99,13 @@ impl Runner<'_> {
             let (nodes, node) = self.own_node(machine, &name, None).await?;
             nodes.uncordon(&node).await.map(|()| Change::Done)
         };
-        uncordon.await.unwrap_or_else(|refused| unchanged(&refused))
+        uncordon
+            .await
+            .unwrap_or_else(|refused| change_after(&refused))
     }
 
-    /// Does the same if no other Node can run Pods. Returns whether the cordon is gone.
+    /// Uncordons the Node of a machine if no other Node can run Pods. Returns whether the Node was
+    /// uncordoned.
     pub(super) async fn uncordon_last(&self, machine: &TalosMachine) -> bool {
         let Some(name) = node_of(machine) else {
             return false;
@@ -99,6 +118,7 @@ impl Runner<'_> {
             && nodes.uncordon(&node).await.is_ok()
     }
 
+    /// Deletes the Node of a machine. The change stays pending while the Node has finalizers.
     pub(super) async fn delete_node(&self, machine: &TalosMachine) -> Change {
         let Some(name) = node_of(machine) else {
             return Change::Done;
@@ -106,27 +126,32 @@ impl Runner<'_> {
         let delete = async {
             let (nodes, node) = self.own_node(machine, &name, None).await?;
             nodes.delete_own(&node).await?;
-            // The machine could join again under this Node, and would lose it later.
+            // Wait until the Node is really gone. Otherwise the machine could join again under the
+            // old Node object, and would lose its Node when the finalizers are removed.
             Ok(match node.finalizers() {
                 [] => Change::Done,
-                all => Change::Pending(format!(
+                finalizers => Change::Pending(format!(
                     "Node {name} is being deleted, but its finalizers keep it: {}. If no controller handles them, remove them with kubectl edit node {name}",
-                    listed(all)
+                    listed(finalizers)
                 )),
             })
         };
-        delete.await.unwrap_or_else(|refused| unchanged(&refused))
+        delete
+            .await
+            .unwrap_or_else(|refused| change_after(&refused))
     }
 
+    /// Deletes a TalosMachine. It counts as deleted if it is already gone (404), or if another
+    /// object has taken its name (409).
     pub(super) async fn delete_machine(&self, machine: &TalosMachine) -> Result<Change, StepError> {
-        let exactly = DeleteParams::default().preconditions(Preconditions {
+        let same_uid = DeleteParams::default().preconditions(Preconditions {
             uid: machine.uid(),
             resource_version: None,
         });
         match self
             .services
             .machine_objects
-            .delete(&machine.name_any(), &exactly)
+            .delete(&machine.name_any(), &same_uid)
             .await
         {
             Ok(_) => Ok(Change::Done),
@@ -136,6 +161,7 @@ impl Runner<'_> {
         }
     }
 
+    /// Finds the Node that has both this name and the machine's system UUID [never-by-name-alone].
     async fn own_node(
         &self,
         machine: &TalosMachine,
@@ -150,7 +176,8 @@ impl Runner<'_> {
     }
 }
 
-fn unchanged(refused: &AccessRefused) -> Change {
+/// Returns the outcome of a refused change of a Node. A Node that does not exist needs no change.
+fn change_after(refused: &AccessRefused) -> Change {
     match refused {
         AccessRefused::NoNode { .. } => Change::Done,
         AccessRefused::NotOwn { .. } => Change::Left(refused.to_string()),

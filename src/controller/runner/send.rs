@@ -1,4 +1,5 @@
-//! Sends the order of a task. An installation is also recorded in the TalosMachine, where later operations find it.
+//! Sends the recorded call of a task to its machine. An installation is also recorded in the status
+//! of the TalosMachine, where later operations find it.
 
 use crate::access::Fresh;
 use crate::controller::services::Services;
@@ -10,10 +11,12 @@ use ichor_crds::InstallationRecord;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::api::PostParams;
 
-/// Maximum number of attempts to write the status of a machine, whose own reconciler writes it, too.
+/// Maximum number of attempts to write the status of a TalosMachine. A write may conflict, because
+/// the machine reconciler writes the same status.
 const ATTEMPTS: usize = 3;
 
-/// Sends an order to the machine with this name.
+/// Sends an order to the machine with this name. An installation is recorded in the TalosMachine
+/// before it is sent, and the record is updated with the response.
 pub async fn send(
     services: &Services,
     machine: &str,
@@ -23,8 +26,9 @@ pub async fn send(
     let Order::Install { record, call, .. } = order.order() else {
         return services.machines.send(order, lock).await;
     };
-    let (mut record, call) = (record.clone(), *call);
-    let answer = if Box::pin(note(services, machine, Some(&record))).await {
+    let mut record = record.clone();
+    let call = *call;
+    let answer = if Box::pin(write_installation(services, machine, Some(&record))).await {
         services.machines.send(order, lock).await
     } else {
         Answer::not_sent("the status of the TalosMachine could not be written")
@@ -40,19 +44,28 @@ pub async fn send(
         ) => record.failed = Some(true),
         (Answer::NotCarriedOut { .. }, _) => {}
         (Answer::Accepted, InstallCall::Lifecycle) => record.completed_at = now,
-        // The installer may have begun only now, and gets its time from here.
+        // Without a response, the installer may have started only just now. Count its time limit
+        // from now.
         (_, InstallCall::Lifecycle) => record.recorded_at = now,
         _ => return answer,
     }
+    // Remove the record if the installer has certainly not run [keep-uncertain-records].
     let is_kept = record.failed.is_some() || !matches!(answer, Answer::NotCarriedOut { .. });
-    let noted = is_kept.then_some(&*record);
-    // If this fails, the installation counts as one that may have finished.
-    Box::pin(note(services, machine, noted)).await;
+    let final_record = is_kept.then_some(&*record);
+    // If this write fails, the first record stays. Later operations then assume that the
+    // installation may have finished.
+    Box::pin(write_installation(services, machine, final_record)).await;
     answer
 }
 
-/// Writes the record of an installation, or removes it. Returns whether the API server has stored that. An older CRD would drop the field.
-async fn note(services: &Services, name: &str, record: Option<&InstallationRecord>) -> bool {
+/// Writes `status.installation` of a TalosMachine, or removes the field if `record` is `None`.
+/// Returns whether the API server has stored the change. The response is checked, because an older
+/// CRD would silently drop the field.
+async fn write_installation(
+    services: &Services,
+    name: &str,
+    record: Option<&InstallationRecord>,
+) -> bool {
     let api = &services.machine_objects;
     for _ in 0..ATTEMPTS {
         let written = async {
@@ -63,7 +76,8 @@ async fn note(services: &Services, name: &str, record: Option<&InstallationRecor
         };
         match written.await {
             Ok(machine) => {
-                return machine.status.and_then(|it| it.installation).is_some() == record.is_some();
+                let stored = machine.status.and_then(|status| status.installation);
+                return stored.is_some() == record.is_some();
             }
             Err(error) => {
                 tracing::debug!(%error, machine = name, "an installation could not be recorded");

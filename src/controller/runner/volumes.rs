@@ -1,4 +1,4 @@
-//! Cleans up in Longhorn after a wipe, and reads the problems of storage for a rollout.
+//! Cleans up in Longhorn after a wipe, and reads the storage problems that a rollout waits for.
 
 use super::Runner;
 use crate::access::{AccessRefused, node_of};
@@ -8,14 +8,18 @@ use ichor_crds::{MachineOperationStatus, TalosMachine};
 use jiff::Timestamp;
 use std::time::Duration;
 
-/// How often the deletion of a node of Longhorn is tried again.
+/// Number of retries, one second apart, for the deletion of a Longhorn node.
 const DELETE_RETRIES: usize = 5;
 
 impl Runner<'_> {
-    /// Deletes Longhorn's node of a machine that was evacuated and wiped. Returns what is left to a person.
+    /// Cleans up in Longhorn after a machine was wiped. If Ichor has evacuated the machine, its
+    /// Longhorn node is deleted. Returns instructions for the cleanup that is left to the user, if
+    /// any.
     pub(super) async fn forget_in_longhorn(&self, task: &Task) -> Option<String> {
+        // Only a task that has checked the volumes of its machine has anything to clean up.
         task.entry.volumes.as_ref()?;
-        let (machines, name) = (&self.services.machines, node_of(&task.machine)?);
+        let machines = &self.services.machines;
+        let name = node_of(&task.machine)?;
         let left =
             format!("Before it joins again, delete its replicas and the node {name} in Longhorn");
         if volumes::evacuation(&task.entry).is_some() {
@@ -30,7 +34,8 @@ impl Runner<'_> {
                 .await
         };
         match Box::pin(node).await {
-            Ok(node) => drop(node?),
+            Ok(Some(_)) => {}
+            Ok(None) => return None,
             Err(_) => return Some(format!("If the cluster has Longhorn: {left}")),
         }
         let wipe = Wipe::of(&name, Fate::Abrupt);
@@ -43,7 +48,8 @@ impl Runner<'_> {
         ))
     }
 
-    /// Longhorn refuses this until it has noticed that the Node is gone.
+    /// Deletes a Longhorn node. The deletion is retried, because Longhorn refuses it until it has
+    /// noticed that the Kubernetes Node is gone.
     async fn delete_longhorn_node(&self, name: &str) -> Result<(), AccessRefused> {
         let access = self.services.machines.as_leader(self.cluster).await?;
         let Some(node) = access.longhorn_node(name).await? else {
@@ -58,7 +64,7 @@ impl Runner<'_> {
         access.delete_longhorn_node(&node).await
     }
 
-    /// Takes back the evacuation of a machine whose operation was deleted.
+    /// Stops Longhorn from moving replicas off a machine whose operation was deleted.
     pub async fn end_evacuation(&self, machine: &TalosMachine, entry: &MachineOperationStatus) {
         let Some((check, name)) = volumes::evacuation(entry).zip(node_of(machine)) else {
             return;
@@ -79,13 +85,13 @@ impl Runner<'_> {
         }
     }
 
-    /// Returns the problems of Longhorn and Rook, or why they are not known.
+    /// Returns the current problems of Longhorn and Rook, or the reason why they could not be read.
     pub async fn storage_problems(
         &self,
         returned_at: Option<Timestamp>,
     ) -> Result<Vec<String>, String> {
         let access = self.services.machines.administrator(self.cluster, None);
         let found = Box::pin(async { access.await?.storage_problems(returned_at).await }).await;
-        found.map_err(|it| it.to_string())
+        found.map_err(|error| error.to_string())
     }
 }

@@ -1,4 +1,4 @@
-//! The metrics of the UPS of each cluster.
+//! Exports the state of each cluster's UPS as metrics.
 
 use crate::kit::Stored;
 use ichor_core::cluster::{mains_power, ups_warning};
@@ -10,6 +10,7 @@ use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use prometheus_client::registry::Registry;
 
+/// The states of a UPS, which are reasons of the condition `MainsPower`.
 const STATES: [&str; 4] = [ON_MAINS, ON_BATTERY, POWER_CUT, UPS_SILENT];
 
 #[derive(Clone, Debug, Hash, PartialEq, Eq, EncodeLabelSet)]
@@ -24,7 +25,7 @@ struct WarningLabels {
     reason: String,
 }
 
-/// The metrics of the reconciler. Clones share them.
+/// The gauges for each cluster's UPS. All clones update the same gauges.
 #[derive(Clone, Debug, Default)]
 pub struct UpsMetrics {
     states: Family<StateLabels, Gauge>,
@@ -32,7 +33,7 @@ pub struct UpsMetrics {
 }
 
 impl UpsMetrics {
-    /// Registers the families in `registry`.
+    /// Creates the metrics and registers them in `registry`.
     pub fn register(registry: &mut Registry) -> Self {
         let metrics = Self::default();
         registry.register(
@@ -48,12 +49,15 @@ impl UpsMetrics {
         metrics
     }
 
-    /// Reports each cluster with `spec.powerCut`. A UPS without a condition is silent.
+    /// Sets the gauges of each cluster that has `spec.powerCut`. If a cluster has no condition
+    /// `MainsPower` yet, its UPS is reported as silent.
     pub(super) fn report(&self, clusters: &[Stored<TalosCluster>]) {
         self.states.clear();
         self.warnings.clear();
-        let watched = clusters.iter();
-        for cluster in watched.filter(|cluster| cluster.spec.power_cut.is_some()) {
+        let watched = clusters
+            .iter()
+            .filter(|cluster| cluster.spec.power_cut.is_some());
+        for cluster in watched {
             if let Some(warning) = cluster.status.as_ref().and_then(ups_warning) {
                 let labels = WarningLabels {
                     taloscluster: cluster.name_any(),

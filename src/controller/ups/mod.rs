@@ -1,8 +1,9 @@
-//! Watches the UPS of each TalosCluster with `spec.powerCut`.
+//! Watches the UPS of each TalosCluster that has `spec.powerCut`.
 //!
-//! The reconciler is woken by a change of the spec, and then polls. It reads the UPS, creates the shutdown if
-//! `ichor_core::operations::power_policy` asks for it, and writes the condition `MainsPower`. It has its own queue and no backoff, because a
-//! battery does not wait for other work or for an earlier failure.
+//! The reconciler is woken by a change of the spec, and then polls. It reads the UPS, creates a
+//! shutdown operation if `ichor_core::operations::power_policy` asks for one, and writes the
+//! condition `MainsPower`. It has its own queue and no backoff, because any delay uses up the
+//! battery.
 
 mod metrics;
 
@@ -26,10 +27,12 @@ use tokio::time::timeout;
 
 /// Name of the controller in metrics.
 pub const NAME: &str = "ups";
-/// Number of clusters whose UPS is read at the same time. Each may wait for a server that does not answer.
+/// Number of clusters whose UPS is read at the same time. It is high because each read may be
+/// waiting for a UPS server that does not respond.
 const WORKERS: u16 = 32;
-/// Time limit for a request to the API server. The next reading must not wait for one that hangs.
-const PATIENCE: Duration = Duration::from_secs(10);
+/// Time limit for a request to the API server, so that a request that hangs does not delay the next
+/// reading of the UPS.
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The flags of this reconciler.
 #[derive(Clone, Debug, clap::Args)]
@@ -43,7 +46,7 @@ pub struct Args {
     ups_silence: Duration,
 }
 
-/// Adds the reconciler.
+/// Adds the reconciler to the manager.
 pub fn add(args: &Args, metrics: &Metrics, manager: &mut Manager, services: &Arc<Services>) {
     let clusters = manager.store::<TalosCluster>();
     let metrics = metrics.clone();
@@ -68,7 +71,7 @@ struct UpsReconciler {
     operations: Store<TalosOperation>,
     new_operations: Api<TalosOperation>,
     events: Events,
-    /// The UPS that has answered last for each cluster, and when.
+    /// The address of the UPS that responded last and the time of its response, by cluster name.
     answers: Memory<(UpsAddress, Instant)>,
     services: Arc<Services>,
 }
@@ -94,8 +97,8 @@ impl Reconciler for UpsReconciler {
             }
         };
         let next = Next::After(self.args.ups_interval);
-        let write = status::write(&self.clusters, &self.events, &**cluster, status, next);
-        if !matches!(timeout(PATIENCE, Box::pin(write)).await, Ok(Ok(_))) {
+        let write = status::write(&self.clusters, &self.events, cluster.object(), status, next);
+        if !matches!(timeout(REQUEST_TIMEOUT, Box::pin(write)).await, Ok(Ok(_))) {
             tracing::debug!(cluster = name, "the state of the UPS could not be written");
         }
         Ok(next)
@@ -112,8 +115,10 @@ impl UpsReconciler {
         let name = cluster.name_any();
         let mut watch = self.read(cluster, &policy.ups).await;
         let stored = self.operations.all();
-        let operations = stored.iter().map(|operation| &***operation);
-        let operations = operations.filter(|operation| operation.spec.cluster_ref.name == name);
+        let operations = stored
+            .iter()
+            .map(|operation| operation.object())
+            .filter(|operation| operation.spec.cluster_ref.name == name);
         let facts = Facts {
             cluster,
             policy,
@@ -140,32 +145,40 @@ impl UpsReconciler {
         power_policy::report(&facts, &watch, refusal.as_deref())
     }
 
-    /// Reads the UPS, and shares the result with the reconciler of operations. What another UPS has said no longer counts.
-    async fn read(&self, object: &TalosCluster, address: &UpsAddress) -> Watch {
-        let cluster = &object.name_any();
-        let last = self.answers.get(cluster);
+    /// Reads the UPS, and shares the result with the reconciler of operations. If the address of
+    /// the UPS has changed, the readings from the old address are discarded.
+    async fn read(&self, cluster: &TalosCluster, address: &UpsAddress) -> Watch {
+        let name = &cluster.name_any();
+        let last = self.answers.get(name);
         let answered_at = last.filter(|(ups, _)| ups == address).map(|(_, at)| at);
-        let known = answered_at.and_then(|_| self.services.power.get(cluster));
-        let mut watch = known.unwrap_or_else(|| Watch::new(object));
+        let known = answered_at.and_then(|_| self.services.power.get(name));
+        let mut watch = known.unwrap_or_else(|| Watch::new(cluster));
         let result = ups::read(address, self.services.allow_local_addresses).await;
         let now = clock::monotonic();
         match result {
             Ok(reading) => {
-                self.answers.set(cluster.to_owned(), (address.clone(), now));
+                self.answers.set(name.to_owned(), (address.clone(), now));
                 watch.answered(reading, now);
             }
             Err(error) => watch.failed(error, answered_at.map_or(Duration::ZERO, |at| now - at)),
         }
-        self.services.power.set(cluster.to_owned(), watch.clone());
+        self.services.power.set(name.to_owned(), watch.clone());
         watch
     }
 
-    /// Creates the shutdown. The error says why it may not exist.
+    /// Creates the shutdown operation. An error gives the reason for the status. After a timeout,
+    /// the operation may exist all the same.
     async fn create(&self, shutdown: &TalosOperation) -> Result<(), String> {
-        let how = PostParams::default();
-        match timeout(PATIENCE, self.new_operations.create(&how, shutdown)).await {
+        let params = PostParams::default();
+        match timeout(
+            REQUEST_TIMEOUT,
+            self.new_operations.create(&params, shutdown),
+        )
+        .await
+        {
             Ok(Ok(_)) => Ok(()),
-            // The name differs in each attempt [steady-state-writes-nothing].
+            // Each attempt uses another name. Remove the name from the message, so that the status
+            // does not change with each attempt [steady-state-writes-nothing].
             Ok(Err(kube::Error::Api(status))) => Err(remote(
                 &status.message.replace(&shutdown.name_any(), "NAME"),
             )),

@@ -1,4 +1,5 @@
-//! Reads one round of a shutdown with a deadline [shutdown-fits-a-battery].
+//! Reads the machines for one round of a cluster shutdown that has a deadline
+//! [shutdown-fits-a-battery].
 
 use super::gather::is_first_try;
 use crate::access::{Fresh, Managed, ReadError};
@@ -13,12 +14,12 @@ use ichor_crds::TalosMachine;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Time limit for the list of Nodes. It only adds a hint to the status.
-const NODES: Duration = Duration::from_secs(2);
-/// Time between two attempts of one look.
-const AGAIN: Duration = Duration::from_millis(500);
+/// Time limit for listing the Nodes. It is short because the list only adds a hint to the status.
+const NODE_LIST_TIMEOUT: Duration = Duration::from_secs(2);
+/// Time between two attempts to read a machine.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Tries to acquire the disruption lock, and looks at all approved machines at the same time.
+/// Tries to acquire the disruption lock, and reads all approved machines concurrently.
 pub async fn survey(
     context: &Context,
     facts: &mut OperationFacts,
@@ -46,33 +47,37 @@ pub async fn survey(
     };
     let locked = lock.as_ref().map(drop).map_err(ReadFailure::clone);
     let round = Round::of(facts, deadline, need(facts), locked);
-    // The last stage stops the API server that renews the lock, so only the Lease of the leader limits it.
-    let fence = lock.ok().flatten();
-    let fence = fence.filter(|_| matches!(round, Round::Workers));
-    let approved = facts.machines.iter();
-    let approved = approved.filter(|machine| machine.is_approved());
+    // The last stage stops the API server through which the disruption lock is renewed. So the lock
+    // limits only the round for the workers. The other rounds are limited by the leader's Lease
+    // alone.
+    let fence = if matches!(round, Round::Workers) {
+        lock.ok().flatten()
+    } else {
+        None
+    };
+    let approved = facts
+        .machines
+        .iter()
+        .filter(|machine| machine.is_approved());
     let looks = approved.map(|machine| {
         let patience = round.patience(facts, machine);
-        look(
-            context,
-            facts,
-            (&cluster, machine),
-            fence.as_ref(),
-            patience,
-        )
+        look(context, facts, &cluster, machine, fence.as_ref(), patience)
     });
     let (looks, nodes) = tokio::join!(join_all(looks), nodes(context, facts, &cluster));
     facts.now = clock::now();
     Ok(Survey {
         round,
-        // The mains may have returned meanwhile.
+        // Check the UPS again, because mains power may have returned during the reads.
         need: need(facts),
         looks,
         nodes,
     })
 }
 
-/// Acquires the lock in the first half of the time. Later, a new leader still takes over that of the last one, so that it can release it.
+/// Acquires the disruption lock, or returns `None` once the last stage is due.
+///
+/// A new leader makes one attempt even in the last stage. It has to take over the lock from the
+/// previous leader in order to release it later.
 async fn lock(
     context: &Context,
     facts: &OperationFacts,
@@ -83,13 +88,16 @@ async fn lock(
         return Ok(None);
     }
     let lock = context.runner(&facts.operation).lock().await;
-    lock.map(Some).map_err(failure)
+    lock.map(Some).map_err(to_failure)
 }
 
+/// Reads one machine within the time limit of `patience`. If `patience` allows it, a failed read is
+/// retried during the first half of that time.
 async fn look(
     context: &Context,
     facts: &OperationFacts,
-    (cluster, machine): (&Managed, &TalosMachine),
+    cluster: &Managed,
+    machine: &TalosMachine,
     fence: Option<&Fence>,
     patience: Patience,
 ) -> Look<Fresh> {
@@ -102,7 +110,7 @@ async fn look(
             if seen.is_ok() || !patience.tries_again || clock::monotonic() >= last_try {
                 return seen;
             }
-            sleep(AGAIN).await;
+            sleep(RETRY_INTERVAL).await;
         }
     };
     let result = match timeout(patience.limit, reading).await {
@@ -114,7 +122,7 @@ async fn look(
             }),
             None => Err(not_ready("it reports no boot ID")),
         },
-        Ok(Err(error)) => Err(failure(error)),
+        Ok(Err(error)) => Err(to_failure(error)),
         Err(_) => Err(not_ready("it does not respond in time")),
     };
     Look {
@@ -124,18 +132,20 @@ async fn look(
     }
 }
 
-/// Lists the Nodes in the first round.
+/// Lists the names of the Nodes in the first round. The list is empty in later rounds, and if the
+/// request fails.
 async fn nodes(context: &Context, facts: &OperationFacts, cluster: &Managed) -> Vec<String> {
     if !facts.status().machines.is_empty() {
         return Vec::new();
     }
     let names = Box::pin(context.services.machines.node_names(cluster));
-    let listed = timeout(NODES, names).await;
+    let listed = timeout(NODE_LIST_TIMEOUT, names).await;
     listed.ok().and_then(Result::ok).unwrap_or_default()
 }
 
-/// No failure ends a round, because the other machines must still be asked.
-fn failure(error: ReadError) -> ReadFailure {
+/// Converts any error into a failed read. No error may end the round, because the other machines
+/// must still be shut down.
+fn to_failure(error: ReadError) -> ReadFailure {
     match error {
         ReadError::Machine(failure) => failure,
         ReadError::Transient(error) => {

@@ -1,4 +1,5 @@
-//! Looks for signs of a machine that a person says is gone: at all its known addresses, in Kubernetes, and in etcd.
+//! Checks that a machine is really gone when a user says so. Looks for the machine at all its known
+//! addresses, in Kubernetes, and in etcd.
 
 use super::StepReader;
 use crate::access::{AccessRefused, node_of};
@@ -9,6 +10,8 @@ use ichor_crds::conditions::reclaim::NOT_READY;
 use ichor_crds::{NodeAddress, TalosMachine};
 
 impl StepReader<'_> {
+    /// Collects the signs that a machine is still alive: an address that responds, a ready Node,
+    /// and the members of etcd.
     pub(super) async fn signs_of(&self, machine: &TalosMachine) -> Result<Absence, StepError> {
         let cluster = &self.runner.managed().await?;
         let unavailable = |refused: AccessRefused| StepError::wait(NOT_READY, refused.to_string());
@@ -26,7 +29,7 @@ impl StepReader<'_> {
                     known.extend(node.internal_ips());
                     ready_node = node.is_ready().then_some(name);
                 }
-                // The Node of another machine says nothing about this one.
+                // There is no Node, or it belongs to another machine. Neither is a sign of life.
                 Err(AccessRefused::NoNode { .. } | AccessRefused::NotOwn { .. }) => {}
                 Err(refused) => return Err(unavailable(refused)),
             }
@@ -38,7 +41,7 @@ impl StepReader<'_> {
                 .runner
                 .presence_at(cluster, machine, address.ip())
                 .await;
-            // In maintenance mode, it runs no Pods.
+            // A machine in maintenance mode runs no Pods, so it does not count as alive.
             let answers = matches!(presence, Presence::Running { .. } | Presence::Unclear);
             answers.then(|| address.to_string())
         });

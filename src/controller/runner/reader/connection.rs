@@ -1,4 +1,5 @@
-//! Reads a machine on the connection that will carry the next call [same-connection].
+//! Reads a machine over the same connection that will carry the step's call, so that the call
+//! cannot reach another machine [same-connection].
 
 use super::{Deadline, StepReader};
 use crate::access::{Fresh, Machine, Machines, Managed, ReadError, contact};
@@ -17,7 +18,7 @@ use ichor_crds::{BootImage, MachineRole, TalosCluster, TalosMachine};
 use kube::ResourceExt as _;
 use serde_json::Value;
 
-/// A machine that has answered.
+/// An open connection to a machine that has responded and whose identity is verified.
 struct Visit<'a> {
     machines: &'a Machines,
     cluster: Managed,
@@ -28,7 +29,8 @@ struct Visit<'a> {
 }
 
 impl StepReader<'_> {
-    /// Dials the machine of a task with the credentials of `cluster`. All reads on the connection end at the deadline.
+    /// Dials the machine of a task with the credentials of `cluster`. All reads on the connection
+    /// must finish before `deadline`.
     pub(super) async fn visit(
         &self,
         cluster: Managed,
@@ -49,6 +51,7 @@ impl StepReader<'_> {
         }))
     }
 
+    /// Connects to a machine, verifies its identity, and returns what it reports about itself.
     async fn dial(
         &self,
         cluster: &Managed,
@@ -56,13 +59,12 @@ impl StepReader<'_> {
     ) -> Result<(Machine, Report), ReadError> {
         let machine = match Box::pin(self.runner.read(cluster, stored, self.lock)).await {
             Err(ReadError::Machine(failure)) if failure.cause == Cause::Maintenance => {
-                return Err(self.in_maintenance(cluster, stored).await?);
+                return Err(self.maintenance_error(cluster, stored).await?);
             }
             read => read?,
         };
         let description = &machine.description;
-        let role = description.role;
-        let role = role.ok_or_else(|| {
+        let role = description.role.ok_or_else(|| {
             not_ready("the machine does not say whether it is a control plane or a worker")
         })?;
         let report = Report {
@@ -76,8 +78,10 @@ impl StepReader<'_> {
         Ok((machine, report))
     }
 
-    /// Returns the failure for a machine in maintenance mode, which has not shown yet that it is the right one.
-    async fn in_maintenance(
+    /// Returns the error to report when a machine in maintenance mode responds at the address. The
+    /// identity of that machine is not verified yet, so this checks whether it is the expected
+    /// machine. `Err` means that the address is invalid.
+    async fn maintenance_error(
         &self,
         cluster: &Managed,
         stored: &TalosMachine,
@@ -98,6 +102,7 @@ impl StepReader<'_> {
 }
 
 impl Visit<'_> {
+    /// Runs a read under the deadline of the visit.
     async fn read<T>(
         &self,
         read: impl Future<Output = Result<T, ReadError>>,
@@ -130,7 +135,8 @@ impl Connection<Fresh> for Visit<'_> {
         if !self.report.is_control_plane {
             return Ok(None);
         }
-        // The machine does not have to leave etcd itself.
+        // The last argument (`ungraceful`) says that the machine does not have to leave etcd
+        // itself.
         let etcd = self
             .machines
             .etcd(&self.machine, Some(&self.cluster), None, true);

@@ -1,4 +1,5 @@
-//! Serves what steps read (`ichor_core::operations::steps::Reader`).
+//! Implements [`Reader`], through which the steps of an operation read machines and the Kubernetes
+//! API.
 
 mod absence;
 mod connection;
@@ -29,13 +30,14 @@ use jiff::Timestamp;
 use std::time::Duration;
 use tokio::time::{Instant, timeout_at};
 
-/// Maximum duration of a visit to a machine. Each call has its own limit, but a machine may answer each one just in time.
-const VISIT: Duration = Duration::from_mins(1);
+/// Time limit for all reads of one visit to a machine. The limit of each single call is not enough,
+/// because a slow machine may respond to every call just in time.
+const VISIT_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Reads for one step.
+/// Serves the reads of one step.
 pub(super) struct StepReader<'a> {
     pub runner: &'a Runner<'a>,
-    /// The disruption lock, if the step has it. All calls end before it expires.
+    /// The disruption lock, if the step holds it. All calls end before the lock expires.
     pub lock: Option<&'a Fence>,
 }
 
@@ -48,7 +50,7 @@ impl Deadline {
         Self(Instant::now() + limit)
     }
 
-    /// Ends a read at this time.
+    /// Runs a read, and fails with a "not ready" error if the deadline passes first.
     async fn limit<T, E: From<crate::access::ReadError>>(
         self,
         read: impl Future<Output = Result<T, E>>,
@@ -85,7 +87,9 @@ impl ClusterReader<Fresh> for StepReader<'_> {
         task: &Task,
     ) -> Result<Contact<Box<dyn Connection<Fresh> + '_>>, StepError> {
         let cluster = self.runner.managed().await?;
-        let contact = self.visit(cluster, task, Deadline::after(VISIT)).await?;
+        let contact = self
+            .visit(cluster, task, Deadline::after(VISIT_TIMEOUT))
+            .await?;
         let is_silent =
             matches!(&contact, Contact::Failed(failure) if failure.cause == Cause::Unreachable);
         self.runner.silence(&task.machine, is_silent);
@@ -105,7 +109,7 @@ impl ClusterReader<Fresh> for StepReader<'_> {
                 silent_for,
             })
         };
-        Deadline::after(VISIT).limit(look).await
+        Deadline::after(VISIT_TIMEOUT).limit(look).await
     }
 
     async fn moved(&self, task: &Task) -> Option<NodeAddress> {
@@ -113,7 +117,7 @@ impl ClusterReader<Fresh> for StepReader<'_> {
     }
 
     async fn absence(&self, task: &Task) -> Result<Absence, StepError> {
-        Deadline::after(VISIT)
+        Deadline::after(VISIT_TIMEOUT)
             .limit(self.signs_of(&task.machine))
             .await
     }
@@ -121,7 +125,7 @@ impl ClusterReader<Fresh> for StepReader<'_> {
     async fn etcd_without(&self, task: &Task) -> Result<Etcd, StepError> {
         let cluster = self.runner.managed().await?;
         let etcd = self.runner.etcd_without(&cluster, &task.machine);
-        Ok(Deadline::after(VISIT).limit(etcd).await?)
+        Ok(Deadline::after(VISIT_TIMEOUT).limit(etcd).await?)
     }
 
     async fn is_member_known_gone(&self, task: &Task, member: &str) -> bool {
@@ -197,7 +201,7 @@ impl ClusterReader<Fresh> for StepReader<'_> {
 
     fn snapshot_since(&self, since: Timestamp) -> LastSnapshot {
         let stored = self.runner.services.snapshots.backups.all();
-        let backups: Vec<_> = stored.iter().map(|backup| &***backup).collect();
+        let backups: Vec<_> = stored.iter().map(|backup| backup.object()).collect();
         match afterwards(self.runner.cluster, &backups, since) {
             Before::Nothing => LastSnapshot::WithoutBackup,
             Before::Taken(_, name) => LastSnapshot::Taken(name.to_owned()),

@@ -1,4 +1,5 @@
-//! Serves the reads of a restore. The command line shares those of the machines.
+//! Implements [`RestoreReader`] for an etcd restore that the controller runs. The code that reads
+//! the machines is in `crate::access`, because the command line uses it too.
 
 use super::StepReader;
 use crate::access::Fresh;
@@ -40,6 +41,8 @@ impl RestoreReader<Fresh> for StepReader<'_> {
         {
             return RestoreImpact::Known(impact);
         }
+        // The current impact is unknown, so fall back to the impact that was recorded with the
+        // snapshots.
         let backup = services.snapshots.backups.get(&restore.backup_ref.name);
         let recorded =
             backup.and_then(|backup| Impact::as_recorded(&backup.status.as_ref()?.snapshots));

@@ -1,4 +1,5 @@
-//! Serves the reads of a rotation: the CAs in its Secrets, and the machines with the credentials of any pass.
+//! Serves the reads of a CA rotation: reads the CAs from their Secrets, and connects to machines
+//! with the credentials of any pass.
 
 use super::{Deadline, StepReader};
 use crate::access::keychain::{self, part};
@@ -17,10 +18,12 @@ use jiff::Timestamp;
 use std::time::Duration;
 use zeroize::Zeroizing;
 
-/// Maximum duration of the visits of one step. A pass dials its machine with up to three credentials.
-const VISITS: Duration = Duration::from_mins(2);
+/// Time limit for all visits of one step. A pass dials its machine with up to three sets of
+/// credentials.
+const VISITS_TIMEOUT: Duration = Duration::from_mins(2);
 
-/// The CAs of a cluster and of its rotation. There is no `Debug`.
+/// The current and the new CAs of a cluster. This type does not implement `Debug`, because it holds
+/// private keys [never-show-secrets].
 pub(super) struct Keys<'a> {
     reader: &'a StepReader<'a>,
     keychain: keychain::Keychain,
@@ -36,6 +39,8 @@ struct PassCredentials<'a> {
 }
 
 impl<'a> Keys<'a> {
+    /// Reads the cluster's current CAs, and the new CAs from the rotation's Secret. The step waits
+    /// if that Secret is missing, and fails if a CA is unusable.
     pub(super) async fn read(
         reader: &'a StepReader<'a>,
         rotation: &CaRotation,
@@ -85,7 +90,7 @@ impl<'a> Keys<'a> {
                 cas,
             },
             new_pairs,
-            deadline: Deadline::after(VISITS),
+            deadline: Deadline::after(VISITS_TIMEOUT),
         })
     }
 }
@@ -111,8 +116,8 @@ impl Keychain<Fresh> for Keys<'_> {
     async fn shared_ca(&self) -> Result<Option<(ClusterCa, String)>, StepError> {
         let runner = self.reader.runner;
         let now = clock::now();
-        let (all, _) = runner.services.clusters.readable(now).await?;
-        let mut others = all.iter().filter(|other| other.name != runner.cluster);
+        let (clusters, _) = runner.services.clusters.readable(now).await?;
+        let mut others = clusters.iter().filter(|other| other.name != runner.cluster);
         Ok(others.find_map(|other| {
             let shared = self
                 .new_pairs
@@ -162,7 +167,7 @@ impl Credentials<Fresh> for PassCredentials<'_> {
     }
 }
 
-/// Whether a cluster uses this CA, or rotates to it.
+/// Whether a cluster uses this CA, or is rotating to it.
 fn has_ca(cluster: &Managed, ca: &CaPair, now: Timestamp) -> bool {
     let in_use = [cluster.bundle.os_ca(now), cluster.bundle.kubernetes_ca(now)];
     let mut rotated = cluster.object.rotated_cas().all();

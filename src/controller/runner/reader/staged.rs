@@ -1,5 +1,6 @@
-//! Checks that the objects still ask for the configuration into which the reboot policy reboots a machine. The status of the machine may be
-//! seconds behind a revert [read-live-before-acting].
+//! Checks that a staged configuration is still wanted before the reboot policy reboots a machine
+//! into it. The machine's status is not enough, because it may lag seconds behind a revert
+//! [read-live-before-acting].
 
 use super::StepReader;
 use ichor_core::operations::reboot_policy::is_wanted;
@@ -7,6 +8,8 @@ use ichor_core::operations::steps::StepError;
 use ichor_crds::TalosMachine;
 
 impl StepReader<'_> {
+    /// Renders the machine's configuration from the objects in the API server. Returns whether the
+    /// result is the staged configuration, and the machine may reboot into it now.
     pub(super) async fn wants_staged(&self, stored: &TalosMachine) -> Result<bool, StepError> {
         let Some(sources) = self.runner.sources.latest(stored).await? else {
             return Ok(false);
