@@ -1,26 +1,34 @@
-//! Remembers the versions of objects that this process may have overwritten. A store keeps such a version until the watch brings the write.
+//! Remembers the resource versions that this process may have overwritten.
+//!
+//! A cache keeps the old version of an object until the watch delivers the write. A new status that
+//! equals the status of such a stale version must still be written, because the API server may have
+//! another status by now [steady-state-writes-nothing].
 
 use super::digest::{Digest, digest};
 use kube::Resource;
 use std::collections::VecDeque;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-/// Maximum number of versions. It covers the writes of a large rollout in the seconds that it takes to notice a dead watch.
+/// Maximum number of remembered versions. It is enough for the writes of a large rollout during the
+/// seconds that it takes to notice a dead watch.
 const VERSIONS_MAX: usize = 4096;
 
-/// The last note of each version, oldest first.
+/// The versions that may have been overwritten, oldest first. Each version has only its latest
+/// note.
 #[derive(Debug, Default)]
 pub(super) struct Overwritten(Mutex<VecDeque<Note>>);
 
-/// A version, as one writer has noted it.
+/// One writer's note that it may have overwritten a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Note {
     version: Digest,
+    /// Distinguishes the notes of different writers for the same version.
     id: u64,
 }
 
 impl Overwritten {
-    /// Adds the version of an object.
+    /// Notes that this version of an object may be overwritten. If the list is full, the oldest
+    /// note is dropped.
     pub(super) fn note(&self, object: &impl Resource) -> Note {
         let note = Note {
             version: version_of(object),
@@ -35,7 +43,8 @@ impl Overwritten {
         note
     }
 
-    /// Removes a version that the API server still had, unless another writer has noted it since.
+    /// Withdraws a note after a write that has changed nothing. If another writer has noted the
+    /// same version since, that writer's note stays.
     pub(super) fn forget(&self, note: Note) {
         self.lock().retain(|known| *known != note);
     }
