@@ -1,4 +1,6 @@
-//! Writes JSON and YAML for a terminal and for other programs. Hidden characters get the escapes of the format, so the values stay the same.
+//! Serializes JSON and YAML so that the output is safe for a terminal and still exact for other
+//! programs. Hidden characters, such as control characters, are written with the format's own
+//! escapes, so the values do not change.
 
 use ichor_crds::text::is_hidden;
 use serde::{Serialize, Serializer};
@@ -9,17 +11,21 @@ use serde_saphyr::{DoubleQuoted, SerializerOptions};
 pub fn json(object: &impl Serialize) -> serde_json::Result<String> {
     let text = serde_json::to_string_pretty(object)?;
     Ok(escape(&text, |character| {
-        let mut units = [0; 2];
-        let units = character.encode_utf16(&mut units).iter();
-        let units: Vec<_> = units.map(|unit| format!("\\u{unit:04x}")).collect();
-        units.concat()
+        let mut buffer = [0; 2];
+        let escapes: Vec<_> = character
+            .encode_utf16(&mut buffer)
+            .iter()
+            .map(|unit| format!("\\u{unit:04x}"))
+            .collect();
+        escapes.concat()
     }))
 }
 
 /// Returns a YAML document.
 pub fn yaml(object: &impl Serialize, options: SerializerOptions) -> anyhow::Result<String> {
     let text = serde_saphyr::to_string_with_options(object, options.clone())?;
-    // A `Value` would lose the order of the fields.
+    // Usually nothing needs an escape. Return the direct output then, because the conversion to a
+    // `Value` below loses the order of the fields.
     if !text.contains(needs_escape) {
         return Ok(text);
     }
@@ -35,6 +41,7 @@ fn needs_escape(character: char) -> bool {
     character != '\n' && is_hidden(character)
 }
 
+/// Replaces each hidden character with the escape that `write` returns for it.
 fn escape(text: &str, write: impl Fn(char) -> String) -> String {
     let mut escaped = String::with_capacity(text.len());
     for character in text.chars() {
@@ -47,7 +54,8 @@ fn escape(text: &str, write: impl Fn(char) -> String) -> String {
     escaped
 }
 
-/// A value whose texts with hidden characters are in double quotes, the only style of YAML that has escapes.
+/// Serializes a value with double quotes around each string that has hidden characters. In YAML,
+/// only double-quoted strings can contain escapes.
 struct Quoted<'a>(&'a Value);
 
 impl Serialize for Quoted<'_> {

@@ -1,4 +1,4 @@
-//! Reads the files that a user names.
+//! Reads the input files that a user names, with a limit on their size.
 
 use anyhow::Context as _;
 use ichor_certs::file;
@@ -6,18 +6,19 @@ use std::fs::File;
 use std::io::{self, Read};
 use std::path::Path;
 
-/// Reads a file, or standard input for "-". `content` names what it contains, for errors.
+/// Reads a text file, or standard input if the path is "-". `content` describes the file in error
+/// messages.
 pub fn input(path: &Path, content: &str) -> anyhow::Result<String> {
-    let text = input_bytes(path).and_then(|it| text(&it));
+    let text = input_bytes(path).and_then(|bytes| decode(&bytes));
     text.with_context(|| format!("reading the {content} from {}", name(path)))
 }
 
 /// Reads a file, or standard input for "-", without decoding it.
 pub fn input_bytes(path: &Path) -> io::Result<Vec<u8>> {
     if is_standard_input(path) {
-        return bytes(io::stdin());
+        return read_limited(io::stdin());
     }
-    bytes(File::open(path)?)
+    read_limited(File::open(path)?)
 }
 
 /// Returns the name of an input, for messages.
@@ -33,20 +34,21 @@ pub fn is_standard_input(path: &Path) -> bool {
     path == Path::new("-")
 }
 
-/// Reads a YAML file as [`file::read`] does.
+/// Reads a YAML file and decodes it with [`file::read`], which refuses a file that is too large,
+/// encrypted, or damaged by pasting.
 pub fn read(path: &Path) -> io::Result<String> {
-    text(&bytes(File::open(path)?)?)
+    decode(&read_limited(File::open(path)?)?)
 }
 
-fn bytes(source: impl Read) -> io::Result<Vec<u8>> {
+fn read_limited(source: impl Read) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
-    // One more byte shows that the file is too large.
+    // Read one byte beyond the limit, so that the decoder can tell that the file is too large.
     let mut limited = source.take(file::MAX_BYTES as u64 + 1);
     limited.read_to_end(&mut bytes)?;
     Ok(bytes)
 }
 
-fn text(bytes: &[u8]) -> io::Result<String> {
+fn decode(bytes: &[u8]) -> io::Result<String> {
     let mut text = file::read(bytes).map_err(io::Error::other)?;
     Ok(std::mem::take(&mut text))
 }

@@ -4,26 +4,34 @@ use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use tokio::net::{TcpListener, TcpSocket};
 
-/// The kernel drops connections that exceed the backlog, and their clients retry after 1 and 3 s. A long backlog keeps the probes working
-/// during a flood of connections.
+/// Length of the queue of connections that wait to be accepted. The kernel drops connections beyond
+/// it, and their clients retry only after 1 and 3 seconds. A long queue keeps the kubelet's probes
+/// working during a flood of connections.
 const BACKLOG: u32 = 4096;
 
-/// Listens on an address. `[::]` stands for all addresses, also on a kernel without IPv6 (`ipv6.disable=1`).
+/// Listens on an address. `[::]` means all addresses, and falls back to `0.0.0.0` on a kernel
+/// without IPv6 (`ipv6.disable=1`).
 pub fn listen(address: SocketAddr) -> io::Result<TcpListener> {
     listen_with(address, TcpSocket::new_v6)
 }
 
+/// Like [`listen`], but creates IPv6 sockets with `new_v6`, so that a test can simulate a kernel
+/// without IPv6.
 fn listen_with(
     mut address: SocketAddr,
     new_v6: fn() -> io::Result<TcpSocket>,
 ) -> io::Result<TcpListener> {
-    let socket = match address.is_ipv6().then(new_v6) {
-        None => TcpSocket::new_v4()?,
-        Some(Err(_)) if address.ip().is_unspecified() => {
-            address.set_ip(Ipv4Addr::UNSPECIFIED.into());
-            TcpSocket::new_v4()?
+    let socket = if address.is_ipv4() {
+        TcpSocket::new_v4()?
+    } else {
+        match new_v6() {
+            Ok(socket) => socket,
+            Err(_) if address.ip().is_unspecified() => {
+                address.set_ip(Ipv4Addr::UNSPECIFIED.into());
+                TcpSocket::new_v4()?
+            }
+            Err(error) => return Err(error),
         }
-        Some(socket) => socket?,
     };
     socket.set_reuseaddr(true)?;
     socket.bind(address)?;

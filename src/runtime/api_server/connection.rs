@@ -1,7 +1,10 @@
-//! The controller's connections to its API server [notice-dead-api-servers].
+//! Builds the controller's connections to its API server so that a dead server is noticed within
+//! seconds [notice-dead-api-servers].
 //!
-//! The Service `kubernetes` leads each new connection to a random API server, and keeps a dead one in its list for half a minute. A machine that
-//! has lost its power closes nothing, so without probes, a watch on it would look like one on a quiet cluster.
+//! The Service `kubernetes` sends each new connection to a random API server, and keeps a dead
+//! server among its endpoints for half a minute. A machine that loses power does not close its
+//! connections. Without TCP keepalive probes, a watch on that machine would look like a watch on a
+//! quiet cluster.
 
 use http::{Request, Response, Uri};
 use http_body_util::BodyExt as _;
@@ -19,13 +22,16 @@ use tower::retry::RetryLayer;
 use tower::util::BoxService;
 use tower::{BoxError, ServiceBuilder, ServiceExt as _};
 
-/// Time without a packet after which the kernel sends a probe each second. The peer's kernel answers, however busy the API server is.
+/// Idle time after which the kernel sends a keepalive probe every second. The peer's kernel
+/// responds to the probes, no matter how busy the API server is.
 const IDLE: Duration = Duration::from_secs(2);
-/// Number of probes without an answer that end a connection.
+/// Number of unanswered probes after which a connection is closed.
 const PROBES: u32 = 3;
-/// Time limits of the first attempts to connect, in milliseconds. A repeated SYN would go to the same API server, and a new connection may not.
+/// Time limits of the first attempts to connect, in milliseconds. They are short because a
+/// retransmitted SYN goes to the same dead API server, while a new connection may reach another
+/// server.
 const QUICK_ATTEMPTS: [u64; 7] = [250, 250, 250, 250, 500, 500, 1000];
-/// Time limit of the last attempt, for a slow network.
+/// Time limit of the last attempt to connect. It is long enough for a slow network.
 const LAST_ATTEMPT: Duration = Duration::from_secs(5);
 
 pub(super) type Service = BoxService<Request<Body>, Response<Box<DynBody>>, BoxError>;
@@ -33,16 +39,18 @@ pub(super) type Service = BoxService<Request<Body>, Response<Box<DynBody>>, BoxE
 /// How a client connects.
 #[derive(Clone, Copy, Debug)]
 pub enum Connections {
-    /// As kubectl does. A laptop may lose its network for some seconds.
+    /// Connects like kubectl, without probes. This suits a laptop, which may lose its network for
+    /// some seconds.
     Patient,
-    /// It notices a dead API server within seconds.
+    /// Probes its connections, and notices a dead API server within seconds.
     Probed,
-    /// The same, with a new connection for each request.
+    /// Like `Probed`, but opens a new connection for each request.
     Fresh,
 }
 
 impl Connections {
-    /// Starts to build a client. Behind a proxy, probes would only reach the proxy.
+    /// Returns a builder for a client with this kind of connections. Behind a proxy, no probes are
+    /// used, because they would only reach the proxy.
     pub(super) fn builder(self, config: Config) -> kube::Result<ClientBuilder<Service>> {
         match (self, &config.proxy_url) {
             (Self::Patient, _) | (_, Some(_)) => ClientBuilder::try_from(config),
@@ -52,26 +60,29 @@ impl Connections {
     }
 }
 
-/// Ends the connections of a connector five seconds after their peer has fallen silent. A request that is sent just before gets as long again.
+/// Makes a connector close each connection five seconds after the peer has fallen silent. A request
+/// that is sent within that time extends the wait by up to five more seconds.
 pub fn probe<R>(connector: &mut HttpConnector<R>) {
     let interval = Duration::from_secs(1);
     connector.set_keepalive(Some(IDLE));
     connector.set_keepalive_interval(Some(interval));
     connector.set_keepalive_retries(Some(PROBES));
-    // No probes are sent while data waits for its acknowledgement.
+    // The kernel sends no keepalive probes while data is unacknowledged. This timeout covers that
+    // case.
     #[cfg(target_os = "linux")]
     connector.set_tcp_user_timeout(Some(IDLE + interval * PROBES));
 }
 
-/// The client library has no setting for its sockets, so this puts its layers around another connector.
-fn probed(config: Config, idle: usize) -> kube::Result<ClientBuilder<Service>> {
+/// Returns a builder for a client with probed connections, of which at most `max_idle` stay open
+/// for reuse. kube has no socket options, so this rebuilds kube's layers around a custom connector.
+fn probed(config: Config, max_idle: usize) -> kube::Result<ClientBuilder<Service>> {
     let https = config.rustls_https_connector_with_connector(tower::service_fn(connect))?;
     let mut connector = TimeoutConnector::new(https);
     connector.set_connect_timeout(config.connect_timeout);
     connector.set_read_timeout(config.read_timeout);
     connector.set_reset_reader_on_write(true);
     let client: Client<_, Body> = Client::builder(TokioExecutor::new())
-        .pool_max_idle_per_host(idle)
+        .pool_max_idle_per_host(max_idle)
         .build(connector);
     let retry = config.default_retry.then(RetryPolicy::server_retry);
     let service = ServiceBuilder::new()
@@ -90,7 +101,8 @@ fn probed(config: Config, idle: usize) -> kube::Result<ClientBuilder<Service>> {
     ))
 }
 
-/// Connects, and tries again after a refusal or a silence. Nothing was sent yet, so this is safe for writes, too.
+/// Opens a TCP connection, and retries after a refusal or a timeout. No request has been sent at
+/// this point, so the retries are safe for writes too.
 async fn connect(uri: Uri) -> Result<TokioIo<TcpStream>, BoxError> {
     let attempt = |limit| {
         let mut connector = HttpConnector::new();

@@ -1,5 +1,7 @@
-//! Reads and merges kubeconfigs by the rules of kubectl (`clientcmd` of client-go). The client library is stricter: it requires every entry
-//! to be complete, and takes an empty text for a value. So it gets only the entries that are used.
+//! Reads and merges kubeconfigs by the rules of kubectl (`clientcmd` of client-go).
+//!
+//! kube is stricter than kubectl: it requires every entry to be complete, and treats an empty
+//! string as a value. So kube gets only the entries that the selected context uses.
 
 use crate::runtime::file;
 use anyhow::{Context as _, anyhow};
@@ -10,13 +12,13 @@ use std::path::{Path, PathBuf};
 
 /// The remedy for a missing kubeconfig.
 pub(super) const CHOOSE: &str = "Choose a file with --kubeconfig FILE or in KUBECONFIG";
-/// The fields that are booleans. All other values are texts.
+/// The fields that are booleans. All other scalar values are strings.
 const FLAGS: [&str; 3] = [
     "insecure-skip-tls-verify",
     "disable-compression",
     "provideClusterInfo",
 ];
-/// The fields that are paths, relative to their file.
+/// The fields that are paths. A relative path starts at the folder of its kubeconfig.
 const PATHS: [&str; 4] = [
     "certificate-authority",
     "client-certificate",
@@ -24,24 +26,25 @@ const PATHS: [&str; 4] = [
     "tokenFile",
 ];
 
-/// The documents of a list of kubeconfigs. The first one that has an entry or a current context wins.
+/// The YAML documents of a list of kubeconfigs. If several documents define the same entry or the
+/// current context, the first document wins.
 pub(super) struct Kubeconfigs(Vec<Value>);
 
 impl Kubeconfigs {
-    /// Reads the files. Missing ones are skipped, but if all are missing, the error names the first one.
+    /// Reads the files, and skips those that are missing. If all files are missing, the error names
+    /// the first file.
     pub(super) fn read(files: &[PathBuf]) -> anyhow::Result<Self> {
         let mut documents = Vec::new();
-        let has_one = !files.iter().all(|file| is_missing(file));
-        for file in files.iter().filter(|file| !(has_one && is_missing(file))) {
+        let all_missing = files.iter().all(|file| is_missing(file));
+        for file in files.iter().filter(|file| all_missing || !is_missing(file)) {
             let name = file.display();
             let text = file::read(file).map_err(|cause| {
                 anyhow!("the kubeconfig {name} cannot be read: {cause}. {CHOOSE}")
             })?;
-            let parsed = parse(&text, file.parent().unwrap_or(file));
-            let parsed = parsed.map_err(|place| {
+            let parsed = parse(&text, file.parent().unwrap_or(file)).map_err(|place| {
                 anyhow!("the kubeconfig {name} is not valid YAML, or not a kubeconfig{place}")
-            });
-            for mut document in parsed? {
+            })?;
+            for mut document in parsed {
                 note_origin(&mut document, file);
                 documents.push(document);
             }
@@ -49,20 +52,29 @@ impl Kubeconfigs {
         Ok(Self(documents))
     }
 
-    /// Returns a kubeconfig with only the named context, or the current one. The text of an error follows the name of the kubeconfig.
+    /// Returns a kubeconfig that has only the named context, or the current context if no name is
+    /// given. An error message is worded to follow the kubeconfig's name, as in "FILE has no
+    /// context".
     pub(super) fn select(&self, context: Option<&str>) -> anyhow::Result<Kubeconfig> {
-        let current = || self.0.iter().find_map(|it| it["current-context"].as_str());
-        let name = context.filter(|name| !name.is_empty()).or_else(current);
-        let name =
-            name.context("has no current context: choose one (kubectl config use-context NAME)")?;
-        let context = self.entry("context", name);
-        let context = context.with_context(|| format!("has no context \"{name}\""))?;
+        let current = || {
+            self.0
+                .iter()
+                .find_map(|document| document["current-context"].as_str())
+        };
+        let name = context
+            .filter(|name| !name.is_empty())
+            .or_else(current)
+            .context("has no current context: choose one (kubectl config use-context NAME)")?;
+        let context = self
+            .entry("context", name)
+            .with_context(|| format!("has no context \"{name}\""))?;
         let named = |kind| self.entry(kind, context[kind].as_str().unwrap_or_default());
         let mut cluster = named("cluster").unwrap_or_default();
-        let server = cluster["server"].as_str();
-        let server = server
+        let server = cluster["server"]
+            .as_str()
             .with_context(|| format!("has no cluster with a server for context \"{name}\""))?;
         let mut user = named("user").unwrap_or_default();
+        // Like kubectl, give a server without a scheme `https` only if there are TLS settings.
         if !server.contains("://") {
             let has = |entry: &Value, field: &str| {
                 entry
@@ -79,7 +91,7 @@ impl Kubeconfigs {
         // Without TLS, kubectl sends no credentials.
         if cluster["server"]
             .as_str()
-            .is_some_and(|it| it.starts_with("http://"))
+            .is_some_and(|server| server.starts_with("http://"))
         {
             user = Value::Null;
         }
@@ -89,7 +101,7 @@ impl Kubeconfigs {
             "clusters": [{"name": name, "cluster": cluster}],
             "users": [{"name": name, "user": user}],
         });
-        // The cause may quote a secret.
+        // Name only the invalid field, because the error of the deserializer may quote a secret.
         serde_path_to_error::deserialize(selected).map_err(|error| {
             let path = error.path().to_string();
             let field = path
@@ -101,17 +113,19 @@ impl Kubeconfigs {
 
     /// Returns the cluster, context or user with this name.
     pub(super) fn entry(&self, kind: &str, name: &str) -> Option<Value> {
-        let lists = self
+        let found = self
             .0
             .iter()
-            .filter_map(|it| it[format!("{kind}s")].as_array());
-        let mut entries = lists.flatten();
-        let found = entries.find(|it| it["name"].as_str().unwrap_or_default() == name)?;
+            .filter_map(|document| document[format!("{kind}s")].as_array())
+            .flatten()
+            .find(|entry| entry["name"].as_str().unwrap_or_default() == name)?;
         Some(found[kind].clone())
     }
 }
 
-/// Notes in the OIDC settings of a kubeconfig where they are stored. A pipe cannot be read again.
+/// Adds the file and the user name to each user's OIDC settings, so that renewed tokens can be
+/// written back. This is skipped if the kubeconfig is not a regular file, because a pipe cannot be
+/// read again.
 fn note_origin(kubeconfig: &mut Value, file: &Path) {
     let users = kubeconfig.get_mut("users").and_then(Value::as_array_mut);
     for user in users.into_iter().flatten() {
@@ -129,7 +143,8 @@ fn is_missing(file: &Path) -> bool {
     matches!(file.try_exists(), Ok(false))
 }
 
-/// Parses the documents of a file in `folder`. The error is only the place, because the parser quotes lines with keys and tokens.
+/// Parses the YAML documents of a kubeconfig that is in `folder`. The error has only the line
+/// number, because the parser's message quotes lines that may contain keys and tokens.
 fn parse(text: &str, folder: &Path) -> Result<Vec<Value>, String> {
     let options = serde_saphyr::options! {
         duplicate_keys: DuplicateKeyPolicy::LastWins,
@@ -137,31 +152,42 @@ fn parse(text: &str, folder: &Path) -> Result<Vec<Value>, String> {
         leading_zero_numbers_as_strings: true,
         underscored_numbers_as_strings: true,
     };
-    let documents = serde_saphyr::from_multiple_with_options(text, options);
-    let documents: Vec<Map<String, Value>> = documents.map_err(|error| {
+    let parsed = serde_saphyr::from_multiple_with_options(text, options);
+    let documents: Vec<Map<String, Value>> = parsed.map_err(|error| {
         let place = error.location().map(|at| format!(" (line {})", at.line()));
         place.unwrap_or_default()
     })?;
-    let documents = documents.into_iter();
-    Ok(documents.map(|it| tidy("", it.into(), folder)).collect())
+    Ok(documents
+        .into_iter()
+        .map(|document| normalize("", document.into(), folder))
+        .collect())
 }
 
-/// Converts the value of a field into the form that the client library expects.
-fn tidy(field: &str, value: Value, folder: &Path) -> Value {
-    // An empty variable of a plugin is still set.
+/// Converts the value of a field, recursively, into the form that kube expects. Empty fields are
+/// dropped, booleans are parsed, and relative paths are resolved against `folder`.
+fn normalize(field: &str, value: Value, folder: &Path) -> Value {
+    // An empty string counts as unset, except as the `value` of a plugin's environment variable.
     let is_set =
         |(field, value): &(String, Value)| !value.is_null() && (value != "" || field == "value");
     let text = match value {
-        // A plugin gets these as they are.
+        // Extensions are passed to a credential plugin unchanged. Only incomplete ones are dropped.
         Value::Array(items) if field == "extensions" => {
-            let is_whole = |it: &Value| it["name"].is_string() && it.get("extension").is_some();
+            let is_whole = |extension: &Value| {
+                extension["name"].is_string() && extension.get("extension").is_some()
+            };
             return items.into_iter().filter(is_whole).collect();
         }
-        Value::Array(items) => return items.into_iter().map(|it| tidy("", it, folder)).collect(),
+        Value::Array(items) => {
+            return items
+                .into_iter()
+                .map(|element| normalize("", element, folder))
+                .collect();
+        }
         Value::Object(fields) => {
-            let fields = fields.into_iter().filter(is_set);
             return fields
-                .map(|(name, it)| (name.clone(), tidy(&name, it, folder)))
+                .into_iter()
+                .filter(is_set)
+                .map(|(name, value)| (name.clone(), normalize(&name, value, folder)))
                 .collect();
         }
         Value::Null => String::new(),
@@ -174,7 +200,7 @@ fn tidy(field: &str, value: Value, folder: &Path) -> Value {
             "false" | "no" | "n" | "off" => false.into(),
             _ => text.into(),
         }
-    } else if PATHS.contains(&field) || field == "command" && text.contains('/') {
+    } else if PATHS.contains(&field) || (field == "command" && text.contains('/')) {
         folder.join(text).to_string_lossy().into()
     } else if field.ends_with("-data") || field == "token" {
         text.split_whitespace().collect::<String>().into()

@@ -1,5 +1,8 @@
-//! Gets the credentials of a client from a plugin, an OIDC issuer or a token file, and renews them like kubectl: when they expire, and when the API server
-//! rejects them. The client library would run a plugin three times, keep its certificate forever, and send the line break of a token file.
+//! Gets a client's credentials from a credential plugin, an OIDC issuer or a token file. Like
+//! kubectl, it renews them when they expire and when the API server rejects them.
+//!
+//! kube's own login is not used, because it runs a plugin three times, never renews the plugin's
+//! certificate, and sends the trailing line break of a token file.
 
 use super::connection::{Connections, Service};
 use super::oidc;
@@ -23,25 +26,26 @@ use tower::util::BoxService;
 /// A token file is read again after this time.
 const REREAD: SignedDuration = SignedDuration::from_mins(1);
 
-/// The start of an error about an OIDC token.
+/// The start of the error message for an OIDC token that could not be renewed.
 pub(super) const NOT_RENEWED: &str = "the OIDC token of the kubeconfig could not be renewed";
 
-/// Starts to build a client. A plugin runs now and not during the first request, because a login may take longer than a request may.
+/// Returns a builder for a client that connects like kubectl. A credential plugin runs now instead
+/// of during the first request, because a login may take longer than a request's time limit.
 pub fn builder(config: Config) -> kube::Result<ClientBuilder<Service>> {
     builder_with(config, Connections::Patient)
 }
 
-/// Does the same with other connections.
+/// Like [`builder`], but with the given kind of connections.
 pub fn builder_with(
     mut config: Config,
     connections: Connections,
 ) -> kube::Result<ClientBuilder<Service>> {
-    // Only the service account of a Pod has this file. The client library renews its token.
-    let is_kubeconfig = config.root_cert_file.is_none();
-    let Some(source) = is_kubeconfig
-        .then(|| Source::take(&mut config.auth_info))
-        .flatten()
-    else {
+    // Only the in-cluster configuration of a Pod has `root_cert_file`. kube renews the token of a
+    // service account by itself.
+    if config.root_cert_file.is_some() {
+        return connections.builder(config);
+    }
+    let Some(source) = Source::take(&mut config.auth_info) else {
         return connections.builder(config);
     };
     let namespace = config.default_namespace.clone();
@@ -55,7 +59,8 @@ pub fn builder_with(
     Ok(ClientBuilder::new(BoxService::new(service), namespace))
 }
 
-/// A client that is replaced together with its credentials, because a certificate belongs to its connections.
+/// Sends requests with credentials that can be renewed. A renewal replaces the whole client,
+/// because open connections would keep using the old client certificate.
 struct Session {
     source: Source,
     connections: Connections,
@@ -64,24 +69,30 @@ struct Session {
 }
 
 impl Session {
+    /// Sends a request. If the API server rejects the credentials, logs in again and retries once.
     async fn send(
         self: Arc<Self>,
         request: Request<Body>,
     ) -> Result<Response<Box<DynBody>>, BoxError> {
         let (head, body) = request.into_parts();
-        let again = body
+        let retry = body
             .try_clone()
-            .map(|it| Request::from_parts(head.clone(), it));
+            .map(|body| Request::from_parts(head.clone(), body));
         let client = Arc::clone(&self).client(None).await?;
         let mut response = client.send(Request::from_parts(head, body)).await?;
-        // The API server has not processed a request that it did not authenticate.
-        if let Some(again) = again.filter(|_| response.status() == StatusCode::UNAUTHORIZED) {
-            response = self.client(Some(client)).await?.send(again).await?;
+        // The retry is safe for writes too, because the API server does not process a request that
+        // it could not authenticate.
+        if let Some(retry) = retry
+            && response.status() == StatusCode::UNAUTHORIZED
+        {
+            response = self.client(Some(client)).await?.send(retry).await?;
         }
         Ok(response.map(|body| Box::new(body.map_err(BoxError::from)) as Box<DynBody>))
     }
 
-    /// Returns a client whose credentials are neither expired nor those of `rejected`. A login continues if its request is cancelled.
+    /// Returns the current client. Logs in again first if its credentials have expired, or if it is
+    /// the client that was `rejected`. The login runs on a blocking thread, and continues even if
+    /// the request is cancelled.
     async fn client(
         self: Arc<Self>,
         rejected: Option<Arc<Client>>,
@@ -89,7 +100,7 @@ impl Session {
         let current = tokio::task::spawn_blocking(move || {
             let mut client = self.client.lock().unwrap_or_else(PoisonError::into_inner);
             let is_expired = client.valid_until().is_some_and(|end| end <= clock::now());
-            if is_expired || rejected.is_some_and(|it| Arc::ptr_eq(&it, &client)) {
+            if is_expired || rejected.is_some_and(|rejected| Arc::ptr_eq(&rejected, &client)) {
                 let renewed = self.source.log_in(&self.config, self.connections);
                 *client = Arc::new(renewed.map_err(|error| match error {
                     kube::Error::Auth(auth) => BoxError::from(auth),
@@ -102,13 +113,14 @@ impl Session {
     }
 }
 
+/// Where renewable credentials come from.
 enum Source {
     Plugin(Box<ExecConfig>),
     Oidc(Value),
     TokenFile(PathBuf),
 }
 
-/// The status of an ExecCredential.
+/// The result of a login, in the form of the `status` of an ExecCredential.
 #[derive(Default, Deserialize)]
 #[serde(rename_all = "camelCase")]
 struct Credentials {
@@ -119,9 +131,14 @@ struct Credentials {
 }
 
 impl Source {
-    /// Removes the source from a user. As in kubectl, a token file comes before a token, and a plugin after everything else.
+    /// Takes the source of credentials out of a kubeconfig user, so that kube does not use it too.
+    /// As in kubectl, a token file takes precedence over a token, and a plugin is used only if
+    /// there are no other credentials.
     fn take(user: &mut AuthInfo) -> Option<Self> {
-        if let Some(provider) = user.auth_provider.take_if(|it| it.name == "oidc") {
+        if let Some(provider) = user
+            .auth_provider
+            .take_if(|provider| provider.name == "oidc")
+        {
             return Some(Self::Oidc(json!(provider.config)));
         }
         let plugin = user.exec.take();
@@ -134,26 +151,28 @@ impl Source {
             &user.client_certificate,
             &user.client_certificate_data,
         ];
-        let has_other = user.token.is_some() || others.iter().any(|it| it.is_some());
-        plugin
-            .filter(|_| !has_other)
-            .map(Box::new)
-            .map(Self::Plugin)
+        let has_other =
+            user.token.is_some() || others.iter().any(|credential| credential.is_some());
+        if has_other {
+            return None;
+        }
+        plugin.map(Box::new).map(Self::Plugin)
     }
 
+    /// Gets new credentials, and builds a client that uses them.
     fn log_in(&self, config: &Config, connections: Connections) -> kube::Result<Client> {
         let credentials = self.credentials().map_err(kube::Error::Auth)?;
-        let given = |text: Option<String>| text.filter(|text| !text.is_empty());
+        let non_empty = |text: Option<String>| text.filter(|text| !text.is_empty());
         let mut config = config.clone();
         let user = &mut config.auth_info;
-        if let Some(token) = given(credentials.token) {
-            // The client library panics otherwise.
+        if let Some(token) = non_empty(credentials.token) {
+            // Check the token first, because kube panics if it is not a valid header value.
             let header = HeaderValue::from_str(&token).map_err(AuthError::InvalidBearerToken);
             header.map_err(kube::Error::Auth)?;
             user.token = Some(token.into());
         }
         if let Some((certificate, key)) =
-            given(credentials.client_certificate_data).zip(credentials.client_key_data)
+            non_empty(credentials.client_certificate_data).zip(credentials.client_key_data)
         {
             user.client_certificate_data = Some(BASE64_STANDARD.encode(certificate));
             user.client_key_data = Some(BASE64_STANDARD.encode(key).into());
@@ -166,7 +185,7 @@ impl Source {
 
     fn credentials(&self) -> Result<Credentials, AuthError> {
         match self {
-            Self::Plugin(plugin) => run(plugin),
+            Self::Plugin(plugin) => run_plugin(plugin),
             Self::Oidc(settings) => {
                 let failed =
                     |cause| AuthError::AuthExec(format!("{NOT_RENEWED}: {cause:#}. Log in again"));
@@ -190,14 +209,16 @@ impl Source {
     }
 }
 
-/// Runs a plugin. The errors contain none of its standard output, which may be a token [never-show-secrets].
-fn run(plugin: &ExecConfig) -> Result<Credentials, AuthError> {
+/// Runs a credential plugin. Errors never contain the plugin's standard output, which may be a
+/// token [never-show-secrets].
+fn run_plugin(plugin: &ExecConfig) -> Result<Credentials, AuthError> {
     #[derive(Deserialize)]
     struct ExecCredential {
         status: Credentials,
     }
     let program = plugin.command.as_ref().ok_or(AuthError::MissingCommand)?;
-    // A pipe belongs to the command: it may contain a file or an answer.
+    // By default, the plugin gets standard input only if that is a terminal. Piped input is meant
+    // for the `ichor` command, and may hold a file or the answer to a prompt.
     let interactive = match plugin.interactive_mode {
         Some(ExecInteractiveMode::Never) => false,
         Some(ExecInteractiveMode::Always) => true,
@@ -208,29 +229,34 @@ fn run(plugin: &ExecConfig) -> Result<Credentials, AuthError> {
         spec["cluster"] = json!(cluster);
     }
     let info = json!({"apiVersion": plugin.api_version, "kind": "ExecCredential", "spec": spec});
-    let variables = plugin.env.iter().flatten();
-    let mut out =
-        Command::new(program)
-            .args(plugin.args.iter().flatten())
-            .envs(variables.filter_map(|it| {
-                Some((it.get("name")?, it.get("value").map_or("", String::as_str)))
-            }))
-            .env("KUBERNETES_EXEC_INFO", info.to_string())
-            .stdin(if interactive {
-                Stdio::inherit()
-            } else {
-                Stdio::null()
-            })
-            .stderr(Stdio::inherit())
-            .output()
-            .map_err(AuthError::AuthExecStart)?;
-    let printed = std::mem::take(&mut out.stdout);
-    if !out.status.success() {
-        let (cmd, out) = (program.clone(), Box::new(out));
-        return Err(AuthError::AuthExecRun { cmd, out });
+    let variables = plugin.env.iter().flatten().filter_map(|variable| {
+        let name = variable.get("name")?;
+        let value = variable.get("value").map_or("", String::as_str);
+        Some((name, value))
+    });
+    let stdin = if interactive {
+        Stdio::inherit()
+    } else {
+        Stdio::null()
+    };
+    let mut output = Command::new(program)
+        .args(plugin.args.iter().flatten())
+        .envs(variables)
+        .env("KUBERNETES_EXEC_INFO", info.to_string())
+        .stdin(stdin)
+        .stderr(Stdio::inherit())
+        .output()
+        .map_err(AuthError::AuthExecStart)?;
+    let printed = std::mem::take(&mut output.stdout);
+    if !output.status.success() {
+        return Err(AuthError::AuthExecRun {
+            cmd: program.clone(),
+            out: Box::new(output),
+        });
     }
     let parsed: Option<ExecCredential> = serde_saphyr::from_slice(&printed).ok();
-    let status = parsed.map(|it| it.status);
-    let status = status.filter(|it| it.token.is_some() || it.client_key_data.is_some());
-    status.ok_or(AuthError::ExecPluginFailed)
+    parsed
+        .map(|credential| credential.status)
+        .filter(|status| status.token.is_some() || status.client_key_data.is_some())
+        .ok_or(AuthError::ExecPluginFailed)
 }

@@ -1,10 +1,13 @@
-//! Renews the token of `auth-provider: oidc`, and stores it in the kubeconfig like kubectl. The client library keeps a new refresh token
-//! only in memory, which ends the user's login if the issuer accepts each of them once.
+//! Renews the token of a kubeconfig user with `auth-provider: oidc`, and writes the new tokens back
+//! to the kubeconfig as kubectl does.
+//!
+//! kube keeps a new refresh token only in memory. If the issuer accepts each refresh token only
+//! once, that would log the user out.
 
 use super::kubeconfig::Kubeconfigs;
 use super::proxy;
 use crate::runtime::{clock, file};
-use anyhow::{Context as _, anyhow, ensure};
+use anyhow::{Context as _, anyhow, bail, ensure};
 use base64::prelude::{BASE64_STANDARD, BASE64_URL_SAFE_NO_PAD, Engine as _};
 use http::header::{AUTHORIZATION, CONTENT_TYPE};
 use http::{Request, Uri};
@@ -18,14 +21,16 @@ use std::time::Duration;
 /// Time limit for the requests to the issuer.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Returns a valid token and its expiry. The errors contain nothing that the issuer sent [never-show-secrets].
+/// Returns a valid ID token and its expiry, and renews the token if necessary. Errors contain
+/// nothing that the issuer sent [never-show-secrets].
 pub(super) fn token(settings: &Value) -> anyhow::Result<(String, Option<Timestamp>)> {
     static RENEWAL: Mutex<()> = Mutex::new(());
-    let _only = RENEWAL.lock().unwrap_or_else(PoisonError::into_inner);
-    // Another client or program may have renewed the tokens.
+    let _one_at_a_time = RENEWAL.lock().unwrap_or_else(PoisonError::into_inner);
+    // Read the kubeconfig again, because another client or program may have renewed the tokens.
     let origin = settings["origin-file"].as_str().map(Path::new);
-    let stored = origin.and_then(|file| Kubeconfigs::read(&[file.to_owned()]).ok());
-    let stored = stored.and_then(|it| it.entry("user", text(settings, "origin-user")));
+    let stored = origin
+        .and_then(|file| Kubeconfigs::read(&[file.to_owned()]).ok())
+        .and_then(|kubeconfigs| kubeconfigs.entry("user", text(settings, "origin-user")));
     let settings = stored
         .as_ref()
         .map_or(settings, |user| &user["auth-provider"]["config"]);
@@ -33,22 +38,17 @@ pub(super) fn token(settings: &Value) -> anyhow::Result<(String, Option<Timestam
     if !old.is_empty() && expiry(old).is_none_or(|end| end > clock::now()) {
         return Ok((old.to_owned(), expiry(old)));
     }
-    // The caller may be on the only thread of its runtime.
-    let renew = || -> anyhow::Result<Value> {
-        let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let renewed = async { tokio::time::timeout(TIMEOUT, renew(settings)).await };
-        runtime.enable_all().build()?.block_on(renewed)?
-    };
-    let renewed = std::thread::scope(|scope| scope.spawn(renew).join());
-    let renewed = renewed.map_err(|_| anyhow!("its thread ended"))??;
+    let renewed = renew_blocking(settings)?;
     let new = renewed["id_token"]
         .as_str()
         .context("the issuer sent no ID token")?;
     let refresh = text(settings, "refresh-token");
     let rotated = renewed["refresh_token"]
         .as_str()
-        .filter(|it| !it.is_empty() && *it != refresh);
+        .filter(|token| !token.is_empty() && *token != refresh);
     let replacements = [(old, new), (refresh, rotated.unwrap_or(refresh))];
+    // A failed write matters only if the issuer has replaced the refresh token. Otherwise the
+    // stored refresh token still works next time.
     if let Some(Err(cause)) = origin.map(|file| store(file, &replacements)) {
         ensure!(
             rotated.is_none(),
@@ -58,10 +58,25 @@ pub(super) fn token(settings: &Value) -> anyhow::Result<(String, Option<Timestam
     Ok((new.to_owned(), expiry(new)))
 }
 
+/// Runs [`renew`] on a new thread with its own runtime. The caller may be on the only thread of its
+/// runtime, which could not drive the requests while it blocks here.
+fn renew_blocking(settings: &Value) -> anyhow::Result<Value> {
+    let run = || -> anyhow::Result<Value> {
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()?;
+        runtime.block_on(async { tokio::time::timeout(TIMEOUT, renew(settings)).await })?
+    };
+    let joined = std::thread::scope(|scope| scope.spawn(run).join());
+    joined.map_err(|_| anyhow!("its thread ended"))?
+}
+
+/// Returns a string field, or an empty string if the field is missing.
 fn text<'a>(settings: &'a Value, field: &str) -> &'a str {
     settings[field].as_str().unwrap_or_default()
 }
 
+/// Returns the `exp` claim of a JSON Web Token, without verifying the token.
 fn expiry(token: &str) -> Option<Timestamp> {
     let claims = BASE64_URL_SAFE_NO_PAD
         .decode(token.split('.').nth(1)?)
@@ -71,15 +86,13 @@ fn expiry(token: &str) -> Option<Timestamp> {
     Timestamp::UNIX_EPOCH.checked_add(end).ok()
 }
 
-/// Sends the refresh token to the issuer. Some issuers expect the client's secret in a header, and others in the form (RFC 6749, 2.3.1).
+/// Exchanges the refresh token for new tokens. The client secret is sent in a header first, and in
+/// the form if that fails, because issuers differ in which they accept (RFC 6749, 2.3.1).
 async fn renew(settings: &Value) -> anyhow::Result<Value> {
-    let [issuer, id, secret, refresh] = [
-        "idp-issuer-url",
-        "client-id",
-        "client-secret",
-        "refresh-token",
-    ]
-    .map(|it| text(settings, it));
+    let issuer = text(settings, "idp-issuer-url");
+    let id = text(settings, "client-id");
+    let secret = text(settings, "client-secret");
+    let refresh = text(settings, "refresh-token");
     ensure!(!refresh.is_empty(), "there is no refresh token");
     let discovery = format!(
         "{}/.well-known/openid-configuration",
@@ -95,29 +108,25 @@ async fn renew(settings: &Value) -> anyhow::Result<Value> {
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .body(form.finish().into_bytes())
     };
-    let escaped =
-        [id, secret].map(|it| form_urlencoded::byte_serialize(it.as_bytes()).collect::<String>());
+    let escaped = [id, secret]
+        .map(|part| form_urlencoded::byte_serialize(part.as_bytes()).collect::<String>());
     let basic = format!("Basic {}", BASE64_STANDARD.encode(escaped.join(":")));
     let mut request = post(&[])?;
     request.headers_mut().insert(AUTHORIZATION, basic.parse()?);
-    match send(settings, request).await {
-        Err(_) => {
-            send(
-                settings,
-                post(&[("client_id", id), ("client_secret", secret)])?,
-            )
-            .await
-        }
-        renewed => renewed,
+    if let Ok(renewed) = send(settings, request).await {
+        return Ok(renewed);
     }
+    let with_secret_in_form = post(&[("client_id", id), ("client_secret", secret)])?;
+    send(settings, with_secret_in_form).await
 }
 
+/// Sends a request to the issuer, and returns the JSON response. A kube client serves as the HTTPS
+/// client, configured with the issuer's CA.
 async fn send(settings: &Value, mut request: Request<Vec<u8>>) -> anyhow::Result<Value> {
     let url = request.uri().clone();
-    let host = url
-        .authority()
-        .filter(|_| url.scheme_str() == Some("https"));
-    let host = host.context("the issuer has no URL with https")?;
+    let (Some("https"), Some(host)) = (url.scheme_str(), url.authority()) else {
+        bail!("the issuer has no URL with https");
+    };
     let cluster = json!({
         "server": format!("https://{host}"),
         "certificate-authority": settings["idp-certificate-authority"],
@@ -129,7 +138,7 @@ async fn send(settings: &Value, mut request: Request<Vec<u8>>) -> anyhow::Result
     }))?;
     let mut config = Config::try_from(kubeconfig)?;
     let chosen = proxy::choose(None, &url, |name| std::env::var(name).ok());
-    config.proxy_url = chosen.map(|it| it.parse()).transpose()?;
+    config.proxy_url = chosen.map(|proxy_url| proxy_url.parse()).transpose()?;
     config.default_retry = false;
     *request.uri_mut() = url
         .path_and_query()
@@ -148,12 +157,13 @@ async fn send(settings: &Value, mut request: Request<Vec<u8>>) -> anyhow::Result
         .context("the issuer did not respond with JSON")
 }
 
-/// Replaces values in a kubeconfig. Its comments stay.
+/// Replaces each old value in a kubeconfig with its new value. The file is edited as text, so that
+/// its comments are kept.
 fn store(path: &Path, replacements: &[(&str, &str)]) -> std::io::Result<()> {
-    let is_end = |it: char| it.is_whitespace() || "\"',}".contains(it);
+    let is_delimiter = |character: char| character.is_whitespace() || "\"',}".contains(character);
     let mut text = String::new();
-    for word in file::read(path)?.split_inclusive(is_end) {
-        let value = word.trim_end_matches(is_end);
+    for word in file::read(path)?.split_inclusive(is_delimiter) {
+        let value = word.trim_end_matches(is_delimiter);
         let found = replacements
             .iter()
             .find(|(old, _)| *old == value && !old.is_empty());

@@ -1,4 +1,5 @@
-//! Repeats the reads of the webhook on another connection. Admission has three seconds, which is less than it takes to notice a dead one.
+//! Repeats a slow or failed read of the webhook on a new connection. Admission has only three
+//! seconds, which is less than it takes to notice a dead connection [notice-dead-api-servers].
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -10,14 +11,17 @@ use std::time::Duration;
 use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
-/// Time without a response after which a read is sent again. The earlier request may still be answered first.
+/// Time without a response after which a read is sent again. The earlier request keeps running, and
+/// the first usable response wins.
 const PATIENCE: Duration = Duration::from_millis(750);
 /// Maximum number of repetitions of a read.
 const REPETITIONS: usize = 3;
-/// Maximum number of reads that are being repeated. An API server that is only overloaded must not get every request four times.
+/// Maximum number of reads that are repeated at the same time. Without this limit, an overloaded
+/// API server would get every request four times.
 const AT_ONCE: usize = 16;
 
-/// Returns a client that sends with `usual`, and repeats with `fresh`. Use it only for requests that change nothing.
+/// Returns a client that sends each request with `usual`, and repeats it with `fresh`. Use it only
+/// for requests that change nothing.
 pub fn repeating(usual: Client, fresh: Client) -> Client {
     let namespace = usual.default_namespace().to_owned();
     let reader = Arc::new(Reader {
@@ -46,8 +50,10 @@ impl Reader {
         let mut repetitions = 0;
         loop {
             let ended = timeout(PATIENCE, running.select_next_some()).await;
+            // `failure` is `None` if no request has ended in time.
             let failure = match ended {
-                // The server is overloaded, or its cache is starting. A repetition at once would get the same response.
+                // The API server is overloaded, or its cache is still starting. Wait before the
+                // next attempt, because an immediate one would get the same response.
                 Ok(Ok(response)) if response.status() == StatusCode::TOO_MANY_REQUESTS => {
                     if !running.is_empty() {
                         continue;
@@ -65,7 +71,9 @@ impl Reader {
             if slot.is_some() && repetitions < REPETITIONS {
                 repetitions += 1;
                 running.push(self.fresh.send(copy()));
-            } else if let Some(failure) = failure.filter(|_| running.is_empty()) {
+            } else if let Some(failure) = failure
+                && running.is_empty()
+            {
                 return failure;
             }
         }

@@ -1,5 +1,5 @@
-//! Reads the warnings of admission. The API server sends them in `Warning` headers (RFC 7234 section 5.5), which the client library does not
-//! show.
+//! Extracts admission warnings from a response of the API server. They arrive in `Warning` headers
+//! (RFC 7234 section 5.5), which kube does not expose.
 
 use http::HeaderMap;
 use http::header::WARNING;
@@ -7,8 +7,9 @@ use ichor_crds::text::escape;
 
 /// Returns the texts of the `Warning` headers, which have the form `299 - "text"`.
 pub fn warnings(headers: &HeaderMap) -> Vec<String> {
-    let values = headers.get_all(WARNING).into_iter();
-    values
+    headers
+        .get_all(WARNING)
+        .into_iter()
         .filter_map(|value| value.to_str().ok())
         .filter_map(|value| value.strip_prefix("299 "))
         .filter_map(|value| value.split_once(" \""))
