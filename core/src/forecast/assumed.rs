@@ -1,6 +1,8 @@
-//! The statuses that objects have while their machines are healthy and up to date.
+//! Builds the statuses that a forecast assumes: those of a cluster whose machines are healthy and
+//! up to date.
 
 use super::Side;
+use crate::MachineExt as _;
 use crate::cluster::vip;
 use crate::config::image::{Installer, Origin, Source, update_record};
 use crate::config::install_settings::InstallSettings;
@@ -8,24 +10,28 @@ use crate::git::pruned;
 use crate::talos::membership::node_of;
 use ichor_crds::conditions::{NEEDS_REBOOT, READY, machine::CONVERGED};
 use ichor_crds::{
-    BootImage, EndpointVip, MachineRole, TalosCluster, TalosClusterSpec, TalosMachine,
-    TalosMachineStatus, condition,
+    BootImage, EndpointVip, TalosCluster, TalosClusterSpec, TalosMachine, TalosMachineStatus,
+    condition,
 };
 use ichor_machineconfig::{Secrets, network};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use k8s_openapi::jiff::Timestamp;
 
-/// No rule of a forecast depends on the time.
-const ONCE: Timestamp = Timestamp::UNIX_EPOCH;
+/// The time in all assumed statuses. Any value works, because no rule of a forecast depends on the
+/// time.
+const ANY_TIME: Timestamp = Timestamp::UNIX_EPOCH;
 
-/// Returns the status of a healthy machine that runs its objects. It keeps the versions, the image, the address and the awaited reboot of a stored status.
+/// Returns the status that the machine would have if it were healthy and up to date.
+///
+/// If the machine has a stored status, its versions, image, address and `NeedsReboot` condition are
+/// kept.
 pub fn running_status(machine: &TalosMachine, cluster: &TalosClusterSpec) -> TalosMachineStatus {
     let stored = machine.status.clone().unwrap_or_default();
     let mut status = TalosMachineStatus {
         node_name: node_of(machine).or_else(|| machine.metadata.name.clone()),
         stage: Some("running".to_owned()),
         applied_hash: Some(String::new()),
-        matched_at: Some(Time(ONCE)),
+        matched_at: Some(Time(ANY_TIME)),
         talos_version: stored
             .talos_version
             .or_else(|| Some(cluster.talos_version.clone())),
@@ -34,7 +40,7 @@ pub fn running_status(machine: &TalosMachine, cluster: &TalosClusterSpec) -> Tal
             .or_else(|| Some(cluster.kubernetes_version.clone())),
         running_image: stored
             .running_image
-            .or_else(|| Some(Box::new(image(machine, cluster)))),
+            .or_else(|| Some(Box::new(image_in_specs(machine, cluster)))),
         image_record: stored.image_record,
         observed_endpoint: stored.observed_endpoint,
         observed_endpoint_for: stored.observed_endpoint_for,
@@ -51,21 +57,22 @@ pub fn running_status(machine: &TalosMachine, cluster: &TalosClusterSpec) -> Tal
         CONVERGED,
         "",
         None,
-        ONCE,
+        ANY_TIME,
     );
     if status.image_record.is_some() {
         return status;
     }
-    let mut seen = TalosMachine {
+    let mut running_machine = TalosMachine {
         status: Some(status),
         ..machine.clone()
     };
-    update_record(&mut seen, cluster, &InstallSettings::default());
-    seen.status.unwrap_or_default()
+    update_record(&mut running_machine, cluster, &InstallSettings::default());
+    running_machine.status.unwrap_or_default()
 }
 
-/// Returns the image that the specs name. If they name none, the machine may run any schematic.
-fn image(machine: &TalosMachine, cluster: &TalosClusterSpec) -> BootImage {
+/// Returns the image that the specs of the machine and the cluster name. If they name none, the
+/// machine may run any schematic, so the result has a placeholder ID.
+fn image_in_specs(machine: &TalosMachine, cluster: &TalosClusterSpec) -> BootImage {
     let mut image = BootImage {
         schematic: Some("0".repeat(64)),
         platform: Some("metal".to_owned()),
@@ -98,7 +105,11 @@ fn image(machine: &TalosMachine, cluster: &TalosClusterSpec) -> BootImage {
     image
 }
 
-/// Returns the new cluster after its reconciler has seen both sides. It lacks the new acceptances, so that the rules tell which are needed.
+/// Returns the new cluster, with the status that its reconciler would write after seeing first the
+/// old objects and then the new ones.
+///
+/// The entries that the commit adds to `spec.accept` are left out. The rules then hold each risky
+/// change, which shows the entries that the commit needs.
 pub(super) fn cluster(old: &Side, new: &Side) -> TalosCluster {
     let mut cluster = new.cluster.clone();
     cluster
@@ -108,28 +119,36 @@ pub(super) fn cluster(old: &Side, new: &Side) -> TalosCluster {
     cluster.status.get_or_insert_default().endpoint_vip = endpoint_vip(old, new);
     for count in [old.declared, new.declared] {
         let mut status = cluster.status.clone().unwrap_or_default();
-        pruned::report(&mut status, &cluster, count, pruned::Edits::Stopped, ONCE);
+        pruned::report(
+            &mut status,
+            &cluster,
+            count,
+            pruned::Edits::Stopped,
+            ANY_TIME,
+        );
         cluster.status = Some(status);
     }
     cluster
 }
 
-/// Returns the VIP that a new control plane must be able to hold.
+/// Returns the endpoint's VIP, which a new control plane must be able to hold. Returns `None` if
+/// the commit adds no control plane.
 fn endpoint_vip(old: &Side, new: &Side) -> Option<EndpointVip> {
-    let is_control_plane =
-        |machine: &&TalosMachine| machine.spec.role == Some(MachineRole::ControlPlane);
-    new.machines
+    let adds_control_plane = new
+        .machines
         .iter()
-        .filter(is_control_plane)
-        .find(|machine| machine.status.is_none())?;
+        .any(|machine| machine.is_control_plane() && machine.status.is_none());
+    if !adds_control_plane {
+        return None;
+    }
     let mut control_planes: Vec<TalosMachine> = old
         .machines
         .iter()
-        .filter(is_control_plane)
+        .filter(|machine| machine.is_control_plane())
         .cloned()
         .collect();
     for machine in &mut control_planes {
-        // The forecast of this machine reports a failed render.
+        // A failed render is ignored here, because the forecast for this machine reports the error.
         let config = old
             .objects(machine)
             .render(None, &Secrets::placeholders("sample"));

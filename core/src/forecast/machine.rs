@@ -1,4 +1,5 @@
-//! Predicts the change of one machine, with the renders and the rules of its reconciler.
+//! Predicts how a commit changes one machine, by calling the renderer and the rules of the machine
+//! reconciler.
 
 use super::origins::Origins;
 use super::prediction::{Edit, Predictor, add_holds};
@@ -20,9 +21,11 @@ use kube::ResourceExt as _;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+/// The warning for a commit that deletes the file of a machine together with its patches or
+/// storages.
 const LEAVES_LATER: &str = "The machine loses these settings while it still runs. Delete its patches and TalosStorages in a later commit, after ichor machine remove";
 
-/// What all machines of a forecast share.
+/// The two states of a cluster, and the data that the predictions for all its machines share.
 pub(super) struct Commit<'a> {
     old: &'a Side,
     new: &'a Side,
@@ -61,28 +64,37 @@ impl<'a> Commit<'a> {
     }
 
     /// Returns the change of a machine that runs the old objects.
-    pub(super) fn of_running(&self, was: &TalosMachine, machine: &TalosMachine) -> Change {
+    pub(super) fn change_of_running(
+        &self,
+        old_machine: &TalosMachine,
+        machine: &TalosMachine,
+    ) -> Change {
         let mut change = Change {
-            unknown: released::of_machine(
-                (was, &self.old.cluster.spec),
-                (machine, &self.new.cluster.spec),
+            unknown: released::by_machine_edits(
+                old_machine,
+                &self.old.cluster.spec,
+                machine,
+                &self.new.cluster.spec,
             ),
             ..Change::default()
         };
         if self.new.unlisted.contains(&machine.name_any()) {
             change.membership = Membership::Unlisted;
         }
-        self.upgrades.add(&mut change, was, machine, &self.secrets);
+        self.upgrades
+            .add(&mut change, old_machine, machine, &self.secrets);
         if self.new.cluster.is_managed() {
-            change.unknown.extend(self.changed_secrets(was, machine));
-            change.error = self.update(&mut change, was, machine).err();
-            change.settings.extend(node_settings(was, machine));
+            change
+                .unknown
+                .extend(self.describe_unread_edits(old_machine, machine));
+            change.error = self.predict_update(&mut change, old_machine, machine).err();
+            change.settings.extend(node_settings(old_machine, machine));
         }
         change
     }
 
     /// Returns the change of a machine that the commit approves.
-    pub(super) fn of_new(&self, machine: &TalosMachine) -> Change {
+    pub(super) fn change_of_new(&self, machine: &TalosMachine) -> Change {
         if machine.spec.adopted || !self.new.cluster.is_managed() {
             let unknown = vec!["whether the machine runs these objects".to_owned()];
             return Change {
@@ -91,28 +103,25 @@ impl<'a> Commit<'a> {
             };
         }
         let mut change = Change::of(Membership::Installed);
-        change.error = self.install(&mut change, machine).err();
+        change.error = self.predict_install(&mut change, machine).err();
         change
     }
 
-    fn install(&self, change: &mut Change, machine: &TalosMachine) -> Result<(), String> {
+    /// Adds to `change` what would hold the first configuration of a new machine. The error says
+    /// why the machine gets no configuration.
+    fn predict_install(&self, change: &mut Change, machine: &TalosMachine) -> Result<(), String> {
         let objects = self.new.objects(machine);
         let (first, added) = match self.among().first(&objects) {
             Ok(first) => first,
             Err(why) => {
-                return excuse(
-                    change,
-                    self.new,
-                    machine,
-                    objects.first(&self.secrets).is_err(),
-                    why,
-                );
+                let may_be_solved = objects.first(&self.secrets).is_err();
+                return fail_unless_unread_patch(change, self.new, machine, may_be_solved, why);
             }
         };
         if are_contested(machine, &added, &self.new.patches.iter()) {
             self.fleet
                 .check_first(machine, &added)
-                .map_err(|error| describe(&objects, &error))?;
+                .map_err(|error| concealed_message(&objects, &error))?;
         }
         let facts = self
             .predictor
@@ -121,15 +130,19 @@ impl<'a> Commit<'a> {
         Ok(())
     }
 
-    fn update(
+    /// Adds to `change` the settings that differ on a running machine, and how they take effect.
+    /// The error says why the machine gets no configuration.
+    fn predict_update(
         &self,
         change: &mut Change,
-        was: &TalosMachine,
+        old_machine: &TalosMachine,
         machine: &TalosMachine,
     ) -> Result<(), String> {
-        let before = self.old.objects(was);
+        let before = self.old.objects(old_machine);
         let after = self.new.objects(machine);
-        if deletions(&before) != deletions(&after) && !self.new.unread(machine).is_empty() {
+        if deleting_patches(&before) != deleting_patches(&after)
+            && !self.new.unread_patches(machine).is_empty()
+        {
             change
                 .unknown
                 .push("whether a deletion concerns a setting from an unread Secret".to_owned());
@@ -138,10 +151,10 @@ impl<'a> Commit<'a> {
             Ok(current) => current,
             Err(error) => {
                 let may_be_solved = matches!(error, ConfigurationError::Render(_));
-                return excuse(
+                return fail_unless_unread_patch(
                     change,
                     self.old,
-                    was,
+                    old_machine,
                     may_be_solved,
                     format!("in the old objects, {error}"),
                 );
@@ -149,7 +162,9 @@ impl<'a> Commit<'a> {
         };
         let mut update = match after.update_using(&current, &self.secrets, &self.tested) {
             Ok(update) => self.among().check(&after, &current, update)?,
-            Err(error) => return excuse(change, self.new, machine, true, error.to_string()),
+            Err(error) => {
+                return fail_unless_unread_patch(change, self.new, machine, true, error.to_string());
+            }
         };
         if update.differences.is_empty() {
             return Ok(());
@@ -158,13 +173,13 @@ impl<'a> Commit<'a> {
             update.shared = self
                 .fleet
                 .check_update(machine, &update)
-                .map_err(|error| describe(&after, &error))?;
+                .map_err(|error| concealed_message(&after, &error))?;
         }
         let next = Config::parse(update.rendered.text()).map_err(|error| error.without_names())?;
         let edit = Edit {
             objects: [&before, &after],
             configs: [&current, &next],
-            staged: condition_of(was, NEEDS_REBOOT).map(|staged| staged.message.as_str()),
+            staged: condition_of(old_machine, NEEDS_REBOOT).map(|staged| staged.message.as_str()),
         };
         change.settings =
             self.origins
@@ -182,28 +197,33 @@ impl<'a> Commit<'a> {
         Ok(())
     }
 
-    /// Names the unread patches, unless the machine gets the same ones as before.
-    fn changed_secrets(&self, was: &TalosMachine, machine: &TalosMachine) -> Option<String> {
-        let before = self.old.unread(was);
-        let after = self.new.unread(machine);
-        if before
-            .iter()
-            .map(|(_, state)| state)
-            .eq(after.iter().map(|(_, state)| state))
-        {
+    /// Describes the unread patches that the commit changes for a machine. Their effect is unknown.
+    /// Returns `None` if the machine gets the same unread patches in the same order as before.
+    fn describe_unread_edits(
+        &self,
+        old_machine: &TalosMachine,
+        machine: &TalosMachine,
+    ) -> Option<String> {
+        let before = self.old.unread_patches(old_machine);
+        let after = self.new.unread_patches(machine);
+        let old_inputs = before.iter().map(|patch| &patch.inputs);
+        let new_inputs = after.iter().map(|patch| &patch.inputs);
+        if old_inputs.eq(new_inputs) {
             return None;
         }
-        let edited = before
+        let names: BTreeSet<String> = before
             .iter()
             .chain(&after)
-            .filter(|patch| !(before.contains(patch) && after.contains(patch)));
-        let names: BTreeSet<String> = edited.map(|(name, _)| name.clone()).collect();
+            .filter(|patch| !(before.contains(patch) && after.contains(patch)))
+            .map(|patch| patch.name.clone())
+            .collect();
         Some(format!(
             "the effect of patch {}, whose Secret is encrypted or missing",
             listed(&Vec::from_iter(names))
         ))
     }
 
+    /// Returns the other objects of the cluster, against which a rendered configuration is checked.
     fn among(&self) -> Among<'_, std::slice::Iter<'_, TalosConfigPatch>, impl Fn() -> Vec<Stored>> {
         Among {
             patches: self.new.patches.iter(),
@@ -213,15 +233,16 @@ impl<'a> Commit<'a> {
     }
 }
 
-/// Turns an error into an unknown effect, if a patch that was not read may solve it.
-fn excuse(
+/// Returns `why` as an error, unless the machine has an unread patch that may solve the problem. In
+/// that case, adds the problem to the unknown effects of `change` instead.
+fn fail_unless_unread_patch(
     change: &mut Change,
     side: &Side,
     machine: &TalosMachine,
     may_be_solved: bool,
     why: String,
 ) -> Result<(), String> {
-    if !may_be_solved || side.unread(machine).is_empty() {
+    if !may_be_solved || side.unread_patches(machine).is_empty() {
         return Err(why);
     }
     change
@@ -230,7 +251,8 @@ fn excuse(
     Ok(())
 }
 
-fn deletions(objects: &Objects) -> BTreeSet<&String> {
+/// Returns the texts of the patches that may delete a setting.
+fn deleting_patches(objects: &Objects) -> BTreeSet<&String> {
     objects
         .patches
         .iter()
@@ -239,10 +261,11 @@ fn deletions(objects: &Objects) -> BTreeSet<&String> {
         .collect()
 }
 
-fn describe(objects: &Objects, error: &ConfigurationError) -> String {
+fn concealed_message(objects: &Objects, error: &ConfigurationError) -> String {
     objects.concealed().message(&error.to_string())
 }
 
+/// Whether a patch or a storage no longer applies to the machine.
 fn loses_objects(before: &Objects, after: &Objects) -> bool {
     let names = |objects: &Objects| -> BTreeSet<String> {
         let patches = objects
@@ -258,9 +281,10 @@ fn loses_objects(before: &Objects, after: &Objects) -> bool {
     !names(before).is_subset(&names(after))
 }
 
-/// Compares the labels that Ichor sets on the Node of a worker. They are in no configuration.
-fn node_settings(was: &TalosMachine, machine: &TalosMachine) -> Vec<Setting> {
-    let old = NodeSettings::of(&was.spec).labels;
+/// Returns the changes of the labels that Ichor sets on the Node of a worker. These labels are not
+/// part of the machine configuration, so comparing the renders misses them.
+fn node_settings(old_machine: &TalosMachine, machine: &TalosMachine) -> Vec<Setting> {
+    let old = NodeSettings::of(&old_machine.spec).labels;
     let new = NodeSettings::of(&machine.spec).labels;
     let edited: BTreeSet<&String> = old
         .keys()
@@ -277,7 +301,9 @@ fn node_settings(was: &TalosMachine, machine: &TalosMachine) -> Vec<Setting> {
     edited.into_iter().map(setting).collect()
 }
 
-/// In a migration, the encryption keys move into their document. The sample has two, and their lines would look like a loss.
+/// Omits the etcd encryption keys from the settings if a migration moves them into their own
+/// document. The sample secrets have two such keys, and the lines that remove them from the old
+/// place would look like a loss.
 fn omit_sample_keys(settings: &mut Vec<Setting>) {
     if settings
         .iter()

@@ -1,8 +1,9 @@
 //! Predicts what a commit does to the machines of a cluster [forecast-has-no-rules].
 //!
-//! `assumed` gives each machine the status that it has if it runs the old objects. `machine` and `upgrades` then call the decisions of the
-//! controller with the new objects, and `origins` finds the patch behind each difference. The preview of a patch shares
-//! `prediction` and its table in `timing`.
+//! `assumed` gives each machine the status that it would have if it ran the objects from before the
+//! commit. `machine` and `upgrades` then call the controller's own decisions with the new objects,
+//! and `origins` finds the patch that causes each difference. The preview of a patch also uses
+//! `prediction` and `timing`.
 
 mod assumed;
 mod machine;
@@ -25,9 +26,13 @@ use kube::ResourceExt as _;
 use machine::Commit;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Compares two states of a cluster. The machines of `old` must have a [`running_status`], and those of `new` the same one.
+/// Predicts the changes between two states of a cluster.
+///
+/// Each machine of `old` must have a [`running_status`]. A machine that is also in `new` must have
+/// the same status there.
 pub fn forecast(old: &Side, new: &Side) -> Forecast {
     let commit = Commit::new(old, new);
+    // The old and the new object of each machine, by name.
     let mut pairs: BTreeMap<String, [Option<&TalosMachine>; 2]> = BTreeMap::new();
     for (index, side) in [old, new].into_iter().enumerate() {
         for machine in &side.machines {
@@ -35,17 +40,19 @@ pub fn forecast(old: &Side, new: &Side) -> Forecast {
         }
     }
     let mut groups: BTreeMap<Change, BTreeSet<String>> = BTreeMap::new();
-    let mut needed: BTreeSet<Acceptance> = BTreeSet::new();
+    let mut needed_acceptances: BTreeSet<Acceptance> = BTreeSet::new();
     let mut hostnames = BTreeMap::new();
     for pair in pairs.values() {
         let (machine, mut change) = match *pair {
-            [Some(was), Some(machine)] => (machine, commit.of_running(was, machine)),
-            [None, Some(machine)] => (machine, commit.of_new(machine)),
-            [Some(was), None] => (was, Change::of(Membership::Abandoned)),
+            [Some(old_machine), Some(machine)] => {
+                (machine, commit.change_of_running(old_machine, machine))
+            }
+            [None, Some(machine)] => (machine, commit.change_of_new(machine)),
+            [Some(old_machine), None] => (old_machine, Change::of(Membership::Abandoned)),
             [None, None] => continue,
         };
-        needed.extend(change.accept.iter().cloned());
-        change.keep_missing(&new.cluster.spec.accept);
+        needed_acceptances.extend(change.accept.iter().cloned());
+        change.keep_missing_acceptances(&new.cluster.spec.accept);
         if change != Change::default() {
             groups.entry(change).or_default().insert(machine.label());
             if machine.label() == machine.name_any()
@@ -59,7 +66,7 @@ pub fn forecast(old: &Side, new: &Side) -> Forecast {
         .into_iter()
         .map(|(change, machines)| Group { machines, change })
         .collect();
-    groups.sort_by(|one, other| one.machines.cmp(&other.machines));
+    groups.sort_by(|left, right| left.machines.cmp(&right.machines));
     Forecast {
         name: new.cluster.name_any(),
         machines: pairs.len(),
@@ -72,6 +79,10 @@ pub fn forecast(old: &Side, new: &Side) -> Forecast {
             .collect(),
         groups,
         hostnames,
-        unknown: released::of_cluster(&old.cluster.spec, &new.cluster.spec, &needed),
+        unknown: released::by_cluster_edits(
+            &old.cluster.spec,
+            &new.cluster.spec,
+            &needed_acceptances,
+        ),
     }
 }

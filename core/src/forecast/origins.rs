@@ -1,4 +1,7 @@
-//! Finds the patches and storages behind the differences of a machine, by taking back one edit at a time.
+//! Finds the patches and storages that cause each difference in the configuration of a machine.
+//!
+//! The machine is rendered once for each edited object, with only that edit reverted. A difference
+//! that disappears is caused by the edit.
 
 use super::Setting;
 use crate::config::configuration::Objects;
@@ -8,24 +11,32 @@ use kube::{Resource, ResourceExt as _};
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The differences of a machine, and the names of its edited patches and storages.
-type Question = (Vec<Setting>, BTreeSet<String>, BTreeSet<String>);
+/// The inputs that determine the result of [`Origins::settings`].
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct CacheKey {
+    /// The differences of the machine, without their sources.
+    settings: Vec<Setting>,
+    edited_patches: BTreeSet<String>,
+    edited_storages: BTreeSet<String>,
+}
 
-/// Remembers its answers, because most machines of a cluster have the same question.
+/// Finds the sources of differences. The results are cached, because most machines of a cluster
+/// have the same differences and the same edited objects.
 pub(super) struct Origins {
     concealed: Concealed,
-    answers: RefCell<BTreeMap<Question, Vec<Setting>>>,
+    cache: RefCell<BTreeMap<CacheKey, Vec<Setting>>>,
 }
 
 impl Origins {
     pub(super) fn new(concealed: Concealed) -> Self {
         Self {
             concealed,
-            answers: RefCell::default(),
+            cache: RefCell::default(),
         }
     }
 
-    /// Lists the differences between the configurations of two states of the objects.
+    /// Lists the differences between two configurations of a machine, each with the edited objects
+    /// that cause it.
     pub(super) fn settings(
         &self,
         [before, after]: [&Objects; 2],
@@ -33,61 +44,51 @@ impl Origins {
         secrets: &Secrets,
         tested: &TestedPatches,
     ) -> Vec<Setting> {
-        let shown = self
-            .concealed
-            .details(current, next)
-            .into_iter()
-            .map(setting)
-            .collect();
-        let patches = edited(&before.patches, &after.patches, |one, other| {
-            one.spec == other.spec
-        });
-        let storages = edited(&before.storages, &after.storages, |one, other| {
-            one.spec == other.spec
-        });
-        let mut answers = self.answers.borrow_mut();
-        let answer = answers
-            .entry((shown, patches, storages))
-            .or_insert_with_key(|(shown, patches, storages)| {
-                let mut settings = shown.clone();
-                let mut blame = |source: String, without: Objects| {
-                    // If other objects need the edit, the differences only lack its name.
-                    if let Ok(config) = without.render_using(Some(current), secrets, tested) {
-                        name_source(
-                            &mut settings,
-                            &self.concealed.details(current, &config),
-                            &source,
-                        );
-                    }
-                };
-                for name in patches {
-                    let patches = taken_back(&before.patches, &after.patches, name);
-                    blame(
-                        format!("patch {name}"),
-                        Objects {
-                            patches,
-                            ..after.clone()
-                        },
-                    );
+        let key = CacheKey {
+            settings: self
+                .concealed
+                .details(current, next)
+                .into_iter()
+                .map(setting)
+                .collect(),
+            edited_patches: edited_names(&before.patches, &after.patches, |left, right| {
+                left.spec == right.spec
+            }),
+            edited_storages: edited_names(&before.storages, &after.storages, |left, right| {
+                left.spec == right.spec
+            }),
+        };
+        let find_sources = |key: &CacheKey| {
+            let mut settings = key.settings.clone();
+            let mut blame = |source: String, reverted: Objects| {
+                // The render fails if other objects need the reverted edit. The differences are
+                // then still listed, but without this source.
+                if let Ok(config) = reverted.render_using(Some(current), secrets, tested) {
+                    let remaining = self.concealed.details(current, &config);
+                    add_source(&mut settings, &remaining, &source);
                 }
-                for name in storages {
-                    let storages = taken_back(&before.storages, &after.storages, name);
-                    blame(
-                        format!("storage {name}"),
-                        Objects {
-                            storages,
-                            ..after.clone()
-                        },
-                    );
-                }
-                settings
-            });
-        answer.clone()
+            };
+            for name in &key.edited_patches {
+                let mut reverted = after.clone();
+                reverted.patches = revert_edit(&before.patches, &after.patches, name);
+                blame(format!("patch {name}"), reverted);
+            }
+            for name in &key.edited_storages {
+                let mut reverted = after.clone();
+                reverted.storages = revert_edit(&before.storages, &after.storages, name);
+                blame(format!("storage {name}"), reverted);
+            }
+            settings
+        };
+        let mut cache = self.cache.borrow_mut();
+        cache.entry(key).or_insert_with_key(find_sources).clone()
     }
 }
 
-/// Adds a source to the settings that are not among the `remaining` differences. An item of a list may remain at another position.
-fn name_source(settings: &mut [Setting], remaining: &[Detail], source: &str) {
+/// Adds `source` to each setting that is not among the differences that remain when the edit of
+/// `source` is reverted. List indexes are ignored, because the revert may move an item to another
+/// position.
+fn add_source(settings: &mut [Setting], remaining: &[Detail], source: &str) {
     let mut remaining: Vec<&Detail> = remaining.iter().collect();
     for setting in settings {
         let is_same = |detail: &&Detail| {
@@ -95,7 +96,7 @@ fn name_source(settings: &mut [Setting], remaining: &[Detail], source: &str) {
             detail.note == setting.note
                 && other.rendered == setting.new
                 && other.current == setting.old
-                && fields(&other.path).eq(fields(&setting.path))
+                && without_indexes(&other.path).eq(without_indexes(&setting.path))
         };
         if let Some(index) = remaining.iter().position(is_same) {
             remaining.swap_remove(index);
@@ -105,7 +106,8 @@ fn name_source(settings: &mut [Setting], remaining: &[Detail], source: &str) {
     }
 }
 
-fn fields(path: &str) -> impl Iterator<Item = &str> {
+/// Returns the parts of a path that are outside of square brackets.
+fn without_indexes(path: &str) -> impl Iterator<Item = &str> {
     path.split(['[', ']']).step_by(2)
 }
 
@@ -120,19 +122,27 @@ fn setting(detail: Detail) -> Setting {
     }
 }
 
-fn edited<K: Resource>(before: &[K], after: &[K], is_same: fn(&K, &K) -> bool) -> BTreeSet<String> {
-    let is_in = |all: &[K], one: &K| {
-        all.iter()
-            .any(|other| other.meta().name == one.meta().name && is_same(one, other))
+/// Returns the names of the objects that were added, changed or deleted.
+fn edited_names<K: Resource>(
+    before: &[K],
+    after: &[K],
+    is_same: fn(&K, &K) -> bool,
+) -> BTreeSet<String> {
+    let is_in = |objects: &[K], object: &K| {
+        objects
+            .iter()
+            .any(|other| other.meta().name == object.meta().name && is_same(object, other))
     };
-    let differing = before
+    before
         .iter()
         .chain(after)
-        .filter(|one| !(is_in(before, one) && is_in(after, one)));
-    differing.map(K::name_any).collect()
+        .filter(|object| !(is_in(before, object) && is_in(after, object)))
+        .map(K::name_any)
+        .collect()
 }
 
-fn taken_back<K: Resource + Clone>(before: &[K], after: &[K], name: &str) -> Vec<K> {
+/// Returns the objects of `after`, but with the object `name` as it was in `before`.
+fn revert_edit<K: Resource + Clone>(before: &[K], after: &[K], name: &str) -> Vec<K> {
     let others = after.iter().filter(|object| object.name_any() != name);
     others
         .chain(before.iter().filter(|object| object.name_any() == name))

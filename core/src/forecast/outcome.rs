@@ -1,4 +1,7 @@
-//! The result of a forecast. It is also the output of `-o json`, so its fields keep their names. Nothing in it is secret.
+//! Defines the result of a forecast.
+//!
+//! These types are also the output of `-o json`, so their fields must keep their names. They
+//! contain no secrets.
 
 use ichor_crds::Acceptance;
 use ichor_machineconfig::Concealed;
@@ -10,13 +13,14 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct Forecast {
     /// The name of the cluster.
     pub name: String,
-    /// The number of its machines, with those that come or go.
+    /// The number of machines, including those that the commit adds or removes.
     pub machines: usize,
-    /// Its maintenance windows, in words.
+    /// The maintenance windows of the cluster, in words.
     pub windows: Vec<String>,
     /// The machines that change, or may change.
     pub groups: Vec<Group>,
-    /// The host names from patches, for the machines that a group lists by UUID.
+    /// The host names that patches assign, by machine name. Only the machines that a group lists by
+    /// UUID have an entry.
     #[serde(skip)]
     pub hostnames: BTreeMap<String, String>,
     /// The edits whose effect on the whole cluster is not known.
@@ -26,9 +30,9 @@ pub struct Forecast {
 /// Machines with the same change.
 #[derive(Debug, Serialize)]
 pub struct Group {
-    /// Their host names, or their names.
+    /// The host name of each machine, or else the name of its TalosMachine.
     pub machines: BTreeSet<String>,
-    /// What happens to each.
+    /// What happens to each of these machines.
     #[serde(flatten)]
     pub change: Change,
 }
@@ -37,29 +41,31 @@ pub struct Group {
 #[derive(Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Change {
-    /// Whether it comes or goes.
+    /// Whether the commit adds or removes the machine.
     pub membership: Membership,
     /// The settings that differ.
     pub settings: Vec<Setting>,
-    /// Whether they need a reboot.
+    /// Whether the changed settings need a reboot.
     #[serde(skip)]
     pub reboot: Reboot,
-    /// The same for programs, which must see `reinstall` also if another installation disk may be the same one under another name.
+    /// The value of `reboot` in JSON, which assumes the worst case. It is `reinstall` whenever the
+    /// installation disk changes, even if the new name may refer to the same disk.
     #[serde(rename = "reboot")]
     pub worst_reboot: Reboot,
-    /// Its upgrades.
+    /// The upgrades that the commit requests for the machine.
     pub upgrades: Vec<Upgrade>,
-    /// When the settings take effect, if `reboot` does not tell that.
+    /// Notes on when the settings take effect, where `reboot` alone does not explain it.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub timing: Vec<String>,
-    /// The entries that `spec.accept` lacks.
+    /// The entries that the change needs in `spec.accept`, and that are still missing.
     pub accept: BTreeSet<Acceptance>,
-    /// The settings that need an entry whose value only the controller can tell.
+    /// The settings that also need an entry in `spec.accept`, but whose value only the controller
+    /// can compute.
     pub accept_later: BTreeSet<String>,
     /// What the change breaks, even if it is accepted.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
-    /// What else holds the change.
+    /// Why the change waits, apart from missing entries in `spec.accept`.
     pub waits: Vec<String>,
     /// What cannot be predicted.
     pub unknown: Vec<String>,
@@ -67,20 +73,20 @@ pub struct Change {
     pub error: Option<String>,
 }
 
-/// Whether a machine comes or goes.
+/// Whether a commit adds a machine to its cluster or removes it.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Membership {
-    /// It is on both sides.
+    /// The machine is approved before and after the commit.
     #[default]
     Stays,
-    /// It is newly approved, and gets Talos installed.
+    /// The commit approves the machine, and Ichor installs Talos on it.
     Installed,
-    /// It is newly approved, and runs already.
+    /// The commit approves a machine that is already running.
     Adopted,
-    /// Its file is gone, but its object stays.
+    /// The commit deletes the machine's file, but the TalosMachine stays in the cluster.
     Unlisted,
-    /// Its object or its approval is gone.
+    /// The commit deletes the TalosMachine, or withdraws its approval.
     Abandoned,
 }
 
@@ -88,28 +94,29 @@ pub enum Membership {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub enum Reboot {
-    /// At once.
+    /// The settings take effect without a reboot.
     #[default]
     None,
     /// The reboot policy reboots the machine.
     Automatic,
-    /// A person must reboot it.
+    /// A person must reboot the machine.
     Manual,
-    /// A person must wipe and install it.
+    /// A person must wipe the machine and install it again.
     Reinstall,
 }
 
 /// A setting or a document that differs.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub struct Setting {
-    /// Its path.
+    /// The path of the setting in the machine configuration.
     pub path: String,
-    /// Names its file or kernel module, and says if only white space differs, or only a duplicate is removed.
+    /// Extra information: the file or kernel module that the setting describes, and whether the
+    /// change only affects white space or only removes a duplicate.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub note: Option<String>,
-    /// Its value before the commit.
+    /// The value before the commit.
     pub old: Option<String>,
-    /// Its value after the commit.
+    /// The value after the commit.
     pub new: Option<String>,
     /// The edited patches and storages that cause the difference, such as `patch kubelet`.
     pub sources: Vec<String>,
@@ -128,11 +135,11 @@ pub struct Upgrade {
     pub image: Vec<String>,
     /// What the new release breaks on this machine.
     pub warnings: Vec<String>,
-    /// The address of the notes of a new minor release of Talos.
+    /// The URL of the release notes, if the upgrade is to a new minor release of Talos.
     pub notes: Option<String>,
-    /// Whether the upgrade policy starts it.
+    /// Whether the upgrade policy starts the upgrade automatically.
     pub automatic: bool,
-    /// Whether it reboots the machine.
+    /// Whether the upgrade reboots the machine.
     pub reboots: bool,
 }
 
@@ -144,14 +151,19 @@ impl Change {
         }
     }
 
-    /// Keeps the entries that are missing, and that may be shown. The digest of a hidden value is keyed with sample secrets here, so it is
-    /// useless, and would let anybody test a guess.
-    pub(super) fn keep_missing(&mut self, accepted: &[Acceptance]) {
+    /// Removes from `accept` the entries that are already `accepted`, and moves those whose value
+    /// must not be shown, or is not known here, to `accept_later`.
+    ///
+    /// The entry for a hidden value contains a digest. A forecast keys that digest with sample
+    /// secrets, so the controller would not accept it, and anybody could use it to test a guess of
+    /// the value.
+    pub(super) fn keep_missing_acceptances(&mut self, accepted: &[Acceptance]) {
         self.accept.retain(|entry| !accepted.contains(entry));
         let later = self.accept.extract_if(.., |entry| {
-            entry
+            let is_hidden = entry
                 .value
-                .starts_with(Concealed::HIDDEN.trim_end_matches(')'))
+                .starts_with(Concealed::HIDDEN.trim_end_matches(')'));
+            is_hidden
                 || Concealed::is_private(&entry.value)
                 || [Acceptance::PRUNED, Acceptance::OTHER_SETTINGS]
                     .contains(&entry.setting.as_str())
@@ -159,7 +171,7 @@ impl Change {
         self.accept_later.extend(later.map(|entry| entry.setting));
     }
 
-    /// Whether the commit is known to change the machine, or its place in the cluster.
+    /// Whether the commit is known to change the machine's settings, versions or membership.
     pub fn is_certain(&self) -> bool {
         self.membership != Membership::Stays
             || !self.settings.is_empty()

@@ -1,8 +1,8 @@
-//! Predicts what the controller does with the update of a machine, for the diff of a commit and for the preview of a patch.
+//! Predicts what the controller does with a configuration update of one machine. Both the diff of a
+//! commit and the preview of a patch use this prediction.
 
 use super::timing::{self, Delivery, Topic};
-use super::{Change, Reboot, running_status};
-use crate::Parsed;
+use super::{Change, Reboot, Upgrade, running_status};
 use crate::config::configuration::{Objects, Update};
 use crate::config::tested::TestedPatches;
 use crate::config::untried::ADVICE;
@@ -12,8 +12,9 @@ use crate::machines::{
 };
 use crate::operations::steps::window::recurrence;
 use crate::talos::membership::has_joined;
-use ichor_crds::{Acceptance, MachineRole, RiskyChange, TalosCluster, TalosMachine};
-use ichor_machineconfig::{Config, Effect, Secrets, effect};
+use crate::{MachineExt as _, Parsed};
+use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
+use ichor_machineconfig::{Config, Difference, Effect, Secrets, effect};
 use std::sync::Arc;
 
 const SAME_DISK: &str = "whether the installation disk is exactly the one that Talos runs from. If so, it holds nothing. If not, all these \
@@ -21,7 +22,7 @@ const SAME_DISK: &str = "whether the installation disk is exactly the one that T
 const UNTRIED_KUBELET: &str = "Talos cannot try the kubelet's settings on the only control plane together with a change that needs a reboot, so it \
     would not undo a mistake. Make two commits, and merge the second when the machine runs the first";
 
-/// What the rules see of a cluster whose machines are healthy.
+/// Runs the controller's rules for a cluster, assuming that all its machines are healthy.
 pub struct Predictor {
     cluster: TalosCluster,
     control_planes: Vec<Stored>,
@@ -30,49 +31,48 @@ pub struct Predictor {
 
 /// One machine before and after an edit.
 pub struct Edit<'a> {
-    /// Its objects.
+    /// The objects of the machine before and after the edit.
     pub objects: [&'a Objects; 2],
-    /// Their renders.
+    /// The rendered configuration before and after the edit.
     pub configs: [&'a Config; 2],
-    /// Why an earlier change waits for a reboot.
+    /// Why an earlier change needs a reboot, if the machine has staged one.
     pub staged: Option<&'a str>,
 }
 
 impl Predictor {
-    /// The running machines must have a [`running_status`].
+    /// Creates a predictor. Each running machine must have a [`running_status`].
     pub(super) fn new(cluster: TalosCluster, machines: &[TalosMachine], declared: Count) -> Self {
         let control_planes = machines
             .iter()
-            .filter(|machine| is_control_plane(machine) && has_joined(machine));
+            .filter(|machine| machine.is_control_plane() && has_joined(machine))
+            .map(|machine| Arc::new(Parsed::from(machine.clone())))
+            .collect();
         Self {
             cluster,
-            control_planes: control_planes
-                .map(|machine| Arc::new(Parsed::from(machine.clone())))
-                .collect(),
+            control_planes,
             declared,
         }
     }
 
-    /// Takes a stored cluster with its approved machines.
+    /// Creates a predictor for a stored cluster and its approved machines.
     pub fn of_stored(cluster: &TalosCluster, machines: &[TalosMachine]) -> Self {
-        let control_planes = machines.iter().filter(|machine| is_control_plane(machine));
-        let running: Vec<_> = control_planes
+        let running: Vec<_> = machines
+            .iter()
+            .filter(|machine| machine.is_control_plane())
             .map(|machine| as_running(machine, cluster))
             .collect();
-        // A preview prunes nothing, so any number but zero will do.
-        Self::new(
-            cluster.clone(),
-            &running,
-            Count {
-                from_git: 1,
-                all: 1,
-                applied: 1,
-                ..Count::default()
-            },
-        )
+        // The rules use these counts to detect that all patches and storages were pruned. A preview
+        // prunes nothing, so any number other than zero works.
+        let declared = Count {
+            from_git: 1,
+            all: 1,
+            applied: 1,
+            ..Count::default()
+        };
+        Self::new(cluster.clone(), &running, declared)
     }
 
-    /// Predicts an edit of stored objects. The result lists no settings.
+    /// Predicts the effects of an edit of stored objects. `settings` stays empty in the result.
     pub fn preview(&self, edit: &Edit<'_>, secrets: &Secrets) -> Change {
         let [_, after] = edit.objects;
         let [current, next] = edit.configs;
@@ -86,11 +86,12 @@ impl Predictor {
                 update,
             );
         }
-        change.keep_missing(&self.cluster.spec.accept);
+        change.keep_missing_acceptances(&self.cluster.spec.accept);
         change
     }
 
-    /// Adds the effects of an update to a change that already has its upgrades.
+    /// Adds the holds, warnings, reboot and timing of an update to `change`. The upgrades must
+    /// already be in `change`, because the timing depends on them.
     pub(super) fn predict(
         &self,
         change: &mut Change,
@@ -99,7 +100,8 @@ impl Predictor {
         mut update: Update,
     ) {
         let differences = update.differences.clone();
-        let accepted = &edit.objects[1].cluster.spec.accept;
+        let [_, after] = edit.objects;
+        let accepted = &after.cluster.spec.accept;
         let may_reinstall = update.unconfirmed_disk.take().is_some();
         if may_reinstall {
             change.unknown.push(SAME_DISK.to_owned());
@@ -108,16 +110,15 @@ impl Predictor {
         change
             .warnings
             .extend(timing::notes(Topic::Disk, edit.objects, &differences));
-        let seen = Running {
+        let running = Running {
             boot_id: Some(String::new()),
-            talos_version: machine
-                .status
-                .as_ref()
-                .and_then(|status| status.talos_version.clone()),
+            talos_version: machine.talos_version().map(str::to_owned),
             ..Running::default()
         };
-        let mut facts = self.facts(machine, Reading::Running(Box::new(seen)));
-        // The rules never ask for the entries of single settings, so they must see those that the commit brings.
+        let mut facts = self.facts(machine, Reading::Running(Box::new(running)));
+        // The predictor's cluster lacks the entries that the commit adds to `spec.accept`, so that
+        // the rules ask for them. But the rules never ask for the entry of a single untried
+        // setting, so those entries are put back here.
         if let (Some(untried), Ok(cluster)) =
             (&update.risks.untried_with_api_server, &mut facts.cluster)
         {
@@ -127,11 +128,10 @@ impl Predictor {
                 change.accept.insert(entry);
             }
         }
-        // The controller compares with the running configuration, so its update has the staged change, too.
-        if let Some(first) = update
-            .differences
-            .first_mut()
-            .filter(|_| edit.staged.is_some())
+        // The controller compares with the running configuration, so its update also contains the
+        // staged change, and therefore needs a reboot.
+        if edit.staged.is_some()
+            && let Some(first) = update.differences.first_mut()
         {
             first.effect = first.effect.max(Effect::Reboot);
         }
@@ -139,8 +139,9 @@ impl Predictor {
             change.warnings.push(UNTRIED_KUBELET.to_owned());
         }
         let (holds, is_automatic) = expected::of_update(facts, update);
-        let awaited = holds.iter().flat_map(|hold| &hold.awaits);
-        let missing: Vec<_> = awaited
+        let missing: Vec<_> = holds
+            .iter()
+            .flat_map(|hold| &hold.awaits)
             .filter(|risk| !accepted.contains(&risk.acceptance()))
             .collect();
         if missing
@@ -171,22 +172,34 @@ impl Predictor {
         } else {
             change.reboot
         };
-        let order = timing::order(&change.upgrades, delivery, edit.configs, &differences);
-        let behind = match effect {
+        change.timing = self.timing_notes(&change.upgrades, delivery, edit, &differences);
+    }
+
+    /// Returns the notes that say when the changed settings take effect.
+    fn timing_notes(
+        &self,
+        upgrades: &[Upgrade],
+        delivery: Delivery,
+        edit: &Edit<'_>,
+        differences: &[Difference],
+    ) -> Vec<String> {
+        let order = timing::order(upgrades, delivery, edit.configs, differences);
+        let reboot_wait = match effect(differences) {
             Effect::Immediate => edit.staged.map(|why| {
                 format!(
                     "it needs no reboot itself, but waits for the next one{}, because {why}",
                     self.reboot_window()
                 )
             }),
-            Effect::Reboot => timing::behind_reboot(&differences),
+            Effect::Reboot => timing::behind_reboot(differences),
             Effect::Installation => None,
         };
-        let notes = timing::notes(Topic::Time, edit.objects, &differences);
-        change.timing = order.into_iter().chain(behind).chain(notes).collect();
+        let notes = timing::notes(Topic::Time, edit.objects, differences);
+        order.into_iter().chain(reboot_wait).chain(notes).collect()
     }
 
-    /// ` (Saturday 22:00 UTC)`, if the reboot policy has windows.
+    /// Returns the maintenance windows as a suffix for a sentence, such as ` (Saturday 22:00 UTC)`.
+    /// The result is empty unless the cluster has windows and reboots its machines automatically.
     pub fn reboot_window(&self) -> String {
         let windows: Vec<_> = self
             .cluster
@@ -201,6 +214,8 @@ impl Predictor {
         format!(" ({})", windows.join(" or "))
     }
 
+    /// Returns the facts that the machine reconciler would gather if nothing else were happening in
+    /// the cluster.
     pub(super) fn facts(&self, machine: &TalosMachine, reading: Reading) -> Facts {
         let others = self
             .control_planes
@@ -213,6 +228,8 @@ impl Predictor {
     }
 }
 
+/// Adds to `change` the acceptances that each hold waits for. For a hold that no acceptance ends,
+/// adds its message instead.
 pub(super) fn add_holds(change: &mut Change, holds: Vec<Hold>) {
     for hold in holds {
         change
@@ -229,8 +246,4 @@ fn as_running(machine: &TalosMachine, cluster: &TalosCluster) -> TalosMachine {
         status: Some(running_status(machine, &cluster.spec)),
         ..machine.clone()
     }
-}
-
-fn is_control_plane(machine: &TalosMachine) -> bool {
-    machine.spec.role == Some(MachineRole::ControlPlane)
 }

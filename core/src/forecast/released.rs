@@ -1,18 +1,22 @@
-//! Names the edits that let waiting work go on. Such an edit shows that the machines may not run the old objects.
+//! Finds the edits of a commit that may release waiting work, such as the end of a pause.
+//!
+//! A forecast assumes that the machines run the old objects. Such an edit suggests that they may
+//! not, so the forecast reports its effect as unknown.
 
 use ichor_crds::{
     Acceptance, DriftPolicy, RebootPolicy, TalosClusterSpec, TalosMachine, UpgradePolicy,
 };
 use std::collections::BTreeSet;
 
-/// `needed` has the acceptances that the commit itself needs.
-pub(super) fn of_cluster(
+/// Describes the edits of a cluster's spec whose effect is unknown. `needed` has the acceptances
+/// that the commit itself needs. Any other new acceptance may release an earlier change.
+pub(super) fn by_cluster_edits(
     old: &TalosClusterSpec,
     new: &TalosClusterSpec,
     needed: &BTreeSet<Acceptance>,
 ) -> Vec<String> {
     let ends = |holds: fn(&TalosClusterSpec) -> bool| holds(old) && !holds(new);
-    let mut found = describe([
+    let mut unknown = describe([
         ("paused", ends(|spec| spec.paused == Some(true))),
         ("manage", ends(|spec| !spec.is_managed())),
         (
@@ -47,18 +51,20 @@ pub(super) fn of_cluster(
         ),
     ]);
     if old.cni != new.cni {
-        found.push("what the edit of spec.cni does to the Pods of the network".to_owned());
+        unknown.push("what the edit of spec.cni does to the Pods of the network".to_owned());
     }
-    found
+    unknown
 }
 
-/// Each side is a machine with its cluster.
-pub(super) fn of_machine(
-    old: (&TalosMachine, &TalosClusterSpec),
-    new: (&TalosMachine, &TalosClusterSpec),
+/// Describes the edits that may release waiting work on one machine.
+pub(super) fn by_machine_edits(
+    old: &TalosMachine,
+    old_cluster: &TalosClusterSpec,
+    new: &TalosMachine,
+    new_cluster: &TalosClusterSpec,
 ) -> Vec<String> {
     let ends = |holds: fn(&TalosMachine, &TalosClusterSpec) -> bool| {
-        holds(old.0, old.1) && !holds(new.0, new.1)
+        holds(old, old_cluster) && !holds(new, new_cluster)
     };
     describe([
         (
@@ -74,12 +80,19 @@ pub(super) fn of_machine(
         ("upgradeHold", ends(|machine, _| machine.has_upgrade_hold())),
         (
             "maintenanceFingerprint",
-            old.0.spec.maintenance_fingerprint != new.0.spec.maintenance_fingerprint,
+            old.spec.maintenance_fingerprint != new.spec.maintenance_fingerprint,
         ),
     ])
 }
 
+/// Returns a text for each field whose edit may release work. Each pair has the name of a field in
+/// the spec, and whether its edit may do so.
 fn describe(edits: impl IntoIterator<Item = (&'static str, bool)>) -> Vec<String> {
-    let fields = edits.into_iter().filter(|(_, releases)| *releases);
-    fields.map(|(field, _)| format!("whether earlier work waits for this edit of spec.{field}; ichor status shows such work")).collect()
+    edits
+        .into_iter()
+        .filter(|(_, releases)| *releases)
+        .map(|(field, _)| {
+            format!("whether earlier work waits for this edit of spec.{field}; ichor status shows such work")
+        })
+        .collect()
 }

@@ -1,4 +1,4 @@
-//! The objects of a cluster before or after a commit.
+//! Holds the objects of a cluster on one side of a commit: before it, or after it.
 
 use crate::config::configuration::Objects;
 use crate::config::patch_text::is_unread;
@@ -9,27 +9,39 @@ use ichor_crds::{TalosCluster, TalosConfigPatch, TalosMachine, TalosStorage};
 use kube::ResourceExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The objects of a cluster. There is no `Debug`, because patches have the texts of their Secrets.
+/// The objects of a cluster before or after a commit. The type does not implement `Debug`, because
+/// the patches contain the texts of their Secrets.
 #[derive(Clone)]
 pub struct Side {
     /// The cluster.
     pub cluster: TalosCluster,
-    /// Its approved machines.
+    /// The approved machines of the cluster.
     pub machines: Vec<TalosMachine>,
-    /// Its patches. A Secret is read on both sides, or on neither.
+    /// The patches of the cluster. The Secret of a patch is read on both sides of the commit, or on
+    /// neither.
     pub patches: Vec<TalosConfigPatch>,
-    /// Its storages.
+    /// The storages of the cluster.
     pub storages: Vec<TalosStorage>,
-    /// What stands for the text of each unread patch, such as its ciphertext, by the name of the patch.
+    /// A stand-in for the text of each patch whose Secret was not read, such as the ciphertext. The
+    /// key is the name of the patch.
     pub sealed: BTreeMap<String, String>,
-    /// The machines that have left the files, and whose objects stay.
+    /// The names of the machines whose file was deleted, but whose TalosMachine stays in the
+    /// cluster.
     pub unlisted: BTreeSet<String>,
     /// The number of patches and storages.
     pub declared: Count,
 }
 
+/// A patch whose Secret is encrypted or missing, so that its text is unknown.
+#[derive(PartialEq, Eq)]
+pub(super) struct UnreadPatch {
+    pub(super) name: String,
+    /// Everything besides the name that determines the effect of the patch, joined for comparison.
+    pub(super) inputs: String,
+}
+
 impl Side {
-    /// Returns the objects of a machine, without the unread patches.
+    /// Returns the objects that apply to a machine, without the patches whose Secret was not read.
     pub(super) fn objects(&self, machine: &TalosMachine) -> Objects {
         let patches = self
             .patches
@@ -57,8 +69,9 @@ impl Side {
         hostnames::of_machine(machine, &patches)
     }
 
-    /// Returns the unread patches of a machine in their order: the name of each, and all else that decides its effect.
-    pub(super) fn unread(&self, machine: &TalosMachine) -> Vec<(String, String)> {
+    /// Returns the patches of a machine whose Secret was not read, in the order in which they
+    /// apply.
+    pub(super) fn unread_patches(&self, machine: &TalosMachine) -> Vec<UnreadPatch> {
         let mut patches: Vec<_> = self
             .patches
             .iter()
@@ -69,12 +82,12 @@ impl Side {
             let name = patch.name_any();
             let allowed = patch.annotations().get(ichor_crds::ALLOW_UNKNOWN);
             let contracts = [&patch.spec.contract, &self.cluster.spec.version_contract];
-            let state = format!(
+            let inputs = format!(
                 "{:?} {} {contracts:?} {allowed:?}",
                 self.sealed.get(&name),
                 patch.spec.priority
             );
-            (name, state)
+            UnreadPatch { name, inputs }
         };
         patches.into_iter().map(describe).collect()
     }

@@ -1,4 +1,5 @@
-//! Says when the settings of a change take effect, if the machine's reboot does not tell that.
+//! Explains when changed settings take effect, in the cases where "at once" or "at the next reboot"
+//! would mislead.
 
 use super::Upgrade;
 use crate::cluster::skew::Product;
@@ -10,7 +11,7 @@ use crate::config::sections;
 use ichor_machineconfig::{Config, Difference, Effect, contract_of};
 use std::collections::BTreeSet;
 
-/// What a row is about.
+/// The subject of a note in `TABLE`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Topic {
     /// When a setting takes effect.
@@ -19,10 +20,12 @@ pub(super) enum Topic {
     Disk,
 }
 
+/// A note, and the differences that it applies to.
 struct Row {
     topic: Topic,
-    /// The starts of the paths, without `document`.
+    /// The path prefixes of the settings, without a leading `document`.
     paths: &'static [&'static str],
+    /// A further condition that a difference must meet.
     applies: fn(&Difference) -> bool,
     text: &'static str,
 }
@@ -57,7 +60,8 @@ const TABLE: &[Row] = &[
         applies: |_| true,
         text: "only new Nodes get the kubelet's taints and labels, and existing Nodes stay as they are. Use spec.taints or spec.labels of the TalosMachine",
     },
-    // Talos skips each object that exists, and deletes none (`controllers/k8s/manifest_apply.go`).
+    // When Talos applies a manifest, it skips each object that exists, and deletes none
+    // (`controllers/k8s/manifest_apply.go`).
     Row {
         topic: Topic::Time,
         paths: &[
@@ -99,18 +103,20 @@ const TABLE: &[Row] = &[
     },
 ];
 
-/// Returns what the table says about the differences between two states of the objects.
+/// Returns the notes of a topic that apply to the differences.
 pub(super) fn notes(
     topic: Topic,
     [before, after]: [&Objects; 2],
     differences: &[Difference],
 ) -> Vec<String> {
-    // With another contract, these settings move to other documents.
+    // A new version contract moves the settings in the table to other documents. They then appear
+    // among the differences even if their values have not changed.
     if topic == Topic::Time && contract_of(&before.cluster.spec) != contract_of(&after.cluster.spec)
     {
         return Vec::new();
     }
-    // Ichor sets the taints of a spec on the Node itself.
+    // Ichor itself applies `spec.taints` to the existing Node, so the note that only new Nodes get
+    // the taints would be wrong.
     let sets_taints = before.machine.spec.taints != after.machine.spec.taints;
     let matches = |row: &Row, difference: &Difference| {
         let path = difference.path.trim_start_matches("document ");
@@ -118,13 +124,16 @@ pub(super) fn notes(
             && (row.applies)(difference)
             && !(sets_taints && path.contains("registerWithTaints"))
     };
-    let rows = TABLE.iter().filter(|row| {
-        row.topic == topic
-            && differences
-                .iter()
-                .any(|difference| matches(row, difference))
-    });
-    rows.map(|row| row.text.to_owned()).collect()
+    TABLE
+        .iter()
+        .filter(|row| {
+            row.topic == topic
+                && differences
+                    .iter()
+                    .any(|difference| matches(row, difference))
+        })
+        .map(|row| row.text.to_owned())
+        .collect()
 }
 
 /// Names the settings that are staged only because others need a reboot.
@@ -145,15 +154,19 @@ pub(super) fn behind_reboot(differences: &[Difference]) -> Option<String> {
     })
 }
 
-/// When a machine gets its settings, if no upgrade interferes.
+/// When a machine gets its changed settings, leaving upgrades aside.
 #[derive(Clone, Copy)]
 pub(super) enum Delivery {
+    /// The settings are applied without a reboot.
     AtOnce,
+    /// The settings take effect at the next reboot.
     Staged,
+    /// The settings wait until a hold ends.
     Held,
 }
 
-/// Says whether the settings or the upgrades of one commit come first. Neither waits for the other.
+/// Explains whether the settings or the upgrades of a commit take effect first. Usually neither
+/// waits for the other. The exception is a configuration that only the new Talos accepts.
 pub(super) fn order(
     upgrades: &[Upgrade],
     delivery: Delivery,
@@ -163,18 +176,18 @@ pub(super) fn order(
     if upgrades.is_empty() {
         return None;
     }
-    let of = |product: Product| {
+    let upgrade_of = |product: Product| {
         upgrades
             .iter()
             .find(|upgrade| upgrade.product == product.name())
     };
-    let required = |config: &Config| {
+    let required_release = |config: &Config| {
         let (minor, _) = config.newer_settings().into_iter().max()?;
         Minor::of_release(&format!("v1.{minor}"))
     };
-    if let Some(talos) = of(Product::Talos)
-        && let Some(release) = required(next)
-        && Some(release) > Minor::of(&talos.old).max(required(current))
+    if let Some(talos) = upgrade_of(Product::Talos)
+        && let Some(release) = required_release(next)
+        && Some(release) > Minor::of(&talos.old).max(required_release(current))
     {
         return Some(format!(
             "the settings arrive only after the upgrade to Talos {release}, because {} rejects the configuration",
@@ -188,15 +201,15 @@ pub(super) fn order(
         }
         Delivery::Held => "the settings arrive when their hold ends, before or after the upgrade",
     };
-    let sets = |words: &[&str]| {
+    let sets_any = |words: &[&str]| {
         differences.iter().any(|difference| {
             difference.rendered.is_some() && words.iter().any(|word| difference.path.contains(word))
         })
     };
-    let has_flag = of(Product::Kubernetes).is_some()
-        && sets(&["extraArgs", "extraConfig", "scheduler.config", ": config."]);
-    let has_module =
-        of(Product::Talos).is_some() && sets(&["machine.kernel.modules", "KernelModuleConfig"]);
+    let has_flag = upgrade_of(Product::Kubernetes).is_some()
+        && sets_any(&["extraArgs", "extraConfig", "scheduler.config", ": config."]);
+    let has_module = upgrade_of(Product::Talos).is_some()
+        && sets_any(&["machine.kernel.modules", "KernelModuleConfig"]);
     let advice = if has_flag || has_module {
         ". If a flag or a module needs the upgrade, make two commits: first the upgrade, and the setting when that is done"
     } else {

@@ -1,6 +1,8 @@
-//! Predicts the upgrades of a machine, with the upgrade policy and the preflight's checks of images.
+//! Predicts the Talos and Kubernetes upgrades of a machine, by calling the upgrade policy and the
+//! preflight checks for images.
 
 use super::{Change, Side, Upgrade};
+use crate::MachineExt as _;
 use crate::cluster::skew::{Product, Running};
 use crate::common::version::is_older;
 use crate::config::breaking;
@@ -10,11 +12,12 @@ use crate::operations::preflight;
 use ichor_crds::{OperationKind, TalosCluster, TalosMachine};
 use ichor_machineconfig::{Concealed, Secrets};
 
-/// What the upgrade policy makes of a commit.
+/// The cluster before and after a commit, and the decision of the upgrade policy about the new
+/// objects.
 pub(super) struct Upgrades<'a> {
     old: &'a TalosCluster,
     new: &'a TalosCluster,
-    side: &'a Side,
+    new_side: &'a Side,
     decision: Decision,
 }
 
@@ -24,28 +27,29 @@ impl<'a> Upgrades<'a> {
         Self {
             old: &old.cluster,
             new: &new.cluster,
-            side: new,
+            new_side: new,
             decision: policy::decide(&new.cluster, &machines, &[]),
         }
     }
 
-    /// Adds the upgrades that the commit asks of a machine.
+    /// Adds to `change` the upgrades that the commit requests for a machine, and why they would
+    /// wait.
     pub(super) fn add(
         &self,
         change: &mut Change,
-        was: &TalosMachine,
+        old_machine: &TalosMachine,
         machine: &TalosMachine,
         secrets: &Secrets,
     ) {
         let old = &self.old.spec;
         let new = &self.new.spec;
-        let has_other_image = Source::of(&was.spec, old) != Source::of(&machine.spec, new);
+        let has_other_image = Source::of(&old_machine.spec, old) != Source::of(&machine.spec, new);
         if has_other_image || old.talos_version != new.talos_version {
             let mut upgrade = self.upgrade(Product::Talos, machine, &new.talos_version);
             if let Some(release) = breaking::new_release(machine, &new.talos_version) {
                 upgrade.notes = Some(breaking::release_notes(release));
                 if self.new.is_managed() && breaking::has_rows(release) {
-                    match self.side.objects(machine).render(None, secrets) {
+                    match self.new_side.objects(machine).render(None, secrets) {
                         Ok(config) => upgrade.warnings = breaking::warnings(release, &config),
                         Err(_) => change
                             .unknown
@@ -57,13 +61,15 @@ impl<'a> Upgrades<'a> {
             if let Err(why) = self.compare_images(change, &mut upgrade, machine, is_needed) {
                 change.unknown.push(why);
             }
-            change.upgrades.extend(is_needed.then_some(upgrade));
+            if is_needed {
+                change.upgrades.push(upgrade);
+            }
         }
         if old.kubernetes_version != new.kubernetes_version {
             let upgrade = self.upgrade(Product::Kubernetes, machine, &new.kubernetes_version);
-            change
-                .upgrades
-                .extend((upgrade.old != upgrade.new).then_some(upgrade));
+            if upgrade.old != upgrade.new {
+                change.upgrades.push(upgrade);
+            }
         }
         if change.upgrades.is_empty() {
             return;
@@ -82,12 +88,12 @@ impl<'a> Upgrades<'a> {
             Product::Talos => OperationKind::TalosUpgrade,
             Product::Kubernetes => OperationKind::KubernetesUpgrade,
         };
-        let starts = self
+        let starts_now = self
             .decision
             .start
             .iter()
             .any(|operation| operation.spec.kind == kind);
-        let follows = self
+        let starts_later = self
             .decision
             .upcoming
             .iter()
@@ -100,14 +106,16 @@ impl<'a> Upgrades<'a> {
             image: Vec::new(),
             warnings: Vec::new(),
             notes: None,
-            automatic: (starts || follows) && !machine.has_upgrade_hold(),
+            automatic: (starts_now || starts_later) && !machine.has_upgrade_hold(),
             reboots: product == Product::Talos
                 && !machine.has_upgrade_hold()
                 && !is_older(version, runs),
         }
     }
 
-    /// The error says what is not known.
+    /// Compares the image that the machine runs with the image that it will get. Adds the
+    /// differences to `upgrade`, and the needed acceptances and waits to `change`. The error
+    /// describes what cannot be predicted.
     fn compare_images(
         &self,
         change: &mut Change,
@@ -118,15 +126,14 @@ impl<'a> Upgrades<'a> {
         let unusable = |why: String| format!("which image the machine gets: {why}");
         let wanted =
             image::Upgrade::new(&upgrade.new, None, machine, &self.new.spec).map_err(unusable)?;
-        // Without a request, an upgrade keeps whatever runs.
+        // Unless the user has requested another image, an upgrade keeps the extensions that the
+        // machine runs.
         if !wanted.is_requested() {
             return Ok(());
         }
         let runs = machine
-            .status
-            .as_ref()
-            .and_then(|status| status.running_image.as_deref());
-        let runs = runs.ok_or("which image the machine runs")?;
+            .running_image()
+            .ok_or("which image the machine runs")?;
         let installer = wanted.choose(runs).map_err(unusable)?.image;
         if !is_needed {
             change.waits.extend(wanted.difference(runs));
@@ -138,7 +145,7 @@ impl<'a> Upgrades<'a> {
         upgrade.image = wanted
             .changes(&installer, runs)
             .into_iter()
-            .map(public)
+            .map(conceal)
             .collect();
         if let (Some(old), Some(new)) = (&exchange.old, &exchange.new)
             && upgrade.old == upgrade.new
@@ -148,7 +155,8 @@ impl<'a> Upgrades<'a> {
             let text = "Only the order of the extensions differs, which gives the image another ID. Restore the order to avoid this upgrade";
             upgrade.warnings.push(text.to_owned());
         }
-        // The machine reports its schematic, and the controller compares that with a new one.
+        // If only the new schematic is known here, the needed acceptances cannot be predicted. The
+        // controller will compare it with the schematic that the machine reports.
         if upgrade.automatic && (exchange.old.is_some() || exchange.new.is_none()) {
             let (entries, _) =
                 preflight::consent(&preflight::of_exchange(&exchange, &installer, runs, true));
@@ -157,7 +165,7 @@ impl<'a> Upgrades<'a> {
         if exchange.old.is_none() {
             let parts = exchange.new.iter().flat_map(image::Schematic::parts);
             upgrade.image = parts
-                .map(|part| format!("the new image has {}", public(part)))
+                .map(|part| format!("the new image has {}", conceal(part)))
                 .collect();
             return Err(
                 "what the new image lacks, because the old objects have no schematic. A loss holds the upgrade"
@@ -173,10 +181,12 @@ fn is_reordered(old: &image::Schematic, new: &image::Schematic) -> bool {
     old != new && old.clone().with_extensions(&[]).id() == new.clone().with_extensions(&[]).id()
 }
 
-/// A kernel argument may have a token.
-fn public(part: String) -> String {
+/// Hides the secret in a part of an image, because a kernel argument may contain a token.
+fn conceal(part: String) -> String {
+    if !Concealed::is_private(&part) {
+        return part;
+    }
     match part.split_once('=') {
-        _ if !Concealed::is_private(&part) => part,
         Some((name, _)) if !Concealed::is_private(name) => format!("{name}={}", Concealed::HIDDEN),
         Some(_) | None => Concealed::HIDDEN.to_owned(),
     }
