@@ -1,6 +1,8 @@
-//! Reads from an operation why its machines may be off, silent or not healthy.
+//! Extracts what an operation does to its machines, which may explain why a machine is off,
+//! unreachable or not healthy.
 
 use super::minute;
+use crate::OperationExt as _;
 use crate::common::requester::Requester;
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::operations::{
@@ -13,32 +15,37 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Time that a member gets to start its services. An API server may need minutes.
+/// Time that a machine gets to start its services after a boot or a change. An API server may need
+/// minutes.
 pub(super) const RESTART: SignedDuration = SignedDuration::from_mins(5);
 
 /// What an operation does or has done to machines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Activities {
-    /// By the name of the machine.
+    /// The activity on each machine, by the name of the machine.
     machines: BTreeMap<String, Activity>,
-    /// What it will do to every machine of this cluster, before it has listed them.
+    /// The name of a cluster, and what the operation will do to all its machines. Set only until
+    /// the operation has listed the machines in its status.
     planned: Option<(String, Activity)>,
-    /// Whether it restarts the API servers, also without a request to their machines.
+    /// Whether the operation may restart an API server without sending a request to its machine.
     restarts_kubernetes: bool,
-    /// The classes of the requests that are refused meanwhile.
+    /// The classes of new operations that are refused while this operation is unfinished.
     pub(super) holds_back: Vec<Class>,
-    /// The names of the machines that it finishes even if they are paused.
+    /// The names of the machines on which the operation continues even if they are paused.
     pub(super) passes_pause: BTreeSet<String>,
 }
 
+/// What an operation does or has done to one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Activity {
-    /// The operation has ended this boot of the machine. Until `unnoticed_until`, the status of the machine may be from before.
+    /// The operation has powered off the machine.
     PoweredOff {
+        /// The boot that the operation has ended.
         boot_id: String,
         /// `Unreachable` if nothing shows that the machine has got the request.
         reason: &'static str,
         message: String,
+        /// Until this time, the machine's status may still be from before the power-off.
         unnoticed_until: Timestamp,
     },
     /// The operation has sent a request to the machine, and waits for its effect.
@@ -49,34 +56,35 @@ pub(super) enum Activity {
     WillWipe,
     /// The operation reboots the machine, and has sent it nothing yet.
     WillReboot { message: String },
-    /// The machine has just returned from this boot, and may start its services until this time.
+    /// The operation has just finished with the machine, whose services may still be starting.
     Returned {
+        /// The boot ID that the machine had before the operation.
         from: Option<String>,
+        /// The time by which the services must have started.
         until: Timestamp,
     },
 }
 
 impl Activities {
-    /// Reads an operation at this time.
+    /// Returns the activities of an operation at the time `now`.
     pub fn of(operation: &TalosOperation, now: Timestamp) -> Self {
-        let entries = operation.status.iter().flat_map(|it| &it.machines);
-        let all = entries.filter_map(|it| Some((it.name.clone(), read(operation, it, now)?)));
-        let mut all: BTreeMap<String, Activity> = all.collect();
-        if let Request::Node(NodeAction::Reset | NodeAction::Remove, node) =
-            Request::of(&operation.spec)
+        let request = Request::of(&operation.spec);
+        let entries = operation.entries();
+        let mut machines: BTreeMap<String, Activity> = entries
+            .iter()
+            .filter_map(|entry| Some((entry.name.clone(), activity_of(operation, entry, now)?)))
+            .collect();
+        if let Request::Node(NodeAction::Reset | NodeAction::Remove, node) = request
             && let Some(machine) = &node.machine
             && node.unreachable != Some(true)
             && !is_over(operation)
-            && operation
-                .status
-                .iter()
-                .all(|status| status.failure_reason.is_none())
+            && operation.failure_reason().is_none()
         {
-            all.entry(machine.clone()).or_insert(Activity::WillWipe);
+            machines
+                .entry(machine.clone())
+                .or_insert(Activity::WillWipe);
         }
-        let entries = operation.status.iter().flat_map(|status| &status.machines);
         let mut planned = None;
-        let request = Request::of(&operation.spec);
         let reboots = matches!(
             request,
             Request::RollingReboot(_)
@@ -86,30 +94,30 @@ impl Activities {
         if reboots && !is_over(operation) && !is_policy_reboot(operation) {
             let message = format!("Operation {} will reboot it", operation.name_any());
             let reboot = Activity::WillReboot { message };
-            let open = entries
-                .clone()
-                .filter(|entry| [Pending, InProgress].contains(&entry.phase));
-            for name in open
-                .map(|entry| entry.name.as_str())
-                .chain(request.kind().machine())
-            {
-                all.entry(name.to_owned()).or_insert_with(|| reboot.clone());
+            let unfinished = entries
+                .iter()
+                .filter(|entry| [Pending, InProgress].contains(&entry.phase))
+                .map(|entry| entry.name.as_str());
+            for name in unfinished.chain(request.kind().machine()) {
+                machines
+                    .entry(name.to_owned())
+                    .or_insert_with(|| reboot.clone());
             }
-            if entries.count() == 0
+            if entries.is_empty()
                 && matches!(request, Request::RollingReboot(block) if block.target.is_none())
             {
                 planned = Some((operation.spec.cluster_ref.name.clone(), reboot));
             }
         }
-        let classes = [Class::Direct, Class::Rollout].into_iter();
         Self {
-            machines: all,
+            machines,
             planned,
             restarts_kubernetes: matches!(
                 request,
                 Request::KubernetesUpgrade(_) | Request::CaRotation(_)
             ),
-            holds_back: classes
+            holds_back: [Class::Direct, Class::Rollout]
+                .into_iter()
                 .filter(|class| holds_back(operation, *class))
                 .collect(),
             passes_pause: passes_pause(operation),
@@ -120,7 +128,7 @@ impl Activities {
         self.machines.get(machine) == Some(&Activity::WillWipe)
     }
 
-    /// Whether it may have stopped the API server of this control plane.
+    /// Whether the operation may have stopped the API server on this control plane.
     pub(super) fn interrupts(&self, control_plane: &str) -> bool {
         self.restarts_kubernetes
             || matches!(
@@ -129,8 +137,9 @@ impl Activities {
             )
     }
 
+    /// Returns what the operation does to a machine of this cluster.
     pub(super) fn get(&self, machine: &str, cluster: &str) -> Option<&Activity> {
-        let planned = self.planned.as_ref().filter(|(own, _)| own == cluster);
+        let planned = self.planned.as_ref().filter(|(name, _)| name == cluster);
         self.machines
             .get(machine)
             .or(planned.map(|(_, activity)| activity))
@@ -141,14 +150,16 @@ fn passes_pause(operation: &TalosOperation) -> BTreeSet<String> {
     if is_over(operation) || wipe::stops_for_pause(operation) {
         return BTreeSet::new();
     }
-    let entries = operation.status.iter().flat_map(|status| &status.machines);
-    entries
+    operation
+        .entries()
+        .iter()
         .filter(|entry| entry.phase == InProgress || is_restoring(operation))
         .map(|entry| entry.name.clone())
         .collect()
 }
 
-fn read(
+/// Returns the activity that a machine's entry in the status of an operation shows.
+fn activity_of(
     operation: &TalosOperation,
     entry: &MachineOperationStatus,
     now: Timestamp,
@@ -188,14 +199,15 @@ fn read(
     }
     let has_failed =
         operation.status.as_ref()?.failure_reason.is_some() || entry.failed == Some(true);
-    // A drain stops no machine, so it must not hide one that has died.
+    // The operation explains an outage only after it has sent a request to the machine. A drain
+    // does not stop a machine, so it must not hide that the machine has died.
     let was_asked =
         entry.phase == InProgress && (entry.recorded_at.is_some() || entry.boot_id.is_some());
     if !is_over(operation) && !has_failed && (was_asked || request.restore().is_some()) {
         let step = entry
             .step
             .as_ref()
-            .map(|it| format!(": {}", step_label(&operation.spec, it)))
+            .map(|step| format!(": {}", step_label(&operation.spec, step)))
             .unwrap_or_default();
         let message = format!("Operation {name} is in progress{step}");
         return Some(Activity::InProgress { message });
@@ -208,10 +220,10 @@ fn read(
         let message = format!("Its Node is cordoned, because operation {name} has failed");
         return Some(Activity::Cordoned { message });
     }
-    let returned = entry
-        .completed_at
-        .as_ref()
-        .filter(|_| entry.phase == Completed)?;
+    if entry.phase != Completed {
+        return None;
+    }
+    let returned = entry.completed_at.as_ref()?;
     let until = returned.0.checked_add(RESTART).ok()?;
     let from = entry.boot_id.clone();
     (now < until).then_some(Activity::Returned { from, until })

@@ -1,6 +1,8 @@
-//! Lists the coming work of each cluster in order: its unfinished operations, those that its policies will create, and its next backups.
+//! Lists the upcoming work of each cluster in order: unfinished operations, operations that the
+//! cluster's policies will create, and the next backups.
 
 use super::{Assessment, Level, minute};
+use crate::OperationExt as _;
 use crate::operations::queue::place;
 use crate::operations::reboot_policy::is_policy_reboot;
 use crate::operations::steps::window;
@@ -13,10 +15,10 @@ use kube::ResourceExt as _;
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// Programs read this value of `when`.
+/// The value of `when` for work that needs manual action. Programs read it, so it must not change.
 const AFTER_PERSON: &str = "needs a person";
 
-/// One piece of coming work.
+/// One piece of upcoming work.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub struct Appointment {
@@ -25,7 +27,7 @@ pub struct Appointment {
     /// The TalosOperation, if it exists already.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub operation: Option<String>,
-    /// When it happens, in words.
+    /// When the work happens, in words.
     pub when: String,
     /// The earliest time, if a window or a schedule sets one.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -43,28 +45,32 @@ impl Appointment {
     }
 }
 
-/// What decides the time of a piece of work.
+/// When a piece of work is due.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Due {
     Running,
-    /// When the operations before it have ended.
+    /// The work starts when the operations before it have ended.
     InTurn,
-    /// In its turn, within a maintenance window.
+    /// Like `InTurn`, but only within a maintenance window.
     InWindow,
+    /// The work waits for manual action.
     AfterPerson,
     At(Timestamp),
 }
 
+/// An operation or a backup that is not finished yet.
 #[derive(Clone, Debug)]
 struct Work {
     subject: String,
     due: Due,
-    /// Whether the policies create nothing until a person has acted on it.
+    /// Whether the cluster's policies create no operation until a person has dealt with this work.
     stops_policies: bool,
-    /// The creation time and the name of its operation.
+    /// The position of the operation in the queue: its creation time and its name. `None` for a
+    /// backup, and for an operation that does not exist yet.
     place: Option<(Option<Timestamp>, String)>,
 }
 
+/// The upcoming work of one cluster, and the settings that delay it.
 #[derive(Clone, Debug, Default)]
 struct Calendar {
     windows: Vec<MaintenanceWindow>,
@@ -72,12 +78,13 @@ struct Calendar {
     work: Vec<Work>,
 }
 
-/// The coming work, by cluster.
+/// The upcoming work, by the name of the cluster.
 #[derive(Clone, Debug, Default)]
 pub struct Agenda(BTreeMap<String, Calendar>);
 
 impl Agenda {
-    /// Adds the windows of a cluster, and the `subjects` of the operations that its policies will create.
+    /// Adds the maintenance windows of a cluster, and the `subjects` of the operations that its
+    /// policies will create.
     pub fn add_cluster(&mut self, cluster: &TalosCluster, subjects: impl Iterator<Item = String>) {
         let calendar = self.0.entry(cluster.name_any()).or_default();
         calendar
@@ -103,12 +110,11 @@ impl Agenda {
             return;
         }
         let spec = &operation.spec;
-        let phase = operation.status.as_ref().map(|it| it.phase);
         let keeps_windows =
             Kind::of(spec).start == Start::Gated && spec.ignore_maintenance_windows != Some(true);
         let due = if state.level != Level::InProgress {
             Due::AfterPerson
-        } else if phase == Some(OperationPhase::InProgress) {
+        } else if operation.phase() == Some(OperationPhase::InProgress) {
             Due::Running
         } else if keeps_windows {
             Due::InWindow
@@ -126,9 +132,11 @@ impl Agenda {
 
     /// Adds the next snapshot of a backup.
     pub fn add_backup(&mut self, backup: &TalosEtcdBackup) {
+        if backup.spec.suspend == Some(true) {
+            return;
+        }
         let status = backup.status.as_ref();
-        let next = status.and_then(|it| it.next_schedule_time.as_ref());
-        let Some(next) = next.filter(|_| backup.spec.suspend != Some(true)) else {
+        let Some(next) = status.and_then(|status| status.next_schedule_time.as_ref()) else {
             return;
         };
         let cluster = backup.spec.cluster_ref.name.clone();
@@ -140,35 +148,43 @@ impl Agenda {
         });
     }
 
-    /// Returns the coming work of a cluster in order.
+    /// Returns the upcoming work of a cluster in order.
     pub fn of(&self, cluster: &str, now: Timestamp) -> Vec<Appointment> {
         let Some(calendar) = self.0.get(cluster) else {
             return Vec::new();
         };
-        let mut work: Vec<&Work> = calendar.work.iter().collect();
-        work.sort_by_key(|it| (it.due != Due::Running, it.place.is_none(), it.place.clone()));
-        let mut all = Vec::new();
-        let mut is_blocked = false;
-        let mut last_operation = None;
-        for one in work {
-            // The policies create nothing while another operation is unfinished.
-            let (when, mut not_before) =
-                calendar.time(one.due, is_blocked && one.place.is_none(), now);
-            is_blocked |= one.stops_policies;
-            if one.place.is_some() {
-                last_operation = last_operation.max(not_before);
-            } else if one.due == Due::InWindow {
-                not_before = not_before.max(last_operation);
+        let mut queue: Vec<&Work> = calendar.work.iter().collect();
+        // Running operations come first, then the other existing operations, then everything else.
+        queue.sort_by_key(|work| {
+            (
+                work.due != Due::Running,
+                work.place.is_none(),
+                work.place.clone(),
+            )
+        });
+        let mut appointments = Vec::new();
+        let mut are_policies_stopped = false;
+        let mut latest_operation_start = None;
+        for work in queue {
+            // The policies create no operation while another one is unfinished. So their work
+            // cannot start before any existing operation.
+            let is_blocked = are_policies_stopped && work.place.is_none();
+            let (when, mut not_before) = calendar.time(work.due, is_blocked, now);
+            are_policies_stopped |= work.stops_policies;
+            if work.place.is_some() {
+                latest_operation_start = latest_operation_start.max(not_before);
+            } else if work.due == Due::InWindow {
+                not_before = not_before.max(latest_operation_start);
             }
-            all.push(Appointment {
-                subject: one.subject.clone(),
-                operation: one.place.clone().map(|(_, name)| name),
+            appointments.push(Appointment {
+                subject: work.subject.clone(),
+                operation: work.place.clone().map(|(_, name)| name),
                 when,
                 not_before,
             });
         }
-        all.sort_by_key(|it| it.not_before);
-        all
+        appointments.sort_by_key(|appointment| appointment.not_before);
+        appointments
     }
 }
 

@@ -6,11 +6,11 @@ use k8s_openapi::jiff::Timestamp;
 /// One or several items with the same cause and the same steps. The texts are not escaped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Brief {
-    /// How urgent it is.
+    /// The state that the items share.
     pub level: Level,
-    /// That state in words.
+    /// The level in words, or `scheduled` for items that wait for a maintenance window.
     pub heading: String,
-    /// What it is about.
+    /// The names of the affected objects, as people read them.
     pub subjects: Vec<String>,
     /// The cause.
     pub cause: String,
@@ -18,10 +18,12 @@ pub struct Brief {
     pub steps: Vec<Step>,
 }
 
-/// Returns the briefs of items. The agenda has the operations that wait for a window.
+/// Groups items into briefs, the most urgent first. Operations that wait for a maintenance window
+/// are left out, because the agenda lists them.
 pub fn briefs(items: &[Item], inventory: &Inventory, now: Timestamp) -> Vec<Brief> {
-    let failed = inventory.failed_changes(items, now).into_iter();
-    let mut all: Vec<Brief> = failed
+    let mut briefs: Vec<Brief> = inventory
+        .failed_changes(items, now)
+        .into_iter()
         .map(|change| Brief {
             level: change.level,
             heading: Assessment::new(change.level, "", "").in_words(),
@@ -47,19 +49,19 @@ pub fn briefs(items: &[Item], inventory: &Inventory, now: Timestamp) -> Vec<Brie
             cause: state.cause().to_owned(),
             steps: inventory.steps(item, now),
         };
-        match all.iter_mut().find(|known| {
+        match briefs.iter_mut().find(|known| {
             (&known.heading, &known.cause, &known.steps) == (&new.heading, &new.cause, &new.steps)
         }) {
             Some(known) => known.subjects.extend(new.subjects),
-            None => all.push(new),
+            None => briefs.push(new),
         }
     }
-    all.sort_by_key(|brief| brief.level);
-    all
+    briefs.sort_by_key(|brief| brief.level);
+    briefs
 }
 
 fn subjects(item: &Item, inventory: &Inventory) -> Vec<String> {
-    let mut all = match item.kind {
+    let mut subjects = match item.kind {
         "TalosCluster" => return vec![item.subject.clone()],
         "TalosMachine" if !item.names.is_empty() => item
             .names
@@ -68,12 +70,13 @@ fn subjects(item: &Item, inventory: &Inventory) -> Vec<String> {
             .collect(),
         _ => vec![item.subject_in_words()],
     };
-    if let Some(first) = all.first_mut() {
+    if let Some(first) = subjects.first_mut() {
         *first = with_cluster(first.clone(), &item.cluster, inventory);
     }
-    all
+    subjects
 }
 
+/// Prefixes a subject with the name of its cluster, if there are several clusters.
 fn with_cluster(subject: String, cluster: &str, inventory: &Inventory) -> String {
     if inventory.clusters.len() > 1 && !cluster.is_empty() {
         format!("{cluster}: {subject}")

@@ -1,4 +1,5 @@
-//! Assesses a cluster by its conditions and its machines, and finds what a person should do about it.
+//! Assesses a cluster by its conditions and its machines, and finds what a person should do about
+//! it.
 
 use super::machine::{Etcd, MachineDigest};
 use super::warnings::{self, Warning};
@@ -10,7 +11,7 @@ use crate::cluster::{declares_versions, pressure, runs_ichor};
 use crate::common::text::listed;
 use crate::git::tools::Tool;
 use crate::talos::address::dns_name;
-use crate::{cilium, setup::discovery};
+use crate::{HasConditions as _, cilium, setup::discovery};
 use ichor_crds::conditions::{
     BOOTSTRAP_LOST, CILIUM, MAINS_POWER, MANIFESTS_DIFFER, PAUSED, PRUNED, READY, UNMANAGED_NODES,
     UPS_WARNING, VERSIONS_DIFFER, cluster as reason,
@@ -19,7 +20,7 @@ use ichor_crds::{ADOPTED, EXTERNAL_BACKUP, EtcdAlarm, OperationKind, TalosCluste
 use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 
-// The reasons that no condition has.
+// Reasons that only the overview uses. No condition of a cluster has them.
 pub(super) const CA_EXPIRES: &str = "CertificateAuthorityExpires";
 pub(super) const ETCD_FULL: &str = "EtcdFull";
 pub(super) const ETCD_NEARLY_FULL: &str = "EtcdNearlyFull";
@@ -33,148 +34,167 @@ pub(super) const PARTLY_POWERED_OFF: &str = "PartlyPoweredOff";
 pub(super) const QUORUM_LOST: &str = "QuorumLost";
 pub(super) const ROTATION_UNFINISHED: &str = "RotationUnfinished";
 
-/// A CA is reported this long before its end, as by the alert.
+/// How long before its expiry a CA is reported. The alert uses the same period.
 const CA_WARNING: SignedDuration = SignedDuration::from_hours(90 * 24);
-/// The reasons of the condition `Cilium` that ask for a decision.
+/// The reasons of the condition `Cilium` that need a decision by a person.
 const CILIUM_DECISIONS: [&str; 3] = [
     reason::CILIUM_DIFFERS,
     reason::HANDOVER_PLANNED,
     reason::HANDOVER_UNCONFIRMED,
 ];
 
-/// The little of a cluster that its state depends on.
+/// The facts about a TalosCluster that determine its state and its next steps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct ClusterDigest {
-    /// The state, if it does not depend on the machines.
+    /// The state of the cluster, if its own status determines it regardless of the machines.
     own: Option<Assessment>,
     pub(super) is_managed: bool,
-    /// The versions of Talos and Kubernetes in its spec, if Ichor configures or upgrades it.
+    /// The versions of Talos and Kubernetes in the spec, if Ichor configures or upgrades the
+    /// cluster.
     pub(super) wanted_versions: Option<[String; 2]>,
     has_external_backup: bool,
-    /// The CA that ends first.
-    first_end: Option<(Timestamp, String)>,
-    /// Its conditions that only an operation or an edit ends, and an etcd that is nearly full.
+    /// The expiry time and the name of the CA that expires first.
+    first_ca_expiry: Option<(Timestamp, String)>,
+    /// The findings that only an operation or an edit resolves, such as versions that differ from
+    /// the spec, or an etcd that is nearly full.
     pub(super) differences: Vec<Assessment>,
-    /// The names of its Nodes that have `DiskPressure`.
+    /// The names of the Nodes that have `DiskPressure`.
     pub(super) full_nodes: Vec<String>,
-    /// The state of its UPS, unless that is on mains and has no warning.
+    /// The state of the cluster's UPS. `None` while the UPS is on mains power and has no warning.
     pub(super) power: Option<Assessment>,
-    /// Whether its policy will start an upgrade.
+    /// Whether the upgrade policy will start an upgrade.
     pub(super) has_upcoming_upgrade: bool,
     pub(super) has_discovery: bool,
     pub(super) runs_ichor: bool,
     pub(super) is_adopted: bool,
-    /// Whether all its patches and storages are gone.
+    /// Whether all patches and storages of the cluster were deleted.
     pub(super) is_pruned: bool,
-    /// The name of the Secret with its bundle.
+    /// The name of the Secret with the secrets bundle.
     pub(super) bundle: String,
     pub(super) cilium_version: String,
     pub(super) running_cilium: Option<String>,
-    /// The host of its endpoint, unless that is an IP address.
+    /// The DNS name in the cluster's endpoint. `None` if the endpoint has an IP address.
     pub(super) endpoint_name: Option<String>,
     /// The flags of `rotate-ca` for the CAs whose rotation is not finished.
     pub(super) rotating: Vec<String>,
-    /// The tool that applies it from Git.
+    /// The tool that applies the TalosCluster from Git.
     pub(super) tool: Option<&'static Tool>,
 }
 
-/// How a ready machine compares with the specs. What says most comes first.
+/// How a ready machine compares with the specs. The variants are ordered by importance, and a
+/// cluster shows the first one that any of its machines has.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SpecMatch {
-    /// It runs another version of Talos or Kubernetes.
+    /// The machine runs another version of Talos or Kubernetes.
     OtherVersions,
-    /// It runs another image.
+    /// The machine runs another image.
     OtherImage,
-    /// Its TalosCluster was not read.
+    /// The machine's TalosCluster was not read.
     ClusterNotRead,
-    /// Ichor does not configure its cluster.
+    /// Ichor does not configure the machine's cluster.
     OnlyWatched,
-    /// Its configuration is not confirmed yet.
+    /// Ichor has not yet confirmed that the machine runs its rendered configuration.
     BeingChecked,
-    /// Its status lacks a version.
+    /// The machine's status lacks the version of Talos or Kubernetes.
     VersionsNotRead,
-    /// It runs what the specs have.
+    /// The machine matches the specs.
     Same,
 }
 
-/// What other objects say about a cluster.
+/// The facts about a cluster that come from other objects than its TalosCluster.
 pub(super) struct Surroundings<'a> {
-    /// Its approved machines.
+    /// The approved machines of the cluster.
     pub(super) machines: Vec<&'a MachineDigest>,
-    /// Those of them with a fault that no operation explains.
+    /// The approved machines with a fault that no operation explains.
     pub(super) broken: Vec<&'a MachineDigest>,
-    /// The warnings about them, each with the label of its machine.
+    /// The warnings about the approved machines, each with the label of its machine.
     pub(super) warnings: Vec<(&'a str, Warning)>,
-    /// `None` if the backups cannot be read.
+    /// Whether the cluster has an active TalosEtcdBackup. `None` if the backups cannot be read.
     pub(super) has_backup: Option<bool>,
     pub(super) has_unfinished_operation: bool,
-    /// An operation that goes on with one of its paused machines.
+    /// The name of an operation that continues on a paused machine of the cluster.
     pub(super) passes_pause: Option<&'a str>,
 }
 
-impl ClusterDigest {
-    /// Reads a cluster.
-    pub fn of(cluster: &TalosCluster) -> Self {
-        let conditions = cluster.status.iter().flat_map(|it| &it.conditions);
-        let find = |kind: &str| conditions.clone().find(|it| it.type_ == kind);
-        let lost = find(BOOTSTRAP_LOST).filter(|it| it.status == "True");
-        let lost = cluster.status.as_ref().and_then(deleted_restore).or(lost);
-        let own = match find(READY) {
-            None => Some(Assessment::unreported()),
-            Some(ready) => {
-                let fault = lost.or(Some(ready).filter(|it| it.status != "True"));
-                fault.map(|it| Assessment::new(Level::Broken, &it.reason, &it.message))
+impl Surroundings<'_> {
+    /// Returns the labels of the approved machines that `selects` is true for.
+    fn labels(&self, selects: fn(&MachineDigest) -> bool) -> Vec<String> {
+        self.machines
+            .iter()
+            .filter(|machine| selects(machine))
+            .map(|machine| machine.label.clone())
+            .collect()
+    }
+
+    /// Returns a reminder of the paused machines, if there are any.
+    fn pause_advice(&self) -> Option<Assessment> {
+        let paused = self.labels(|machine| machine.is_paused);
+        if paused.is_empty() {
+            return None;
+        }
+        let effect = match self.passes_pause {
+            Some(operation) => {
+                format!("but the pause does not stop operation {operation}, which has gone too far")
             }
+            None => "so Ichor changes nothing there".to_owned(),
         };
-        let differences = conditions.clone().filter(|it| match it.type_.as_str() {
-            PAUSED | VERSIONS_DIFFER | MANIFESTS_DIFFER | UNMANAGED_NODES => it.status == "True",
-            CILIUM => CILIUM_DECISIONS.contains(&it.reason.as_str()),
-            _ => false,
-        });
-        let ends = cluster.status.iter().flat_map(|it| &it.ca_expiry);
-        let external = cluster.annotations().get(EXTERNAL_BACKUP);
-        let unfinished = cluster
+        let verb = if paused.len() == 1 { "is" } else { "are" };
+        let text = format!("{} {verb} paused, {effect}", listed(&paused));
+        Some(Assessment::new(Level::Waiting, MACHINES_PAUSED, text))
+    }
+}
+
+/// An approved machine with the level of its current state.
+#[derive(Clone, Copy)]
+pub(super) struct MachineLevel<'a> {
+    pub(super) digest: &'a MachineDigest,
+    pub(super) level: Level,
+}
+
+impl MachineLevel<'_> {
+    pub(super) fn is_healthy(&self) -> bool {
+        self.digest.is_healthy_at(self.level)
+    }
+}
+
+impl ClusterDigest {
+    /// Creates the digest of a cluster.
+    pub fn of(cluster: &TalosCluster) -> Self {
+        let ca_expiries = cluster.status.iter().flat_map(|status| &status.ca_expiry);
+        let external_backup = cluster.annotations().get(EXTERNAL_BACKUP);
+        let rotating: Vec<_> = cluster
             .rotated_cas()
             .all()
-            .filter(|(_, rotated)| rotated.pass.is_some());
-        let rotating: Vec<_> = unfinished
+            .filter(|(_, rotated)| rotated.pass.is_some())
             .map(|(ca, _)| format!("--{}", ca.field()))
             .collect();
+        let mut differences = waiting_conditions(cluster);
+        differences.extend(etcd_nearly_full(cluster));
+        if !rotating.is_empty() {
+            let text = "a rotation is not finished, so the old CA may still be accepted";
+            differences.push(Assessment::new(Level::Waiting, ROTATION_UNFINISHED, text));
+        }
         let mut upcoming = cluster.status.iter().flat_map(|status| &status.upcoming);
         Self {
-            own: own.or_else(|| etcd_alarm(cluster)),
+            own: assess_by_conditions(cluster).or_else(|| etcd_alarm(cluster)),
             is_managed: cluster.is_managed(),
             is_adopted: cluster.labels().contains_key(ADOPTED),
-            is_pruned: find(PRUNED).is_some_and(|record| record.status == "True"),
+            is_pruned: cluster
+                .condition(PRUNED)
+                .is_some_and(|pruned| pruned.status == "True"),
             wanted_versions: declares_versions(cluster).then(|| {
                 [
                     cluster.spec.talos_version.clone(),
                     cluster.spec.kubernetes_version.clone(),
                 ]
             }),
-            has_external_backup: external.is_some_and(|it| it == YES),
-            first_end: ends.map(|(name, end)| (end.0, name.clone())).min(),
-            differences: differences
-                .map(|it| Assessment::new(Level::Waiting, &it.reason, &it.message))
-                .chain(etcd_nearly_full(cluster))
-                .chain((!rotating.is_empty()).then(|| {
-                    let text = "a rotation is not finished, so the old CA may still be accepted";
-                    Assessment::new(Level::Waiting, ROTATION_UNFINISHED, text)
-                }))
-                .collect(),
-            power: find(MAINS_POWER)
-                .filter(|power| power.status != "True")
-                .or(find(UPS_WARNING))
-                .map(|power| {
-                    let is_cut = power.reason == reason::POWER_CUT;
-                    let level = if is_cut {
-                        Level::Broken
-                    } else {
-                        Level::Waiting
-                    };
-                    Assessment::new(level, &power.reason, &power.message)
-                }),
+            has_external_backup: external_backup.is_some_and(|value| value == YES),
+            first_ca_expiry: ca_expiries
+                .map(|(name, expiry)| (expiry.0, name.clone()))
+                .min(),
+            differences,
+            power: assess_power(cluster),
             has_upcoming_upgrade: upcoming.any(|next| {
                 [
                     OperationKind::TalosUpgrade,
@@ -217,6 +237,8 @@ impl ClusterDigest {
         }
     }
 
+    /// Whether a machine that has joined the cluster runs other versions or another image than the
+    /// specs have.
     fn differs_from(&self, machine: &MachineDigest) -> bool {
         machine.is_member
             && matches!(
@@ -225,16 +247,19 @@ impl ClusterDigest {
             )
     }
 
-    /// Returns the state of the cluster if it has a cause that no single machine shows.
+    /// Returns the state of the cluster if the cause is not a single machine, such as an expired CA
+    /// or a lost quorum.
     pub(super) fn assess_whole(
         &self,
-        machines: &[(&MachineDigest, Level)],
+        machines: &[MachineLevel<'_>],
         now: Timestamp,
     ) -> Option<Assessment> {
         if self.own.is_some() {
             return self.own.clone();
         }
-        if let Some((end, name)) = self.first_end.as_ref().filter(|it| it.0 <= now) {
+        if let Some((end, name)) = &self.first_ca_expiry
+            && *end <= now
+        {
             let text = format!("its {name} CA expired on {}", end.strftime("%F"));
             return Some(Assessment::new(
                 Level::Broken,
@@ -254,29 +279,42 @@ impl ClusterDigest {
                 "it has no approved machine yet",
             ));
         }
-        if self.is_managed && machines.iter().all(|it| !it.0.is_control_plane) {
+        if self.is_managed
+            && machines
+                .iter()
+                .all(|machine| !machine.digest.is_control_plane)
+        {
             return Some(Assessment::new(
                 Level::Waiting,
                 NO_CONTROL_PLANE,
                 "it has no approved control plane yet",
             ));
         }
-        // A restore and a shutdown stop etcd on purpose.
-        let lacks_leader =
-            |it: &(&MachineDigest, Level)| it.0.etcd == Etcd::HasNoLeader && it.1 == Level::Broken;
-        let has_leader = machines.iter().any(|it| it.0.etcd == Etcd::HasLeader);
-        (machines.iter().any(lacks_leader) && !has_leader).then(|| {
-            let names = listed(&not_ready(machines));
-            let text = format!("etcd has lost its quorum. Not ready: {names}");
-            Assessment::new(Level::Broken, QUORUM_LOST, text)
-        })
+        // Only a broken machine indicates a lost quorum, because a restore and a shutdown stop etcd
+        // on purpose.
+        let lacks_leader = machines.iter().any(|machine| {
+            machine.digest.etcd == Etcd::HasNoLeader && machine.level == Level::Broken
+        });
+        let has_leader = machines
+            .iter()
+            .any(|machine| machine.digest.etcd == Etcd::HasLeader);
+        if has_leader || !lacks_leader {
+            return None;
+        }
+        let names = listed(&not_ready(machines));
+        let text = format!("etcd has lost its quorum. Not ready: {names}");
+        Some(Assessment::new(Level::Broken, QUORUM_LOST, text))
     }
 
     /// Returns what a person should do, even if every machine is ready.
-    pub(super) fn advise(&self, around: &Surroundings<'_>, now: Timestamp) -> Vec<Assessment> {
+    pub(super) fn advise(
+        &self,
+        surroundings: &Surroundings<'_>,
+        now: Timestamp,
+    ) -> Vec<Assessment> {
         let waiting = |reason, text| Assessment::new(Level::Waiting, reason, text);
-        let mut all = Vec::from_iter(self.power.clone());
-        if let Some((end, authority)) = &self.first_end
+        let mut advice = Vec::from_iter(self.power.clone());
+        if let Some((end, authority)) = &self.first_ca_expiry
             && now < *end
             && now.duration_until(*end) < CA_WARNING
         {
@@ -284,78 +322,119 @@ impl ClusterDigest {
                 "its {authority} CA expires on {}, and the cluster then stops working",
                 end.strftime("%F")
             );
-            all.push(waiting(CA_EXPIRES, text));
+            advice.push(waiting(CA_EXPIRES, text));
         }
-        let needs_backup = !around.machines.is_empty() && !self.has_external_backup;
-        if needs_backup && around.has_backup == Some(false) {
+        let needs_backup = !surroundings.machines.is_empty() && !self.has_external_backup;
+        if needs_backup && surroundings.has_backup == Some(false) {
             let text = format!(
                 "etcd has no backup. If another tool takes one, annotate the cluster with {EXTERNAL_BACKUP}=true"
             );
-            all.push(waiting(NO_BACKUP, text));
+            advice.push(waiting(NO_BACKUP, text));
         }
-        let labels = |applies: fn(&MachineDigest) -> bool| -> Vec<String> {
-            let machines = around.machines.iter().filter(|it| applies(it));
-            machines.map(|it| it.label.clone()).collect()
-        };
-        let paused = labels(|it| it.is_paused);
-        if !paused.is_empty() {
-            let effect = match around.passes_pause {
-                Some(operation) => format!(
-                    "but the pause does not stop operation {operation}, which has gone too far"
-                ),
-                None => "so Ichor changes nothing there".to_owned(),
-            };
-            all.push(waiting(
-                MACHINES_PAUSED,
-                format!(
-                    "{} {} paused, {effect}",
-                    listed(&paused),
-                    if paused.len() == 1 { "is" } else { "are" }
-                ),
-            ));
-        }
-        all.extend(warnings::advice(&around.warnings));
+        advice.extend(surroundings.pause_advice());
+        advice.extend(warnings::advice(&surroundings.warnings));
         let behind = || {
-            around
+            surroundings
                 .machines
                 .iter()
                 .filter(|machine| self.differs_from(machine))
         };
-        let silent = around
+        let silent: Vec<String> = surroundings
             .broken
             .iter()
-            .filter(|machine| machine.stops_upgrades && self.differs_from(machine));
-        let silent: Vec<String> = silent.map(|machine| machine.label.clone()).collect();
+            .filter(|machine| machine.stops_upgrades && self.differs_from(machine))
+            .map(|machine| machine.label.clone())
+            .collect();
         if !silent.is_empty() {
             let text = format!(
                 "an upgrade stops at unreachable machines: {}. To skip one, set spec.upgradeHold of its TalosMachine",
                 listed(&silent)
             );
-            all.push(waiting("UpgradeNeedsMachines", text));
+            advice.push(waiting("UpgradeNeedsMachines", text));
         }
-        // An operation is listed by itself, and may end everything but a pause.
-        let remains =
-            |it: &&Assessment| !around.has_unfinished_operation || it.reason == reason::PAUSED;
-        all.extend(self.differences.iter().filter(remains).cloned());
+        // An unfinished operation has its own item, and may resolve every difference except a
+        // pause. So only the pause is reported until the operation ends.
+        let remains = |difference: &&Assessment| {
+            !surroundings.has_unfinished_operation || difference.reason == reason::PAUSED
+        };
+        advice.extend(self.differences.iter().filter(remains).cloned());
+        // The versions need no action if the only outdated machines are off on purpose.
         if behind().next().is_some() && behind().all(|machine| machine.is_left_off) {
-            all.retain(|advice| advice.reason != reason::VERSIONS_DIFFER);
+            advice.retain(|entry| entry.reason != reason::VERSIONS_DIFFER);
         }
-        if around.has_unfinished_operation {
-            return all;
+        if surroundings.has_unfinished_operation {
+            return advice;
         }
-        if around.machines.iter().any(|it| it.lacks_pod_network) {
-            all.push(waiting(
+        if surroundings
+            .machines
+            .iter()
+            .any(|machine| machine.lacks_pod_network)
+        {
+            advice.push(waiting(
                 "NoPodNetwork",
                 "its Nodes are not ready until you install a CNI".to_owned(),
             ));
         }
-        let outdated = labels(|machine| machine.has_other_image && !machine.is_left_off);
-        if !outdated.is_empty() && all.iter().all(|it| it.reason != reason::VERSIONS_DIFFER) {
+        let outdated =
+            surroundings.labels(|machine| machine.has_other_image && !machine.is_left_off);
+        if !outdated.is_empty()
+            && advice
+                .iter()
+                .all(|entry| entry.reason != reason::VERSIONS_DIFFER)
+        {
             let text = format!("the specs have another image for {}", listed(&outdated));
-            all.push(waiting(IMAGES_DIFFER, text));
+            advice.push(waiting(IMAGES_DIFFER, text));
         }
-        all
+        advice
     }
+}
+
+/// Returns the state of a cluster that is not ready, or whose etcd is lost. Otherwise `None`.
+fn assess_by_conditions(cluster: &TalosCluster) -> Option<Assessment> {
+    let Some(ready) = cluster.condition(READY) else {
+        return Some(Assessment::unreported());
+    };
+    let restore_deleted = cluster.status.as_ref().and_then(deleted_restore);
+    let bootstrap_lost = cluster
+        .condition(BOOTSTRAP_LOST)
+        .filter(|lost| lost.status == "True");
+    let unready = (ready.status != "True").then_some(ready);
+    let fault = restore_deleted.or(bootstrap_lost).or(unready)?;
+    Some(Assessment::new(
+        Level::Broken,
+        &fault.reason,
+        &fault.message,
+    ))
+}
+
+/// Returns an assessment for each condition that only an operation or an edit resolves.
+fn waiting_conditions(cluster: &TalosCluster) -> Vec<Assessment> {
+    cluster
+        .conditions()
+        .iter()
+        .filter(|condition| match condition.type_.as_str() {
+            PAUSED | VERSIONS_DIFFER | MANIFESTS_DIFFER | UNMANAGED_NODES => {
+                condition.status == "True"
+            }
+            CILIUM => CILIUM_DECISIONS.contains(&condition.reason.as_str()),
+            _ => false,
+        })
+        .map(|condition| Assessment::new(Level::Waiting, &condition.reason, &condition.message))
+        .collect()
+}
+
+/// Returns the state of the cluster's UPS, unless it is on mains power and has no warning.
+fn assess_power(cluster: &TalosCluster) -> Option<Assessment> {
+    let power = cluster
+        .condition(MAINS_POWER)
+        .filter(|mains| mains.status != "True")
+        .or(cluster.condition(UPS_WARNING))?;
+    let level = if power.reason == reason::POWER_CUT {
+        Level::Broken
+    } else {
+        Level::Waiting
+    };
+    Some(Assessment::new(level, &power.reason, &power.message))
 }
 
 fn etcd_alarm(cluster: &TalosCluster) -> Option<Assessment> {
@@ -381,8 +460,8 @@ fn etcd_nearly_full(cluster: &TalosCluster) -> Option<Assessment> {
 }
 
 /// Gives a cluster the most urgent state of its machines.
-pub(super) fn assess_by_machines(machines: &[(&MachineDigest, Level)]) -> Assessment {
-    let levels = machines.iter().map(|it| it.1);
+pub(super) fn assess_by_machines(machines: &[MachineLevel<'_>]) -> Assessment {
+    let levels = machines.iter().map(|machine| machine.level);
     let level = levels.clone().min().unwrap_or(Level::Working);
     let reason = match level {
         Level::Working | Level::Inactive => {
@@ -401,13 +480,17 @@ pub(super) fn assess_by_machines(machines: &[(&MachineDigest, Level)]) -> Assess
         Level::Waiting => "AwaitsDecision",
         Level::InProgress => "InProgress",
     };
-    let is_healthy = |it: &(&MachineDigest, Level)| it.0.is_healthy_at(it.1);
-    let (healthy, others): (Vec<_>, Vec<_>) = machines.iter().copied().partition(is_healthy);
-    let (scheduled, healthy_others): (Vec<_>, Vec<_>) =
-        healthy.iter().copied().partition(|it| it.0.is_scheduled());
-    // A machine that is broken has said enough, also to an earlier release.
-    let (unread, sick): (Vec<_>, Vec<_>) = (others.into_iter()).partition(|it| {
-        it.0.is_healthy.is_none() && !matches!(it.1, Level::Broken | Level::PoweredOff)
+    let (healthy, others): (Vec<_>, Vec<_>) =
+        machines.iter().copied().partition(MachineLevel::is_healthy);
+    let (scheduled, healthy_others): (Vec<_>, Vec<_>) = healthy
+        .iter()
+        .copied()
+        .partition(|machine| machine.digest.is_scheduled());
+    // A broken or powered-off machine is listed as not healthy even without the condition
+    // `Healthy`, which earlier releases did not write.
+    let (unread, sick): (Vec<_>, Vec<_>) = others.into_iter().partition(|machine| {
+        machine.digest.is_healthy.is_none()
+            && !matches!(machine.level, Level::Broken | Level::PoweredOff)
     });
     let groups = [
         ("Not healthy", labels(sick.iter())),
@@ -423,20 +506,29 @@ pub(super) fn assess_by_machines(machines: &[(&MachineDigest, Level)]) -> Assess
     let named = groups.iter().filter(|(_, names)| !names.is_empty());
     sentences.extend(named.map(|(title, names)| format!("{title}: {}", listed(names))));
     let assessment = Assessment::new(level, reason, sentences.join(". "));
-    let mut unready = machines.iter().filter(|it| it.1 != Level::Working);
-    if unready.all(|it| it.0.is_scheduled() && it.1 == Level::InProgress) {
+    let mut unready = machines
+        .iter()
+        .filter(|machine| machine.level != Level::Working);
+    if unready.all(|machine| machine.digest.is_scheduled() && machine.level == Level::InProgress) {
         return assessment.called(SCHEDULED);
     }
     assessment
 }
 
-fn not_ready(machines: &[(&MachineDigest, Level)]) -> Vec<String> {
-    labels(machines.iter().filter(|it| it.1 != Level::Working))
+fn not_ready(machines: &[MachineLevel<'_>]) -> Vec<String> {
+    labels(
+        machines
+            .iter()
+            .filter(|machine| machine.level != Level::Working),
+    )
 }
 
 /// Returns the labels of machines, the most urgent first.
-fn labels<'a>(machines: impl Iterator<Item = &'a (&'a MachineDigest, Level)>) -> Vec<String> {
+fn labels<'a>(machines: impl Iterator<Item = &'a MachineLevel<'a>>) -> Vec<String> {
     let mut sorted: Vec<_> = machines.collect();
-    sorted.sort_by_key(|(machine, level)| (*level, &machine.label));
-    sorted.iter().map(|it| it.0.label.clone()).collect()
+    sorted.sort_by_key(|machine| (machine.level, &machine.digest.label));
+    sorted
+        .iter()
+        .map(|machine| machine.digest.label.clone())
+        .collect()
 }

@@ -1,5 +1,7 @@
-//! Tells from the Lease of the leader whether the controller runs, and whether the API server
-//! reaches the webhook. No status has a heartbeat, because an idle cluster causes no writes.
+//! Determines from the leader's Lease whether the controller runs, and whether the API server
+//! reaches the webhook.
+//!
+//! The statuses cannot show this. They have no heartbeat, so that an idle cluster causes no writes.
 
 use super::{Assessment, Level, minute};
 use crate::cluster::webhook_check::Outage;
@@ -13,10 +15,11 @@ pub const LEADER_LEASE: &str = "ichor-controller";
 
 /// Time that another replica or a new Pod gets to take an expired Lease.
 const TAKEOVER: Duration = Duration::from_secs(45);
-/// Time that Ichor may need after a restart of the only control plane. Kubernetes delays a Pod that has failed by up to five minutes.
+/// Time that the controller may need to return after a restart of the only control plane.
+/// Kubernetes delays the restart of a failed Pod by up to five minutes.
 const RETURN: Duration = Duration::from_mins(10);
 
-/// How Ichor itself is.
+/// The state of Ichor's own controller and webhook.
 #[derive(Clone, Debug)]
 pub struct Installation {
     /// Whether the controller runs.
@@ -63,19 +66,19 @@ fn webhook_outage(outage: &Outage) -> Assessment {
 
 /// Assesses the controller by its Lease.
 pub(super) fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp) -> Assessment {
-    let spec = lease.and_then(|it| it.spec.as_ref());
-    let pods = format!("To see why: kubectl get pods -n {namespace}");
-    let Some(renewed) = spec.and_then(|it| it.renew_time.as_ref()) else {
-        let text = format!("Ichor's controller has not run in namespace {namespace}. {pods}");
+    let spec = lease.and_then(|lease| lease.spec.as_ref());
+    let hint = format!("To see why: kubectl get pods -n {namespace}");
+    let Some(renewed) = spec.and_then(|spec| spec.renew_time.as_ref()) else {
+        let text = format!("Ichor's controller has not run in namespace {namespace}. {hint}");
         return Assessment::new(Level::Broken, "NotRunning", text);
     };
-    let seconds = spec.and_then(|it| it.lease_duration_seconds);
-    let lasts = Duration::from_secs(seconds.unwrap_or_default().unsigned_abs().into());
-    if elapsed(renewed.0, now) < lasts + TAKEOVER {
+    let seconds = spec.and_then(|spec| spec.lease_duration_seconds);
+    let lease_duration = Duration::from_secs(seconds.unwrap_or_default().unsigned_abs().into());
+    if elapsed(renewed.0, now) < lease_duration + TAKEOVER {
         return Assessment::new(Level::Working, "Running", "");
     }
     let text = format!(
-        "Ichor's controller has not run since {}; this state is old. {pods}",
+        "Ichor's controller has not run since {}; this state is old. {hint}",
         minute(renewed.0)
     );
     Assessment {

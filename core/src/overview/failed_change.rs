@@ -1,4 +1,7 @@
-//! Joins the items that a failed change causes: those of its patch, of its machine, and of the machines that wait. Programs still get each.
+//! Combines the items that one failed change causes into a single report for people.
+//!
+//! These are the items of the patch, of the machines on which it has failed, and of the machines
+//! that now wait. Output for programs still has each item.
 
 use super::inventory::{MACHINE, PATCH};
 use super::machine::Awaits;
@@ -16,20 +19,21 @@ const CAUSES_MAX: usize = 3;
 pub struct FailedChange {
     /// The name of the cluster.
     pub cluster: String,
-    /// How urgent it is.
+    /// The most urgent level among the combined items.
     pub level: Level,
-    /// `Patch tuning has failed on worker-1`
+    /// The headline, such as `Patch tuning has failed on worker-1`.
     pub title: String,
-    /// The cause, and who waits.
+    /// The causes, followed by the machines that wait or must not be rebooted.
     pub paragraphs: Vec<String>,
     /// What a person can do, the revert first.
     pub steps: Vec<Step>,
-    /// The names of the machines on which it has failed.
+    /// The names of the machines on which the change has failed.
     pub machines: Vec<String>,
 }
 
 impl Inventory {
-    /// Whether a failed change stands for this item. A machine that waits for it, and has a fault of its own, keeps its item.
+    /// Whether the report of a failed change replaces this item. A machine that waits because of
+    /// the change, but also has a fault of its own, keeps its item.
     pub fn is_of_failed_change(&self, item: &Item) -> bool {
         let state = &item.assessment;
         let is_affected = |name: &String| {
@@ -48,35 +52,40 @@ impl Inventory {
                 .any(|(_, member)| member.has_failed_change)
     }
 
-    /// Returns the failed changes that stand for some of these items.
+    /// Returns the reports of failed changes that replace some of these items, one for each
+    /// cluster.
     pub fn failed_changes(&self, items: &[Item], now: Timestamp) -> Vec<FailedChange> {
         let mut parts: Vec<&Item> = items
             .iter()
             .filter(|item| self.is_of_failed_change(item))
             .collect();
         parts.sort_by_key(|item| (&item.cluster, item.assessment.level));
-        let clusters = parts.chunk_by(|one, other| one.cluster == other.cluster);
-        clusters.map(|own| self.failed_change(own, now)).collect()
+        parts
+            .chunk_by(|left, right| left.cluster == right.cluster)
+            .map(|cluster_parts| self.failed_change(cluster_parts, now))
+            .collect()
     }
 
-    /// `parts` are items of one cluster, the most urgent first. There is at least one.
+    /// Builds the report for one cluster. `parts` must have at least one item, and be sorted with
+    /// the most urgent first.
     fn failed_change(&self, parts: &[&Item], now: Timestamp) -> FailedChange {
         let cluster = &parts[0].cluster;
         let (failed, others): (Vec<_>, Vec<_>) = self
             .members(cluster)
             .partition(|(_, member)| member.has_failed_change);
-        let causes = failed.iter().take(CAUSES_MAX);
-        let mut paragraphs: Vec<String> = causes
+        let mut paragraphs: Vec<String> = failed
+            .iter()
+            .take(CAUSES_MAX)
             .flat_map(|(name, machine)| self.cause(name, machine, now))
             .collect();
-        let waiting = labels(&others, |other| other.awaits == Awaits::FailedChange);
-        paragraphs.extend(waiting.map(|names| format!("These machines wait: {names}")));
-        let staged = labels(&others, |other| other.is_unsafe_to_reboot);
-        paragraphs.extend(
-            staged.map(|names| {
-                format!("Do not reboot these machines, which have staged it: {names}")
-            }),
-        );
+        if let Some(names) = labels(&others, |other| other.awaits == Awaits::FailedChange) {
+            paragraphs.push(format!("These machines wait: {names}"));
+        }
+        if let Some(names) = labels(&others, |other| other.is_unsafe_to_reboot) {
+            paragraphs.push(format!(
+                "Do not reboot these machines, which have staged it: {names}"
+            ));
+        }
 
         let mut steps: Vec<Step> = Vec::new();
         let reverts = failed
@@ -87,6 +96,7 @@ impl Inventory {
                 steps.push(step);
             }
         }
+        // Sending the change again may repeat the harm, so that step comes last.
         steps.sort_by_key(|step| step.dialog == Some(Dialog::TryAgain));
         FailedChange {
             cluster: cluster.clone(),
@@ -98,7 +108,8 @@ impl Inventory {
         }
     }
 
-    /// Returns the verdict, which names the settings, and how the machine is now.
+    /// Returns the paragraphs about one machine: the verdict on the change, which names the
+    /// settings, and the machine's current state.
     fn cause(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<String> {
         let state = self.machine(name, now);
         let verdict = machine
@@ -124,12 +135,16 @@ fn title(failed: &[(&String, &MachineDigest)]) -> String {
     }
 }
 
+/// Lists the labels of the selected machines in one string. Returns `None` if none is selected.
 fn labels(
     machines: &[(&String, &MachineDigest)],
     selects: fn(&MachineDigest) -> bool,
 ) -> Option<String> {
-    let selected = machines.iter().filter(|(_, machine)| selects(machine));
-    let mut labels: Vec<String> = selected.map(|(_, machine)| machine.label.clone()).collect();
+    let mut labels: Vec<String> = machines
+        .iter()
+        .filter(|(_, machine)| selects(machine))
+        .map(|(_, machine)| machine.label.clone())
+        .collect();
     labels.sort_unstable();
     (!labels.is_empty()).then(|| listed(&labels))
 }

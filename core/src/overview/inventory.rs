@@ -1,6 +1,7 @@
-//! Keeps a digest of each object in a namespace, and answers how they are.
+//! Keeps a digest of each object in a namespace, and assesses the state of each object from these
+//! digests.
 
-use super::cluster::{ClusterDigest, ORPHANS, Surroundings, assess_by_machines};
+use super::cluster::{ClusterDigest, MachineLevel, ORPHANS, Surroundings, assess_by_machines};
 use super::machine::{MachineDigest, UNREACHABLE};
 use super::warnings::Warning;
 use super::{Activities, Agenda, Assessment, Installation, Item, Level, Step};
@@ -18,10 +19,10 @@ const BACKUP: &str = "TalosEtcdBackup";
 pub(super) const RECLAIM: &str = "MachineReclaim";
 pub(super) const PATCH: &str = "TalosConfigPatch";
 
-/// The reason of a control plane whose change waits for another one that is powered off.
+/// The reason of a control plane whose change waits because another control plane is powered off.
 pub(super) const CONTROL_PLANE_OFF: &str = "ControlPlaneOff";
 
-/// What is kept of an object.
+/// The part of an object that the inventory keeps.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Digest {
     /// A TalosCluster.
@@ -41,23 +42,26 @@ pub enum Digest {
 /// The objects of a namespace, and the state of the controller.
 #[derive(Clone, Debug)]
 pub struct Inventory {
-    /// How the controller is, by its Lease alone.
+    /// The state of the controller according to its Lease alone. [`Self::controller`] also
+    /// considers the running operations.
     pub leader: Assessment,
-    /// Present while the API server cannot reach the webhook. It changes no other state.
+    /// Present while the API server cannot reach the webhook. An outage does not affect the state
+    /// of other objects.
     webhook_outage: Option<Assessment>,
-    /// The coming work.
+    /// The upcoming work of each cluster.
     pub agenda: Agenda,
     pub(super) clusters: BTreeMap<String, ClusterDigest>,
     pub(super) machines: BTreeMap<String, MachineDigest>,
     /// The names of the approved machines, by cluster.
     members: BTreeMap<String, BTreeSet<String>>,
-    /// By the name of the operation.
+    /// What each operation does to machines, by the name of the operation.
     activities: BTreeMap<String, Activities>,
-    /// By kind and name.
+    /// The items of all objects except clusters and machines, by kind and name.
     pub(super) others: BTreeMap<(&'static str, String), Item>,
     /// The addresses of Nodes without a TalosMachine, by cluster (record 0136).
     orphans: BTreeMap<String, Vec<String>>,
-    /// The steps that follow from one object, by kind and name.
+    /// The next steps for each operation and patch, by kind and name. They depend on no other
+    /// object.
     own_steps: BTreeMap<(&'static str, String), Vec<Step>>,
     /// The addresses of the reclaims that have not ended, by their names.
     reclaimed: BTreeMap<String, String>,
@@ -84,7 +88,7 @@ impl Inventory {
         }
     }
 
-    /// Sets how the controller and the webhook are.
+    /// Sets the state of the controller and the webhook.
     pub fn set_installation(&mut self, installation: Installation) {
         self.leader = installation.controller;
         self.webhook_outage = installation.webhook_outage;
@@ -94,7 +98,9 @@ impl Inventory {
     pub fn insert(&mut self, name: &str, digest: Digest) {
         let name = name.to_owned();
         match digest {
-            Digest::Cluster(cluster) => drop(self.clusters.insert(name, cluster)),
+            Digest::Cluster(cluster) => {
+                self.clusters.insert(name, cluster);
+            }
             Digest::Machine(machine) => {
                 self.remove(MACHINE, &name);
                 if machine.is_approved {
@@ -136,13 +142,18 @@ impl Inventory {
                 self.orphans.remove(name);
             }
             MACHINE => {
-                let machine = self.machines.remove(name);
-                if let Some(members) = machine.and_then(|it| self.members.get_mut(&it.cluster)) {
+                if let Some(machine) = self.machines.remove(name)
+                    && let Some(members) = self.members.get_mut(&machine.cluster)
+                {
                     members.remove(name);
                 }
             }
-            OPERATION => drop(self.activities.remove(name)),
-            RECLAIM => drop(self.reclaimed.remove(name)),
+            OPERATION => {
+                self.activities.remove(name);
+            }
+            RECLAIM => {
+                self.reclaimed.remove(name);
+            }
             _ => {}
         }
         self.own_steps.remove(&(kind, name.to_owned()));
@@ -154,7 +165,8 @@ impl Inventory {
         self.orphans.insert(cluster.to_owned(), addresses);
     }
 
-    /// Notes whether the user may not read a kind. Then it is not known that there are no such objects.
+    /// Records whether the user is forbidden to read a kind. If so, the inventory does not take the
+    /// lack of such objects to mean that none exist.
     pub fn set_forbidden(&mut self, kind: &'static str, is_forbidden: bool) {
         if is_forbidden {
             self.forbidden.insert(kind);
@@ -163,7 +175,8 @@ impl Inventory {
         }
     }
 
-    /// Returns the name by which people and commands know a machine. Before its approval, that is its UUID.
+    /// Returns the name by which people and commands refer to a machine. A machine that is not
+    /// approved goes by its UUID.
     pub fn label<'a>(&'a self, name: &'a str) -> &'a str {
         self.machines
             .get(name)
@@ -171,7 +184,8 @@ impl Inventory {
             .map_or(name, |machine| &machine.label)
     }
 
-    /// Returns what an object of another kind is about.
+    /// Returns the subject of an object that is neither a cluster nor a machine, such as
+    /// `Backup nightly`.
     pub fn subject(&self, kind: &'static str, name: &str) -> &str {
         self.others
             .get(&(kind, name.to_owned()))
@@ -188,7 +202,11 @@ impl Inventory {
         [0, 1].map(|product| self.machines.get(name)?.versions[product].as_deref())
     }
 
-    /// Says how the controller is. While an operation restarts the only control plane of Ichor's own cluster, it is away for a while.
+    /// Returns the state of the controller.
+    ///
+    /// While an operation restarts the only control plane of the cluster in which Ichor runs, the
+    /// controller is expected to be down for some minutes. That is reported as progress, not as a
+    /// fault.
     pub fn controller(&self) -> Assessment {
         let stops_ichor = |item: &&Item| {
             let control_planes: Vec<_> = self
@@ -219,31 +237,36 @@ impl Inventory {
         self.leader.clone()
     }
 
-    /// Says how a machine is.
+    /// Returns the state of a machine.
     pub fn machine(&self, name: &str, now: Timestamp) -> Assessment {
         let Some(machine) = self.machines.get(name) else {
             return not_read(MACHINE);
         };
-        let mut last = self.assess(name, machine, now);
-        // It stays ready, and its cluster has the item.
-        if last.level == Level::Working
-            && last.reason == READY
+        let mut state = self.assess(name, machine, now);
+        // A degraded machine keeps the level `Working`, so it gets no item of its own. The warning
+        // is listed in an item of its cluster.
+        if state.level == Level::Working
+            && state.reason == READY
             && let Some(warning) = self.degradation(machine)
         {
-            last = Assessment::new(Level::Working, warning.kind, last.message)
+            state = Assessment::new(Level::Working, warning.kind, state.message)
                 .called(Level::Waiting.word())
                 .because(warning.text);
         }
-        // The approval is in the spec, so it does not get old.
+        // The state of a machine that is not approved comes from its spec, so it stays valid while
+        // the controller is down.
         if machine.is_approved {
-            self.unless_old(last)
+            self.unless_stale(state)
         } else {
-            last
+            state
         }
     }
 
-    /// Assesses a machine among the others. A control plane that is off on purpose is no fault, so
-    /// nothing else would say that the changes of the other control planes need a person.
+    /// Assesses a machine, taking the other control planes into account.
+    ///
+    /// A control plane that is off on purpose is not a fault, but it holds the changes of the other
+    /// control planes. They are reported as waiting for manual action, because nothing else would
+    /// show that a person must act.
     fn assess(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Assessment {
         let own = machine.assess(name, self.activities.values(), now);
         if !machine.is_control_plane
@@ -266,7 +289,7 @@ impl Inventory {
         Assessment::new(Level::Waiting, CONTROL_PLANE_OFF, text)
     }
 
-    /// Returns an operation that goes on with a paused machine of a cluster.
+    /// Returns the name of an operation that continues on a paused machine of a cluster.
     fn passes_pause(&self, cluster: &str) -> Option<&str> {
         let is_paused = |name: &String| {
             let machine = self.machines.get(name);
@@ -278,7 +301,8 @@ impl Inventory {
             .map(|(operation, _)| operation.as_str())
     }
 
-    /// Returns the warning about a machine that is not in its own conditions.
+    /// Returns a warning if the Node of a machine has `DiskPressure`. The machine's own conditions
+    /// do not show that.
     pub fn node_warning(&self, name: &str) -> Option<String> {
         Some(self.disk_pressure(self.machines.get(name)?)?.text)
     }
@@ -297,7 +321,7 @@ impl Inventory {
         all
     }
 
-    /// Returns the first warning because of which no list calls a machine healthy.
+    /// Returns the first warning that makes lists show the machine as degraded instead of healthy.
     pub(super) fn degradation(&self, machine: &MachineDigest) -> Option<Warning> {
         self.warnings(machine)
             .into_iter()
@@ -306,12 +330,13 @@ impl Inventory {
 
     /// Returns the warnings about the machines of a cluster, each with the label of its machine.
     pub(super) fn warnings_in<'a>(&'a self, cluster: &'a str) -> Vec<(&'a str, Warning)> {
-        let labelled = self.members(cluster).flat_map(|(_, machine)| {
-            self.warnings(machine)
-                .into_iter()
-                .map(|warning| (machine.label.as_str(), warning))
-        });
-        labelled.collect()
+        self.members(cluster)
+            .flat_map(|(_, machine)| {
+                self.warnings(machine)
+                    .into_iter()
+                    .map(|warning| (machine.label.as_str(), warning))
+            })
+            .collect()
     }
 
     /// Whether a machine is off or unreachable, or may be.
@@ -325,7 +350,8 @@ impl Inventory {
         steps.cloned().unwrap_or_default()
     }
 
-    /// Returns the operation that must end before the cluster can get one of this class.
+    /// Returns the name of an operation that must end before the cluster accepts a new operation of
+    /// this class.
     pub(super) fn blocker(&self, cluster: &str, class: Class) -> Option<&String> {
         let blocks = |(name, activities): &(&String, &Activities)| {
             let item = self.others.get(&(OPERATION, (*name).clone()));
@@ -335,14 +361,16 @@ impl Inventory {
         self.activities.iter().find(blocks).map(|(name, _)| name)
     }
 
-    /// Returns the addresses of the orphans of a cluster. Nobody should adopt one that is about to be wiped.
+    /// Returns the addresses of the orphans of a cluster. Orphans with an unfinished MachineReclaim
+    /// are left out, because nobody should adopt a machine that is about to be wiped.
     pub(super) fn orphans(&self, cluster: &str) -> Vec<String> {
         let mut orphans = self.orphans.get(cluster).cloned().unwrap_or_default();
         orphans.retain(|orphan| !self.reclaimed.values().any(|address| address == orphan));
         orphans
     }
 
-    /// Returns the operation that waits to wipe a machine that is down.
+    /// Returns the name of the operation that waits to wipe this machine, if the machine may be
+    /// down.
     pub(super) fn waiting_wipe(&self, name: &str, now: Timestamp) -> Option<&str> {
         let operation = self.planned_wipe(name)?;
         self.may_be_down(name, now).then_some(operation)
@@ -357,27 +385,30 @@ impl Inventory {
         Some(operation)
     }
 
-    /// Whether a machine is healthy; `None` if it is not approved, was not read, or its status is old.
+    /// Whether a machine is healthy. Returns `None` if the machine is not approved, was not read,
+    /// or has a stale status.
     pub fn is_healthy(&self, name: &str, now: Timestamp) -> Option<bool> {
-        let machine = self.machines.get(name).filter(|it| it.is_approved)?;
+        let machine = self
+            .machines
+            .get(name)
+            .filter(|machine| machine.is_approved)?;
         let level = self.machine(name, now).level;
         (level != Level::NotKnown && machine.is_healthy.is_some())
             .then(|| machine.is_healthy_at(level))
     }
 
-    /// Returns the numbers of healthy and of approved machines in a cluster, such as `2/3`, or `Unknown`.
+    /// Returns the numbers of healthy and of approved machines in a cluster, such as `2/3`, or
+    /// `Unknown`.
     pub fn healthy_machines(&self, cluster: &str, now: Timestamp) -> String {
         if self.cluster(cluster, now).level == Level::NotKnown {
             return "Unknown".to_owned();
         }
         let machines = self.levels(cluster, now);
-        let healthy = machines
-            .iter()
-            .filter(|(it, level)| it.is_healthy_at(*level));
+        let healthy = machines.iter().filter(|machine| machine.is_healthy());
         format!("{}/{}", healthy.count(), machines.len())
     }
 
-    /// Says how a cluster is.
+    /// Returns the state of a cluster.
     pub fn cluster(&self, name: &str, now: Timestamp) -> Assessment {
         let Some(cluster) = self.clusters.get(name) else {
             return not_read(CLUSTER);
@@ -388,38 +419,40 @@ impl Inventory {
         let machines = self.levels(name, now);
         let whole = cluster.assess_whole(&machines, now);
         let mut state = whole.unwrap_or_else(|| assess_by_machines(&machines));
-        let degraded = machines
+        let degraded: Vec<String> = machines
             .iter()
-            .filter(|(machine, _)| self.degradation(machine).is_some());
-        let degraded: Vec<String> = degraded.map(|(machine, _)| machine.label.clone()).collect();
+            .filter(|machine| self.degradation(machine.digest).is_some())
+            .map(|machine| machine.digest.label.clone())
+            .collect();
         if state.level == Level::Working && !degraded.is_empty() {
             state.message = format!("every machine is ready. Degraded: {}", listed(&degraded));
             state = state.called(Level::Waiting.word());
         }
-        self.unless_old(state)
+        self.unless_stale(state)
     }
 
-    /// Says how an object of another kind is.
+    /// Returns the state of an object that is neither a cluster nor a machine.
     pub fn other(&self, kind: &'static str, name: &str) -> Assessment {
         let item = self.others.get(&(kind, name.to_owned()));
-        item.map_or_else(|| not_read(kind), |it| it.assessment.clone())
+        item.map_or_else(|| not_read(kind), |item| item.assessment.clone())
     }
 
     /// Returns the versions of Talos and of Kubernetes that the members of a cluster run.
     pub fn versions(&self, cluster: &str) -> [Vec<String>; 2] {
         [0, 1].map(|product| {
-            let all = self
+            let versions: BTreeSet<_> = self
                 .members(cluster)
-                .filter(|it| it.1.is_member)
-                .filter_map(|it| it.1.versions[product].as_ref());
-            all.collect::<BTreeSet<_>>().into_iter().cloned().collect()
+                .filter(|(_, machine)| machine.is_member)
+                .filter_map(|(_, machine)| machine.versions[product].as_ref())
+                .collect();
+            versions.into_iter().cloned().collect()
         })
     }
 
-    /// Says how each cluster is.
+    /// Returns the name and the state of each cluster.
     pub fn clusters(&self, now: Timestamp) -> Vec<(&str, Assessment)> {
-        let names = self.clusters.keys();
-        names
+        self.clusters
+            .keys()
             .map(|name| (name.as_str(), self.cluster(name, now)))
             .collect()
     }
@@ -429,37 +462,42 @@ impl Inventory {
         let Some(cluster) = self.clusters.get(name) else {
             return Vec::new();
         };
-        let has = |kind: &str, counts: fn(Level) -> bool| {
-            let mut items = self.others.values();
-            items.any(|it| it.kind == kind && it.cluster == name && counts(it.assessment.level))
+        let has_item = |kind: &str, has_level: fn(Level) -> bool| {
+            self.others.values().any(|item| {
+                item.kind == kind && item.cluster == name && has_level(item.assessment.level)
+            })
         };
-        let has_backup = has(BACKUP, |level| level != Level::Inactive);
-        let around = Surroundings {
-            machines: self.members(name).map(|it| it.1).collect(),
+        let has_backup = has_item(BACKUP, |level| level != Level::Inactive);
+        let surroundings = Surroundings {
+            machines: self.members(name).map(|(_, machine)| machine).collect(),
             broken: self
                 .levels(name, now)
                 .into_iter()
-                .filter_map(|(machine, level)| (level == Level::Broken).then_some(machine))
+                .filter(|machine| machine.level == Level::Broken)
+                .map(|machine| machine.digest)
                 .collect(),
             warnings: self.warnings_in(name),
             has_backup: (!self.forbidden.contains(BACKUP)).then_some(has_backup),
-            has_unfinished_operation: has(OPERATION, |level| level < Level::Working),
+            has_unfinished_operation: has_item(OPERATION, |level| level < Level::Working),
             passes_pause: self.passes_pause(name),
         };
-        let mut all = cluster.advise(&around, now);
+        let mut advice = cluster.advise(&surroundings, now);
         let orphans = self.orphans(name);
-        // A reclaim is listed by itself, and deletes such a Node.
-        if orphans.is_empty() && has(RECLAIM, |level| level < Level::Working) {
-            all.retain(|advice| advice.reason != UNMANAGED_NODES);
+        // An unfinished reclaim has its own item, and will delete the unmanaged Node.
+        if orphans.is_empty() && has_item(RECLAIM, |level| level < Level::Working) {
+            advice.retain(|entry| entry.reason != UNMANAGED_NODES);
         }
         if !orphans.is_empty() {
             let text = format!("Nodes run without a TalosMachine: {}", listed(&orphans));
-            all.push(Assessment::new(Level::Waiting, ORPHANS, text));
+            advice.push(Assessment::new(Level::Waiting, ORPHANS, text));
         }
-        all
+        advice
     }
 
-    /// Lists everything that is not simply working, the most urgent first. A stopped controller is one item; the others are then the last state.
+    /// Lists everything that needs attention or has work in progress, the most urgent first.
+    ///
+    /// A stopped controller is reported as one item. The other items then show the last known
+    /// state.
     pub fn items(&self, now: Timestamp) -> Vec<Item> {
         let about = |kind, subject: &str, assessment| Item {
             kind,
@@ -468,44 +506,57 @@ impl Inventory {
             subject: subject.to_owned(),
             assessment,
         };
-        let mut all = vec![about("Controller", "Ichor", self.controller())];
+        let mut items = vec![about("Controller", "Ichor", self.controller())];
         if let Some(outage) = &self.webhook_outage {
-            all.push(about("Webhook", "Ichor's webhook", outage.clone()));
+            items.push(about("Webhook", "Ichor's webhook", outage.clone()));
         }
-        // Viewers may not read patches, and the machines show their faults.
+        // Unreadable patches get no item: viewers are not allowed to read patches, and the fault of
+        // a patch also shows on its machines.
         let unread = self
             .forbidden
             .iter()
-            .filter(|it| [CLUSTER, MACHINE, OPERATION, BACKUP].contains(it));
-        all.extend(unread.map(|kind| about(kind, kind, not_read(kind))));
+            .filter(|kind| [CLUSTER, MACHINE, OPERATION, BACKUP].contains(kind));
+        items.extend(unread.map(|kind| about(kind, kind, not_read(kind))));
         for (name, cluster) in &self.clusters {
-            let whole = cluster.assess_whole(&self.levels(name, now), now);
-            let whole = whole.filter(|_| !self.forbidden.contains(MACHINE));
-            all.extend(
-                whole
-                    .into_iter()
-                    .chain(self.advice(name, now))
-                    .map(|assessment| Item {
-                        names: vec![name.clone()],
-                        cluster: name.clone(),
-                        ..about(CLUSTER, &format!("Cluster {name}"), assessment)
-                    }),
-            );
+            let whole = if self.forbidden.contains(MACHINE) {
+                None
+            } else {
+                cluster.assess_whole(&self.levels(name, now), now)
+            };
+            for assessment in whole.into_iter().chain(self.advice(name, now)) {
+                items.push(Item {
+                    names: vec![name.clone()],
+                    cluster: name.clone(),
+                    ..about(CLUSTER, &format!("Cluster {name}"), assessment)
+                });
+            }
         }
         let machines = self.machine_items(now);
-        // A patch that waits for its machines repeats what they say.
+        // A patch that waits for its machines is left out, because their items already report the
+        // wait.
         let is_repeated = |item: &Item| {
             let waits = item.assessment.level == Level::InProgress;
-            item.kind == PATCH && waits && machines.iter().any(|it| it.cluster == item.cluster)
+            item.kind == PATCH
+                && waits
+                && machines
+                    .iter()
+                    .any(|machine| machine.cluster == item.cluster)
         };
-        all.extend(self.others.values().filter(|it| !is_repeated(it)).cloned());
-        all.extend(machines);
-        all.retain(|it| it.assessment.level < Level::Working);
-        all.sort_by_key(|it| (it.assessment.level, it.assessment.word));
-        all
+        items.extend(
+            self.others
+                .values()
+                .filter(|item| !is_repeated(item))
+                .cloned(),
+        );
+        items.extend(machines);
+        items.retain(|item| item.assessment.level < Level::Working);
+        items.sort_by_key(|item| (item.assessment.level, item.assessment.word));
+        items
     }
 
-    /// Returns one item for the machines of a cluster that have the same state and reason. Those on which a change has failed are apart, and first.
+    /// Returns one item for each group of machines with the same cluster, level and reason.
+    /// Machines on which a change has failed form separate groups, which come first within their
+    /// cluster and level.
     fn machine_items(&self, now: Timestamp) -> Vec<Item> {
         let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for (name, machine) in &self.machines {
@@ -525,12 +576,13 @@ impl Inventory {
                 });
             }
         }
-        let groups = groups.into_iter();
         groups
-            .map(|(key, members)| shared_item(key.0, members))
+            .into_iter()
+            .map(|((cluster, ..), members)| shared_item(cluster, members))
             .collect()
     }
 
+    /// Returns the name and the digest of each approved machine of a cluster.
     pub(super) fn members<'a>(
         &'a self,
         cluster: &'a str,
@@ -539,19 +591,19 @@ impl Inventory {
         names.filter_map(|name| self.machines.get_key_value(name))
     }
 
-    pub(super) fn levels<'a>(
-        &'a self,
-        cluster: &'a str,
-        now: Timestamp,
-    ) -> Vec<(&'a MachineDigest, Level)> {
-        let level = |(name, machine): (&String, &'a MachineDigest)| {
-            (machine, self.assess(name, machine, now).level)
-        };
-        self.members(cluster).map(level).collect()
+    /// Returns the approved machines of a cluster, each with the level of its state.
+    pub(super) fn levels<'a>(&'a self, cluster: &'a str, now: Timestamp) -> Vec<MachineLevel<'a>> {
+        self.members(cluster)
+            .map(|(name, digest)| MachineLevel {
+                digest,
+                level: self.assess(name, digest, now).level,
+            })
+            .collect()
     }
 
-    /// Without the controller, a status says only how something was.
-    fn unless_old(&self, last: Assessment) -> Assessment {
+    /// Returns `last`, or the state `NotKnown` if the controller has stopped, because every status
+    /// is then stale.
+    fn unless_stale(&self, last: Assessment) -> Assessment {
         if self.leader.level != Level::Broken || self.controller().level != Level::Broken {
             return last;
         }
@@ -563,11 +615,16 @@ impl Inventory {
     }
 }
 
-/// Creates the item for machines of a cluster that have the same state and reason. It has the message of the first.
+/// Creates the item for machines of a cluster that have the same level and reason. The item has the
+/// message of the machine whose label sorts first. `members` must not be empty.
 fn shared_item(cluster: &str, mut members: Vec<Member<'_>>) -> Item {
-    members.sort_by_key(|it| it.label);
-    let labels: Vec<_> = members.iter().map(|it| it.label.to_owned()).collect();
-    let (mut subject, mut assessment) = (labels[0].clone(), members[0].assessment.clone());
+    members.sort_by_key(|member| member.label);
+    let labels: Vec<_> = members
+        .iter()
+        .map(|member| member.label.to_owned())
+        .collect();
+    let mut subject = labels[0].clone();
+    let mut assessment = members[0].assessment.clone();
     if members.len() > 1 {
         let cause = assessment.cause();
         let is_shared = members
@@ -583,7 +640,10 @@ fn shared_item(cluster: &str, mut members: Vec<Member<'_>>) -> Item {
     }
     Item {
         kind: MACHINE,
-        names: members.iter().map(|it| it.name.to_owned()).collect(),
+        names: members
+            .iter()
+            .map(|member| member.name.to_owned())
+            .collect(),
         cluster: cluster.to_owned(),
         subject,
         assessment,

@@ -15,6 +15,7 @@ use crate::talos::calls::installation_on;
 use crate::talos::membership::{
     condition_of, has_joined, health, is_in_maintenance, is_ready, is_running, ready,
 };
+use crate::{HasConditions as _, MachineExt as _};
 use ichor_crds::conditions::operation::STEP_FAILED;
 use ichor_crds::conditions::{
     AWAITING_POD_NETWORK, CHANGE_FAILED, ETCD_HAS_LEADER, LOCKED_OUT, NEEDS_REBOOT, POWERED_OFF,
@@ -27,12 +28,13 @@ use kube::ResourceExt as _;
 
 /// The reason of a machine that waits for an approval.
 pub(super) const AWAITS_APPROVAL: &str = "AwaitsApproval";
-/// The reason of a machine that does not answer.
+/// The reason of a machine that does not respond.
 pub(super) const UNREACHABLE: &str = "Unreachable";
 /// The reason of an object that has no condition `Ready` yet.
 pub(super) const UNREPORTED: &str = "Unknown";
 
-/// Ichor is changing the machine, or the machine waits for its turn.
+/// The reasons of `Ready` that mean that Ichor is changing the machine, or that the machine waits
+/// for its turn.
 const IN_PROGRESS: [&str; 12] = [
     reason::AWAITING_CONTROL_PLANE,
     reason::CHANGE_PENDING,
@@ -47,7 +49,8 @@ const IN_PROGRESS: [&str; 12] = [
     reason::TRYING_KUBELET,
     reason::TRYING_NETWORK,
 ];
-/// A person must decide. Any other reason for which a machine is stalled is a fault.
+/// The reasons of `Ready` that need a decision by a person. Any other reason for which a machine is
+/// stalled is a fault.
 const DECISIONS: [&str; 10] = [
     reason::AWAITING_ACCEPTANCE,
     reason::CHANGE_UNDONE,
@@ -60,13 +63,14 @@ const DECISIONS: [&str; 10] = [
     reason::REBOOT_REQUIRED,
     reason::UNSUPPORTED_TALOS_VERSION,
 ];
-/// These are normal for a while after a change or a boot.
+/// The reasons of `Ready` that are normal for a while after a change or a boot.
 const STARTING: [&str; 3] = [
     reason::CONFIG_DIFF_FAILED,
     reason::NOT_RUNNING,
     reason::UNHEALTHY,
 ];
-/// These are progress for a while, but nothing ends them if they do not end by themselves.
+/// The reasons of `Ready` that are reported as progress until `PATIENCE` has passed. Nothing else
+/// ends these states if the machine is stuck.
 const SLOW: [&str; 5] = [
     reason::AWAITING_BOOTSTRAP,
     reason::BOOTSTRAPPING,
@@ -74,10 +78,10 @@ const SLOW: [&str; 5] = [
     reason::INSTALLING,
     reason::JOINING,
 ];
-/// Time for those, and for the boot of a slow server.
+/// Time that a machine gets to leave a `SLOW` state, or to boot on slow hardware.
 const PATIENCE: SignedDuration = SignedDuration::from_mins(30);
 
-/// The little of a machine that its state, and that of its cluster, depend on.
+/// The facts about a TalosMachine that determine its state, and the state of its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::struct_excessive_bools, reason = "they are independent")]
 pub struct MachineDigest {
@@ -86,48 +90,54 @@ pub struct MachineDigest {
     pub(super) label: String,
     pub(super) node: Option<String>,
     pub(super) is_approved: bool,
-    /// Whether the specs have another image than it runs.
+    /// Whether the specs name another image than the machine runs.
     pub(super) has_other_image: bool,
-    /// Whether Ichor has yet to find that it runs the rendered configuration, after an adoption or a change.
+    /// Whether Ichor has yet to confirm, after an adoption or a change, that the machine runs its
+    /// rendered configuration.
     pub(super) is_unchecked: bool,
     pub(super) is_control_plane: bool,
-    /// `None` if it was not read.
+    /// Whether the machine is healthy. `None` if its health was not read.
     pub(super) is_healthy: Option<bool>,
     pub(super) is_paused: bool,
     pub(super) lacks_pod_network: bool,
-    /// The versions of Talos and Kubernetes that it runs.
+    /// The versions of Talos and Kubernetes that the machine runs, in this order.
     pub(super) versions: [Option<String>; 2],
-    /// Whether they count for its cluster. Otherwise, they are those of its installation medium.
+    /// Whether the machine has joined its cluster. Until then, `versions` describes its
+    /// installation medium, and says nothing about the cluster.
     pub(super) is_member: bool,
     pub(super) etcd: Etcd,
-    /// Whether it is a worker that is off on purpose.
+    /// Whether the machine is a worker that is off on purpose.
     pub(super) is_left_off: bool,
-    /// Whether it is a worker that is unreachable for an unknown reason, so that an upgrade would stop at it.
+    /// Whether the machine is a worker that is unreachable for an unknown reason, so that an
+    /// upgrade would stop at it.
     pub(super) stops_upgrades: bool,
-    /// The warnings in its own conditions.
+    /// The warnings in the machine's own conditions.
     pub(super) warnings: Vec<Warning>,
-    /// What a power-off means for its staged configuration.
+    /// A warning that the machine will boot its staged configuration when it is powered on. `None`
+    /// if nothing is staged.
     staged: Option<&'static str>,
-    /// Its state without operations, once its time is over.
+    /// The state according to the machine's status alone. It applies if no operation explains it,
+    /// and `deadline` has passed.
     own: Assessment,
-    /// Until this time, it counts as in progress.
+    /// Until this time, a machine that is starting is reported as in progress instead of broken.
     deadline: Option<Timestamp>,
-    /// Whether its last change has failed. Then it is not just starting.
+    /// Whether the machine's last change has failed. If so, the machine gets no time to start
+    /// before it is reported as broken.
     pub(super) has_failed_change: bool,
-    /// The patches that still have parts of that change.
+    /// The names of the patches that still contain parts of the failed change.
     pub(super) failed_patches: Vec<String>,
-    /// What the status says about that change.
+    /// The message of the condition `ChangeFailed`.
     pub(super) verdict: Option<String>,
-    /// Whether it has staged a change that has failed on another machine.
+    /// Whether the machine has staged a change that has failed on another machine.
     pub(super) is_unsafe_to_reboot: bool,
     pub(super) awaits: Awaits,
-    /// Whether `spec.accept` can release a failed change for it.
+    /// Whether `tryAgain` in `spec.accept` would send a failed change to the machine.
     pub(super) offers_try_again: bool,
     pub(super) has_role: bool,
     pub(super) has_upgrade_hold: bool,
-    /// Whether an upgrade may have installed another Talos on the boot on which it was last seen.
+    /// Whether an upgrade may have installed another Talos since the machine's last known boot.
     pub(super) boots_new_talos: bool,
-    /// The tool that applies it from Git.
+    /// The tool that applies the TalosMachine from Git.
     pub(super) tool: Option<&'static Tool>,
     boot_id: Option<String>,
 }
@@ -136,9 +146,9 @@ pub struct MachineDigest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Awaits {
     Nothing,
-    /// A change has failed on it, or on another machine.
+    /// A change has failed on this machine or on another machine.
     FailedChange,
-    /// It is risky.
+    /// The change is risky, and needs an entry in `spec.accept`.
     Acceptance,
 }
 
@@ -151,28 +161,32 @@ pub(super) enum Etcd {
 }
 
 impl MachineDigest {
-    /// Reads a machine.
+    /// Creates the digest of a machine.
     pub fn of(machine: &TalosMachine) -> Self {
-        let (spec, status) = (&machine.spec, machine.status.as_ref());
-        let node = status.and_then(|it| it.node_name.as_deref());
+        let spec = &machine.spec;
+        let status = machine.status.as_ref();
         let label = machine.hostname().or(machine.dial_endpoint());
         let cluster = spec.cluster_ref.as_ref();
         let running = Running::of(machine);
         let own = assess_by_status(machine);
         Self {
-            cluster: cluster.map(|it| it.name.clone()).unwrap_or_default(),
+            cluster: cluster
+                .map(|reference| reference.name.clone())
+                .unwrap_or_default(),
             label: label.map_or_else(|| machine.name_any(), str::to_owned),
-            node: node.map(str::to_owned),
+            node: machine.node_name().map(str::to_owned),
             is_approved: machine.is_approved(),
             has_other_image: is_true(machine, VERSIONS_DIFFER),
             is_unchecked: ready(machine).is_some_and(|ready| ready.reason == reason::APPLIED),
             is_control_plane: is_control_plane(machine),
-            // An earlier release has written no condition `Healthy`.
-            is_healthy: (health(machine).map(|it| it.status == "True"))
+            // Earlier releases did not write the condition `Healthy`. Without it, a ready machine
+            // is taken to be healthy.
+            is_healthy: health(machine)
+                .map(|healthy| healthy.status == "True")
                 .or_else(|| is_ready(machine).then_some(true)),
             is_paused: spec.paused == Some(true),
             lacks_pod_network: is_true(machine, AWAITING_POD_NETWORK),
-            versions: [running.talos, running.kubernetes].map(|it| it.map(str::to_owned)),
+            versions: [running.talos, running.kubernetes].map(|version| version.map(str::to_owned)),
             is_member: Running::joined(machine).is_some(),
             etcd: read_etcd(machine),
             deadline: deadline(machine, &own.reason),
@@ -194,31 +208,35 @@ impl MachineDigest {
                 .is_some_and(|status| installation_on(machine, status.boot_id.as_ref()).is_some()),
             tool: Tool::of(&machine.metadata),
             own,
-            boot_id: status.and_then(|it| it.boot_id.clone()),
+            boot_id: machine.boot_id().map(str::to_owned),
         }
     }
 
-    /// Whether it is healthy in this state. The status of a machine that was just powered off is still from before.
+    /// Whether the machine is healthy, given the level of its state. A powered-off machine never
+    /// is, even if its status is still from before the power-off.
     pub(super) fn is_healthy_at(&self, level: Level) -> bool {
         self.is_healthy == Some(true) && level != Level::PoweredOff
     }
 
-    /// Whether it does not respond.
+    /// Whether the machine does not respond.
     pub(super) fn is_silent(&self) -> bool {
         self.own.reason == UNREACHABLE || self.own.reason == LOCKED_OUT
     }
 
-    /// Whether it waits for its first approval.
+    /// Whether the machine waits for its first approval.
     pub(super) fn is_pending(&self) -> bool {
         self.own.reason == AWAITS_APPROVAL && !self.is_approved
     }
 
-    /// Whether a change of it waits for a maintenance window.
+    /// Whether a change of the machine waits for a maintenance window.
     pub(super) fn is_scheduled(&self) -> bool {
         self.own.word == SCHEDULED
     }
 
-    /// Assesses the machine with this name.
+    /// Assesses the machine, whose TalosMachine is called `name`.
+    ///
+    /// The result is the state in the machine's status, unless an operation explains that state, or
+    /// the machine still has time to start.
     pub(super) fn assess<'a>(
         &self,
         name: &str,
@@ -230,8 +248,9 @@ impl MachineDigest {
         let is_down = is_silent || own.reason == reason::TALOS_CONNECT_FAILED;
         let is_slow = SLOW.contains(&own.reason.as_str());
         let needs_reboot = own.reason == reason::REBOOT_REQUIRED;
-        let (mut explanation, mut deadline) = (None, self.deadline);
-        for activity in operations.filter_map(|all| all.get(name, &self.cluster)) {
+        let mut explanation = None;
+        let mut deadline = self.deadline;
+        for activity in operations.filter_map(|activities| activities.get(name, &self.cluster)) {
             match activity {
                 Activity::PoweredOff {
                     boot_id,
@@ -239,7 +258,8 @@ impl MachineDigest {
                     message,
                     unnoticed_until,
                 } => {
-                    // With another boot ID, the machine has run since.
+                    // If the boot ID differs, the machine has booted again since the operation
+                    // powered it off.
                     if (is_silent || self.is_left_off || now < *unnoticed_until)
                         && self.boot_id.as_ref() == Some(boot_id)
                     {
@@ -281,37 +301,46 @@ impl MachineDigest {
     }
 }
 
-/// Whether the machine is new, or is in maintenance mode with a certificate that nobody has approved.
+/// Whether the machine is new, or is in maintenance mode with a certificate that nobody has
+/// approved.
 pub fn awaits_approval(machine: &TalosMachine) -> bool {
     let status = machine.status.as_ref();
-    let seen = status.and_then(|it| it.maintenance_fingerprint.as_ref());
-    // An adopted machine may still have the fingerprint from before its configuration.
-    let seen = seen.filter(|_| is_in_maintenance(machine));
-    let is_new = seen.is_some() && seen != machine.spec.maintenance_fingerprint.as_ref();
+    let seen = status.and_then(|status| status.maintenance_fingerprint.as_ref());
+    // The fingerprint matters only in maintenance mode. An adopted machine may still have one in
+    // its status from before it was configured.
+    let is_new = is_in_maintenance(machine)
+        && seen.is_some()
+        && seen != machine.spec.maintenance_fingerprint.as_ref();
     machine.spec.approval == Approval::Pending || (machine.is_approved() && is_new)
 }
 
-/// Returns the log that has the cause of a machine's fault, if its status shows which one that is.
+/// Returns the name of the Talos log that has the cause of a machine's fault, if the status shows
+/// which log that is.
 pub fn cause_log(machine: &TalosMachine) -> Option<&'static str> {
     let checks = LastChange::of(machine).checks;
     (checks.failed.is_some() || checks.controller_warning.is_some()).then_some("controller-runtime")
 }
 
+/// Returns the state of a machine according to its own object, without regard to operations or
+/// deadlines.
 fn assess_by_status(machine: &TalosMachine) -> Assessment {
     if machine.spec.approval == Approval::Rejected {
         return Assessment::new(Level::Inactive, reason::REJECTED, "");
     }
     let ready = ready(machine);
     if awaits_approval(machine) {
-        let message = ready.map_or("", |it| it.message.as_str());
+        let message = ready.map_or("", |ready| ready.message.as_str());
         return Assessment::new(Level::Waiting, AWAITS_APPROVAL, message)
             .because("waits in maintenance mode for an approval");
     }
-    // Just after an approval, the condition is still from before.
-    let Some(ready) = ready.filter(|it| it.reason != reason::AWAITING_APPROVAL) else {
+    // Just after an approval, `Ready` still says that the machine awaits it. That stale condition
+    // is treated as missing.
+    let Some(ready) = ready.filter(|ready| ready.reason != reason::AWAITING_APPROVAL) else {
         return Assessment::unreported();
     };
-    if let Some(off) = condition_of(machine, WAITING).filter(|_| is_left_off(machine)) {
+    if is_left_off(machine)
+        && let Some(off) = condition_of(machine, WAITING)
+    {
         if is_true(machine, POWERED_OFF) {
             return Assessment::new(Level::PoweredOff, POWERED_OFF, &off.message);
         }
@@ -329,7 +358,9 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
     if ready.status == "True" {
         return Assessment::new(Level::Working, READY, &ready.message);
     }
-    if let Some(fault) = fault(machine).filter(|_| LONG_WAITS.contains(&ready.reason.as_str())) {
+    if LONG_WAITS.contains(&ready.reason.as_str())
+        && let Some(fault) = fault(machine)
+    {
         return Assessment::new(Level::Broken, reason::UNHEALTHY, &ready.message)
             .because(&fault.message);
     }
@@ -338,7 +369,8 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         reason::CLUSTER_LOCK_HELD,
         reason::CLUSTER_TRANSITIONING,
     ];
-    if let Some(fault) = fault(machine).filter(|_| waits_its_turn.contains(&ready.reason.as_str()))
+    if waits_its_turn.contains(&ready.reason.as_str())
+        && let Some(fault) = fault(machine)
     {
         return Assessment::new(Level::Broken, reason::UNHEALTHY, &fault.message);
     }
@@ -351,7 +383,7 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         reason::CURRENT_CONFIG_UNAVAILABLE => return unreachable(ready),
         why if DECISIONS.contains(&why) => Level::Waiting,
         reason::CLUSTER_TRANSITIONING if awaits(machine) != Awaits::Nothing => Level::Waiting,
-        // The try has failed on another machine.
+        // A network change has failed in try mode on another machine, so this machine only waits.
         reason::NETWORK_TRY_FAILED if !has_failed_change(machine) => Level::Waiting,
         why if IN_PROGRESS.contains(&why) && !is_true(machine, STALLED) => Level::InProgress,
         _ => Level::Broken,
@@ -393,10 +425,11 @@ fn awaits(machine: &TalosMachine) -> Awaits {
     }
 }
 
-/// Returns the cause of a wait whose message also has a command or a date.
+/// Returns the cause alone, for the reasons whose message also contains a command or a date.
+/// Returns `None` if the whole message should be shown.
 fn cause(machine: &TalosMachine, why: &str) -> Option<String> {
     match why {
-        // The machine has ignored a request, which only the message says.
+        // The machine has ignored a reboot request. Only the whole message says so.
         reason::REBOOT_REQUIRED
             if reboot_record(machine).is_some_and(|reboot| reboot.recorded_at.is_some()) =>
         {
@@ -421,6 +454,7 @@ fn cause(machine: &TalosMachine, why: &str) -> Option<String> {
     }
 }
 
+/// Whether the machine waits for a reboot by the reboot policy, and for no acceptance.
 fn awaits_policy_reboot(machine: &TalosMachine) -> bool {
     machine.status.as_ref().is_some_and(|status| {
         status.awaiting_acceptance.is_empty()
@@ -430,10 +464,11 @@ fn awaits_policy_reboot(machine: &TalosMachine) -> bool {
 
 /// Returns the condition `Healthy` of a machine that runs, but fails the health check.
 fn fault(machine: &TalosMachine) -> Option<&Condition> {
-    health(machine).filter(|it| it.reason == UNHEALTHY)
+    health(machine).filter(|healthy| healthy.reason == UNHEALTHY)
 }
 
-/// The condition has only the time at which the machine stopped being ready. It may have answered for longer.
+/// Returns the state of an unreachable machine. The text says "not ready since", because the
+/// condition does not record when the machine stopped responding, which may have been later.
 fn unreachable(ready: &Condition) -> Assessment {
     let since = minute(ready.last_transition_time.0);
     let text = format!(
@@ -443,7 +478,8 @@ fn unreachable(ready: &Condition) -> Assessment {
     Assessment::new(Level::Broken, UNREACHABLE, text)
 }
 
-/// Returns until when a machine with this reason counts as in progress, from the last thing that Ichor did to it.
+/// Returns the time until which a machine that is not ready for the reason `why` is reported as in
+/// progress. The period starts with the last thing that Ichor did to the machine.
 fn deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
     let is_slow = SLOW.contains(&why);
     if (!is_slow && !STARTING.contains(&why)) || is_true(machine, STALLED) {
@@ -451,19 +487,23 @@ fn deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
     }
     let status = machine.status.as_ref()?;
     let reboot = reboot_record(machine);
-    let rebooted = reboot.and_then(|it| it.recorded_at.as_ref());
-    let unready = ready(machine)
-        .filter(|_| is_slow)
-        .map(|it| &it.last_transition_time);
-    // A machine that Ichor has only adopted joined long before Ichor saw that.
+    let rebooted = reboot.and_then(|reboot| reboot.recorded_at.as_ref());
+    let unready = if is_slow {
+        ready(machine).map(|ready| &ready.last_transition_time)
+    } else {
+        None
+    };
+    // `joined_at` is used only if Ichor has applied a configuration. An adopted machine joined long
+    // before Ichor recorded that time.
     let applied = status.applied_at.as_ref();
     let joined = applied.and(status.joined_at.as_ref());
-    // A change explains no fault that is older.
-    let sick_since = fault(machine).map(|it| &it.last_transition_time);
-    let applied = applied.filter(|it| sick_since.is_none_or(|since| since >= *it));
-    let times = [applied, joined, rebooted, unready];
+    // A change cannot explain a fault that began before it was applied.
+    let sick_since = fault(machine).map(|fault| &fault.last_transition_time);
+    let applied_before_fault = applied.filter(|time| sick_since.is_none_or(|since| since >= *time));
+    let times = [applied_before_fault, joined, rebooted, unready];
     let last = times.into_iter().flatten().max()?;
-    let is_booting = !has_joined(machine) || reboot.is_some_and(|it| it.drain_started_at.is_some());
+    let is_booting =
+        !has_joined(machine) || reboot.is_some_and(|reboot| reboot.drain_started_at.is_some());
     let limit = if is_slow || is_booting {
         PATIENCE
     } else {
@@ -486,6 +526,8 @@ fn read_etcd(machine: &TalosMachine) -> Etcd {
 }
 
 fn is_true(machine: &TalosMachine, kind: &str) -> bool {
-    let mut conditions = machine.status.iter().flat_map(|it| &it.conditions);
-    conditions.any(|it| it.type_ == kind && it.status == "True")
+    machine
+        .conditions()
+        .iter()
+        .any(|condition| condition.type_ == kind && condition.status == "True")
 }

@@ -1,8 +1,8 @@
-//! Says how machines, clusters and Ichor itself are, for a person [one-state]. Lists, `show`, `ichor status` and the page all ask an
-//! [`Inventory`], so they agree.
+//! Assesses the state of machines, clusters and Ichor itself, for people to read [one-state].
 //!
-//! The conditions of an object are not enough for that: they stay as they are when the controller stops, and they do not say that a machine
-//! was switched off on purpose.
+//! Lists, `show`, `ichor status` and the web UI all get the state from an [`Inventory`], so they
+//! agree with each other. The conditions of an object are not enough: they go stale when the
+//! controller stops, and they do not say that a machine was powered off on purpose.
 
 mod activities;
 mod agenda;
@@ -37,22 +37,22 @@ pub use step::{Dialog, Step, is_plain, sentences};
 use k8s_openapi::jiff::Timestamp;
 use serde::Serialize;
 
-/// How something is. The most urgent state comes first.
+/// The state of an object, ordered from the most urgent to the least urgent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 pub enum Level {
-    /// It has a fault. Ichor may still try again.
+    /// The object has a fault. Ichor may still retry.
     Broken,
-    /// It cannot be read, or its status is old.
+    /// The object cannot be read, or its status is stale.
     NotKnown,
-    /// It waits for a person.
+    /// The object waits for manual action.
     Waiting,
-    /// An operation has switched it off.
+    /// An operation has powered off the machine.
     PoweredOff,
-    /// Ichor is changing it, or waits for its turn.
+    /// Ichor is changing the object, or the change waits for its turn.
     InProgress,
-    /// It is ready, or completed.
+    /// The object is ready, or has completed.
     Working,
-    /// Ichor does nothing with it.
+    /// Ichor does nothing with the object.
     Inactive,
 }
 
@@ -70,7 +70,7 @@ impl Level {
     }
 }
 
-/// The word for what waits for a maintenance window.
+/// The [`Assessment::word`] of an object that waits for a maintenance window.
 pub const SCHEDULED: &str = "Scheduled";
 
 /// A state with its cause. The texts may come from machines, and are not escaped.
@@ -81,12 +81,13 @@ pub struct Assessment {
     pub level: Level,
     /// One word for programs, such as the reason of the condition `Ready`.
     pub reason: String,
-    /// The cause, and the remedy if a condition has one. It may be empty.
+    /// The cause, followed by the remedy if the condition's message has one. May be empty.
     pub message: String,
-    /// The state in piped lists and the API of the page. It is the name of the level, or a more exact one.
+    /// The state as one word, for piped lists and the API of the web UI. This is the name of the
+    /// level, unless [`Self::called`] has set a more exact word.
     #[serde(skip)]
     pub word: &'static str,
-    /// The cause alone, if the message says more.
+    /// The cause alone, if `message` also contains a remedy or other details.
     #[serde(skip)]
     cause: Option<String>,
     /// Whether the fault has just begun, so that an operation may explain it.
@@ -113,13 +114,13 @@ impl Assessment {
         Self::new(Level::InProgress, machine::UNREPORTED, text)
     }
 
-    /// Gives the state a more exact word.
+    /// Replaces [`Self::word`] with a more exact word than the name of the level.
     #[must_use]
     pub fn called(self, word: &'static str) -> Self {
         Self { word, ..self }
     }
 
-    /// Sets the cause, for views that offer the remedy themselves.
+    /// Sets the cause without the remedy, for views that show the next steps separately.
     #[must_use]
     pub fn because(self, cause: impl Into<String>) -> Self {
         Self {
@@ -128,12 +129,12 @@ impl Assessment {
         }
     }
 
-    /// Returns that cause, or else the message.
+    /// Returns the cause without the remedy, or the whole message if no separate cause is set.
     pub fn cause(&self) -> &str {
         self.cause.as_deref().unwrap_or(&self.message)
     }
 
-    /// Returns the word as a part of a sentence.
+    /// Returns the state in words that fit into a sentence, such as `powered off`.
     pub fn in_words(&self) -> String {
         if self.reason == cluster::PARTLY_POWERED_OFF {
             return "partly powered off".to_owned();
@@ -156,7 +157,9 @@ fn spaced(name: &str) -> String {
         let starts_word =
             letter.is_uppercase() && letters.peek().is_some_and(char::is_ascii_lowercase);
         let follows_word = letter.is_uppercase() && text.ends_with(char::is_lowercase);
-        text.extend(((starts_word || follows_word) && !text.is_empty()).then_some(' '));
+        if (starts_word || follows_word) && !text.is_empty() {
+            text.push(' ');
+        }
         text.push(if starts_word {
             letter.to_ascii_lowercase()
         } else {
@@ -166,24 +169,27 @@ fn spaced(name: &str) -> String {
     text
 }
 
-/// An entry in the list of everything that is not simply working.
+/// An entry in the list of objects that need attention or have work in progress.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Item {
     /// The kind of the objects, or `Controller` or `Webhook`.
     pub kind: &'static str,
-    /// The names of the objects. The machines of a cluster share an item if they have the same state and reason.
+    /// The names of the objects. The machines of a cluster share an item if they have the same
+    /// state and reason.
     pub names: Vec<String>,
-    /// The cluster to which the objects belong. It may be empty.
+    /// The cluster to which the objects belong, or an empty string if there is none.
     pub cluster: String,
     /// What the item is about, such as `Backup nightly`.
     pub subject: String,
-    /// How it is.
+    /// The state of the objects.
     #[serde(flatten)]
     pub assessment: Assessment,
 }
 
 impl Item {
-    /// Returns the subject for people. JSON keeps the released one of a reclaim, but a reset is another command.
+    /// Returns the subject as people read it. In JSON, the subject of a MachineReclaim keeps the
+    /// word `Reset` for compatibility. People see `Reclaim`, because a reset is a different
+    /// command.
     pub fn subject_in_words(&self) -> String {
         if self.kind == inventory::RECLAIM {
             self.subject.replacen("Reset", "Reclaim", 1)

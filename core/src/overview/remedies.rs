@@ -1,6 +1,8 @@
-//! The table of remedies: the next steps for each state, the safest first [remedies-are-values]. `ichor status`, `show` and the web UI print them.
+//! The table of remedies, which gives each state its next steps, the safest first
+//! [remedies-are-values].
 //!
-//! A state without a row has its remedy in its message, or needs none.
+//! `ichor status`, `show` and the web UI print these steps. Each `*_row` function returns the steps
+//! for some states. A state without a row has its remedy in its message, or needs none.
 
 use super::cluster::{
     CA_EXPIRES, ETCD_FULL, ETCD_NEARLY_FULL, IMAGES_DIFFER, MACHINES_PAUSED, NO_BACKUP,
@@ -36,13 +38,18 @@ use k8s_openapi::jiff::{SignedDuration, Timestamp};
 use kube::ResourceExt as _;
 
 const GOES_ON: &str = "Ichor keeps trying";
+const COMPARE_AND_APPROVE: &str =
+    "Open the console of the machine to compare its fingerprint, and approve the machine";
+const REPAIR_FIREWALL: &str = "If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md)";
 
 impl Inventory {
-    /// Returns the steps for an item. Those for machines are about the first.
+    /// Returns the steps for an item. If the item has several machines, the steps are for the first
+    /// of them.
     pub fn steps(&self, item: &Item, now: Timestamp) -> Vec<Step> {
-        let (Some(name), state) = (item.names.first(), &item.assessment) else {
+        let Some(name) = item.names.first() else {
             return Vec::new();
         };
+        let state = &item.assessment;
         match (item.kind, state.reason.as_str()) {
             (CLUSTER, _) => self.cluster_row(name, state),
             (MACHINE, _) => self.machine_item_row(name, state, now),
@@ -81,16 +88,20 @@ impl Inventory {
     /// Returns the steps for a machine.
     pub fn machine_steps(&self, name: &str, now: Timestamp) -> Vec<Step> {
         let steps = self.machine_row(name, &self.machine(name, now), now);
-        // An operation that waits for the machine hides that it is silent.
+        // While an operation waits for the machine, the state is "in progress" and has no steps.
+        // That would hide a machine that hangs after an upgrade.
         let machine = self.machines.get(name);
-        let may_hang = machine.is_some_and(|one| one.boots_new_talos && one.is_silent());
+        let may_hang =
+            machine.is_some_and(|machine| machine.boots_new_talos && machine.is_silent());
         if steps.is_empty() && may_hang {
             return vec![if_it_hangs()];
         }
         steps
     }
 
-    /// Returns the steps for a cluster: those of its own state and advice, and of the most urgent of its other objects.
+    /// Returns the steps for a cluster. A pending wipe of a machine that is down comes first, then
+    /// a failed change, then the cluster's own state. Without any of these, the result has the
+    /// steps for the cluster's advice, and for the most urgent of its other objects.
     pub fn cluster_steps(&self, name: &str, now: Timestamp) -> Vec<Step> {
         let mut members = self.members(name);
         if let Some(step) = members.find_map(|(machine, _)| self.before_power_on(machine, now)) {
@@ -106,24 +117,25 @@ impl Inventory {
             return own;
         }
         let first_other = items.iter().position(|item| item.kind != CLUSTER);
-        let mut all = Vec::new();
+        let mut steps = Vec::new();
         for (index, item) in items.iter().enumerate() {
-            let steps = self.steps(item, now);
-            if Some(index) == first_other && steps.is_empty() {
-                all.push(Step::ichor("To see what needs you, and why", "status"));
+            let item_steps = self.steps(item, now);
+            if Some(index) == first_other && item_steps.is_empty() {
+                steps.push(Step::ichor("To see what needs you, and why", "status"));
             } else if Some(index) == first_other || item.kind == CLUSTER {
-                all.extend(steps);
+                steps.extend(item_steps);
             }
         }
-        all
+        steps
     }
 
-    /// A list has less about a machine than `machine show`, so that comes first, unless the cause is known.
+    /// Returns the steps for a machine in a list. A list has fewer details than `machine show`, so
+    /// that command comes first, unless the cause is already known.
     fn machine_item_row(&self, name: &str, state: &Assessment, now: Timestamp) -> Vec<Step> {
         let has_failed_change = self
             .machines
             .get(name)
-            .is_some_and(|one| one.has_failed_change);
+            .is_some_and(|machine| machine.has_failed_change);
         let purpose = match state.reason.as_str() {
             AWAITS_APPROVAL => Some("To see its hardware"),
             UNREACHABLE
@@ -148,40 +160,66 @@ impl Inventory {
         let Some(machine) = self.machines.get(name) else {
             return Vec::new();
         };
-        let (words, cluster) = (self.words(name), &machine.cluster);
+        let words = self.words(name);
+        let cluster = &machine.cluster;
         let needs_person = state.level <= Level::Waiting;
         let step = match state.reason.as_str() {
             _ if let Some(step) = self.before_power_on(name, now) => step,
             _ if state.level == Level::NotKnown => not_known(),
             _ if state.level == Level::PoweredOff => Step::say("To use it again, power it on"),
-            STEP_FAILED => Step::ichor("To see why the operation has failed, and how to go on", "operation list"),
+            STEP_FAILED => Step::ichor(
+                "To see why the operation has failed, and how to go on",
+                "operation list",
+            ),
             _ if state.level == Level::Working => {
                 let warnings = self.warnings(machine);
-                return warnings.iter().filter_map(Warning::step).chain(self.ready_row(name, machine)).collect();
+                return warnings
+                    .iter()
+                    .filter_map(Warning::step)
+                    .chain(self.ready_row(name, machine))
+                    .collect();
             }
             UNREPORTED => unreported(),
-            AWAITS_APPROVAL => self.approval(name, "Open the console of the machine to compare its fingerprint, and approve the machine"),
-            reason::REJECTED => self.approval(name, "Ichor does nothing with this machine. To approve it after all"),
-            LOCKED_OUT => Step::say("If there is no other machine, repair the firewall with talosctl (docs/guides/own-cluster-down.md)"),
+            AWAITS_APPROVAL => self.approval(name, COMPARE_AND_APPROVE),
+            reason::REJECTED => self.approval(
+                name,
+                "Ichor does nothing with this machine. To approve it after all",
+            ),
+            LOCKED_OUT => Step::say(REPAIR_FIREWALL),
             reason::PAUSED => self.unpause(name, machine),
-            CONTROL_PLANE_OFF => Step::say("Power on that control plane, or remove it if it is gone for good"),
-            _ if needs_person && (machine.has_failed_change || machine.awaits == Awaits::FailedChange) => {
+            CONTROL_PLANE_OFF => {
+                Step::say("Power on that control plane, or remove it if it is gone for good")
+            }
+            _ if needs_person
+                && (machine.has_failed_change || machine.awaits == Awaits::FailedChange) =>
+            {
                 return self.failed_change_row(machine);
             }
-            _ if needs_person && machine.awaits == Awaits::Acceptance => return self.acceptance_row(cluster),
-            // In the other cases, a plain reboot may be wrong, which only the message says.
+            _ if needs_person && machine.awaits == Awaits::Acceptance => {
+                return self.acceptance_row(cluster);
+            }
+            // A separate cause is set only if a plain reboot is the remedy. Otherwise a reboot may
+            // be wrong, and the message explains why.
             reason::REBOOT_REQUIRED if state.cause.is_some() => {
-                let all = Step::ichor("To reboot", format!("cluster reboot {cluster} --required"));
-                self.request(cluster, Class::Rollout, all.opens(Dialog::Reboot))
+                let reboot =
+                    Step::ichor("To reboot", format!("cluster reboot {cluster} --required"));
+                self.request(cluster, Class::Rollout, reboot.opens(Dialog::Reboot))
             }
             reason::NODE_DRIFTED | reason::INSTALL_TIME_ONLY_CHANGE | reason::APPLY_FAILED => {
                 Step::ichor("To see the change", format!("config diff {words}"))
             }
-            reason::RENDER_FAILED | reason::DRY_RUN_FAILED => {
-                Step::ichor("Correct the setting in the message. To see the change", format!("config diff {words}"))
-            }
-            reason::INSTALL_DISK_REFUSED => Step::ichor("To install Talos on another disk", format!("machine approve {words} --disk DISK")),
-            reason::BOOTSTRAP_LOST => Step::ichor("To see how to request another bootstrap", format!("cluster show {cluster}")),
+            reason::RENDER_FAILED | reason::DRY_RUN_FAILED => Step::ichor(
+                "Correct the setting in the message. To see the change",
+                format!("config diff {words}"),
+            ),
+            reason::INSTALL_DISK_REFUSED => Step::ichor(
+                "To install Talos on another disk",
+                format!("machine approve {words} --disk DISK"),
+            ),
+            reason::BOOTSTRAP_LOST => Step::ichor(
+                "To see how to request another bootstrap",
+                format!("cluster show {cluster}"),
+            ),
             UNREACHABLE if machine.boots_new_talos => if_it_hangs(),
             UNREACHABLE => return self.unreachable_row(name, machine, now),
             _ => return Vec::new(),
@@ -189,6 +227,7 @@ impl Inventory {
         vec![step]
     }
 
+    /// Returns the step for a ready machine that may differ from the specs.
     fn ready_row(&self, name: &str, machine: &MachineDigest) -> Vec<Step> {
         let cluster = &machine.cluster;
         let show = |text: &str| Step::ichor(text, format!("cluster show {cluster}"));
@@ -217,7 +256,8 @@ impl Inventory {
         }]
     }
 
-    /// The row of the machine on which a change has failed, and of those that it holds. `tryAgain` repeats the harm, so it comes last.
+    /// Returns the steps for a machine on which a change has failed, or which waits because of such
+    /// a change. `tryAgain` may repeat the harm, so it comes last.
     pub(super) fn failed_change_row(&self, machine: &MachineDigest) -> Vec<Step> {
         let members = || self.members(&machine.cluster).map(|(_, member)| member);
         let mut patches = machine.failed_patches.clone();
@@ -263,7 +303,9 @@ impl Inventory {
         steps
     }
 
-    /// The acceptance of a deleted folder strips the machines, so it comes last.
+    /// Returns the steps for a change that needs an acceptance in cluster `name`. If all patches
+    /// and storages were deleted, accepting removes their settings from the machines, so that step
+    /// comes last.
     fn acceptance_row(&self, name: &str) -> Vec<Step> {
         let Some(cluster) = self.clusters.get(name).filter(|cluster| cluster.is_pruned) else {
             return vec![accept(name)];
@@ -284,10 +326,11 @@ impl Inventory {
             "If the machine is off, for example after a shutdown, power it on",
         )];
         let levels = self.levels(&machine.cluster, now);
-        // A removal needs a control plane that works. An operation that was not read may be rebooting the machine.
+        // A removal needs a working control plane. It is also not offered if the user cannot read
+        // operations, because an operation may be rebooting the machine.
         let can_remove = levels
             .iter()
-            .any(|(other, level)| other.is_control_plane && *level != Level::Broken)
+            .any(|other| other.digest.is_control_plane && other.level != Level::Broken)
             && !self.forbidden.contains(OPERATION);
         if can_remove {
             let remove = Step::ichor(
@@ -299,7 +342,8 @@ impl Inventory {
         steps
     }
 
-    /// A user must know of a wipe that waits for a machine before they power it on.
+    /// Returns the step that cancels a pending wipe of a machine that is down. The wipe would start
+    /// when the machine is powered on, so the user must learn of it first.
     fn before_power_on(&self, name: &str, now: Timestamp) -> Option<Step> {
         let operation = self.waiting_wipe(name, now)?;
         let text = format!(
@@ -309,21 +353,21 @@ impl Inventory {
         Some(Step::ichor(text, format!("operation cancel {operation}")))
     }
 
+    /// Returns the step that approves a machine. If the machine has no role yet, the command
+    /// suggests one: control plane if the cluster has none, and otherwise worker.
     fn approval(&self, name: &str, text: &str) -> Step {
-        let machine = self.machines.get(name).filter(|machine| !machine.has_role);
-        let role = machine.map(|machine| {
-            let mut members = self.members(&machine.cluster);
-            if members.any(|(_, member)| member.is_control_plane) {
-                " --role worker"
-            } else {
-                " --role controlplane"
+        let role = match self.machines.get(name) {
+            Some(machine) if !machine.has_role => {
+                let mut members = self.members(&machine.cluster);
+                if members.any(|(_, member)| member.is_control_plane) {
+                    " --role worker"
+                } else {
+                    " --role controlplane"
+                }
             }
-        });
-        Step::ichor(
-            text,
-            format!("machine approve {name}{}", role.unwrap_or_default()),
-        )
-        .opens(Dialog::AddMachine)
+            Some(_) | None => "",
+        };
+        Step::ichor(text, format!("machine approve {name}{role}")).opens(Dialog::AddMachine)
     }
 
     fn unpause(&self, name: &str, machine: &MachineDigest) -> Step {
@@ -343,7 +387,8 @@ impl Inventory {
         ))
     }
 
-    /// Returns a step that requests an operation of this class, unless an unfinished one would make Ichor refuse it.
+    /// Returns `step`, which requests an operation of this class. If an unfinished operation would
+    /// make Ichor refuse the request, returns a step that shows that operation instead.
     fn request(&self, cluster: &str, class: Class, step: Step) -> Step {
         self.blocker(cluster, class).map_or(step, |other| {
             Step::ichor(
@@ -357,7 +402,6 @@ impl Inventory {
         let Some(cluster) = self.clusters.get(name) else {
             return Vec::new();
         };
-        let members = || self.members(name);
         let step = match state.reason.as_str() {
             _ if state.level == Level::NotKnown => not_known(),
             UNREPORTED => unreported(),
@@ -418,11 +462,11 @@ impl Inventory {
                 )
             }
             MACHINES_PAUSED => {
-                return Vec::from_iter(
-                    members()
-                        .find(|(_, member)| member.is_paused)
-                        .map(|(machine, member)| self.unpause(machine, member)),
-                );
+                let paused = self.members(name).find(|(_, member)| member.is_paused);
+                let Some((machine, member)) = paused else {
+                    return Vec::new();
+                };
+                self.unpause(machine, member)
             }
             cause::VERSIONS_DIFFER | IMAGES_DIFFER => return self.versions_row(name, cluster),
             cause::MANIFESTS_DIFFER => upgrade(
@@ -446,17 +490,19 @@ impl Inventory {
             .iter()
             .filter_map(|(_, warning)| warning.step())
             .collect();
-        steps.sort_by(|one, other| one.text.cmp(&other.text));
+        steps.sort_by(|left, right| left.text.cmp(&right.text));
         steps.dedup();
         steps
     }
 
+    /// Returns the step for a cluster that has no approved machine or control plane yet.
     fn first_machines(&self, name: &str, cluster: &ClusterDigest) -> Step {
         const BOOT: &str = "The cluster needs a control plane. Boot a machine with Talos, and";
-        let mut machines = self.machines.values();
-        let (text, arguments) = if machines
-            .any(|machine| machine.cluster == name && machine.is_pending())
-        {
+        let has_pending = self
+            .machines
+            .values()
+            .any(|machine| machine.cluster == name && machine.is_pending());
+        let (text, arguments) = if has_pending {
             (
                 "Approve or reject the machines that wait. To list them".to_owned(),
                 "machine list",
@@ -491,14 +537,21 @@ impl Inventory {
         vec![adopt, wipe.opens(Dialog::AddMachine)]
     }
 
-    /// Offers the upgrade that the spec asks for, or else the edit of the spec that follows one. Talos comes first, and its upgrade also installs
-    /// another image.
+    /// Returns the step for versions or images that differ from the spec.
+    ///
+    /// Usually that is the upgrade to the version in the spec. If a machine already runs a newer
+    /// version, the step is to edit the spec instead. Talos is checked before Kubernetes, and a
+    /// Talos upgrade also installs a changed image.
     fn versions_row(&self, name: &str, cluster: &ClusterDigest) -> Vec<Step> {
-        let (Some(wanted), false) = (&cluster.wanted_versions, cluster.has_upcoming_upgrade) else {
+        if cluster.has_upcoming_upgrade {
+            return Vec::new();
+        }
+        let Some(wanted) = &cluster.wanted_versions else {
             return Vec::new();
         };
-        let members = self.members(name).map(|(_, member)| member);
-        let members: Vec<_> = members
+        let members: Vec<_> = self
+            .members(name)
+            .map(|(_, member)| member)
             .filter(|member| member.is_member && !member.has_upgrade_hold)
             .collect();
         let products = [
@@ -506,13 +559,19 @@ impl Inventory {
             ("kubernetes", OperationKind::KubernetesUpgrade),
         ];
         for (index, (product, kind)) in products.into_iter().enumerate() {
-            let running = members
+            let mut running = members
                 .iter()
-                .filter_map(|member| member.versions[index].as_deref());
-            let mut running = running.filter(|version| is_plain(version));
-            let newest = running.clone().fold(wanted[index].as_str(), |one, other| {
-                if is_older(one, other) { other } else { one }
-            });
+                .filter_map(|member| member.versions[index].as_deref())
+                .filter(|version| is_plain(version));
+            let newest = running
+                .clone()
+                .fold(wanted[index].as_str(), |newest, version| {
+                    if is_older(newest, version) {
+                        version
+                    } else {
+                        newest
+                    }
+                });
             if newest != wanted[index] {
                 let text = format!(
                     "Set spec.{product}Version of the TalosCluster to {newest}{}",
@@ -544,7 +603,8 @@ impl Inventory {
         Vec::new()
     }
 
-    /// Returns the words by which a command finds a machine. Another cluster may have a machine with the same host name.
+    /// Returns the arguments that select a machine in a command. A host name is followed by
+    /// `--cluster`, because another cluster may have a machine with the same host name.
     pub fn words(&self, name: &str) -> String {
         let label = self.label(name);
         match self.machines.get(name) {
@@ -556,9 +616,10 @@ impl Inventory {
     }
 }
 
-/// Returns the step that takes back the last change of a patch.
+/// Returns the step that reverts the last change of a patch.
 pub fn revert(patch: &TalosConfigPatch) -> Step {
-    let (name, tool) = (patch.name_any(), Tool::of(&patch.metadata));
+    let name = patch.name_any();
+    let tool = Tool::of(&patch.metadata);
     let text = format!("Revert or correct patch {name}");
     match &patch.spec.secret_ref {
         Some(secret) => Step::say(format!("{text} in Secret {}{}", secret.name, in_git(tool))),
@@ -580,9 +641,11 @@ pub fn revert(patch: &TalosConfigPatch) -> Step {
     }
 }
 
-/// Whether no machine has ever worked with a patch. Deleting an older one would also remove the settings that work.
+/// Whether no machine has ever worked with this patch. Only such a patch is reverted by deleting
+/// it. Deleting an older patch would also remove the settings that work.
 fn is_new(patch: &TalosConfigPatch) -> bool {
-    /// Time in which a patch gets its first status. No machine proves a change that fast.
+    /// Time within which a patch gets its first status. No machine proves a change that fast, so a
+    /// patch that became unready within this time was never ready.
     const FIRST_REPORT: SignedDuration = SignedDuration::from_secs(30);
     let created = patch.metadata.creation_timestamp.as_ref();
     patch.metadata.generation == Some(1)
@@ -594,7 +657,7 @@ fn is_new(patch: &TalosConfigPatch) -> bool {
                         ready.last_transition_time.0.duration_since(created.0) <= FIRST_REPORT
                     })
             });
-            // The machine on which it has failed may still run it.
+            // One machine may still run the patch: the machine on which it has failed.
             let running = status.configured_machines.unwrap_or_default();
             status.applied_machines.unwrap_or_default() == 0
                 && (running == 0 || (running == 1 && was_never_ready))
@@ -623,8 +686,11 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
         ),
         None => step("After fixing the cause", "resume"),
     };
-    let mut after_failure = Vec::from_iter(wipe::is_ahead(object).then(|| cancel(object)));
-    after_failure.push(resume);
+    let after_failure = if wipe::is_ahead(object) {
+        vec![cancel(object), resume]
+    } else {
+        vec![resume]
+    };
     vec![match state {
         State::Working if let Some(impasse) = operation::impasse(object) => {
             return impasse_row(impasse.reason, object);
@@ -691,7 +757,7 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
     }]
 }
 
-/// Returns the way out of a wait that only a person can end.
+/// Returns the steps for an operation whose wait only a person can end.
 fn impasse_row(cause: &str, object: &TalosOperation) -> Vec<Step> {
     let cluster = &object.spec.cluster_ref.name;
     let repair = |text: &str| Step::say(format!("{text}. {GOES_ON}"));
@@ -724,7 +790,8 @@ fn impasse_row(cause: &str, object: &TalosOperation) -> Vec<Step> {
     }]
 }
 
-/// A policy never interrupts etcd, but a person may.
+/// Returns the steps for an automatic operation in a cluster with two control planes. Rebooting
+/// either of them interrupts etcd. A policy never does that, but a person may.
 fn by_hand_row(object: &TalosOperation) -> Vec<Step> {
     let cluster = &object.spec.cluster_ref.name;
     let cancel = Step::ichor(
@@ -748,7 +815,8 @@ fn by_hand_row(object: &TalosOperation) -> Vec<Step> {
     vec![cancel, by_hand]
 }
 
-/// The end of the pause may start a wipe, so its cancellation comes first.
+/// Returns the steps for an operation that `spec.paused` of this kind of object stops. Ending the
+/// pause may start a wipe, so the step that cancels the wipe comes first.
 fn paused_row(kind: &str, object: &TalosOperation) -> Vec<Step> {
     let unpause = format!("remove spec.paused from the {kind}");
     match wipe::of_resume(object) {
@@ -760,7 +828,8 @@ fn paused_row(kind: &str, object: &TalosOperation) -> Vec<Step> {
     }
 }
 
-/// A tool would create a deleted operation again.
+/// Returns the step that cancels an operation. An operation from Git must be deleted there, because
+/// Flux or Argo CD would create it again.
 fn cancel(operation: &TalosOperation) -> Step {
     const TEXT: &str = "It has destroyed nothing so far. To cancel it";
     match Tool::of(&operation.metadata) {
@@ -777,7 +846,11 @@ pub fn unreported() -> Step {
     )
 }
 
-/// The file of an adoption has the name of a bundle, but contains whole Secrets. An earlier attempt may own their fields.
+/// Returns the steps that store the secrets bundle of a cluster again.
+///
+/// The file `secrets.yaml` that `ichor adopt` writes is named like a bundle, but contains whole
+/// Secrets, so it is applied directly. `--force-conflicts` is needed because an earlier attempt may
+/// own their fields.
 fn bundle_row(cluster: &ClusterDigest) -> Vec<Step> {
     let store = format!(
         "create secret generic {} --from-file={BUNDLE_KEY}=FILE --dry-run=client -o yaml | kubectl apply -f -",
@@ -817,7 +890,10 @@ fn not_known() -> Step {
     Step::ichor("To see why its state is not known", "status")
 }
 
-/// `ichor upgrade cilium` leaves the spec as it is, so applying an older spec would undo the upgrade.
+/// Returns the steps for a Cilium that differs from the spec.
+///
+/// `ichor upgrade cilium` does not edit the spec. If a newer version runs, applying the spec would
+/// undo that upgrade, so the first step is to update the spec.
 fn cilium_row(name: &str, cluster: &ClusterDigest) -> Vec<Step> {
     let wanted = &cluster.cilium_version;
     let apply = |text| upgrade(text, OperationKind::CiliumUpgrade, "cilium", wanted, name);
@@ -845,7 +921,8 @@ fn upgrade(text: &str, kind: OperationKind, product: &str, version: &str, cluste
     .opens(Dialog::Upgrade(kind, version.to_owned()))
 }
 
-/// An edit in the cluster would be reverted by the tool [git-wins].
+/// Returns the words that send the user to Git, or an empty string if no tool applies the object.
+/// The tool would revert an edit that is made in the cluster [git-wins].
 fn in_git(tool: Option<&Tool>) -> String {
     tool.map(|tool| format!(" in Git, from which {} applies it", tool.name))
         .unwrap_or_default()

@@ -1,4 +1,5 @@
-//! The two facts that lists, `ichor status` and the page show of a machine or a cluster.
+//! Summarizes a machine or a cluster by its health and its progress, as shown in lists,
+//! `ichor status` and the web UI.
 
 use super::inventory::{CLUSTER, MACHINE, OPERATION};
 use super::machine::{AWAITS_APPROVAL, UNREACHABLE, UNREPORTED};
@@ -17,18 +18,28 @@ const CHANGE_FAILED: &str = "change failed";
 const OPERATIONS_NOT_KNOWN: &str = "operations not known";
 const OTHER_VERSIONS: &str = "versions differ from the spec";
 
-/// How a machine or a cluster is, in a few words.
+/// The state of a machine or a cluster, in a few words.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Standing {
-    /// Whether it is healthy.
+    /// The health, such as `healthy` or `2 of 3 healthy`.
     pub health: String,
-    /// Whether it is up to date, or what it waits for.
+    /// The progress, such as `up to date` or `needs a reboot`.
     pub progress: String,
-    /// How urgent that is.
+    /// The urgency of the state.
     pub level: Level,
 }
 
-/// `healthy, up to date`
+impl Standing {
+    fn not_known() -> Self {
+        Self {
+            health: NOT_KNOWN.to_owned(),
+            progress: NOT_KNOWN.to_owned(),
+            level: Level::NotKnown,
+        }
+    }
+}
+
+/// Formats the standing like `healthy, up to date`.
 impl fmt::Display for Standing {
     fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
         if self.health == self.progress {
@@ -81,7 +92,7 @@ impl Inventory {
             && state.level == Level::Broken
             && self.forbidden.contains(OPERATION)
         {
-            // An operation may have switched it off.
+            // The user cannot read operations, and one of them may have powered off the machine.
             (OPERATIONS_NOT_KNOWN.to_owned(), state.level)
         } else {
             (progress(&state), state.level)
@@ -95,45 +106,36 @@ impl Inventory {
 
     /// Returns the standing of a cluster.
     pub fn cluster_standing(&self, name: &str, now: Timestamp) -> Standing {
-        let Some(cluster) = self
-            .clusters
-            .get(name)
-            .filter(|_| self.cluster(name, now).level != Level::NotKnown)
-        else {
-            return Standing {
-                health: NOT_KNOWN.to_owned(),
-                progress: NOT_KNOWN.to_owned(),
-                level: Level::NotKnown,
-            };
+        let Some(cluster) = self.clusters.get(name) else {
+            return Standing::not_known();
         };
+        if self.cluster(name, now).level == Level::NotKnown {
+            return Standing::not_known();
+        }
         let machines = self.levels(name, now);
         let healthy = machines
             .iter()
-            .filter(|(machine, level)| machine.is_healthy_at(*level))
+            .filter(|machine| machine.is_healthy())
             .count();
         let whole = cluster.assess_whole(&machines, now);
         let degradation = machines
             .iter()
-            .find_map(|(machine, _)| self.degradation(machine)?.in_lists());
+            .find_map(|machine| self.degradation(machine.digest)?.in_lists());
         let is_broken_by_change = whole.is_none()
             && machines
                 .iter()
-                .any(|(machine, level)| machine.has_failed_change && *level == Level::Broken);
+                .any(|machine| machine.digest.has_failed_change && machine.level == Level::Broken);
+        let is_unread = machines
+            .iter()
+            .all(|machine| machine.digest.is_healthy.is_none() && machine.level != Level::Broken);
+        let is_whole_broken = whole
+            .as_ref()
+            .is_some_and(|whole| whole.level == Level::Broken);
         let health = match machines.len() {
             0 => "empty".to_owned(),
-            _ if machines.iter().all(|(machine, level)| {
-                machine.is_healthy.is_none() && *level != Level::Broken
-            }) =>
-            {
-                NOT_KNOWN.to_owned()
-            }
+            _ if is_unread => NOT_KNOWN.to_owned(),
             all if healthy < all => format!("{healthy} of {all} healthy"),
-            _ if whole
-                .as_ref()
-                .is_some_and(|whole| whole.level == Level::Broken) =>
-            {
-                "not healthy".to_owned()
-            }
+            _ if is_whole_broken => "not healthy".to_owned(),
             _ if degradation.is_some() => DEGRADED.to_owned(),
             _ => "healthy".to_owned(),
         };
@@ -141,32 +143,33 @@ impl Inventory {
             .power
             .clone()
             .filter(|power| [ON_BATTERY, POWER_CUT].contains(&power.reason.as_str()));
-        // At the same level, the first says most.
         let operations = self
             .others
             .values()
-            .filter(|item| item.kind == OPERATION && item.cluster == name);
-        let operations = operations.map(|item| (item.assessment.clone(), Some(item)));
+            .filter(|item| item.kind == OPERATION && item.cluster == name)
+            .map(|item| (item.assessment.clone(), Some(item)));
         let members = self
             .members(name)
             .map(|(member, _)| (self.machine(member, now), None));
-        let causes = whole
+        // Each cause has its item if it is an operation. Among causes of the same level, the first
+        // one is shown, so the most informative causes come first.
+        let most_urgent = whole
             .into_iter()
             .chain(power)
             .map(|state| (state, None))
             .chain(operations)
-            .chain(members);
-        let open = causes.filter(|(state, _)| state.level < Level::Working);
-        let (progress, level) =
-            match open.min_by_key(|(state, _)| (state.level, state.word == SCHEDULED)) {
-                Some((state, Some(operation))) => (of_operation(operation), state.level),
-                Some((state, None)) if is_broken_by_change && state.reason != POWER_CUT => {
-                    (CHANGE_FAILED.to_owned(), state.level)
-                }
-                Some((state, None)) => (progress(&state), state.level),
-                None if let Some(words) = degradation => (words.to_owned(), Level::Waiting),
-                None => self.progress_at_rest(name, &cluster.differences),
-            };
+            .chain(members)
+            .filter(|(state, _)| state.level < Level::Working)
+            .min_by_key(|(state, _)| (state.level, state.word == SCHEDULED));
+        let (progress, level) = match most_urgent {
+            Some((state, Some(operation))) => (operation_progress(operation), state.level),
+            Some((state, None)) if is_broken_by_change && state.reason != POWER_CUT => {
+                (CHANGE_FAILED.to_owned(), state.level)
+            }
+            Some((state, None)) => (progress(&state), state.level),
+            None if let Some(words) = degradation => (words.to_owned(), Level::Waiting),
+            None => self.progress_at_rest(name, &cluster.differences),
+        };
         Standing {
             health,
             progress,
@@ -194,7 +197,7 @@ impl Inventory {
 }
 
 impl Item {
-    /// Says in a few words why a person is needed: `no backup`, `Backup nightly`
+    /// Says in a few words what needs manual action, such as `no backup` or `Backup nightly`.
     pub fn need(&self) -> String {
         if [CLUSTER, MACHINE].contains(&self.kind) {
             progress(&self.assessment)
@@ -204,6 +207,7 @@ impl Item {
     }
 }
 
+/// Returns the progress and the level of a machine that has no work left.
 fn at_rest(spec_match: SpecMatch) -> (String, Level) {
     let (words, level) = match spec_match {
         SpecMatch::OtherVersions | SpecMatch::OtherImage => {
@@ -218,7 +222,7 @@ fn at_rest(spec_match: SpecMatch) -> (String, Level) {
     (words.to_owned(), level)
 }
 
-fn of_operation(item: &Item) -> String {
+fn operation_progress(item: &Item) -> String {
     if item.assessment.word == SHUT_DOWN {
         return "shutdown waits for its machines".to_owned();
     }
@@ -230,6 +234,7 @@ fn of_operation(item: &Item) -> String {
     format!("{subject} {}", item.assessment.in_words())
 }
 
+/// Says in a few words what an object in this state needs or waits for.
 fn progress(state: &Assessment) -> String {
     let words = match state.reason.as_str() {
         STEP_FAILED => "cordoned",

@@ -1,4 +1,5 @@
-//! One thing that a person can do next [remedies-are-values].
+//! Defines a next step: one thing that a person can do, with its command and its dialog in the web
+//! UI [remedies-are-values].
 
 use crate::common::text::ichor_command;
 use ichor_crds::OperationKind;
@@ -37,11 +38,11 @@ pub enum Dialog {
     Patch(String),
     /// Reboots the machines that need it.
     Reboot,
-    /// Writes the versions that run into the spec.
+    /// Writes the running versions into the cluster's spec.
     SaveVersions,
     /// Accepts `tryAgain`, and nothing else.
     TryAgain,
-    /// Starts a rollout of this kind, to this version if it has one.
+    /// Starts a rollout of this kind. The string is the target version, or empty if there is none.
     Upgrade(OperationKind, String),
 }
 
@@ -64,6 +65,7 @@ impl Step {
         }
     }
 
+    /// Creates a step with a command of `kubectl`.
     pub(super) fn kubectl(text: impl Into<String>, arguments: impl Into<String>) -> Self {
         let command = Some(Command::Kubectl(arguments.into()));
         Self {
@@ -72,6 +74,7 @@ impl Step {
         }
     }
 
+    /// Sets the dialog that the web UI opens for this step.
     pub(super) fn opens(mut self, dialog: Dialog) -> Self {
         self.dialog = Some(dialog);
         self
@@ -85,7 +88,7 @@ impl Step {
         })
     }
 
-    /// `To continue: ichor operation resume reboot-x7k2p9wd`
+    /// Returns the step as one line, such as `To continue: ichor operation resume reboot-x7k2p9wd`.
     pub fn sentence(&self, namespace: &str) -> String {
         match self.command(namespace) {
             Some(command) => format!("{}: {command}", self.text),
@@ -100,7 +103,8 @@ pub fn sentences(steps: &[Step], namespace: &str) -> String {
     lines.join("\n")
 }
 
-/// Whether a text from a machine is one argument in every shell, and no flag.
+/// Whether a text from a machine is safe to put into a command: every shell reads it as one
+/// argument, and it is not a flag.
 pub fn is_plain(word: &str) -> bool {
     word.starts_with(|first: char| first.is_ascii_alphanumeric())
         && word

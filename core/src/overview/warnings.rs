@@ -1,4 +1,5 @@
-//! What is wrong with a machine although it is ready and healthy.
+//! Collects the warnings about machines: problems that a machine has even though it is ready and
+//! healthy.
 
 use super::{Assessment, Level, Step};
 use crate::common::text::listed;
@@ -26,17 +27,19 @@ const ITEMS_MAX: usize = 8;
 /// A warning about a machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Warning {
-    /// The type of its condition.
+    /// The type of the condition that reports the problem.
     pub kind: &'static str,
     pub reason: String,
     pub text: String,
 }
 
 impl Warning {
+    /// Returns the warnings in the conditions of a machine.
     pub fn of(machine: &TalosMachine) -> Vec<Self> {
-        // A person may be replacing the disk of a machine that is off.
+        // A failed volume is not reported while the machine is off, because a person may be
+        // replacing the disk.
         let is_current = |kind: &&str| *kind != VOLUME_FAILED || !is_powered_off(machine);
-        let warnings = CONDITIONS
+        CONDITIONS
             .into_iter()
             .filter(is_current)
             .filter_map(|kind| {
@@ -46,8 +49,8 @@ impl Warning {
                     reason: condition.reason.clone(),
                     text: condition.message.clone(),
                 })
-            });
-        warnings.collect()
+            })
+            .collect()
     }
 
     pub fn disk_pressure() -> Self {
@@ -59,18 +62,21 @@ impl Warning {
         }
     }
 
-    /// Returns the words that take the place of "up to date", if the warning makes its machine degraded.
+    /// Returns the words that lists show instead of "up to date". Returns `None` if the warning
+    /// does not make the machine degraded.
     pub fn in_lists(&self) -> Option<&'static str> {
         match (self.kind, self.reason.as_str()) {
             (CONTROLLER_WARNING, BREAKS_NEXT_BOOT) | (OUTSIDE_SUBNETS, _) => Some("may not boot"),
             (VOLUME_FAILED, VOLUMES_NOT_READ) => Some("volumes not known"),
             (VOLUME_FAILED, _) => Some("volume failed"),
             (DISK_PRESSURE, _) => Some("disk pressure"),
-            // These have their item, and leave the machine its Pods, its data and its next boot.
+            // The other warnings endanger neither the machine's Pods, nor its data, nor its next
+            // boot. They appear only as an item of the cluster.
             (_, _) => None,
         }
     }
 
+    /// Returns the next step for the warning, unless its message already has the remedy.
     pub fn step(&self) -> Option<Step> {
         let text = match (self.kind, self.reason.as_str()) {
             (CONTROLLER_WARNING, SETTING_NOT_APPLIED) => {
@@ -89,27 +95,29 @@ impl Warning {
             (LINK_MISSING, _) => {
                 "Correct the name of the link in the patch or the TalosMachine that has it. Then accept the removal of the address from the old link"
             }
-            // The message has the remedy.
+            // The other warnings have their remedy in their message.
             (_, _) => return None,
         };
         Some(Step::say(text))
     }
 }
 
-/// Returns one piece of advice for the machines with the same warning. Each warning comes with the label of its machine.
+/// Returns one piece of advice for each group of machines with the same warning. Each entry of
+/// `warnings` has the label of a machine, and a warning about that machine.
 pub(super) fn advice(warnings: &[(&str, Warning)]) -> Vec<Assessment> {
     let mut groups: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (label, warning) in warnings {
-        // The text about a setting has a command with the name of its machine.
+        // The text of `SETTING_NOT_APPLIED` contains a command with the name of the machine, so it
+        // differs on every machine. These warnings are grouped by kind alone.
         let text = (warning.reason != SETTING_NOT_APPLIED).then_some(&warning.text);
         groups
             .entry((warning.kind, text))
             .or_default()
             .push((*label, &warning.text));
     }
-    let mut all: Vec<Assessment> = Vec::new();
+    let mut advice: Vec<Assessment> = Vec::new();
     for ((kind, _), mut members) in groups {
-        if all.iter().filter(|known| known.reason == kind).count() == ITEMS_MAX {
+        if advice.iter().filter(|known| known.reason == kind).count() == ITEMS_MAX {
             continue;
         }
         members.sort_unstable();
@@ -118,12 +126,12 @@ pub(super) fn advice(warnings: &[(&str, Warning)]) -> Vec<Assessment> {
             .map(|(label, _)| (*label).to_owned())
             .collect();
         let (first, text) = members[0];
-        let message = if members.iter().all(|(_, own)| *own == text) {
+        let message = if members.iter().all(|(_, other_text)| *other_text == text) {
             format!("{}: {text}", listed(&labels))
         } else {
             format!("{}. For {first}: {text}", listed(&labels))
         };
-        all.push(Assessment::new(Level::Waiting, kind, message));
+        advice.push(Assessment::new(Level::Waiting, kind, message));
     }
-    all
+    advice
 }
