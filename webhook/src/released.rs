@@ -1,5 +1,8 @@
-//! Items of earlier releases that Ichor itself no longer uses: the types with which a caller applied the rules without a
-//! server. [`judge`] applies the current rules, and answers their lookups from the caller's [`Findings`].
+//! Keeps the deprecated public API of earlier releases, with which a caller applied the admission
+//! rules without a server.
+//!
+//! Ichor itself no longer uses these items. [`judge`] applies the current rules, and serves their
+//! lookups from the caller's [`Findings`].
 
 #![allow(deprecated, reason = "the items refer to each other")]
 
@@ -27,7 +30,6 @@ use ichor_crds::{
 use k8s_openapi::api::authentication::v1::UserInfo;
 use kube::Resource;
 use kube::core::object::{HasSpec, HasStatus};
-
 use prometheus_client::registry::Registry;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -62,9 +64,9 @@ deprecated! {
         const PATHS: Paths;
         /// Whether validation may take a second.
         const TAKES_LONG: bool = false;
-        /// Its spec.
+        /// The type of the kind's spec.
         type Spec: DeserializeOwned + Clone + Debug + PartialEq + Send + Sync;
-        /// Its status.
+        /// The type of the kind's status.
         type Status: DeserializeOwned + Default + Clone + Debug + PartialEq + Send + Sync;
 
         /// What the caller has to look up for [`judge`].
@@ -164,7 +166,7 @@ deprecated! {
         pub secret: Option<String>,
         /// The name of a Secret with a secrets bundle.
         pub bundle: Option<String>,
-        /// Never set: `secret` names these Secrets, too.
+        /// Never set. The name of such a Secret is in `secret`.
         pub used_secret: Option<String>,
         /// The name of a TalosEtcdBackup.
         pub backup: Option<String>,
@@ -174,7 +176,7 @@ deprecated! {
         pub reclaims: Vec<Selector>,
         /// The required TalosMachines.
         pub machines: Vec<Selector>,
-        /// Never set: the rules resolve names among `machines`.
+        /// Never set. The rules resolve the name of a machine among `machines`.
         pub called: Option<Called>,
         /// The required TalosOperations.
         pub operations: Vec<Selector>,
@@ -208,7 +210,8 @@ deprecated! {
         pub name: String,
     }
 
-    /// The results of the lookups. A missing access review denies the request; other missing results count as "not found".
+    /// The results of the lookups. A missing access review denies the request. Any other missing
+    /// result is treated as "not found".
     #[derive(Clone, Debug, Default, PartialEq)]
     pub struct Findings {
         /// Whether the caller has the verb.
@@ -225,13 +228,13 @@ deprecated! {
         pub backup: Answer<Option<TalosEtcdBackup>>,
         /// All TalosClusters.
         pub clusters: Answer<Vec<Seen<TalosCluster>>>,
-        /// Their names, each with its cluster ID.
+        /// The name and the cluster ID of each TalosCluster.
         pub cluster_ids: Answer<Vec<(String, String)>>,
         /// The MachineReclaims.
         pub reclaims: Answer<Vec<Seen<MachineReclaim>>>,
         /// The TalosMachines.
         pub machines: Answer<Vec<Seen<TalosMachine>>>,
-        /// More TalosMachines.
+        /// More TalosMachines, which the rules treat like those in `machines`.
         pub called: Answer<Candidates>,
         /// The TalosOperations.
         pub operations: Answer<Vec<Seen<TalosOperation>>>,
@@ -413,7 +416,8 @@ impl Denial {
     }
 }
 
-/// Implements [`Judged`] with [`AdmissionKind`], which a blanket implementation would make public.
+/// Implements [`Judged`] for each kind by delegating to [`AdmissionKind`]. A blanket implementation
+/// would make that private trait public.
 macro_rules! judged {
     ($($kind:ty),*) => {$(
         impl Judged for $kind {
@@ -478,7 +482,7 @@ where
         is_started: false,
         retried: None,
         applied_annotations: facts.applied_annotations,
-        labels: std::collections::BTreeMap::new(),
+        labels: BTreeMap::new(),
         blank_fields: Vec::new(),
         old_blank_fields: Vec::new(),
         origin: None,
@@ -491,7 +495,10 @@ where
     }
 }
 
-/// Asks for the names that the rules look up, and for all lists, because a lookup can depend on the result of another one.
+/// Returns the lookups that a request requires.
+///
+/// The names come from a trial run of the rules. All lists are always requested, because one lookup
+/// can depend on the result of another, which the trial run does not have.
 fn questions<K, R>(facts: &Facts<R>) -> Questions
 where
     K: AdmissionKind,
@@ -539,12 +546,15 @@ fn run<K: AdmissionKind>(facts: request::Facts<K>, findings: Findings) -> (Verdi
         ..UserInfo::default()
     };
     let look_up = || {
-        let mut runtime = tokio::runtime::Builder::new_current_thread();
-        let runtime = runtime.enable_time().build().ok()?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_time()
+            .build()
+            .ok()?;
         let lookups = Lookups::new(&state.0, &user, &facts.namespace);
         Some(runtime.block_on(gather(&facts, &lookups)))
     };
-    // The caller may be a task of another runtime, whose thread cannot run a second one.
+    // The lookups run on their own thread. The caller may be a task of another Tokio runtime, and
+    // such a thread cannot start a second runtime.
     let gathered = std::thread::scope(|scope| scope.spawn(look_up).join());
     let (outcome, audit) = if let Ok(Some(gathered)) = gathered {
         let (_, verdict) = evaluate(facts, gathered);
@@ -562,7 +572,8 @@ fn run<K: AdmissionKind>(facts: request::Facts<K>, findings: Findings) -> (Verdi
     (verdict, asked)
 }
 
-/// Answers lookups from findings, and notes the names in them.
+/// Serves the lookups of the rules from the caller's findings, and records the names that they ask
+/// for.
 struct Port {
     findings: Findings,
     asked: Mutex<Questions>,
@@ -577,7 +588,7 @@ impl Port {
         let found = self.findings.clone();
         Ok(match resource {
             "talosclusters" => {
-                let mut all = values(&known(found.clusters)?);
+                let mut all = values(&or_empty(found.clusters)?);
                 match found.cluster.transpose()? {
                     Some(ClusterLookup::Found(cluster)) => all.push(json!(cluster)),
                     Some(ClusterLookup::Missing { existing }) if all.is_empty() => {
@@ -586,26 +597,33 @@ impl Port {
                     }
                     _ => {}
                 }
-                for (name, id) in known(found.cluster_ids)? {
-                    let named = all.iter_mut().filter(|it| it["metadata"]["name"] == name);
-                    named.for_each(|cluster| cluster["status"]["clusterID"] = json!(id));
+                for (name, id) in or_empty(found.cluster_ids)? {
+                    for cluster in &mut all {
+                        if cluster["metadata"]["name"] == name {
+                            cluster["status"]["clusterID"] = json!(id);
+                        }
+                    }
                 }
                 all
             }
             "talosmachines" => {
-                let Candidates { machines, others } = known(found.called)?;
-                values(&[known(found.machines)?, machines, others].concat())
+                let Candidates { machines, others } = or_empty(found.called)?;
+                values(&[or_empty(found.machines)?, machines, others].concat())
             }
-            "machinereclaims" => values(&known(found.reclaims)?),
-            "talosoperations" => values(&known(found.operations)?),
-            "talosstorages" => values(&known(found.storages)?),
-            "talosetcdbackups" => known(found.backup)?.iter().map(|it| json!(it)).collect(),
+            "machinereclaims" => values(&or_empty(found.reclaims)?),
+            "talosoperations" => values(&or_empty(found.operations)?),
+            "talosstorages" => values(&or_empty(found.storages)?),
+            "talosetcdbackups" => or_empty(found.backup)?
+                .iter()
+                .map(|backup| json!(backup))
+                .collect(),
             _ => Vec::new(),
         })
     }
 }
 
-fn known<T: Default>(answer: Answer<T>) -> Result<T, LookupError> {
+/// Returns the result of a lookup, or an empty result if the caller has not made the lookup.
+fn or_empty<T: Default>(answer: Answer<T>) -> Result<T, LookupError> {
     answer.unwrap_or_else(|| Ok(T::default()))
 }
 
@@ -649,14 +667,17 @@ impl References for Port {
 
     async fn secret_type(&self, _: &str, name: &str) -> Result<Option<String>, LookupError> {
         self.asked().secret = Some(name.to_owned());
-        known(self.findings.secret_type.clone())
+        or_empty(self.findings.secret_type.clone())
     }
 
-    /// The findings have one bundle: that of the request, which is read first.
+    /// The findings contain only one bundle, that of the request. The rules read that bundle first,
+    /// so any other name is reported as missing.
     async fn bundle(&self, _: &str, name: &str) -> Result<BundleLookup, LookupError> {
         let is_own = *self.asked().bundle.get_or_insert_with(|| name.to_owned()) == name;
-        let bundle = self.findings.bundle.clone().filter(|_| is_own);
-        bundle.unwrap_or(Ok(BundleLookup::NoSecret))
+        match &self.findings.bundle {
+            Some(bundle) if is_own => bundle.clone(),
+            Some(_) | None => Ok(BundleLookup::NoSecret),
+        }
     }
 
     async fn node_system_uuid(&self, _: &str) -> Result<Option<String>, LookupError> {
@@ -664,6 +685,6 @@ impl References for Port {
     }
 
     async fn is_terminating(&self, _: &str) -> Result<bool, LookupError> {
-        known(self.findings.terminating.clone())
+        or_empty(self.findings.terminating.clone())
     }
 }

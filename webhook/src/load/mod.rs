@@ -1,4 +1,5 @@
-//! Limits what clients can make the webhook do at once: bodies, threads and requests to the API server.
+//! Limits the load that clients can put on the webhook at once: request bodies, threads, and
+//! requests to the API server.
 
 pub(crate) mod body;
 pub(crate) mod incomplete_bodies;

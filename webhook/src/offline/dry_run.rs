@@ -1,4 +1,5 @@
-//! Reviews objects from files, without an API server. They pass the same routes as a request of an administrator.
+//! Runs admission for objects from files, without an API server. Each object passes through the
+//! webhook's own routes, as if an administrator had sent it.
 
 use crate::kinds::KINDS;
 use crate::kinds::lazy_router;
@@ -23,30 +24,31 @@ use std::sync::Arc;
 use std::time::Duration;
 use tower::ServiceExt as _;
 
-/// No API server waits for the answer.
-const PATIENCE: Duration = Duration::from_hours(1);
+/// The timeout for a review and its lookups. It can be long, because no API server waits for the
+/// response.
+const TIMEOUT: Duration = Duration::from_hours(1);
 
-/// Admission among fixed objects.
+/// Runs admission against a fixed set of stored objects.
 #[derive(Debug)]
 pub struct DryRun(Router);
 
 impl DryRun {
-    /// Takes the objects that count as stored. The Secrets that they name are assumed to be right.
+    /// Creates a dry run in which the `stored` objects exist. The Secrets that they refer to are
+    /// assumed to exist and to be valid.
     pub fn new<'a>(mut settings: Settings, stored: impl IntoIterator<Item = &'a Value>) -> Self {
         let mut objects: BTreeMap<_, Vec<_>> = BTreeMap::new();
         for object in stored {
-            if let Some(kind) = KINDS.iter().find(|it| object["kind"] == it.name) {
+            if let Some(kind) = KINDS.iter().find(|kind| object["kind"] == kind.name) {
                 objects
                     .entry(kind.paths.resource)
                     .or_default()
                     .push(object.clone());
             }
         }
-        (settings.lookup_deadline, settings.request_timeout) = (PATIENCE, PATIENCE);
-        let (caches, metrics) = (
-            fixed::caches(&objects),
-            Metrics::register(&mut Registry::default()),
-        );
+        settings.lookup_deadline = TIMEOUT;
+        settings.request_timeout = TIMEOUT;
+        let caches = fixed::caches(&objects);
+        let metrics = Metrics::register(&mut Registry::default());
         let stored = Arc::new(Stored(objects));
         Self(lazy_router(WebhookState::new(
             settings,
@@ -57,12 +59,14 @@ impl DryRun {
         )))
     }
 
-    /// Sets the defaults of a new object. Returns the warnings about it, or why it is denied.
+    /// Reviews the creation of `object`, and sets its defaults. Returns the warnings, or the
+    /// reasons for the denial.
     pub async fn create(&self, object: &mut Value) -> Result<Vec<String>, Vec<Mistake>> {
         self.admit(&Value::Null, object).await
     }
 
-    /// Does the same for any request. `old` is null for a creation, and `object` is null for a deletion.
+    /// Reviews any request, and sets the defaults of `object`. `old` is null for a creation, and
+    /// `object` is null for a deletion. Returns the warnings, or the reasons for the denial.
     pub async fn admit(
         &self,
         old: &Value,
@@ -72,42 +76,44 @@ impl DryRun {
         Ok(warnings.iter().map(Warning::to_string).collect())
     }
 
-    /// Like [`Self::admit`], with the kind and the field of each warning.
+    /// Like [`Self::admit`], but returns each warning with its kind and its field.
     pub async fn judge(
         &self,
         old: &Value,
         object: &mut Value,
     ) -> Result<Vec<Warning>, Vec<Mistake>> {
-        let unanswered = || vec![Mistake::new("", "admission cannot read this object")];
+        let unreadable = || vec![Mistake::new("", "admission cannot read this object")];
         let kind = KINDS
             .iter()
-            .find(|it| object["kind"] == it.name || old["kind"] == it.name);
-        let paths = kind.ok_or_else(unanswered)?.paths;
+            .find(|kind| object["kind"] == kind.name || old["kind"] == kind.name);
+        let paths = kind.ok_or_else(unreadable)?.paths;
         if !object.is_null()
             && let Some((mutated, _)) = self.review(paths.mutate, paths.resource, old, object).await
-            && let Some(patch) = patch(&mutated)
+            && let Some(patch) = decode_patch(&mutated)
         {
-            json_patch::patch(object, &patch).map_err(|_| unanswered())?;
+            json_patch::patch(object, &patch).map_err(|_| unreadable())?;
         }
-        let answer = self
+        let (response, mut warnings) = self
             .review(paths.validate, paths.resource, old, object)
-            .await;
-        let (answer, mut warnings) = answer.ok_or_else(unanswered)?;
+            .await
+            .ok_or_else(unreadable)?;
         let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
-        if answer["allowed"] == true {
+        if response["allowed"] == true {
             warnings.retain(|warning| warning.kind != WarningKind::Variable);
             return Ok(warnings);
         }
-        let status = &answer["status"];
-        let causes = status["details"]["causes"].as_array();
-        let causes = causes
-            .map_or(std::slice::from_ref(status), Vec::as_slice)
-            .iter();
+        let status = &response["status"];
+        // A denial without field errors has its message in the status itself.
+        let causes = status["details"]["causes"]
+            .as_array()
+            .map_or(std::slice::from_ref(status), Vec::as_slice);
         Err(causes
-            .map(|it| Mistake::new(text(&it["field"]), text(&it["message"])))
+            .iter()
+            .map(|cause| Mistake::new(text(&cause["field"]), text(&cause["message"])))
             .collect())
     }
 
+    /// Sends an AdmissionReview to `path`. Returns the review's `response`, and its warnings.
     async fn review(
         &self,
         path: &str,
@@ -120,28 +126,40 @@ impl DryRun {
             (_, Value::Null) => ("DELETE", &old["metadata"]),
             _ => ("UPDATE", &object["metadata"]),
         };
-        let review = json!({"apiVersion": API_VERSION, "kind": KIND, "request": {
-            "uid": "00000000-0000-4000-8000-000000000000", "resource": {"group": GROUP, "resource": resource},
-            "name": metadata["name"].as_str().unwrap_or_default(), "namespace": metadata["namespace"],
-            "operation": operation, "dryRun": true, "userInfo": {"username": "administrator"}, "object": object, "oldObject": old,
-        }});
-        let request = Request::post(path).header(header::CONTENT_TYPE, "application/json");
-        let request = request.body(Body::from(review.to_string())).ok()?;
+        let review = json!({
+            "apiVersion": API_VERSION,
+            "kind": KIND,
+            "request": {
+                "uid": "00000000-0000-4000-8000-000000000000",
+                "resource": {"group": GROUP, "resource": resource},
+                "name": metadata["name"].as_str().unwrap_or_default(),
+                "namespace": metadata["namespace"],
+                "operation": operation,
+                "dryRun": true,
+                "userInfo": {"username": "administrator"},
+                "object": object,
+                "oldObject": old,
+            },
+        });
+        let request = Request::post(path)
+            .header(header::CONTENT_TYPE, "application/json")
+            .body(Body::from(review.to_string()))
+            .ok()?;
         let mut response = self.0.clone().oneshot(request).await.ok()?;
         let warnings = response.extensions_mut().remove().unwrap_or_default();
         let body = to_bytes(response.into_body(), usize::MAX).await.ok()?;
-        Some((
-            serde_json::from_slice::<Value>(&body).ok()?["response"].take(),
-            warnings,
-        ))
+        let mut reviewed: Value = serde_json::from_slice(&body).ok()?;
+        Some((reviewed["response"].take(), warnings))
     }
 }
 
-fn patch(answer: &Value) -> Option<json_patch::Patch> {
-    serde_json::from_slice(&STANDARD.decode(answer["patch"].as_str()?).ok()?).ok()
+/// Decodes the JSON patch in the response of a mutating webhook.
+fn decode_patch(response: &Value) -> Option<json_patch::Patch> {
+    let bytes = STANDARD.decode(response["patch"].as_str()?).ok()?;
+    serde_json::from_slice(&bytes).ok()
 }
 
-/// The objects by resource.
+/// Stands in for the API server. It has the stored objects by resource, and allows every access.
 struct Stored(BTreeMap<&'static str, Vec<Value>>);
 
 #[async_trait]

@@ -1,4 +1,7 @@
-//! Applies the rules for a new cluster without an API server. `ichor init` stores its TalosCluster only after the machines were installed.
+//! Applies the admission rules for a new cluster without an API server.
+//!
+//! `ichor init` stores its TalosCluster only after the machines are installed, so the webhook would
+//! report a mistake too late.
 
 use crate::Settings;
 use crate::kinds::talosclusters::networks::inside;
@@ -39,8 +42,8 @@ pub fn check_new_cluster(
         ichor_namespace: settings.namespace.clone(),
         allow_local_addresses: settings.allow_local_addresses,
     };
-    let fields = TalosCluster::FIELDS.iter().flat_map(|rule| rule(&facts));
-    let machines = addresses.iter().filter_map(|address| {
+    let field_errors = TalosCluster::FIELDS.iter().flat_map(|rule| rule(&facts));
+    let address_errors = addresses.iter().filter_map(|address| {
         if address.is_local() && !settings.allow_local_addresses {
             return Some(format!(
                 "{address} is a loopback or link-local address, which requires --allow-local-addresses"
@@ -51,5 +54,8 @@ pub fn check_new_cluster(
             "{address} is inside {network}; use a network without addresses of machines"
         ))
     });
-    fields.map(|it| it.to_string()).chain(machines).collect()
+    field_errors
+        .map(|error| error.to_string())
+        .chain(address_errors)
+        .collect()
 }

@@ -1,4 +1,4 @@
-//! Caches and lists of objects that never change.
+//! Serves a fixed set of objects as caches and as paged lists, for admission without an API server.
 
 use crate::ports::cache::{Cache, Caches};
 use crate::ports::{LookupError, Page, Selector};
@@ -25,20 +25,28 @@ struct CachedObject<K> {
 
 impl<K: InPart + Sync + Selectable> FixedCache<K> {
     fn new(objects: &BTreeMap<&'static str, Vec<Value>>) -> Self {
-        let objects = objects.get(&*K::plural(&())).into_iter().flatten();
-        let objects = objects.filter_map(Parsed::<K>::read);
-        Self(objects.map(CachedObject::new).collect())
+        let cached = objects
+            .get(&*K::plural(&()))
+            .into_iter()
+            .flatten()
+            .filter_map(Parsed::<K>::read)
+            .map(CachedObject::new)
+            .collect();
+        Self(cached)
     }
 }
 
 impl<K: InPart + Selectable> CachedObject<K> {
     fn new(object: Parsed<K>) -> Self {
         let status = object.status().map(K::status_fields).unwrap_or_default();
-        let fields = K::spec_fields(object.spec()).into_iter().chain(status);
-        let fields = fields.map(|(field, value)| (field, value.to_owned()));
-        let name = ("metadata.name", object.name_any());
+        let fields = K::spec_fields(object.spec())
+            .into_iter()
+            .chain(status)
+            .map(|(field, value)| (field, value.to_owned()))
+            .chain([("metadata.name", object.name_any())])
+            .collect();
         Self {
-            fields: fields.chain([name]).collect(),
+            fields,
             object: object.into(),
         }
     }
@@ -46,10 +54,10 @@ impl<K: InPart + Selectable> CachedObject<K> {
     fn matches(&self, selector: &Selector) -> bool {
         match selector {
             Selector::All => true,
-            Selector::Field(field, value) => {
-                let mut fields = self.fields.iter();
-                fields.any(|(its, text)| its == field && text == value)
-            }
+            Selector::Field(field, value) => self
+                .fields
+                .iter()
+                .any(|(name, text)| name == field && text == value),
         }
     }
 }
@@ -65,7 +73,8 @@ impl<K: InPart + Sync + Selectable> Cache<K> for FixedCache<K> {
     }
 }
 
-/// Caches of all kinds with these objects, by resource.
+/// Returns caches of all kinds that contain `objects`. The keys are resources, such as
+/// `talosmachines`.
 pub fn caches(objects: &BTreeMap<&'static str, Vec<Value>>) -> Caches {
     Caches::default()
         .with(FixedCache::<TalosCluster>::new(objects))
@@ -76,15 +85,18 @@ pub fn caches(objects: &BTreeMap<&'static str, Vec<Value>>) -> Caches {
         .with(FixedCache::<TalosStorage>::new(objects))
 }
 
-/// One page of the objects that match `selector`.
+/// Returns one page of the objects that match `selector`. The continue token `from` is the number
+/// of matching objects to skip.
 pub(crate) fn page(
     objects: Option<&Vec<Value>>,
     selector: &Selector,
     limit: u32,
     from: Option<&str>,
 ) -> Result<Page, LookupError> {
-    let all = objects.into_iter().flatten();
-    let matching = all.filter(|object| selector.matches(object));
+    let matching = objects
+        .into_iter()
+        .flatten()
+        .filter(|object| selector.matches(object));
     let from: usize = from.map_or(Ok(0), str::parse).unwrap_or(usize::MAX);
     let mut rest = matching.skip(from);
     let items: Result<_, _> = rest

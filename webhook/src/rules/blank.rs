@@ -1,6 +1,8 @@
-//! Rules about fields that are written without content, and so mean "all" or "none" [refuse-likely-typos].
+//! Rejects or warns about fields that are written without content, and therefore mean "all" or
+//! "none" [refuse-likely-typos].
 //!
-//! The API server removes a null before admission, so CEL cannot see it. The annotation of `kubectl apply` still has it.
+//! The API server removes null fields before admission, so CEL rules cannot see them. They remain
+//! visible in the annotation that a client-side `kubectl apply` writes.
 
 use crate::request::{AdmissionKind, Facts, Snapshot};
 use crate::review::field::FieldError;
@@ -8,7 +10,8 @@ use ichor_core::config::target::blank::{WIDENS_TARGET, widens_target};
 use ichor_crds::MachineTarget;
 use ichor_crds::text::bounded_bytes;
 
-/// Other fields whose absence removes a protection, by the end of their path, with the result.
+/// The fields outside a target whose absence removes a protection. Each entry has the end of the
+/// field's path, and the consequence.
 const PROTECTIONS: [(&str, &str); 3] = [
     (
         ".maintenanceWindows",
@@ -18,19 +21,21 @@ const PROTECTIONS: [(&str, &str); 3] = [
     ("].encryption", "the volume is not encrypted"),
 ];
 
-/// Refuses a blank field in a target, and an update that leaves a target without fields. A stored or restored object keeps its blank fields
-/// [old-defects-may-stay].
+/// Rejects a blank field in a target, and an update that leaves a target without fields. A stored
+/// or restored object may keep its blank fields [old-defects-may-stay].
 pub(crate) fn target<K: AdmissionKind>(facts: &Facts<K>) -> Vec<FieldError> {
     if facts.is_exported {
         return Vec::new();
     }
-    let blanks = facts.blank_fields.iter();
-    let added = blanks.filter(|path| widens_target(path) && !facts.old_blank_fields.contains(path));
-    let errors: Vec<_> = added
+    let errors: Vec<_> = facts
+        .blank_fields
+        .iter()
+        .filter(|path| widens_target(path) && !facts.old_blank_fields.contains(path))
         .map(|path| FieldError::required(path.clone(), WIDENS_TARGET))
         .collect();
     let is_emptied = facts.change_of_spec().is_some_and(|(new, old)| {
-        K::target(new).is_some_and(is_empty) && K::target(old).is_some_and(|it| !is_empty(it))
+        K::target(new).is_some_and(is_empty)
+            && K::target(old).is_some_and(|target| !is_empty(target))
     });
     if errors.is_empty() && is_emptied {
         let why = "the update empties the target, so it would match every machine; remove spec.target if you mean that";
@@ -39,11 +44,14 @@ pub(crate) fn target<K: AdmissionKind>(facts: &Facts<K>) -> Vec<FieldError> {
     errors
 }
 
-/// Warns about a target that may match more machines than its author thinks. Only a client-side apply shows whether it had a blank field.
+/// Warns about a target that may match more machines than its author thinks.
+///
+/// Only a client-side apply shows that a field was blank. With other clients the field is simply
+/// gone, so a target that loses a field gets a warning, too.
 pub(crate) fn wide_target<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<String> {
     let facts = &snapshot.facts;
     let new = K::target(facts.spec()?);
-    if let Some(path) = facts.blank_fields.iter().find(|it| widens_target(it)) {
+    if let Some(path) = facts.blank_fields.iter().find(|path| widens_target(path)) {
         return Some(format!(
             "{} is empty, so it matches every machine",
             bounded_bytes(path, 128)
@@ -52,26 +60,36 @@ pub(crate) fn wide_target<K: AdmissionKind>(snapshot: &Snapshot<K>) -> Option<St
     if new.is_some_and(is_empty) {
         return Some("the target is empty, so it matches every machine of the cluster; remove it if you mean that".to_owned());
     }
-    let old = K::target(facts.old()?).filter(|it| !is_empty(it))?;
+    let old = K::target(facts.old()?).filter(|target| !is_empty(target))?;
     let Some(new) = new else {
         return Some("spec.target was removed, so every machine of the cluster matches".to_owned());
     };
-    let (before, now) = (limits(old), limits(new));
-    let lost = before.iter().find(|it| !now.contains(it))?;
-    // A list that takes the place of a selector is a new choice, and no leftover of a comment.
-    let has_other = now.iter().any(|it| *it != "role" && !before.contains(it));
-    (!has_other).then(|| format!("spec.target no longer has {lost}, so it may match more machines"))
+    let old_fields = set_fields(old);
+    let new_fields = set_fields(new);
+    let lost = old_fields
+        .iter()
+        .find(|field| !new_fields.contains(field))?;
+    // If a machine list replaces a selector, or the reverse, the author has chosen a new target.
+    // The old field was then not lost by commenting out its content.
+    let is_replaced = new_fields
+        .iter()
+        .any(|field| *field != "role" && !old_fields.contains(field));
+    (!is_replaced)
+        .then(|| format!("spec.target no longer has {lost}, so it may match more machines"))
 }
 
 /// Returns the fields of a target that are set.
-fn limits(target: &MachineTarget) -> Vec<&'static str> {
+fn set_fields(target: &MachineTarget) -> Vec<&'static str> {
     let fields = [
         ("machines", !target.machines.is_empty()),
         ("selector", target.selector.is_some()),
         ("role", target.role.is_some()),
     ];
-    let set = fields.into_iter().filter(|(_, is_set)| *is_set);
-    set.map(|(name, _)| name).collect()
+    fields
+        .into_iter()
+        .filter(|(_, is_set)| *is_set)
+        .map(|(name, _)| name)
+        .collect()
 }
 
 /// Warns about a blank field that switches a protection off.

@@ -1,4 +1,5 @@
-//! Takes the text of a TalosConfigPatch from its Secret, for admission, the controller and the command line.
+//! Extracts the text of a TalosConfigPatch from its Secret. Admission, the controller and the
+//! command line all use this module.
 
 use ichor_certs::file::{self, FileError};
 use ichor_crds::PatchSecretRef;
@@ -7,7 +8,7 @@ use k8s_openapi::api::core::v1::Secret;
 /// Maximum size of a patch, as in `spec.patch`.
 const MAX_BYTES: usize = 512 << 10;
 
-/// Why a Secret has no patch. The texts contain nothing from the Secret.
+/// Why a Secret has no usable patch. The messages contain nothing from the Secret's value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum PatchSecretError {
@@ -30,7 +31,7 @@ pub enum PatchSecretError {
     },
 }
 
-/// Returns the text of a patch. `found` is the Secret of the reference, if it exists.
+/// Returns the text of a patch. `found` is the Secret that `reference` names, if it exists.
 pub fn patch_text(
     reference: &PatchSecretRef,
     found: Option<&Secret>,
@@ -39,8 +40,11 @@ pub fn patch_text(
     let Some(found) = found else {
         return Err(PatchSecretError::NoSecret(secret));
     };
-    let value = found.data.as_ref().and_then(|it| it.get(&reference.key));
-    match value.map_or(&[][..], |it| &it.0) {
+    let value = found
+        .data
+        .as_ref()
+        .and_then(|data| data.get(&reference.key));
+    match value.map_or(&[][..], |bytes| &bytes.0) {
         [] => Err(PatchSecretError::NoKey(secret)),
         bytes if bytes.len() > MAX_BYTES => Err(PatchSecretError::TooLarge(secret)),
         bytes => match file::read(bytes) {

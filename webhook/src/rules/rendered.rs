@@ -1,5 +1,8 @@
-//! Judges a patch, a storage or a machine by the configurations that are rendered with it [check-the-render]. The
-//! controller applies the same rules before it acts, so they may use caches, and may leave out machines.
+//! Validates a patch, a storage or a machine by the configurations that are rendered with it
+//! [check-the-render].
+//!
+//! The controller applies the same rules again before it acts. So admission may read from caches,
+//! and may skip some machines.
 
 use crate::lookups::{Found, Lookups};
 use crate::ports::Selector;
@@ -16,11 +19,12 @@ use ichor_machineconfig::{CONTRACTS, Weight};
 use serde_json::json;
 use std::borrow::Cow;
 
-/// The work for one review, in bytes of patches. It is enough for some hundred renders with small patches.
-const WORK: usize = 2 << 20;
-/// Clients cut off longer warnings.
+/// The budget of one review, in bytes of patches to apply. It is enough for a few hundred renders
+/// with small patches.
+const WORK_BUDGET: usize = 2 << 20;
+/// Maximum length of a warning in bytes. Clients cut off longer warnings.
 const WARNING_MAX: usize = 256;
-/// Completes `cannot check …`.
+/// The subject in the message `cannot check …`, which is returned if a lookup fails.
 pub(crate) const RENDERS: &str = "the rendered configurations";
 
 /// The other objects that determine the configurations of a cluster's machines.
@@ -32,16 +36,17 @@ pub(crate) struct Sources {
 }
 
 impl Sources {
-    /// Returns the objects of a cluster.
+    /// Returns the objects of a cluster, ready to be rendered within the budget of one review.
     pub(crate) fn fleet<'a>(&'a self, cluster: &'a TalosCluster) -> Fleet<'a> {
-        let machines = self.machines.iter().map(|it| &***it);
-        let patches = self.patches.iter().map(|it| &***it);
-        let storages = self.storages.iter().map(|it| &***it);
-        Fleet::new(cluster, machines, patches, storages).limited(WORK)
+        let machines = self.machines.iter().map(|stored| stored.object());
+        let patches = self.patches.iter().map(|stored| stored.object());
+        let storages = self.storages.iter().map(|stored| stored.object());
+        Fleet::new(cluster, machines, patches, storages).limited(WORK_BUDGET)
     }
 }
 
-/// Lists the machines of a cluster, from the cache even if one was just admitted: there may be thousands.
+/// Lists the machines of a cluster. There may be thousands, so the cache is used even if it may
+/// lack a machine that was just admitted.
 pub(crate) async fn machines(
     lookups: &Lookups<'_>,
     cluster: Option<&LocalReference>,
@@ -56,12 +61,14 @@ pub(crate) async fn machines(
 /// The cluster to render with.
 pub(crate) struct Cluster<'a> {
     pub(crate) object: Cow<'a, TalosCluster>,
-    /// Whether the other objects can be expected to fit it.
+    /// Whether the other objects can be expected to fit the cluster. False if the cluster does not
+    /// exist yet, or is assumed to change its contract.
     is_settled: bool,
 }
 
 impl<'a> Cluster<'a> {
-    /// Returns the cluster, or one with `contract` (by default the newest) if it does not exist yet.
+    /// Returns the stored cluster. If it does not exist yet, returns a placeholder with `contract`,
+    /// or else with the newest contract.
     pub(crate) fn of(
         found: Option<&'a TalosCluster>,
         name: &str,
@@ -71,8 +78,11 @@ impl<'a> Cluster<'a> {
             Cow::Borrowed(found)
         } else {
             let spec = json!({
-                "endpoint": "https://unknown:6443", "talosVersion": contract.or(CONTRACTS.last().copied()),
-                "kubernetesVersion": "unknown", "secretsBundleRef": {"name": name}, "kubernetesAccess": "bundle",
+                "endpoint": "https://unknown:6443",
+                "talosVersion": contract.or(CONTRACTS.last().copied()),
+                "kubernetesVersion": "unknown",
+                "secretsBundleRef": {"name": name},
+                "kubernetesAccess": "bundle",
             });
             Cow::Owned(TalosCluster::new(name, serde_json::from_value(spec).ok()?))
         };
@@ -80,14 +90,17 @@ impl<'a> Cluster<'a> {
         Some(Self { object, is_settled })
     }
 
-    /// Assumes that the cluster changes to this contract, and that its other patches may follow later [contract-with-patches].
+    /// Assumes that the cluster changes to this contract, and that its other patches may follow
+    /// later [contract-with-patches].
     pub(crate) fn move_to(&mut self, contract: &str) {
         self.object.to_mut().spec.version_contract = Some(contract.to_owned());
         self.is_settled = false;
     }
 
-    /// Judges a change for these machines. Before the cluster exists, other objects are still missing too, so only wrong
-    /// values are refused [declare-in-any-order].
+    /// Judges a change for these machines, each given as it is before and after the change.
+    ///
+    /// Usually an incomplete configuration is rejected. If the cluster is not settled, other
+    /// objects may still be missing, so only invalid values are rejected [declare-in-any-order].
     pub(crate) fn judge<'m, 'f>(
         &self,
         [old, new]: [&Fleet<'f>; 2],
@@ -96,26 +109,33 @@ impl<'a> Cluster<'a> {
         if self.is_settled {
             return new.judge_change(old, machines, Weight::Incomplete);
         }
-        // The other objects may be written for another contract.
+        // Problems that existed before the change are not reported, because the other objects may
+        // be written for another contract.
         let known = Vec::new();
         let verdict = new.judge_change(old, machines, Weight::Invalid);
         Verdict { known, ..verdict }
     }
 }
 
-/// Returns the machines that a target includes, as they are before and after a change of another object.
+/// Returns the machines that a target includes, as pairs for [`Cluster::judge`]. Both halves of a
+/// pair are the same, because the request changes another object, not the machine.
 pub(crate) fn targeted<'m>(
     fleet: &Fleet<'m>,
     cluster: &LocalReference,
     target: Option<&MachineTarget>,
 ) -> Vec<(&'m TalosMachine, &'m TalosMachine)> {
-    let machines = fleet.machines().iter().copied();
-    let machines = machines.filter(|it| applies(cluster, target, it));
-    machines.map(|it| (it, it)).collect()
+    fleet
+        .machines()
+        .iter()
+        .copied()
+        .filter(|machine| applies(cluster, target, machine))
+        .map(|machine| (machine, machine))
+        .collect()
 }
 
-/// Machines may run what a restored object says, and the objects that complete it may follow. So its problems are
-/// warnings [declare-in-any-order].
+/// Turns the refusals of a verdict into warnings if the object is restored. Machines may already
+/// run such an object, and the objects that complete it may be restored later
+/// [declare-in-any-order].
 pub(crate) fn excused(verdict: Option<Verdict>, is_restored: bool) -> Verdict {
     let mut verdict = verdict.unwrap_or_default();
     if is_restored {
@@ -128,8 +148,9 @@ pub(crate) fn excused(verdict: Option<Verdict>, is_restored: bool) -> Verdict {
 
 /// Returns the refusals as errors of a field.
 pub(crate) fn errors(path: &'static str, verdict: &Verdict) -> Vec<FieldError> {
-    let refusals = verdict.refusals.iter();
-    refusals
+    verdict
+        .refusals
+        .iter()
         .map(|text| FieldError::forbidden(path, text))
         .collect()
 }
@@ -142,7 +163,7 @@ pub(crate) fn warning(verdict: &Verdict) -> Option<Warning> {
         0 => String::new(),
         more => format!(" (and {more} more)"),
     };
-    let start = first.to_string().len() - first.text.len();
-    let text = bounded_bytes(&first.text, WARNING_MAX - start - more.len()) + &more;
+    let prefix_len = first.to_string().len() - first.text.len();
+    let text = bounded_bytes(&first.text, WARNING_MAX - prefix_len - more.len()) + &more;
     Some(Warning::new(first.kind, text))
 }

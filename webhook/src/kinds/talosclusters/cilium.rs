@@ -1,4 +1,7 @@
-//! Validates the settings of Cilium. Its Job is an administrator of the cluster, so choosing what it runs needs the right to write patches.
+//! Validates the Cilium settings of a TalosCluster.
+//!
+//! The Job that applies Cilium is an administrator of the cluster. So a caller who chooses what the
+//! Job runs needs the permission to create patches.
 
 use super::{Facts, Snapshot};
 use crate::review::field::FieldError;
@@ -9,58 +12,60 @@ fn settings(spec: Option<&TalosClusterSpec>) -> Option<&CiliumSettings> {
     spec?.cni.as_ref()?.cilium.as_ref()
 }
 
-/// Checks the fields that have changed, because stored ones had no rules.
+/// Validates `values`, `chart` and `helmImage`. Unchanged values and charts are not checked,
+/// because they may have been stored before these rules existed.
 pub(super) fn fields(facts: &Facts) -> Vec<FieldError> {
-    let (Some(new), old) = (
-        settings(facts.spec()),
-        settings(facts.old()).cloned().unwrap_or_default(),
-    ) else {
+    let Some(new) = settings(facts.spec()) else {
         return Vec::new();
     };
-    let is_word = |text: &str| !text.contains(|it: char| !it.is_ascii_graphic() || it == '$');
-    let is_chart = |text: &&String| {
-        let is_reference = text.starts_with("oci://") && text.ends_with("/cilium");
-        is_word(text)
-            && !text.contains('@')
-            && text.rsplit('.').next() != Some("tgz")
-            && (is_reference || text.starts_with("https://") || text.starts_with("http://"))
+    let old = settings(facts.old()).cloned().unwrap_or_default();
+    let mut errors = Vec::new();
+    let mut forbid = |field: &str, why: String| {
+        errors.push(FieldError::forbidden(
+            format!("spec.cni.cilium.{field}"),
+            why,
+        ));
     };
-    let chart = "must be the URL of a Helm repository without a password, or a reference without a tag such as oci://registry.example.com/charts/cilium";
-    // A restored cluster may run with the typos in its values.
-    let values = if facts.is_restored {
-        values_hash(new).err()
-    } else {
-        values_error(new, &old)
-    };
-    let errors = [
-        ("values", values.filter(|_| new.values != old.values)),
-        (
-            "chart",
-            new.chart
-                .as_ref()
-                .filter(|it| !is_chart(it) && new.chart != old.chart)
-                .map(|_| chart.to_owned()),
-        ),
-        (
-            "helmImage",
-            new.helm_image
-                .as_ref()
-                .filter(|it| !is_word(it))
-                .map(|_| "must be an image such as docker.io/alpine/helm:4.3.0".to_owned()),
-        ),
-    ];
+    if new.values != old.values {
+        // A restored cluster may already run with the typos in its values, so the values only have
+        // to be usable by Helm.
+        let error = if facts.is_restored {
+            values_hash(new).err()
+        } else {
+            values_error(new, &old)
+        };
+        if let Some(why) = error {
+            forbid("values", why);
+        }
+    }
+    if new.chart != old.chart && new.chart.as_ref().is_some_and(|chart| !is_chart(chart)) {
+        let why = "must be the URL of a Helm repository without a password, or a reference without a tag such as oci://registry.example.com/charts/cilium";
+        forbid("chart", why.to_owned());
+    }
+    if new.helm_image.as_ref().is_some_and(|image| !is_word(image)) {
+        let why = "must be an image such as docker.io/alpine/helm:4.3.0";
+        forbid("helmImage", why.to_owned());
+    }
     errors
-        .into_iter()
-        .filter_map(|(field, why)| {
-            Some(FieldError::forbidden(
-                format!("spec.cni.cilium.{field}"),
-                why?,
-            ))
-        })
-        .collect()
 }
 
-/// Whether the request changes what the Job runs, or switches such settings on.
+/// Whether a text has only visible ASCII characters, and no `$`.
+fn is_word(text: &str) -> bool {
+    !text.contains(|character: char| !character.is_ascii_graphic() || character == '$')
+}
+
+/// Whether a text is the URL of a Helm repository without credentials, or an OCI reference to the
+/// Cilium chart without a tag.
+fn is_chart(text: &str) -> bool {
+    let is_reference = text.starts_with("oci://") && text.ends_with("/cilium");
+    is_word(text)
+        && !text.contains('@')
+        && text.rsplit('.').next() != Some("tgz")
+        && (is_reference || text.starts_with("https://") || text.starts_with("http://"))
+}
+
+/// Whether the request needs the permission to create patches: it changes a Cilium setting other
+/// than the version, or it changes the CNI provider while such a setting is present.
 pub(super) fn needs_right(facts: &Facts) -> bool {
     let choice = |spec: Option<&TalosClusterSpec>| {
         let chosen = CiliumSettings {
@@ -72,14 +77,13 @@ pub(super) fn needs_right(facts: &Facts) -> bool {
     facts.spec().is_some() && choice(facts.spec()) != choice(facts.old())
 }
 
+/// Rejects a request for which [`needs_right`] is true if the caller may not create patches.
 pub(super) fn caller_may_patch(snapshot: &Snapshot) -> Vec<FieldError> {
+    if !snapshot.findings.lacks_patch_right {
+        return Vec::new();
+    }
     let why = format!(
         "the Job that applies Cilium is an administrator of the cluster, so changing values, chart or helmImage requires verb \"create\" on talosconfigpatches.{GROUP} (granted by role ichor-admin)"
     );
-    snapshot
-        .findings
-        .lacks_patch_right
-        .then(|| FieldError::forbidden("spec.cni.cilium", why))
-        .into_iter()
-        .collect()
+    vec![FieldError::forbidden("spec.cni.cilium", why)]
 }

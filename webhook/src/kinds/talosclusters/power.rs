@@ -1,19 +1,25 @@
-//! Validates `spec.powerCut`. The controller connects to its server, whose answers can switch the cluster off.
+//! Validates `spec.powerCut` of a TalosCluster. The controller connects to the UPS server named
+//! there, and the responses of that server can shut the cluster down.
 
 use super::Facts;
 use crate::review::field::FieldError;
 use crate::rules::endpoint::dial_error;
 use ichor_crds::UpsAddress;
 
-/// Requires the address of a UPS whose server the controller would dial. A stored one is not checked again.
+/// Requires a valid UPS address, with a server that the controller is allowed to connect to. An
+/// unchanged address is not checked again.
 pub(super) fn ups(facts: &Facts) -> Vec<FieldError> {
     let [new, old] = [facts.spec(), facts.old()].map(|spec| Some(&spec?.power_cut.as_ref()?.ups));
-    let Some(text) = new.filter(|_| new != old) else {
+    if new == old {
+        return Vec::new();
+    }
+    let Some(text) = new else {
         return Vec::new();
     };
     let path = "spec.powerCut.ups";
     let error = match text.parse::<UpsAddress>() {
-        // The text is not repeated, because people write passwords into addresses [never-show-secrets].
+        // The error does not repeat the address, because people write passwords into addresses
+        // [never-show-secrets].
         Err(error) => Some(FieldError::forbidden(path, error.to_string())),
         Ok(ups) => {
             let url = format!("nut://{}", ups.server());

@@ -1,4 +1,5 @@
-//! Validates the maintenance windows and health checks of a cluster. A mistake in one would stop every rollout.
+//! Validates the maintenance windows and health checks of a cluster. A mistake in either would stop
+//! every rollout.
 
 use super::Facts;
 use crate::review::field::FieldError;
@@ -6,36 +7,44 @@ use crate::rules::cron::{schedule_error, zone_error};
 use ichor_core::common::time::cron::Schedule;
 use ichor_core::operations::steps::check::Check;
 
+/// Requires a valid schedule and time zone in each maintenance window.
 pub(super) fn windows(facts: &Facts) -> Vec<FieldError> {
-    let all = facts
-        .spec()
-        .into_iter()
-        .flat_map(|it| &it.maintenance_windows);
-    let errors = all.enumerate().flat_map(|(index, window)| {
+    let Some(spec) = facts.spec() else {
+        return Vec::new();
+    };
+    let mut errors = Vec::new();
+    for (index, window) in spec.maintenance_windows.iter().enumerate() {
         let path = |field: &str| format!("spec.maintenanceWindows[{index}].{field}");
-        let mut stored = facts
-            .old()
-            .into_iter()
-            .flat_map(|it| &it.maintenance_windows);
-        // Earlier releases accepted the name of a day or a month in any field.
-        let is_kept = facts.is_restored || stored.any(|it| it.schedule == window.schedule);
-        let is_excused = is_kept && Schedule::parse(&window.schedule).is_some();
-        [
-            schedule_error(path("schedule"), &window.schedule).filter(|_| !is_excused),
-            zone_error(path("timeZone"), window.time_zone.as_ref()),
-        ]
-    });
-    errors.flatten().collect()
+        if !is_excused(facts, &window.schedule) {
+            errors.extend(schedule_error(path("schedule"), &window.schedule));
+        }
+        errors.extend(zone_error(path("timeZone"), window.time_zone.as_ref()));
+    }
+    errors
 }
 
+/// Whether a schedule is exempt from the strict check. Earlier releases accepted the name of a day
+/// or a month in any field, so a stored or restored schedule only has to parse.
+fn is_excused(facts: &Facts, schedule: &str) -> bool {
+    let is_stored = facts
+        .old()
+        .into_iter()
+        .flat_map(|old| &old.maintenance_windows)
+        .any(|window| window.schedule == schedule);
+    (facts.is_restored || is_stored) && Schedule::parse(schedule).is_some()
+}
+
+/// Requires each health check to be one that the controller can run.
 pub(super) fn health_checks(facts: &Facts) -> Vec<FieldError> {
-    let all = facts.spec().into_iter().flat_map(|it| &it.health_checks);
-    let errors = all.enumerate().filter_map(|(index, check)| {
-        let (field, why) = Check::new(check).err()?;
-        Some(FieldError::forbidden(
-            format!("spec.healthChecks[{index}].{field}"),
-            why,
-        ))
-    });
-    errors.collect()
+    facts
+        .spec()
+        .into_iter()
+        .flat_map(|spec| &spec.health_checks)
+        .enumerate()
+        .filter_map(|(index, check)| {
+            let (field, why) = Check::new(check).err()?;
+            let path = format!("spec.healthChecks[{index}].{field}");
+            Some(FieldError::forbidden(path, why))
+        })
+        .collect()
 }

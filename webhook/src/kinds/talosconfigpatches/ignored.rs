@@ -1,4 +1,5 @@
-//! Warns about settings of a patch that silently have no effect. No warning repeats a value, which may be secret.
+//! Warns about settings in a patch that silently have no effect. The warnings never repeat a value,
+//! because it may be secret.
 
 use super::trial::contract;
 use super::{Snapshot, text_field};
@@ -11,14 +12,16 @@ use ichor_core::config::target::applies;
 use ichor_crds::{MachineRole, TalosConfigPatchSpec, TalosMachine};
 use ichor_machineconfig::{Allowed, CONTRACTS, Config, Patch, sample};
 
-/// Names the first value that Talos cannot parse, and counts the others.
+/// Warns about values that Talos accepts but cannot use. The warning names the first such setting,
+/// and counts the others.
 pub(super) fn value(snapshot: &Snapshot) -> Option<Warning> {
     let spec = snapshot.findings.source.spec(&snapshot.facts)?;
     if !ignored::may_be_in(&spec.patch) {
         return None;
     }
     let mut values = ignored::values(&on_sample(snapshot, spec)?);
-    // A check of files leaves out the warning about a variable, which must not hide a mistake.
+    // Values with a variable come last. A check of files drops warnings of the kind `Variable`, so
+    // a real mistake would be lost if such a value came first.
     values.sort_by_key(|value| value.has_variable);
     let (first, others) = values.split_first()?;
     let more = match others.len() {
@@ -37,7 +40,8 @@ pub(super) fn value(snapshot: &Snapshot) -> Option<Warning> {
     Some(Warning::at(text_field(spec), kind, text))
 }
 
-/// With talosctl, a new installer image is the way to get other extensions.
+/// Warns if the patch sets an installer image with another schematic. With talosctl, that is the
+/// way to get other extensions, but Ichor's upgrades ignore it.
 pub(super) fn schematic(snapshot: &Snapshot) -> Option<Warning> {
     let findings = &snapshot.findings;
     let spec = findings.source.spec(&snapshot.facts)?;
@@ -51,7 +55,7 @@ pub(super) fn schematic(snapshot: &Snapshot) -> Option<Warning> {
         .sources
         .machines
         .iter()
-        .map(|machine| &***machine)
+        .map(|machine| machine.object())
         .filter(|machine| applies(&spec.cluster_ref, spec.target.as_ref(), machine))
         .collect();
     let text = "upgrades ignore the schematic of the installer in this patch; remove the image, and choose extensions in spec.schematic of the TalosCluster or spec.install.schematic of the TalosMachine";
@@ -59,8 +63,9 @@ pub(super) fn schematic(snapshot: &Snapshot) -> Option<Warning> {
         .then(|| Warning::at(text_field(spec), WarningKind::Mistake, text))
 }
 
-/// Applies the patch to Talos's defaults, so that all values of interest are its own. Before the
-/// cluster exists, the contract is the newest one to which the patch applies.
+/// Applies the patch to a sample configuration with Talos's defaults, so that every suspicious
+/// value in the result comes from the patch. If the contract is not known because the cluster does
+/// not exist yet, uses the newest contract to which the patch applies.
 fn on_sample(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<Config> {
     let patch = Patch::parse_allowing(&spec.patch, &Allowed::all()).ok()?;
     let role = spec.target.as_ref().and_then(|target| target.role);

@@ -1,5 +1,7 @@
-//! Judges a patch by the configurations of the machines that it targets. Without any, it is judged by machines that may
-//! come [declare-in-any-order].
+//! Validates a patch by rendering the configurations of the machines that it targets.
+//!
+//! If the patch targets no machine yet, it is rendered for a sample of the machines that may be
+//! added later [declare-in-any-order].
 
 use super::roles::Roles;
 use super::{Snapshot, text_field, trial};
@@ -17,7 +19,8 @@ use ichor_crds::{
 use ichor_machineconfig::Typos;
 use serde_json::json;
 
-/// The patch must pass its trial, and then the rules for rendered configurations.
+/// Validates the text of a patch. The patch must have no new typo, pass the checks in `trial`, and
+/// then pass the rules for rendered configurations. The verdict is saved for [`findings`].
 pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
     let Some(spec) = snapshot.findings.source.spec(&snapshot.facts) else {
         return Vec::new();
@@ -39,13 +42,14 @@ pub(super) fn patch(snapshot: &Snapshot) -> Vec<FieldError> {
     rendered::errors(text_field(spec), verdict)
 }
 
-/// Machines may run the typos of a stored or restored patch, so those cause only a warning [refuse-likely-typos].
+/// Returns the first likely typo that the request adds. Machines may already run with the typos of
+/// a stored or restored patch, so those cause only a warning [refuse-likely-typos].
 fn new_typo(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<String> {
     if snapshot.facts.is_restored {
         return None;
     }
     let stored = snapshot.findings.source.old(&snapshot.facts);
-    let known = stored.map(|it| Typos::of(&it.patch)).unwrap_or_default();
+    let known = stored.map(|old| Typos::of(&old.patch)).unwrap_or_default();
     let typo = Typos::of(&spec.patch).first_added(&known)?;
     Some(match &spec.secret_ref {
         Some(secret) => format!("Secret {}: {typo}", secret.name),
@@ -53,19 +57,25 @@ fn new_typo(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<String> 
     })
 }
 
-/// A new host name must be unique, as in the spec of a machine [unique-approved-machines].
+/// Returns an error text if the patch assigns a new host name that another machine already has. The
+/// same rule applies to the host name in the spec of a machine [unique-approved-machines].
 fn taken_hostname(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<String> {
-    let (facts, sources) = (&snapshot.facts, &snapshot.findings.sources);
-    let (machine, hostname) = (spec.only_machine()?, hostnames::assigned(spec)?);
+    let facts = &snapshot.facts;
+    let sources = &snapshot.findings.sources;
+    let machine = spec.only_machine()?;
+    let hostname = hostnames::assigned(spec)?;
     let old = facts
         .old()
         .filter(|old| old.only_machine() == Some(machine));
     if old.and_then(hostnames::assigned).as_ref() == Some(&hostname) {
         return None;
     }
-    let machines = sources.machines.iter().map(|it| &***it);
-    let patches = sources.patches.iter().map(|it| &***it);
-    let patches = patches.filter(|it| it.metadata.name.as_ref() != Some(&facts.name));
+    let machines = sources.machines.iter().map(|stored| stored.object());
+    let patches = sources
+        .patches
+        .iter()
+        .map(|stored| stored.object())
+        .filter(|patch| patch.metadata.name.as_ref() != Some(&facts.name));
     hostnames::check(
         &spec.cluster_ref.name,
         machine,
@@ -76,29 +86,34 @@ fn taken_hostname(snapshot: &Snapshot, spec: &TalosConfigPatchSpec) -> Option<St
     .err()
 }
 
+/// Warns about an empty list item in the patch.
 pub(super) fn empty_item(snapshot: &Snapshot) -> Option<String> {
     let spec = snapshot.findings.source.spec(&snapshot.facts)?;
     Some(format!("the patch {}", empty_item_warning(spec)?))
 }
 
+/// Returns the warning from the verdict that [`patch`] has saved.
 pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
     rendered::warning(snapshot.findings.verdict.get()?)
 }
 
+/// Compares the rendered configurations with and without the change of the patch.
 fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Option<Verdict> {
-    let (facts, findings) = (&snapshot.facts, &snapshot.findings);
+    let facts = &snapshot.facts;
+    let findings = &snapshot.findings;
     let name = facts.name.as_str();
     let found = findings.cluster.as_ref().and_then(ClusterLookup::found);
     let mut cluster = Cluster::of(found, &spec.cluster_ref.name, Some(contract))?;
-    let is_moved = facts.old().is_some_and(|old| old.contract != spec.contract);
-    let is_ahead = found.is_some_and(|it| other_contract(spec, &it.spec).is_some());
-    if spec.contract.is_some() && (is_moved || is_ahead) {
+    let changes_contract = facts.old().is_some_and(|old| old.contract != spec.contract);
+    let differs_from_cluster =
+        found.is_some_and(|stored| other_contract(spec, &stored.spec).is_some());
+    if spec.contract.is_some() && (changes_contract || differs_from_cluster) {
         cluster.move_to(contract);
     }
     let object = |spec: &TalosConfigPatchSpec| TalosConfigPatch::new(name, spec.clone());
     let stored = findings.source.old(facts).map(object);
     let mut patch = object(spec);
-    // They name the unknown settings that need no warning.
+    // An annotation lists the unknown settings that are allowed, and so need no warning.
     patch.metadata.annotations = Some(facts.annotations.clone());
     let fleet = findings.sources.fleet(&cluster.object);
     let old = fleet.clone().with_patch(name, stored.as_ref());
@@ -108,22 +123,30 @@ fn judge(snapshot: &Snapshot, spec: &TalosConfigPatchSpec, contract: &str) -> Op
     if !machines.is_empty() {
         return Some(cluster.judge([&old, &new], machines));
     }
-    let roles = [MachineRole::ControlPlane, MachineRole::Worker].into_iter();
     let targeted = Roles::of(spec, &findings.sources);
-    let roles = roles.filter(|role| targeted.may_be(*role));
-    let verdicts = roles.filter_map(|role| judge_future(&cluster, [&old, &new], target, role));
+    let verdicts = [MachineRole::ControlPlane, MachineRole::Worker]
+        .into_iter()
+        .filter(|role| targeted.may_be(*role))
+        .filter_map(|role| judge_future(&cluster, [&old, &new], target, role));
+    // If the role is not known, the patch only has to fit one of the roles.
     if targeted == Roles::Unknown {
         return verdicts.min_by_key(|verdict| verdict.refusals.len());
     }
-    verdicts.reduce(|mut all, other| {
-        all.skipped.retain(|it| other.skipped.contains(it));
-        all.merge(other);
-        all
+    verdicts.reduce(|mut merged, other| {
+        // A deletion is reported as skipped only if it has no effect for either role.
+        merged
+            .skipped
+            .retain(|deletion| other.skipped.contains(deletion));
+        merged.merge(other);
+        merged
     })
 }
 
-/// Judges the change for a future machine, with the objects that it certainly gets. A problem counts unless the objects
-/// that it may get as well solve it.
+/// Judges the change for a sample machine of this role that may be added later.
+///
+/// The machine is first rendered with the objects that it is certain to get. If that finds
+/// problems, it is rendered again with all objects that it might get. A problem is reported only if
+/// it remains, or if the second check is incomplete.
 fn judge_future(
     cluster: &Cluster<'_>,
     fleets: [&Fleet<'_>; 2],
@@ -146,8 +169,12 @@ fn judge_future(
     }
     let possible = judge(&|other| own.overlap(other) != Overlap::No);
     if !possible.is_partial {
-        verdict.refusals.retain(|it| possible.refusals.contains(it));
-        verdict.warnings.retain(|it| possible.warnings.contains(it));
+        verdict
+            .refusals
+            .retain(|refusal| possible.refusals.contains(refusal));
+        verdict
+            .warnings
+            .retain(|warning| possible.warnings.contains(warning));
         verdict.skipped = possible.skipped;
     }
     Some(verdict)

@@ -1,4 +1,4 @@
-//! The roles for which Talos must accept a patch.
+//! Determines the machine roles for which Talos must accept a patch.
 
 use crate::rules::rendered::Sources;
 use ichor_crds::{MachineRole, TalosConfigPatchSpec};
@@ -9,13 +9,15 @@ use std::collections::HashSet;
 pub(super) enum Roles {
     Both,
     Only(MachineRole),
-    /// The target lists only machines that are not approved yet. The patch must fit one role, and the controller checks
-    /// the render for the real one [declare-in-any-order].
+    /// The target lists only machines that are not approved yet. The patch must then fit at least
+    /// one role. The controller checks the rendered configuration once the real role is known
+    /// [declare-in-any-order].
     Unknown,
 }
 
 impl Roles {
-    /// Returns the role in the target, or else those of the approved machines that it lists.
+    /// Returns the role that the patch's target names, or else the roles of the approved machines
+    /// that the target lists.
     pub(super) fn of(spec: &TalosConfigPatchSpec, sources: &Sources) -> Self {
         let Some(target) = &spec.target else {
             return Self::Both;

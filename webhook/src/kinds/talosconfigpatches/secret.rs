@@ -9,20 +9,22 @@ use crate::rules::patch_secret::{PatchSecretError, patch_text};
 use ichor_core::common::warning::{Warning, WarningKind};
 use ichor_crds::{LocalReference, TalosConfigPatchSpec};
 
-/// The Secret of a request.
+/// The specs of a patch that has `spec.secretRef`, with the text from the Secret filled in.
 #[derive(Default)]
 pub(super) struct Source {
     /// The new spec with the text from the Secret.
     new: Option<Secret<Result<TalosConfigPatchSpec, PatchSecretError>>>,
-    /// The stored spec with the same text, if it has the same reference.
+    /// The stored spec with the text from the Secret, if the request does not change
+    /// `spec.secretRef`.
     old: Option<TalosConfigPatchSpec>,
 }
 
 impl Source {
+    /// Reads the Secret that the new spec refers to. The result is empty for an inline patch.
     pub(super) async fn read(facts: &Facts, lookups: &Lookups<'_>) -> Result<Self, FailedLookup> {
         let Some((spec, reference)) = facts
             .spec()
-            .and_then(|it| Some((it, it.secret_ref.as_ref()?)))
+            .and_then(|spec| Some((spec, spec.secret_ref.as_ref()?)))
         else {
             return Ok(Self::default());
         };
@@ -46,15 +48,17 @@ impl Source {
         })
     }
 
-    /// The new spec with its text; `None` if the text is not known.
+    /// Returns the new spec with its text, whether inline or from the Secret. Returns `None` if the
+    /// text is not known.
     pub(super) fn spec<'a>(&'a self, facts: &'a Facts) -> Option<&'a TalosConfigPatchSpec> {
-        let inline = facts.spec().filter(|it| it.secret_ref.is_none());
+        let inline = facts.spec().filter(|spec| spec.secret_ref.is_none());
         inline.or_else(|| self.new.as_ref()?.content.as_ref()?.as_ref().ok())
     }
 
-    /// The stored spec with its text; `None` if the text is not known.
+    /// Returns the stored spec with its text, whether inline or from the Secret. Returns `None` if
+    /// the text is not known.
     pub(super) fn old<'a>(&'a self, facts: &'a Facts) -> Option<&'a TalosConfigPatchSpec> {
-        let inline = facts.old().filter(|it| it.secret_ref.is_none());
+        let inline = facts.old().filter(|spec| spec.secret_ref.is_none());
         inline.or(self.old.as_ref())
     }
 
@@ -63,20 +67,27 @@ impl Source {
     }
 }
 
-/// The caller must be allowed to read the Secret, and its value must be text.
+/// Requires that the caller may read the Secret, and that its value is usable as a patch. A missing
+/// Secret or key is not an error here: see [`missing`].
 pub(super) fn readable(snapshot: &Snapshot) -> Vec<FieldError> {
     let source = &snapshot.findings.source;
     let denied =
         caller_may_read_secret(&snapshot.facts, "spec.secretRef.name", source.new.as_ref());
-    let defect = source.error().filter(|it| !may_come_later(it));
-    let defect = defect.map(|it| FieldError::forbidden("spec.secretRef", it.to_string()));
+    let defect = source
+        .error()
+        .filter(|error| !may_come_later(error))
+        .map(|error| FieldError::forbidden("spec.secretRef", error.to_string()));
     denied.into_iter().chain(defect).collect()
 }
 
-/// The Secret may be created after the patch [declare-in-any-order].
+/// Warns if the Secret or its key does not exist. That is not an error, because the Secret may be
+/// created after the patch [declare-in-any-order].
 pub(super) fn missing(snapshot: &Snapshot) -> Option<Warning> {
-    let error = snapshot.findings.source.error();
-    let error = error.filter(|it| may_come_later(it))?;
+    let error = snapshot
+        .findings
+        .source
+        .error()
+        .filter(|error| may_come_later(error))?;
     let text = format!("{error}. Until then, the target machines get no configuration");
     Some(Warning::at(
         "spec.secretRef",

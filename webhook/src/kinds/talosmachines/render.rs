@@ -1,5 +1,7 @@
-//! Judges the network of an approved machine by its rendered configuration. Problems that it gets from stored patches are
-//! warnings, because objects may be created in any order [declare-in-any-order].
+//! Validates the network settings of an approved machine by rendering its configuration.
+//!
+//! Problems that come from stored patches are only warnings, because objects may be created in any
+//! order [declare-in-any-order].
 
 use super::{Facts, Snapshot, approves, is_approved, unique};
 use crate::lookups::{ClusterLookup, Lookups};
@@ -19,12 +21,20 @@ pub(super) fn is_judged(facts: &Facts) -> bool {
         || change.is_some_and(|(spec, old)| is_approved(spec) && spec.network != old.network)
 }
 
-/// Looks up the other objects. The machines are left out if the rule for unique values lists all of them.
+/// Looks up the other objects that the render needs. The machines are left out if the rule for
+/// unique values already lists all of them.
 pub(super) async fn gather(facts: &Facts, lookups: &Lookups<'_>) -> Result<Sources, FailedLookup> {
-    let Some(spec) = facts.spec().filter(|_| is_judged(facts)) else {
+    if !is_judged(facts) {
+        return Ok(Sources::default());
+    }
+    let Some(spec) = facts.spec() else {
         return Ok(Sources::default());
     };
-    let cluster = spec.cluster_ref.as_ref().filter(|_| !lists_all(facts));
+    let cluster = if lists_all(facts) {
+        None
+    } else {
+        spec.cluster_ref.as_ref()
+    };
     let (machines, patches, storages) = try_join!(
         rendered::machines(lookups, cluster),
         lookups.list_others(RENDERS, vec![Selector::All], &[]),
@@ -40,11 +50,13 @@ pub(super) async fn gather(facts: &Facts, lookups: &Lookups<'_>) -> Result<Sourc
     })
 }
 
+/// Whether the rule for unique values lists all machines for this request.
 pub(super) fn lists_all(facts: &Facts) -> bool {
     unique::selectors(facts) == [Selector::All]
 }
 
-/// The values in the spec must be unique, and then those in the rendered configuration.
+/// Requires that no other approved machine has the same unique values: first those in the spec,
+/// then those in the rendered configuration. The verdict is saved for [`findings`].
 pub(super) fn network(snapshot: &Snapshot) -> Vec<FieldError> {
     let errors = unique::among_approved(snapshot);
     if !errors.is_empty() || !is_judged(&snapshot.facts) {
@@ -59,21 +71,25 @@ pub(super) fn network(snapshot: &Snapshot) -> Vec<FieldError> {
     rendered::errors("spec.network", verdict)
 }
 
+/// Returns the warning from the verdict that [`network`] has saved.
 pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
     rendered::warning(snapshot.findings.verdict.get()?)
 }
 
+/// Compares the machine's configuration with the old and with the new `spec.network`. A machine
+/// that was not approved before is compared with having no network settings.
 fn judge(snapshot: &Snapshot) -> Option<Verdict> {
-    let (facts, findings) = (&snapshot.facts, &snapshot.findings);
+    let facts = &snapshot.facts;
+    let findings = &snapshot.findings;
     let spec = facts.spec()?;
     let found = findings.cluster.as_ref().and_then(ClusterLookup::found);
     let cluster = Cluster::of(found, &spec.cluster_ref.as_ref()?.name, None)?;
     let mut machine = TalosMachine::new(&facts.name, spec.clone());
     machine.metadata.labels = Some(facts.labels.clone());
     machine.status = facts.status().cloned();
-    let mut was = machine.clone();
+    let mut old_machine = machine.clone();
     let old = facts.old().filter(|old| is_approved(old));
-    was.spec.network = old.and_then(|old| old.network.clone());
+    old_machine.spec.network = old.and_then(|old| old.network.clone());
     let fleet = findings.sources.fleet(&cluster.object);
-    Some(cluster.judge([&fleet, &fleet], [(&was, &machine)]))
+    Some(cluster.judge([&fleet, &fleet], [(&old_machine, &machine)]))
 }

@@ -1,4 +1,5 @@
-//! Judges a storage by the configurations of the machines that it targets, because patches may change its volumes.
+//! Validates a TalosStorage by rendering the configurations of the machines that it targets,
+//! because patches may change its volumes.
 
 use super::{Snapshot, names, sizes};
 use crate::lookups::ClusterLookup;
@@ -8,7 +9,8 @@ use ichor_core::common::warning::Warning;
 use ichor_core::config::fleet::Verdict;
 use ichor_crds::{TalosStorage, TalosStorageSpec};
 
-/// The volumes must be valid by themselves, and then in the rendered configurations.
+/// Requires the volumes to be valid on their own, and then in the rendered configurations. The
+/// verdict is saved for [`findings`].
 pub(super) fn volumes(snapshot: &Snapshot) -> Vec<FieldError> {
     let errors = names::unique_volume_names(snapshot);
     if !errors.is_empty() || !sizes(&snapshot.facts).is_empty() {
@@ -21,17 +23,22 @@ pub(super) fn volumes(snapshot: &Snapshot) -> Vec<FieldError> {
     rendered::errors("spec.volumes", verdict)
 }
 
+/// Returns the warning from the verdict that [`volumes`] has saved.
 pub(super) fn findings(snapshot: &Snapshot) -> Option<Warning> {
     rendered::warning(snapshot.findings.verdict.get()?)
 }
 
+/// Compares the rendered configurations with and without the change of the storage.
 fn judge(snapshot: &Snapshot) -> Option<Verdict> {
-    let (facts, findings) = (&snapshot.facts, &snapshot.findings);
-    let (spec, name) = (facts.spec()?, facts.name.as_str());
+    let facts = &snapshot.facts;
+    let findings = &snapshot.findings;
+    let spec = facts.spec()?;
+    let name = facts.name.as_str();
     let found = findings.cluster.as_ref().and_then(ClusterLookup::found);
     let cluster = Cluster::of(found, &spec.cluster_ref.name, None)?;
     let object = |spec: &TalosStorageSpec| TalosStorage::new(name, spec.clone());
-    let (stored, storage) = (facts.old().map(object), object(spec));
+    let stored = facts.old().map(object);
+    let storage = object(spec);
     let fleet = findings.sources.fleet(&cluster.object);
     let old = fleet.clone().with_storage(name, stored.as_ref());
     let new = fleet.with_storage(name, Some(&storage));
