@@ -1,4 +1,7 @@
-//! Ends the management of a cluster: checks that nothing is under way, and removes the exported objects. No machine changes [a-way-out].
+//! Ends Ichor's management of a cluster without changing any machine [a-way-out].
+//!
+//! The functions check that no work is in progress and that the export reaches every machine, and
+//! then delete the exported objects.
 
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::object::{self, of_cluster, patch_params};
@@ -21,16 +24,18 @@ use std::path::Path;
 /// Maximum number of machines that are dialled at once.
 const AT_ONCE: usize = 32;
 
-/// Fails if Ichor is in the middle of something that nobody would finish. Returns the approved machines.
+/// Fails if an operation, a CA rotation or a change in try mode is in progress, because nothing
+/// would finish it after Ichor has left. Returns the approved machines.
 pub async fn require_idle(client: &Client, cluster: &TalosCluster) -> Result<Vec<TalosMachine>> {
-    let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+    let name = cluster.name_any();
+    let namespace = cluster.namespace().unwrap_or_default();
     for operation in object::list::<TalosOperation>(client, &namespace, &of_cluster(&name)).await? {
         let show = ichor_command(
             &format!("operation show {}", operation.name_any()),
             &namespace,
         );
         ensure!(
-            object::parsed::<TalosOperation>(&operation).is_some_and(|it| is_over(&it)),
+            object::parsed::<TalosOperation>(&operation).is_some_and(|parsed| is_over(&parsed)),
             "an operation of cluster {name} is not finished. Wait for it, or cancel it. To see it: {show}"
         );
     }
@@ -41,7 +46,7 @@ pub async fn require_idle(client: &Client, cluster: &TalosCluster) -> Result<Vec
     let machines = config::read_cluster(client, cluster.clone())
         .await?
         .machines;
-    if let Some(machine) = machines.iter().find(|it| is_trying(it)) {
+    if let Some(machine) = machines.iter().find(|machine| is_trying(machine)) {
         bail!(
             "machine {} is trying a change. Wait until Ichor confirms it, or Talos reverts it",
             machine.label()
@@ -50,7 +55,8 @@ pub async fn require_idle(client: &Client, cluster: &TalosCluster) -> Result<Vec
     Ok(machines)
 }
 
-/// Fails unless the talosconfig in the export reaches each machine. One in maintenance mode needs none.
+/// Fails unless the exported talosconfig gives access to every machine. A machine in maintenance
+/// mode passes, because it needs no credential.
 pub async fn require_access(
     folder: &Path,
     machines: &[TalosMachine],
@@ -58,14 +64,14 @@ pub async fn require_access(
 ) -> Result<()> {
     let credential =
         &Talosconfig::parse(&export::read_file(folder, export::TALOSCONFIG)?)?.context(None)?;
-    let failures = stream::iter(machines).map(|machine| async move {
+    let attempts = stream::iter(machines).map(|machine| async move {
         match Box::pin(config::connect(machine, credential, dialer)).await {
             Ok(_) | Err(ConfigError::Maintenance(_)) => None,
             Err(error) => Some(format!("\n  {}: {error}", machine.label())),
         }
     });
-    let failures: Vec<_> = failures.buffered(AT_ONCE).collect().await;
-    let failures: String = failures.into_iter().flatten().collect();
+    let results: Vec<_> = attempts.buffered(AT_ONCE).collect().await;
+    let failures: String = results.into_iter().flatten().collect();
     ensure!(
         failures.is_empty(),
         "the exported talosconfig does not reach every machine, so no object was removed. Start these machines, or remove them with ichor machine \
@@ -74,13 +80,15 @@ pub async fn require_access(
     Ok(())
 }
 
-/// Deletes the objects in their order. Each must be in the export as it is now, so that nothing is lost.
+/// Deletes the objects in the given order. Deletes nothing unless the export contains every object
+/// in its current form, so that no setting is lost.
 pub async fn remove(client: &Client, objects: &[Declared], folder: &Path) -> Result<()> {
-    // Each document begins with this line, so none matches only the start of another.
+    // Search for each object together with the `---` that follows it. Otherwise, an object would
+    // also match an exported document that has additional fields at its end.
     let exported = export::read_file(folder, export::OBJECTS)? + "---\n";
     if let Some(changed) = objects
         .iter()
-        .find(|it| !exported.contains(&format!("{}---\n", it.text)))
+        .find(|declared| !exported.contains(&format!("{}---\n", declared.text)))
     {
         bail!(
             "{} is not in {} as it is now, so no object was removed. Delete it with kubectl, or export again with another --out",
@@ -97,8 +105,11 @@ pub async fn remove(client: &Client, objects: &[Declared], folder: &Path) -> Res
     Ok(())
 }
 
+/// Deletes one object. A TalosCluster or TalosMachine is first annotated as abandoned, which allows
+/// its deletion while the machines keep running.
 async fn delete(client: &Client, declared: &Declared) -> Result<(), ActionError> {
-    let (object, name) = (&declared.object, declared.object.name_any());
+    let object = &declared.object;
+    let name = object.name_any();
     let api: Api<DynamicObject> = Api::namespaced_with(
         client.clone(),
         &object.namespace().unwrap_or_default(),
@@ -118,9 +129,12 @@ async fn delete(client: &Client, declared: &Declared) -> Result<(), ActionError>
         resource_version: None,
     });
     let deleted = bounded("deleting the object", api.delete(&name, &only_this)).await?;
-    // A finalizer of another tool keeps the object, and Ichor might still act on it.
+    // Stop if another tool's finalizer keeps the TalosCluster. The controller might still act on
+    // the cluster, so deleting its patches could change the machines.
     if declared.resource.kind == "TalosCluster"
-        && deleted.left().is_some_and(|it| !it.finalizers().is_empty())
+        && deleted
+            .left()
+            .is_some_and(|cluster| !cluster.finalizers().is_empty())
     {
         let text = format!(
             "a finalizer keeps {}, so the other objects stay. Remove it, and run the command again",
@@ -131,16 +145,20 @@ async fn delete(client: &Client, declared: &Declared) -> Result<(), ActionError>
     Ok(())
 }
 
-/// Returns the names of the Secrets with keys and patches that the objects use, and whose content is in the export.
+/// Returns the names of the Secrets that hold the keys and patches of these objects. A Secret is
+/// left out if the export lacks one of its patches.
 pub fn secret_names<'a>(objects: &'a [Declared], folder: &Path) -> BTreeSet<&'a str> {
-    let is_lacking = |it: &&Declared| {
-        let file = folder.join(format!("patches/{}.yaml", it.object.name_any()));
-        it.resource.kind == "TalosConfigPatch" && !file.is_file()
+    let is_lacking = |declared: &&Declared| {
+        let file = folder.join(format!("patches/{}.yaml", declared.object.name_any()));
+        declared.resource.kind == "TalosConfigPatch" && !file.is_file()
     };
     let names = |declared: &'a Declared| {
         crate::actions::config::validate::secret_names(&declared.object.data)
     };
     let lacking: BTreeSet<&str> = objects.iter().filter(is_lacking).flat_map(names).collect();
-    let all = objects.iter().flat_map(names);
-    all.filter(|it| !lacking.contains(it)).collect()
+    objects
+        .iter()
+        .flat_map(names)
+        .filter(|name| !lacking.contains(name))
+        .collect()
 }

@@ -1,24 +1,27 @@
-//! Chooses the credential with which the machines are read.
+//! Chooses the Talos API credential with which an adoption reads the machines.
 
 use super::AdoptError;
 use ichor_certs::{Role, SecretsBundle, mint};
 use ichor_talos::Credential;
 use jiff::Timestamp;
 
-/// Returns the credential of a talosconfig. If it has expired, the secrets bundle replaces it.
+/// Returns the credential of a talosconfig while it is valid. If the credential has expired,
+/// creates a new one from the secrets bundle, and fails if no bundle is given.
 pub fn unexpired(
     credential: Credential,
     bundle: Option<&str>,
     now: Timestamp,
 ) -> Result<Credential, AdoptError> {
-    let end = credential.expires_at();
-    if now <= end {
+    let expires_at = credential.expires_at();
+    if now <= expires_at {
         return Ok(credential);
     }
-    credential_from_bundle(bundle.ok_or(AdoptError::Expired(end))?, now)
+    let bundle = bundle.ok_or(AdoptError::Expired(expires_at))?;
+    credential_from_bundle(bundle, now)
 }
 
-/// Makes an administrator's certificate that stays in memory [short-lived-credentials].
+/// Creates an `os:admin` credential from the text of a secrets bundle. Its key stays in memory
+/// [short-lived-credentials].
 pub fn credential_from_bundle(text: &str, now: Timestamp) -> Result<Credential, AdoptError> {
     let bundle = SecretsBundle::parse(text.as_bytes()).map_err(AdoptError::bundle)?;
     let ca = bundle.os_ca(now).map_err(AdoptError::bundle)?;

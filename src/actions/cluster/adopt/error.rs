@@ -1,4 +1,4 @@
-//! Why an adoption fails. The texts contain no secrets.
+//! The errors of an adoption. Their messages contain no secrets.
 
 use crate::actions::api::error::ActionError;
 use ichor_core::common::text::listed;
@@ -17,7 +17,7 @@ pub enum AdoptError {
     /// A request to the API server failed.
     #[error("the request to the API server failed")]
     Action(#[from] ActionError),
-    /// There is no address to begin with.
+    /// Neither the talosconfig nor the command line gives the address of a machine.
     #[error("the talosconfig has no endpoints and no nodes; name a control plane with --nodes")]
     NoAddress,
     /// The certificate of the talosconfig has expired.
@@ -28,26 +28,27 @@ pub enum AdoptError {
     /// No machine can be read.
     #[error("no machine can be read: {0}")]
     Machine(TalosError),
-    /// No control plane has the secrets.
+    /// The secrets bundle cannot be taken from any control plane.
     #[error("the secrets bundle is missing: {0}")]
     NoBundle(NoBundle),
-    /// The bundle has a defect.
+    /// The secrets bundle cannot be read, or is invalid.
     #[error("the secrets bundle cannot be used: {0}")]
     Bundle(String),
-    /// A machine is added to a cluster that does not exist.
+    /// The user wants to add a machine to a TalosCluster that does not exist.
     #[error(
         "TalosCluster {0} was not found; check the name with ichor cluster list, or adopt the cluster without --add-machine"
     )]
     NoCluster(String),
     /// No control plane can be adopted.
-    #[error("the cluster is not adopted, because none of its control planes can be{}", lines(.0))]
+    #[error("the cluster is not adopted, because none of its control planes can be{}", indented_lines(.0))]
     NoControlPlane(Vec<Blocked>),
-    /// These approved machines would be managed without being adopted. The blocked machines may explain it.
+    /// Some approved TalosMachines cannot be adopted, but Ichor would manage them after taking the
+    /// cluster over. The values are their names, and the blocked machines that may explain why.
     #[error(
         "the cluster is not adopted, because Ichor could then change these approved TalosMachines, which cannot be adopted: {}. Start or repair \
          the machines, or annotate the objects with {ABANDON}=true and delete them{}",
         listed(.0),
-        lines(.1)
+        indented_lines(.1)
     )]
     LeftOut(Vec<String>, Vec<Blocked>),
     /// Admission would refuse the TalosCluster.
@@ -55,21 +56,23 @@ pub enum AdoptError {
         "the cluster is not adopted, because {0}. Its values come from the machines, so change them there with talosctl edit machineconfig"
     )]
     InvalidCluster(String),
-    /// A Secret of somebody else has the name of a planned one.
+    /// The plan needs the name of an existing Secret that no adoption of this cluster has created.
     #[error("Secret {0} exists, and is not from an adoption; rename or delete it")]
     ForeignSecret(String),
 }
 
 impl AdoptError {
-    /// Fails if taking over the cluster with this plan could change a machine.
+    /// Fails if the plan adopts no control plane or leaves out an approved machine. Taking over the
+    /// cluster with such a plan could change a machine.
     pub(super) fn check(plan: &Plan) -> Result<(), Self> {
         if plan.lacks_control_plane() {
             return Err(Self::NoControlPlane(plan.blocked.clone()));
         }
-        match plan.left_out() {
-            none if none.is_empty() => Ok(()),
-            names => Err(Self::LeftOut(names, plan.blocked.clone())),
+        let left_out = plan.left_out();
+        if !left_out.is_empty() {
+            return Err(Self::LeftOut(left_out, plan.blocked.clone()));
         }
+        Ok(())
     }
 
     pub(super) fn bundle(defect: impl Display) -> Self {
@@ -86,10 +89,12 @@ impl AdoptError {
     }
 }
 
-fn lines(blocked: &[Blocked]) -> String {
-    let lines = blocked
+/// Formats the first [`LISTED_MAX`] blocked machines for the end of a message, one on each line.
+fn indented_lines(blocked: &[Blocked]) -> String {
+    blocked
         .iter()
         .take(LISTED_MAX)
-        .map(|it| format!("\n  {it}"));
-    lines.collect::<Vec<_>>().concat()
+        .map(|machine| format!("\n  {machine}"))
+        .collect::<Vec<_>>()
+        .concat()
 }

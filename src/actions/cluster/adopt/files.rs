@@ -1,4 +1,4 @@
-//! Reads a person's patch files, and writes a plan as files for Git.
+//! Reads the user's patch files for an adoption, and writes the planned objects as files for Git.
 
 use super::Adoption;
 use super::write::patch_secret;
@@ -13,8 +13,9 @@ use ichor_webhook::Settings;
 use kube::ResourceExt as _;
 use std::path::{Path, PathBuf};
 
-/// Reads the YAML and JSON files below a folder, in the order of their paths. Also returns a note for each file that may have a patch, and is
-/// not read.
+/// Reads the YAML and JSON files below a folder, in the order of their paths. Also returns a note
+/// for each file that may contain a patch but cannot be read, such as an encrypted file or a
+/// template.
 pub fn read_patches(folder: &Path) -> anyhow::Result<(Vec<OwnFile>, Vec<String>)> {
     ensure!(folder.is_dir(), "{} is not a folder", folder.display());
     let (paths, others) = find_files(&[folder.to_owned()])?;
@@ -40,10 +41,13 @@ pub fn read_patches(folder: &Path) -> anyhow::Result<(Vec<OwnFile>, Vec<String>)
     Ok((files, notes.collect()))
 }
 
-/// Writes the objects of a plan as a folder for Git. Returns the files.
+/// Writes the objects of an adoption into a folder for Git. Returns the paths of the written files.
 pub fn write_files(folder: &Path, adoption: &Adoption) -> anyhow::Result<Vec<PathBuf>> {
     let plan = &adoption.plan;
-    let mut objects = Vec::from_iter(plan.takes_over.then(|| manifest(&plan.cluster)));
+    let mut objects = Vec::new();
+    if plan.takes_over {
+        objects.push(manifest(&plan.cluster));
+    }
     objects.extend(plan.patches.iter().map(|patch| manifest(&patch.object)));
     objects.extend(
         plan.machines
@@ -63,14 +67,18 @@ pub fn write_files(folder: &Path, adoption: &Adoption) -> anyhow::Result<Vec<Pat
     content.write(folder)
 }
 
-/// Returns the errors that `ichor config validate` finds in the written files. If the cluster has other objects, only admission can judge them.
+/// Returns the errors that `ichor config validate` finds in the written files.
+///
+/// The files are checked only if the plan takes the cluster over. Otherwise, they contain only a
+/// part of the cluster's objects, and only admission knows the rest.
 pub async fn errors_in(files: &[PathBuf], adoption: &Adoption) -> anyhow::Result<Vec<String>> {
     let plan = &adoption.plan;
     if !plan.takes_over {
         return Ok(Vec::new());
     }
     let mut settings = Settings::new(plan.cluster.namespace().unwrap_or_default());
-    // Only the controller knows whether it allows them.
+    // Whether loopback and link-local addresses are allowed is a setting of the controller, which
+    // is not known here. So accept them.
     settings.allow_local_addresses = true;
     let mut manifests = files.to_vec();
     manifests.retain(|path| path.extension().is_some_and(|ending| ending == "yaml"));
@@ -78,8 +86,8 @@ pub async fn errors_in(files: &[PathBuf], adoption: &Adoption) -> anyhow::Result
     let errors = report
         .findings
         .iter()
-        .filter(|finding| finding.severity == Severity::Error);
-    Ok(errors
+        .filter(|finding| finding.severity == Severity::Error)
         .map(|error| format!("{}:{}: {}", error.file, error.line, error.text))
-        .collect())
+        .collect();
+    Ok(errors)
 }

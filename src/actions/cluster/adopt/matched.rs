@@ -1,5 +1,9 @@
-//! Waits until the controller has seen that adopted machines run their objects. Before that, it cannot tell a new patch from objects that a
-//! restore has not brought back yet, and would ask for an acceptance.
+//! Waits until the controller has confirmed that each adopted machine runs the configuration that
+//! its objects describe.
+//!
+//! Until then, the controller cannot tell whether a difference comes from a new patch, or from
+//! objects that a restore has not brought back yet. A patch that the user adds too early would
+//! therefore have to wait for an acceptance.
 
 use crate::actions::api::object;
 use ichor_core::setup::adopt::{Adopted, Plan};
@@ -7,24 +11,28 @@ use kube::Client;
 use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
-/// Time limit for the next machine.
-const PATIENCE: Duration = Duration::from_secs(30);
-const INTERVAL: Duration = Duration::from_millis(250);
+/// How long to wait for each machine.
+const MACHINE_TIMEOUT: Duration = Duration::from_secs(30);
+const POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Returns the first machine that the controller has not compared in time. It compares no paused one.
+/// Waits for each machine of the plan, and returns the first machine that the controller has not
+/// confirmed in time. If all others are confirmed, returns the first paused machine, because the
+/// controller never compares a paused machine with its objects.
 pub async fn unmatched<'a>(client: &Client, plan: &'a Plan) -> Option<&'a Adopted> {
     let is_paused = |machine: &&Adopted| {
         [plan.cluster.spec.paused, machine.object.spec.paused].contains(&Some(true))
     };
     for machine in plan.machines.iter().filter(|machine| !is_paused(machine)) {
-        if timeout(PATIENCE, matched(client, machine)).await.is_err() {
+        let waited = timeout(MACHINE_TIMEOUT, wait_until_matched(client, machine)).await;
+        if waited.is_err() {
             return Some(machine);
         }
     }
     plan.machines.iter().find(is_paused)
 }
 
-async fn matched(client: &Client, machine: &Adopted) {
+/// Polls a TalosMachine until its status has `matchedAt` or `appliedAt`. Failed reads are retried.
+async fn wait_until_matched(client: &Client, machine: &Adopted) {
     loop {
         if let Ok(Some(stored)) = object::find(client, &machine.object).await
             && stored
@@ -33,6 +41,6 @@ async fn matched(client: &Client, machine: &Adopted) {
         {
             return;
         }
-        sleep(INTERVAL).await;
+        sleep(POLL_INTERVAL).await;
     }
 }

@@ -1,4 +1,7 @@
-//! Finds and reads the machines of a cluster. Each is dialled directly, as the controller will do it.
+//! Finds and reads the machines of a cluster that is being adopted.
+//!
+//! Each machine is dialled directly and not through a Talos endpoint, because the controller will
+//! have to reach it in the same way.
 
 use super::{AdoptError, Members, Request};
 use crate::access::machine_identity;
@@ -18,9 +21,10 @@ use std::net::IpAddr;
 
 /// Maximum number of machines that are read at once.
 const AT_ONCE: usize = 16;
-/// Maximum number of a machine's own addresses that are tried instead of a shared one.
+/// How many of a machine's own addresses are tried after the machine has responded at a shared
+/// address, such as a virtual IP.
 const TRIED_MAX: usize = 4;
-/// Maximum length of a name from a machine.
+/// Maximum length of a host name or version that a machine reports.
 const NAME_MAX: usize = 253;
 
 /// Why a machine was not read.
@@ -29,27 +33,59 @@ enum Unread {
     Config(String),
 }
 
-/// A machine that may have several addresses.
+/// A machine as Talos's discovery or a Kubernetes Node lists it, before it is read.
 struct Listed {
     name: String,
     addresses: Vec<IpAddr>,
 }
 
-/// The machines that were read so far.
+impl Listed {
+    /// Returns the name and the internal IP addresses of a Node.
+    fn of_node(node: &Node) -> Self {
+        let addresses = node
+            .status
+            .iter()
+            .flat_map(|status| &status.addresses)
+            .flatten()
+            .filter(|address| address.type_ == "InternalIP")
+            .filter_map(|internal| internal.address.parse().ok())
+            .collect();
+        Self {
+            name: node.name_any(),
+            addresses,
+        }
+    }
+}
+
+/// The result of a search for the machines of a cluster.
+pub(super) struct Found {
+    /// The machines that were read, each only once.
+    pub members: Vec<Member>,
+    /// The machines that could not be read.
+    pub unread: Vec<Blocked>,
+    /// Remarks for the user.
+    pub notes: Vec<String>,
+}
+
+/// The state of a search for the machines of a cluster.
 pub(super) struct Finder<'a> {
     dialer: &'a Dialer,
     credential: &'a Credential,
+    /// The machines that were read. A machine may occur several times until [`Self::finish`].
     members: Vec<Member>,
+    /// The machines that could not be read.
     blocked: Vec<Blocked>,
-    /// The addresses that a person, Talos or Kubernetes has listed as those of machines.
+    /// The addresses that the user, Talos or Kubernetes has listed as addresses of machines. An
+    /// endpoint that is not among them may be a load balancer.
     own: HashSet<IpAddr>,
-    /// The number of machines that Talos has discovered, if other machines are wanted.
+    /// The number of machines that Talos has discovered. `None` if its discovery was not queried.
     discovered: Option<usize>,
     notes: Vec<String>,
 }
 
 impl<'a> Finder<'a> {
-    /// Reads the machines of the request, and those that they have discovered.
+    /// Reads the machines at the addresses of the request. For [`Members::Find`], also reads the
+    /// other machines that Talos has discovered.
     pub(super) async fn start(
         dialer: &'a Dialer,
         request: &'a Request,
@@ -60,9 +96,9 @@ impl<'a> Finder<'a> {
             Members::Only(nodes) => (Vec::new(), nodes.clone()),
             Members::Add(node) => (Vec::new(), vec![*node]),
         };
-        let finds = matches!(request.members, Members::Find { .. });
-        if finds {
-            own.extend(watched(stored));
+        let finds_others = matches!(request.members, Members::Find { .. });
+        if finds_others {
+            own.extend(watched_addresses(stored));
         }
         let addresses: BTreeSet<_> = endpoints.into_iter().chain(own.clone()).collect();
         let mut finder = Self {
@@ -74,8 +110,11 @@ impl<'a> Finder<'a> {
             discovered: None,
             notes: Vec::new(),
         };
-        let reads = stream::iter(addresses).map(|address| finder.read_at(address));
-        let reads: Vec<_> = reads.buffered(AT_ONCE).collect().await;
+        let reads: Vec<_> = stream::iter(addresses)
+            .map(|address| finder.read_at(address))
+            .buffered(AT_ONCE)
+            .collect()
+            .await;
         let mut failure = None;
         for (address, read) in reads {
             match read {
@@ -102,8 +141,9 @@ impl<'a> Finder<'a> {
                 }
             }
         }
-        match (finder.members.first().map(|it| it.address), failure) {
-            (Some(address), _) if finds => finder.discover(address).await?,
+        let first_address = finder.members.first().map(|member| member.address);
+        match (first_address, failure) {
+            (Some(address), _) if finds_others => finder.discover(address).await?,
             (None, Some(error)) => return Err(AdoptError::Machine(error)),
             (None, None) if finder.blocked.is_empty() => return Err(AdoptError::NoAddress),
             _ => {}
@@ -119,36 +159,63 @@ impl<'a> Finder<'a> {
         &self.blocked
     }
 
-    /// Without Talos's discovery, reads the machines of the Kubernetes Nodes. With it, only names the Nodes that it lacks, because it forgets
-    /// machines that are off. `client` is that of the adopted cluster.
+    /// Completes the search with the Kubernetes Nodes. `client` is a client of the adopted cluster,
+    /// if the user's kubeconfig points to that cluster.
+    ///
+    /// If Talos has discovered no other machines, its discovery is probably disabled, so the
+    /// machines of the Nodes are read instead. Otherwise, a note names the Nodes that Talos has not
+    /// discovered, because its discovery forgets machines that are off.
     pub(super) async fn add_nodes(&mut self, client: Option<&Client>) {
         let Some(discovered) = self.discovered.take() else {
             return;
         };
         let list = async {
-            let (nodes, all) = (Api::<Node>::all(client?.clone()), ListParams::default());
+            let nodes = Api::<Node>::all(client?.clone());
+            let all = ListParams::default();
             bounded("reading the Nodes", nodes.list(&all)).await.ok()
         };
-        match (list.await, discovered < 2) {
-            (Some(nodes), true) => self.add(nodes.iter().map(of_node).collect()).await,
-            (Some(nodes), false) => {
-                let is_found = |node: &Listed| node.addresses.iter().any(|it| self.own.contains(it));
-                let others = nodes.iter().map(of_node).filter(|it| !is_found(it));
-                let others: Vec<_> = others.map(|it| printable(&it.name, NAME_MAX)).collect();
-                self.notes.extend((!others.is_empty()).then(|| format!(
-                    "Talos has not discovered these Nodes, so they stay orphans: {}. Start them, and run this command again", listed(&others)
-                )));
+        let has_discovered_others = discovered >= 2;
+        match list.await {
+            Some(nodes) if has_discovered_others => self.note_undiscovered(&nodes.items),
+            Some(nodes) => self.add(nodes.iter().map(Listed::of_node).collect()).await,
+            None if has_discovered_others => {}
+            None => {
+                let note = "Talos has discovered no other machines. If the cluster has more, name them with --nodes";
+                self.notes.push(note.to_owned());
             }
-            (None, true) => self.notes.push(
-                "Talos has discovered no other machines. If the cluster has more, name them with --nodes".to_owned(),
-            ),
-            (None, false) => {}
         }
     }
 
-    /// Returns each machine once, the machines that were not read, and notes.
-    pub(super) fn finish(mut self) -> (Vec<Member>, Vec<Blocked>, Vec<String>) {
-        let rank = |it: &Member| (!it.is_at_own_address(), !self.own.contains(&it.address));
+    /// Adds a note that names the Nodes at whose addresses no machine is known.
+    fn note_undiscovered(&mut self, nodes: &[Node]) {
+        let is_found = |node: &Listed| {
+            node.addresses
+                .iter()
+                .any(|address| self.own.contains(address))
+        };
+        let undiscovered: Vec<_> = nodes
+            .iter()
+            .map(Listed::of_node)
+            .filter(|node| !is_found(node))
+            .map(|node| printable(&node.name, NAME_MAX))
+            .collect();
+        if !undiscovered.is_empty() {
+            self.notes.push(format!(
+                "Talos has not discovered these Nodes, so they stay orphans: {}. Start them, and run this command again",
+                listed(&undiscovered)
+            ));
+        }
+    }
+
+    /// Ends the search. If a machine was read at several addresses, keeps the best address: first
+    /// one that belongs to the machine alone, then one that was listed as a machine's address.
+    pub(super) fn finish(mut self) -> Found {
+        let rank = |member: &Member| {
+            (
+                !member.is_at_own_address(),
+                !self.own.contains(&member.address),
+            )
+        };
         self.members.sort_by_key(rank);
         let mut seen: HashMap<String, Vec<_>> = HashMap::new();
         self.members.retain(|Member { identity, .. }| {
@@ -158,9 +225,14 @@ impl<'a> Finder<'a> {
             others.push(identity.clone());
             is_new
         });
-        (self.members, self.blocked, self.notes)
+        Found {
+            members: self.members,
+            unread: self.blocked,
+            notes: self.notes,
+        }
     }
 
+    /// Reads the machines that the machine at `address` knows from Talos's discovery.
     async fn discover(&mut self, address: IpAddr) -> Result<(), AdoptError> {
         let list = async {
             let connection = self.dialer.connect(address, self.credential).await?;
@@ -168,29 +240,33 @@ impl<'a> Finder<'a> {
         };
         let discovered = list.await.map_err(AdoptError::Machine)?;
         self.discovered = Some(discovered.len());
-        let listed = discovered.into_iter().map(|it| Listed {
-            name: printable(&it.hostname, NAME_MAX),
-            addresses: it.addresses,
+        let listed = discovered.into_iter().map(|member| Listed {
+            name: printable(&member.hostname, NAME_MAX),
+            addresses: member.addresses,
         });
         self.add(listed.collect()).await;
         Ok(())
     }
 
-    /// Reads the listed machines that were not read yet. Addresses near those that have answered are tried first.
+    /// Reads the listed machines that were not tried yet. The addresses of each machine are tried
+    /// in the order of their distance from the first address that responded.
     async fn add(&mut self, mut listed: Vec<Listed>) {
-        let read = self.members.iter().map(|it| it.address);
+        let read = self.members.iter().map(|member| member.address);
         let near = read.clone().next();
         let tried: HashSet<_> = read
-            .chain(self.blocked.iter().map(|it| it.address))
+            .chain(self.blocked.iter().map(|machine| machine.address))
             .collect();
         listed.retain_mut(|Listed { addresses, .. }| {
-            addresses.retain(|it| !network::is_link_local(*it));
-            addresses.sort_by_key(|it| near.map(|near| distance(near, *it)));
+            addresses.retain(|address| !network::is_link_local(*address));
+            addresses.sort_by_key(|address| near.map(|near| distance(near, *address)));
             self.own.extend(addresses.iter());
-            !addresses.iter().any(|it| tried.contains(it))
+            !addresses.iter().any(|address| tried.contains(address))
         });
-        let reads = stream::iter(listed).map(|listed| self.read_any(listed));
-        let reads: Vec<_> = reads.buffered(AT_ONCE).collect().await;
+        let reads: Vec<_> = stream::iter(listed)
+            .map(|machine| self.read_any(machine))
+            .buffered(AT_ONCE)
+            .collect()
+            .await;
         for (name, address, read) in reads.into_iter().flatten() {
             match read {
                 Ok(member) => self.members.push(member),
@@ -199,10 +275,15 @@ impl<'a> Finder<'a> {
         }
     }
 
-    /// Returns the first machine that answers at its own address, or else the first failure. A floating address comes last, because it may have
-    /// moved to another machine since it was listed. `None` without an address.
+    /// Tries the addresses of a listed machine. Returns its name, the address that was used and the
+    /// result, or `None` if the machine has no address.
+    ///
+    /// The first address that belongs to the responding machine alone is used. Without such an
+    /// address, the first failure is returned. A shared address is used only if nothing has failed,
+    /// because it may have moved to another machine since it was listed.
     async fn read_any(&self, listed: Listed) -> Option<(String, IpAddr, Result<Member, Unread>)> {
-        let (mut failure, mut shared) = (None, None);
+        let mut failure = None;
+        let mut shared = None;
         for address in listed.addresses {
             match self.read(address).await {
                 Ok((member, _)) if member.is_at_own_address() => {
@@ -219,14 +300,16 @@ impl<'a> Finder<'a> {
         Some((listed.name, address, read))
     }
 
-    /// Reads the machine that answers at an address. Behind a load balancer or a floating address, it is read again at one of its own.
+    /// Reads the machine that responds at an address, and returns that address with the result. If
+    /// the address is a load balancer or a floating address, reads the machine again at one of its
+    /// own addresses.
     async fn read_at(&self, address: IpAddr) -> (IpAddr, Result<Member, Unread>) {
         let (mut member, floating) = match self.read(address).await {
             Ok((member, floating)) if !member.is_at_own_address() => (member, floating),
             read => return (address, read.map(|(member, _)| member)),
         };
         let mut candidates = member.own_addresses();
-        candidates.sort_by_key(|it| distance(address, *it));
+        candidates.sort_by_key(|candidate| distance(address, *candidate));
         for candidate in candidates.into_iter().take(TRIED_MAX) {
             if let Ok((direct, _)) = self.read(candidate).await
                 && direct.identity.compare(&member.identity) == IdentityMatch::Same
@@ -234,14 +317,17 @@ impl<'a> Finder<'a> {
                 return (address, Ok(direct));
             }
         }
-        // A router may translate an address for one machine, which only the person who has named it can know.
+        // None of the machine's own addresses is reachable. If this address was listed as that of a
+        // machine and does not float, assume that a router translates it for this machine alone
+        // (NAT). The machine itself cannot know such an address.
         if self.own.contains(&address) && !floating.contains(&address) {
             member.addresses.push(address);
         }
         (address, Ok(member))
     }
 
-    /// Reads everything on one connection [same-connection]. Also returns the floating addresses that the machine has now.
+    /// Reads a machine over a single connection, so that all values come from the same machine
+    /// [same-connection]. Also returns the floating addresses that the machine has now.
     async fn read(&self, address: IpAddr) -> Result<(Member, Vec<IpAddr>), Unread> {
         let reads = async {
             let node = self.dialer.connect(address, self.credential).await?;
@@ -259,21 +345,22 @@ impl<'a> Finder<'a> {
         let (identity, hostname, version, text, disks, addresses, image) =
             read.map_err(Unread::Talos)?;
         let config = Config::parse(&text.unwrap_or_default());
-        let system = disks.into_iter().find(|it| it.system);
+        let system = disks.into_iter().find(|disk| disk.system);
         let member = Member {
-            name: hostname.map_or_else(|| address.to_string(), |it| printable(&it, NAME_MAX)),
+            name: hostname.map_or_else(|| address.to_string(), |name| printable(&name, NAME_MAX)),
             address,
             addresses: addresses.own,
             identity: machine_identity(&identity),
             talos_version: printable(&version.tag, NAME_MAX),
             image: crate::access::boot_image(&image),
             factory: ichor_core::common::text::field(&image.factory_url, 256),
-            system_disk: system.map(|it| it.device),
+            system_disk: system.map(|disk| disk.device),
             config: config.map_err(|error| Unread::Config(error.to_string()))?,
         };
         Ok((member, addresses.floating))
     }
 
+    /// Records that a machine cannot be adopted, because it could not be read.
     fn block(&mut self, name: String, address: IpAddr, unread: &Unread) {
         let cause = Cause::Other(match unread {
             Unread::Talos(error) => format!("it cannot be read: {error}"),
@@ -287,34 +374,30 @@ impl<'a> Finder<'a> {
     }
 }
 
-/// Returns the addresses of the approved machines of a cluster that Ichor only watches.
-fn watched(stored: &Stored) -> Vec<IpAddr> {
-    let cluster = stored.cluster.as_ref().filter(|it| !it.is_managed());
-    let Some(name) = cluster.map(kube::ResourceExt::name_any) else {
-        return Vec::new();
+/// Returns the addresses of the approved TalosMachines if their cluster is stored but only watched
+/// (`spec.manage` is false). Otherwise, returns no addresses.
+fn watched_addresses(stored: &Stored) -> Vec<IpAddr> {
+    let name = match &stored.cluster {
+        Some(cluster) if !cluster.is_managed() => cluster.name_any(),
+        _ => return Vec::new(),
     };
-    let machines = stored.machines.iter().filter(|machine| {
-        let cluster = machine.spec.cluster_ref.as_ref();
-        machine.is_approved() && cluster.is_some_and(|it| it.name == name)
-    });
-    let addresses = machines.filter_map(|it| it.dial_endpoint()?.parse().ok());
-    addresses.collect()
+    stored
+        .machines
+        .iter()
+        .filter(|machine| {
+            let cluster_ref = machine.spec.cluster_ref.as_ref();
+            machine.is_approved() && cluster_ref.is_some_and(|cluster| cluster.name == name)
+        })
+        .filter_map(|machine| machine.dial_endpoint()?.parse().ok())
+        .collect()
 }
 
-fn of_node(node: &Node) -> Listed {
-    let addresses = node.status.iter().flat_map(|it| &it.addresses).flatten();
-    let internal = addresses.filter(|it| it.type_ == "InternalIP");
-    Listed {
-        name: node.name_any(),
-        addresses: internal.filter_map(|it| it.address.parse().ok()).collect(),
-    }
-}
-
-/// The smaller the result, the longer the prefix that two addresses share.
-fn distance(one: IpAddr, other: IpAddr) -> u128 {
-    match (one, other) {
-        (IpAddr::V4(one), IpAddr::V4(other)) => (one.to_bits() ^ other.to_bits()).into(),
-        (IpAddr::V6(one), IpAddr::V6(other)) => one.to_bits() ^ other.to_bits(),
+/// Returns the distance between two addresses. The longer their common prefix, the smaller the
+/// distance. Addresses of different families have the greatest distance.
+fn distance(from: IpAddr, to: IpAddr) -> u128 {
+    match (from, to) {
+        (IpAddr::V4(from), IpAddr::V4(to)) => (from.to_bits() ^ to.to_bits()).into(),
+        (IpAddr::V6(from), IpAddr::V6(to)) => from.to_bits() ^ to.to_bits(),
         _ => u128::MAX,
     }
 }

@@ -1,5 +1,8 @@
-//! Adopts a running cluster, or one of its machines: reads the machines and the stored objects, plans, and writes [adopt-what-runs]. No
-//! machine is changed.
+//! Adopts a running cluster, or one of its machines, without changing any machine
+//! [adopt-what-runs].
+//!
+//! [`plan`] reads the machines and the stored objects, and derives objects that describe what the
+//! machines run. [`write()`] stores those objects.
 
 mod credential;
 mod error;
@@ -27,7 +30,7 @@ use ichor_crds::{Acceptance, AccessMode};
 use ichor_machineconfig::{Keys, Secrets};
 use ichor_talos::{Credential, Dialer};
 use kube::Client;
-use members::Finder;
+use members::{Finder, Found};
 use std::fmt;
 use std::net::IpAddr;
 
@@ -40,15 +43,16 @@ pub struct Request {
     pub namespace: String,
     /// A credential with the role `os:admin`.
     pub credential: Credential,
-    /// The machines.
+    /// The machines to adopt.
     pub members: Members,
-    /// The secrets bundle, unless one is stored. By default, it is taken from a control plane.
+    /// The text of the secrets bundle. A stored bundle takes precedence. If there is neither, the
+    /// bundle is taken from a control plane.
     pub bundle: Option<String>,
     /// `kubernetesAccess` of the cluster. By default, it is detected.
     pub access: Option<AccessMode>,
-    /// The patch files to keep where they explain what machines run.
+    /// The user's patch files. A file is kept as a patch if it matches what machines run.
     pub files: Vec<OwnFile>,
-    /// The entry of `spec.accept` that allows a Talos that Ichor does not know.
+    /// The entry for `spec.accept` that allows a Talos version that Ichor was not tested with.
     pub untested_talos: Option<Acceptance>,
 }
 
@@ -70,24 +74,27 @@ pub enum Members {
     },
     /// Only the machines at these addresses.
     Only(Vec<IpAddr>),
-    /// One machine, which the stored objects must describe (record 0136).
+    /// One more machine of an existing cluster. The stored objects must already describe its
+    /// configuration (record 0136).
     Add(IpAddr),
 }
 
 /// The Kubernetes API in which Ichor runs.
 #[derive(Clone, Copy)]
 pub struct Kubernetes<'a> {
-    /// A client with the rights of the user.
+    /// A client with the permissions of the user.
     pub client: &'a Client,
-    /// The root CAs of its API server, in DER.
+    /// The root CAs of the API server, in DER. They show whether this API server belongs to the
+    /// adopted cluster.
     pub roots: &'a [Vec<u8>],
 }
 
 /// A plan with the secrets that it needs. `Debug` does not show them.
 pub struct Adoption {
-    /// The plan.
+    /// The objects to write, and the machines that cannot be adopted.
     pub plan: Plan,
-    /// The bundle for the Secret that the cluster names. `None` if that exists.
+    /// The text of the secrets bundle, to be stored in the Secret that the cluster names. `None` if
+    /// that Secret already exists.
     pub bundle: Option<String>,
 }
 
@@ -97,7 +104,8 @@ impl fmt::Debug for Adoption {
     }
 }
 
-/// Plans and writes without a question. After any failure, it can be called again.
+/// Plans an adoption and writes its objects, without asking for confirmation. It is safe to call
+/// this function again after any failure.
 pub async fn adopt(
     client: &Client,
     dialer: &Dialer,
@@ -108,14 +116,15 @@ pub async fn adopt(
     Box::pin(write(client, adoption)).await
 }
 
-/// Reads everything, and changes nothing. Without `kubernetes`, no objects are assumed to exist.
+/// Reads the machines and the stored objects, and plans the adoption. Nothing is changed. Without
+/// `kubernetes`, the plan assumes that no objects exist.
 pub async fn plan(
     kubernetes: Option<Kubernetes<'_>>,
     dialer: &Dialer,
     request: &Request,
 ) -> Result<Adoption, AdoptError> {
     let (stored, stored_bundle) = match kubernetes {
-        Some(it) => stored::read(it.client, request).await?,
+        Some(api) => stored::read(api.client, request).await?,
         None => (Stored::default(), None),
     };
     let only_adds = matches!(request.members, Members::Add(_));
@@ -130,26 +139,38 @@ pub async fn plan(
     };
     let bundle = SecretsBundle::parse(text.as_bytes()).map_err(AdoptError::bundle)?;
     let secrets = Secrets::parse(&text).map_err(AdoptError::bundle)?;
-    let ca = bundle.kubernetes_ca(clock::now());
-    let ca = ca.map_err(AdoptError::bundle)?.certificate_der().to_vec();
-    let own = kubernetes.filter(|it| it.roots.contains(&ca));
-    finder.add_nodes(own.map(|it| it.client)).await;
-    let (members, mut unread, notes) = finder.finish();
-    let spec = stored.cluster.as_ref().map(|it| &it.spec);
-    let access = request.access.or(spec.map(|it| it.kubernetes_access));
-    // The Secret of a deleted cluster may be the only copy of its keys, so other keys get another name.
-    let keys = if secrets.has_entries() {
-        hash(&secrets.to_yaml())
+    let ca = bundle
+        .kubernetes_ca(clock::now())
+        .map_err(AdoptError::bundle)?
+        .certificate_der()
+        .to_vec();
+    // The client belongs to the adopted cluster if its API server has the CA of the bundle.
+    let own_client = kubernetes
+        .filter(|api| api.roots.contains(&ca))
+        .map(|api| api.client);
+    finder.add_nodes(own_client).await;
+    let Found {
+        members,
+        mut unread,
+        notes,
+    } = finder.finish();
+    let stored_spec = stored.cluster.as_ref().map(|cluster| &cluster.spec);
+    let detected_access = if own_client.is_some() {
+        AccessMode::OwnCluster
     } else {
-        Keys::of_bundle(&secrets).hash()
+        AccessMode::Bundle
     };
-    let name = format!("{}-bundle-{keys:.8}", request.cluster);
+    let access = request
+        .access
+        .or(stored_spec.map(|spec| spec.kubernetes_access))
+        .unwrap_or(detected_access);
+    let secret_name = bundle_secret_name(&request.cluster, &secrets);
     let planned = adopt::plan(&Input {
         cluster: &request.cluster,
         namespace: &request.namespace,
-        bundle: spec.map_or(&name, |it| &it.secrets_bundle_ref.name),
+        bundle: stored_spec.map_or(&secret_name, |spec| &spec.secrets_bundle_ref.name),
         secrets: &secrets,
-        access: access.unwrap_or(own.map_or(AccessMode::Bundle, |_| AccessMode::OwnCluster)),
+        access,
         members: &members,
         stored: &stored,
         files: &request.files,
@@ -163,9 +184,10 @@ pub async fn plan(
     plan.blocked.append(&mut unread);
     plan.notes.extend(notes);
     plan.notes
-        .extend(rivals::warnings(own.map(|it| it.client), &members).await);
+        .extend(rivals::warnings(own_client, &members).await);
     AdoptError::check(&plan)?;
-    // No admission sees a dry run or a file.
+    // Check a new TalosCluster here, because admission never sees it if the user asks only for a
+    // dry run or for files.
     if stored.cluster.is_none() {
         let checked = Box::pin(check_object(&manifest(&plan.cluster))).await;
         checked.map_err(|error| AdoptError::InvalidCluster(error.to_string()))?;
@@ -174,7 +196,21 @@ pub async fn plan(
     Ok(Adoption { plan, bundle })
 }
 
-/// A control plane that was not read explains more than the missing bundle.
+/// Returns the name for a new Secret with the secrets bundle.
+///
+/// The name contains a hash of the keys, so that different keys never replace each other. The
+/// Secret of a deleted cluster with the same name may be the only copy of that cluster's keys.
+fn bundle_secret_name(cluster: &str, secrets: &Secrets) -> String {
+    let keys = if secrets.has_entries() {
+        hash(&secrets.to_yaml())
+    } else {
+        Keys::of_bundle(secrets).hash()
+    };
+    format!("{cluster}-bundle-{keys:.8}")
+}
+
+/// Takes the secrets bundle from a control plane. If no control plane was read, the error lists the
+/// `unread` machines, because they are the likely cause.
 fn bundle_of<'a>(
     members: impl Iterator<Item = &'a Member>,
     unread: &[Blocked],

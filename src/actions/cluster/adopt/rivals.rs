@@ -5,7 +5,7 @@ use ichor_core::setup::adopt::Member;
 use ichor_machineconfig::Config;
 use kube::Client;
 
-/// Each controller, with its API group.
+/// The name and the API group of each known upgrade controller.
 const CONTROLLERS: [(&str, &str); 2] = [
     ("tuppr", "tuppr.home-operations.com"),
     ("system-upgrade-controller", "upgrade.cattle.io"),
@@ -13,34 +13,40 @@ const CONTROLLERS: [(&str, &str); 2] = [
 
 const DANGER: &str = "Two controllers that upgrade and reboot machines can take etcd's quorum. Remove it before Ichor starts an operation";
 
-/// Returns the warnings. `client` is for the adopted cluster, if the kubeconfig is. Without its answer, the configurations give a hint.
+/// Returns warnings about other upgrade controllers in the adopted cluster.
+///
+/// `client` is a client of that cluster, if the user's kubeconfig points to it. The controllers are
+/// then found by their API groups. If the groups cannot be read, a general warning is returned when
+/// a machine configuration grants the Talos API access that such a controller needs.
 pub(super) async fn warnings(client: Option<&Client>, members: &[Member]) -> Vec<String> {
     if let Some(client) = client
         && let Ok(found) = bounded("reading the API groups", client.list_api_groups()).await
     {
-        let groups: Vec<_> = found.groups.iter().map(|it| it.name.as_str()).collect();
+        let groups: Vec<_> = found
+            .groups
+            .iter()
+            .map(|group| group.name.as_str())
+            .collect();
         return installed(&groups);
     }
-    let hint = format!(
+    if !members.iter().any(|member| admits_pods(&member.config)) {
+        return Vec::new();
+    }
+    vec![format!(
         "Pods of the cluster may use the Talos API as os:admin, which tuppr and system-upgrade-controller need. Check whether one is installed. {DANGER}"
-    );
-    members
-        .iter()
-        .any(|it| admits_pods(&it.config))
-        .then_some(hint)
-        .into_iter()
-        .collect()
+    )]
 }
 
+/// Returns a warning for each known controller whose API group is among `groups`.
 fn installed(groups: &[&str]) -> Vec<String> {
-    let found = CONTROLLERS
+    CONTROLLERS
         .iter()
-        .filter(|(_, group)| groups.contains(group));
-    found
+        .filter(|(_, group)| groups.contains(group))
         .map(|(name, _)| format!("{name} is installed in the cluster. {DANGER}"))
         .collect()
 }
 
+/// Whether a machine configuration lets Pods use the Talos API with the role `os:admin`.
 fn admits_pods(config: &Config) -> bool {
     config.documents().iter().any(|document| {
         let settings = match document.kind() {

@@ -16,12 +16,13 @@ use std::time::Duration;
 /// Maximum number of attempts to read a list, one second apart.
 const ATTEMPTS: u32 = 30;
 
-/// Fails unless the API server has the kinds of Ichor, and the user may read the clusters.
+/// Fails unless Ichor's CRDs are installed and the user may list the TalosClusters.
 pub async fn check_installed(client: &Client, namespace: &str) -> Result<(), ActionError> {
     list::<TalosCluster>(client, namespace).await.map(drop)
 }
 
-/// Returns the objects, and the bundle of the stored cluster if its Secret exists.
+/// Returns the stored objects, and the text of the cluster's secrets bundle if the TalosCluster and
+/// its Secret exist.
 pub(super) async fn read(
     client: &Client,
     request: &Request,
@@ -30,39 +31,34 @@ pub(super) async fn read(
     let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
     let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
     let mut patches: Vec<TalosConfigPatch> = list(client, namespace).await?;
-    for spec in patches.iter_mut().map(|it| &mut it.spec) {
+    for spec in patches.iter_mut().map(|patch| &mut patch.spec) {
         if let Some(secret) = &spec.secret_ref
             && spec.cluster_ref.name == request.cluster
         {
-            let found = find(&secrets, &secret.name).await?;
-            // Without its text, the machines of the patch are blocked.
+            let found = find_secret(&secrets, &secret.name).await?;
+            // If the Secret does not provide the text, the patch stays empty. The plan then blocks
+            // the machines to which the patch applies.
             spec.patch = patch_text(secret, found.as_ref()).unwrap_or_default();
         }
     }
     let cluster = bounded("reading the cluster", clusters.get_opt(&request.cluster)).await?;
-    let bundle = match &cluster {
-        Some(it) => find(&secrets, &it.spec.secrets_bundle_ref.name).await?,
+    let bundle_secret = match &cluster {
+        Some(cluster) => find_secret(&secrets, &cluster.spec.secrets_bundle_ref.name).await?,
         None => None,
     };
-    // A Secret without the key is an empty bundle, and not a missing one.
-    let bundle = bundle.map(|it| {
-        it.data
-            .unwrap_or_default()
-            .remove(BUNDLE_KEY)
-            .unwrap_or_default()
+    // A Secret that lacks the key counts as an empty bundle, and not as a missing bundle.
+    let mut bundle = bundle_secret.map(|secret| {
+        let mut data = secret.data.unwrap_or_default();
+        data.remove(BUNDLE_KEY).unwrap_or_default().0
     });
-    let mut bundle = bundle.map(|it| it.0);
-    if let Some(cluster) = cluster
-        .as_ref()
-        .filter(|it| it.rotated_cas().all().next().is_some())
+    // After a rotation, that Secret still has the old CAs. `read_bundle` puts in the current CAs.
+    if let Some(cluster) = &cluster
+        && cluster.rotated_cas().all().next().is_some()
     {
-        bundle = Some(
-            read_bundle(client, cluster)
-                .await
-                .map_err(AdoptError::bundle)?,
-        );
+        let current = read_bundle(client, cluster).await;
+        bundle = Some(current.map_err(AdoptError::bundle)?);
     }
-    let bundle = bundle.map(|bytes| ichor_certs::file::decode(&bytes).map(|it| it.to_string()));
+    let bundle = bundle.map(|bytes| ichor_certs::file::decode(&bytes).map(|text| text.to_string()));
     let stored = Stored {
         cluster,
         machines: list(client, namespace).await?,
@@ -72,12 +68,14 @@ pub(super) async fn read(
     Ok((stored, bundle.transpose().map_err(AdoptError::bundle)?))
 }
 
-/// Just after Ichor was installed, the API server answers "too many requests" until it has a cache for the kind.
+/// Lists the objects of a kind, and retries on "429 Too Many Requests". Just after Ichor was
+/// installed, the API server responds with that status until it has a cache for the kind.
 async fn list<K: Namespaced + InPart>(
     client: &Client,
     namespace: &str,
 ) -> Result<Vec<K>, ActionError> {
-    let (all, mut attempt) = (ListParams::default(), 1);
+    let all = ListParams::default();
+    let mut attempt = 1;
     let objects = loop {
         match object::list::<K>(client, namespace, &all).await {
             Err(ActionError::Kube(kube::Error::Api(status)))
@@ -89,12 +87,13 @@ async fn list<K: Namespaced + InPart>(
             listed => break listed?,
         }
     };
-    let objects = objects
+    Ok(objects
         .into_iter()
-        .filter_map(|it| object::parsed::<K>(&it));
-    Ok(objects.map(|it| (*it).clone()).collect())
+        .filter_map(|dynamic| object::parsed::<K>(&dynamic))
+        .map(|parsed| (*parsed).clone())
+        .collect())
 }
 
-async fn find(secrets: &Api<Secret>, name: &str) -> Result<Option<Secret>, ActionError> {
+async fn find_secret(secrets: &Api<Secret>, name: &str) -> Result<Option<Secret>, ActionError> {
     bounded("reading a Secret", secrets.get_opt(name)).await
 }

@@ -1,4 +1,7 @@
-//! Writes a plan. `spec.manage` is set last, so the objects of an unfinished adoption have no effect, and the next one replaces them.
+//! Stores the objects of an adoption in the API server.
+//!
+//! The cluster's `spec.manage` is set last. So the objects of an unfinished adoption have no effect
+//! on any machine, and the next adoption replaces them.
 
 use super::{AdoptError, Adoption};
 use crate::actions::api::error::{ActionError, bounded};
@@ -14,18 +17,25 @@ use std::collections::BTreeMap;
 
 /// Maximum number of objects that are written at once.
 const AT_ONCE: usize = 4;
-/// Maximum number of attempts while the controller writes the status of an object.
+/// Maximum number of attempts to write an object. A write fails with a conflict if the controller
+/// has just updated the object's status.
 const ATTEMPTS: u32 = 10;
 
-/// The object names of machines, and why admission refuses an object that they need.
-type Refusal = (Vec<String>, String);
+/// An object that admission has rejected.
+struct Refusal {
+    /// The names of the TalosMachines that cannot be adopted without the object.
+    machines: Vec<String>,
+    why: String,
+}
 
-/// Writes the objects. If admission refuses one, the machines that need it are blocked in the returned plan.
+/// Writes the objects of an adoption. If admission rejects an object, the returned plan lists the
+/// machines that need the object as blocked.
 pub async fn write(client: &Client, adoption: Adoption) -> Result<Plan, AdoptError> {
     let bundle = adoption.bundle_secret();
     let mut plan = adoption.plan;
     if plan.takes_over {
-        // The user may lack the verb for the last step.
+        // Test the last write with a dry run before anything is stored, because the user may lack
+        // the permission to set `spec.manage`.
         put(client, &plan.cluster, true).await?;
     }
     if let Some(secret) = &bundle {
@@ -40,15 +50,19 @@ pub async fn write(client: &Client, adoption: Adoption) -> Result<Plan, AdoptErr
         delete_patch(client, patch).await?;
     }
     let mut refusals = Vec::new();
-    // A patch may build on those with a lower priority.
-    let priority = |it: &Derived| it.object.spec.priority;
-    for patches in plan.patches.chunk_by(|a, b| priority(a) == priority(b)) {
-        let writes = stream::iter(patches).map(|it| put_patch(client, it));
+    // Write the patches one priority at a time, because a patch may only be valid on top of the
+    // patches with a lower priority.
+    let priority = |patch: &Derived| patch.object.spec.priority;
+    for patches in plan
+        .patches
+        .chunk_by(|left, right| priority(left) == priority(right))
+    {
+        let writes = stream::iter(patches).map(|patch| put_patch(client, patch));
         let refused: Vec<_> = writes.buffered(AT_ONCE).try_collect().await?;
         refusals.extend(refused);
     }
     block(&mut plan, refusals)?;
-    let writes = stream::iter(&plan.machines).map(|it| put_machine(client, it));
+    let writes = stream::iter(&plan.machines).map(|machine| put_machine(client, machine));
     let refusals = writes.buffered(AT_ONCE).try_collect().await?;
     block(&mut plan, refusals)?;
     if plan.takes_over {
@@ -58,28 +72,43 @@ pub async fn write(client: &Client, adoption: Adoption) -> Result<Plan, AdoptErr
 }
 
 impl Adoption {
+    /// Returns the Secret with the secrets bundle, or `None` if that Secret already exists.
     pub(super) fn bundle_secret(&self) -> Option<Secret> {
         let cluster = &self.plan.cluster;
         let name = &cluster.spec.secrets_bundle_ref.name;
-        let place = (cluster.namespace(), cluster.name_any());
-        Some(secret(place, name, BUNDLE_KEY, self.bundle.as_ref()?))
+        let text = self.bundle.as_ref()?;
+        Some(adopted_secret(
+            cluster.namespace(),
+            cluster.name_any(),
+            name,
+            BUNDLE_KEY,
+            text,
+        ))
     }
 }
 
+/// Returns the Secret with the text of a patch, or `None` if the patch needs no Secret.
 pub(super) fn patch_secret(patch: &Derived) -> Option<Secret> {
     let spec = &patch.object.spec;
-    let (reference, content) = spec.secret_ref.as_ref().zip(patch.secret.as_ref())?;
-    let place = (patch.object.namespace(), spec.cluster_ref.name.clone());
-    Some(secret(
-        place,
+    let reference = spec.secret_ref.as_ref()?;
+    let content = patch.secret.as_ref()?;
+    Some(adopted_secret(
+        patch.object.namespace(),
+        spec.cluster_ref.name.clone(),
         &reference.name,
         &reference.key,
         &content.text,
     ))
 }
 
-fn secret(place: (Option<String>, String), name: &str, key: &str, text: &str) -> Secret {
-    let (namespace, cluster) = place;
+/// Builds a Secret with one key. Its label marks it as written by an adoption of `cluster`.
+fn adopted_secret(
+    namespace: Option<String>,
+    cluster: String,
+    name: &str,
+    key: &str,
+    text: &str,
+) -> Secret {
     let data = BTreeMap::from([(key.to_owned(), ByteString(text.into()))]);
     let mut secret = Secret {
         data: Some(data),
@@ -91,8 +120,10 @@ fn secret(place: (Option<String>, String), name: &str, key: &str, text: &str) ->
     secret
 }
 
+/// Blocks the machines that need a rejected object. Fails if the rest of the plan is no longer safe
+/// to write.
 fn block(plan: &mut Plan, refusals: Vec<Option<Refusal>>) -> Result<(), AdoptError> {
-    for (machines, why) in refusals.into_iter().flatten() {
+    for Refusal { machines, why } in refusals.into_iter().flatten() {
         plan.block(&machines, &why);
     }
     AdoptError::check(plan)
@@ -102,20 +133,29 @@ async fn put_patch(client: &Client, patch: &Derived) -> Result<Option<Refusal>, 
     if let Some(secret) = patch_secret(patch) {
         put_secret(client, &secret).await?;
     }
-    let why = refusal(client, &patch.object).await?;
-    Ok(why.map(|why| (patch.machines.clone(), why)))
+    let why = try_put(client, &patch.object).await?;
+    Ok(why.map(|why| Refusal {
+        machines: patch.machines.clone(),
+        why,
+    }))
 }
 
 async fn put_machine(client: &Client, machine: &Adopted) -> Result<Option<Refusal>, AdoptError> {
-    let why = refusal(client, &machine.object).await?;
-    Ok(why.map(|why| (vec![machine.object.name_any()], why)))
+    let why = try_put(client, &machine.object).await?;
+    Ok(why.map(|why| Refusal {
+        machines: vec![machine.object.name_any()],
+        why,
+    }))
 }
 
-/// Writes an object. Returns the reason if it is invalid. A busy webhook and missing rights are errors, because they affect every object.
-async fn refusal<K: Namespaced>(client: &Client, object: &K) -> Result<Option<String>, AdoptError> {
+/// Writes an object, and returns the reason if the API server rejects it as invalid. Other
+/// failures, such as a busy webhook or missing permissions, are errors because they would affect
+/// every object.
+async fn try_put<K: Namespaced>(client: &Client, object: &K) -> Result<Option<String>, AdoptError> {
     match put(client, object, false).await {
         Err(ActionError::Kube(kube::Error::Api(status))) if status.code == 422 => {
-            let (kind, name) = (K::kind(&()), object.name_any());
+            let kind = K::kind(&());
+            let name = object.name_any();
             Ok(Some(format!(
                 "{kind} {name} is refused: {}",
                 status.message
@@ -125,15 +165,18 @@ async fn refusal<K: Namespaced>(client: &Client, object: &K) -> Result<Option<St
     }
 }
 
+/// Writes a Secret. Replaces an existing Secret only if an adoption of this cluster has created it.
 async fn put_secret(client: &Client, secret: &Secret) -> Result<(), AdoptError> {
     let stored = object::find(client, secret).await?;
-    if stored.is_some_and(|it| it.labels().get(ADOPTED) != secret.labels().get(ADOPTED)) {
+    if stored.is_some_and(|existing| existing.labels().get(ADOPTED) != secret.labels().get(ADOPTED))
+    {
         return Err(AdoptError::ForeignSecret(secret.name_any()));
     }
     Ok(put(client, secret, false).await?)
 }
 
-/// Creates an object, or replaces the content of the stored one, which keeps its metadata.
+/// Creates or replaces an object, and retries after a conflict. A replaced object keeps its
+/// metadata, and gains the labels of `object`.
 async fn put<K: Namespaced>(client: &Client, object: &K, dry_run: bool) -> Result<(), ActionError> {
     for _ in 0..ATTEMPTS {
         let written = match object::find(client, object).await? {
@@ -156,18 +199,26 @@ async fn put<K: Namespaced>(client: &Client, object: &K, dry_run: bool) -> Resul
     })
 }
 
-/// Deletes a patch of an unfinished adoption. Its Secret is deleted first, because only the patch names it.
+/// Deletes a patch of an unfinished adoption, and its Secret. The Secret is deleted first: only the
+/// patch names the Secret, so a retry could not find it once the patch is gone.
 async fn delete_patch(client: &Client, patch: &TalosConfigPatch) -> Result<(), ActionError> {
     let namespace = patch.namespace().unwrap_or_default();
     let secrets: Api<Secret> = Api::namespaced(client.clone(), &namespace);
     let params = DeleteParams::default();
-    if let Some(name) = patch.spec.secret_ref.as_ref().map(|it| &it.name) {
+    if let Some(name) = patch
+        .spec
+        .secret_ref
+        .as_ref()
+        .map(|reference| &reference.name)
+    {
         let stored = bounded("reading a Secret", secrets.get_metadata_opt(name)).await?;
-        if stored.is_some_and(|it| it.labels().get(ADOPTED) == patch.labels().get(ADOPTED)) {
+        if stored.is_some_and(|secret| secret.labels().get(ADOPTED) == patch.labels().get(ADOPTED))
+        {
             bounded("deleting a Secret", secrets.delete(name, &params)).await?;
         }
     }
-    let (patches, name) = (object::siblings(client, patch), patch.name_any());
+    let patches = object::siblings(client, patch);
+    let name = patch.name_any();
     let deleted = bounded("deleting a patch", patches.delete(&name, &params));
     deleted.await.map(drop)
 }

@@ -1,4 +1,7 @@
-//! The folder of an export. It exists either completely or not at all, and is never changed.
+//! Writes and reads the folder of an export.
+//!
+//! The files are written to a draft folder, which is then renamed. So an export is either complete
+//! or absent. An existing export is never changed.
 
 use super::Export;
 use crate::actions::credentials::write_private;
@@ -8,9 +11,9 @@ use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-/// The file with the objects of Ichor.
+/// Name of the file with Ichor's objects.
 pub const OBJECTS: &str = "objects.yaml";
-/// The file with the credential.
+/// Name of the file with the credential for the Talos API.
 pub const TALOSCONFIG: &str = "talosconfig";
 pub(super) const README: &str = "README.md";
 
@@ -21,7 +24,8 @@ pub fn read_file(folder: &Path, name: &str) -> Result<String> {
 }
 
 impl Export {
-    /// Writes the files into a new or empty folder. Only the user can read them, and Git ignores them.
+    /// Writes the files into a new or empty folder. Only the user can read the files, and Git
+    /// ignores them.
     pub fn write(&self, folder: &Path) -> Result<()> {
         let failed = || format!("writing {}", folder.display());
         let is_free = match fs::read_dir(folder) {
@@ -39,7 +43,7 @@ impl Export {
                 .iter()
                 .map(|(path, text)| (path.as_str(), text.as_str())),
         );
-        // A command that was killed may have left one.
+        // First remove any draft folder that a killed command has left behind.
         let written = match fs::remove_dir_all(&draft) {
             Err(error) if error.kind() != ErrorKind::NotFound => Err(error),
             _ => files.try_for_each(|(path, text)| write_private(&draft.join(path), text)),
@@ -51,7 +55,8 @@ impl Export {
         written.with_context(failed)
     }
 
-    /// Whether a folder has this export already. Each one has another certificate.
+    /// Whether a folder already contains this export. The content of the talosconfig is not
+    /// compared, because every export has a new certificate.
     pub fn is_in(&self, folder: &Path) -> bool {
         self.files.iter().all(|(path, text)| {
             fs::read(folder.join(path))
@@ -60,7 +65,7 @@ impl Export {
     }
 }
 
-/// Returns the folder in which the files are until all are written.
+/// Returns the path of the hidden draft folder, which is next to `folder`.
 fn draft_of(folder: &Path) -> Result<PathBuf> {
     let name = folder
         .file_name()

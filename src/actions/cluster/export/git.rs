@@ -16,13 +16,14 @@ use kube::{Api, Client, ResourceExt as _};
 use serde_json::json;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The fields that name a Secret, except for the bundle.
+/// JSON pointers to the fields that name a Secret, except for the Secret of the secrets bundle.
 const SECRET_NAMES: [&str; 2] = [
     "/spec/secretRef/name",
     "/spec/destination/s3/credentialsSecretRef/name",
 ];
 
-/// Reads the objects and the Secrets of a cluster with the rights of the user. Only approved machines belong in Git.
+/// Reads the objects and the Secrets of a cluster with the permissions of the user. Machines that
+/// are not approved are left out, because they do not belong in Git.
 pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolder> {
     let name = cluster.name_any();
     let namespace = cluster.namespace().unwrap_or_default();
@@ -37,7 +38,7 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
             format!("Secret {secret} does not exist. Create it, or delete the object that names it")
         })
     };
-    // After a rotation, the stored bundle has the old CAs.
+    // After a rotation, the stored Secret still has the old CAs. Export it with the current CAs.
     let keys = read_bundle(client, cluster).await?;
     let mut bundle = read(&cluster.spec.secrets_bundle_ref.name).await?;
     bundle
@@ -50,7 +51,7 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
         objects: Vec::new(),
         hosts: BTreeMap::new(),
     };
-    let mut named = BTreeSet::new();
+    let mut secret_names = BTreeSet::new();
     for Declared {
         resource, object, ..
     } in Declared::list(client, &namespace, &name).await?
@@ -63,7 +64,7 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
             }
             folder.hosts.insert(machine.name_any(), machine.label());
         }
-        named.extend(
+        secret_names.extend(
             SECRET_NAMES
                 .iter()
                 .filter_map(|field| Some(object.data.pointer(field)?.as_str()?.to_owned())),
@@ -74,14 +75,15 @@ pub async fn for_git(client: &Client, cluster: &TalosCluster) -> Result<GitFolde
             &object.data["spec"],
         ));
     }
-    named.remove(&cluster.spec.secrets_bundle_ref.name);
-    for secret in named {
+    secret_names.remove(&cluster.spec.secrets_bundle_ref.name);
+    for secret in secret_names {
         folder.secrets.push(read(&secret).await?);
     }
     Ok(folder)
 }
 
-/// Names the fields that only Ichor's programs have set in the objects of Flux or Argo CD, with the commands that remove them.
+/// Returns rows that list the overrides in the objects that Flux or Argo CD manages, each with the
+/// kubectl command that removes them. An override is a field that only Ichor's programs have set.
 pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
     const LABEL: &str = "overrides";
     let namespace = cluster.namespace().unwrap_or_default();
@@ -92,10 +94,10 @@ pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
             return Vec::new();
         }
         Err(error) => {
-            return Vec::from_iter(
-                gitops::tool(&cluster.metadata)
-                    .map(|_| paragraph(LABEL, &format!("this was not checked: {error}"))),
-            );
+            if gitops::tool(&cluster.metadata).is_none() {
+                return Vec::new();
+            }
+            return vec![paragraph(LABEL, &format!("this was not checked: {error}"))];
         }
     };
     let mut rows = Vec::new();
@@ -122,6 +124,7 @@ pub async fn outside_git(client: &Client, cluster: &TalosCluster) -> Vec<Row> {
             .iter()
             .map(|pointer| json!({"op": "remove", "path": pointer}))
             .collect();
+        // A single quote would end the quoted argument in the shell, so write it as a JSON escape.
         let patch = json!(removals).to_string().replace('\'', "\\u0027");
         rows.push(row(
             "",

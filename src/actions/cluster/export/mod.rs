@@ -7,7 +7,6 @@ mod readme;
 
 pub use folder::{OBJECTS, TALOSCONFIG, read_file};
 pub use git::{for_git, outside_git};
-use ichor_core::last_change::staged_hash;
 pub use objects::Declared;
 
 use crate::actions::config::{self, Access, Answers, ClusterObjects};
@@ -20,6 +19,7 @@ use ichor_core::config::configuration::Objects;
 use ichor_core::config::encryption::COMPLETE_BUNDLE;
 use ichor_core::config::patch_text::is_unread;
 use ichor_core::config::{recipe, rotation};
+use ichor_core::last_change::staged_hash;
 use ichor_crds::{TalosCluster, TalosMachine, TalosRole, is_object_name};
 use ichor_machineconfig::{Config, Secrets};
 use ichor_talos::Dialer;
@@ -27,21 +27,23 @@ use jiff::SignedDuration;
 use kube::{Client, ResourceExt as _};
 use std::collections::BTreeMap;
 
-/// Validity of the talosconfig, as of one from talosctl.
+/// Validity of the exported talosconfig. talosctl also uses one year.
 const LIFE: SignedDuration = SignedDuration::from_hours(365 * 24);
 
-/// The files of an export. There is no `Debug`.
+/// The files of an export. The type does not implement `Debug`, because the files contain keys.
 pub struct Export {
-    /// Their texts, by their paths in the folder.
+    /// The text of each file, by its path in the folder.
     files: BTreeMap<String, String>,
-    /// What a person should know.
+    /// Warnings for the user, for example about a machine that could not be read.
     pub warnings: Vec<String>,
 }
 
 impl Export {
-    /// Reads the objects, the secrets and the machines of a cluster with the rights of the user.
+    /// Reads the objects, the secrets and the machines of a cluster with the permissions of the
+    /// user.
     pub async fn read(client: &Client, cluster: &TalosCluster, dialer: &Dialer) -> Result<Self> {
-        let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+        let name = cluster.name_any();
+        let namespace = cluster.namespace().unwrap_or_default();
         ensure!(
             !rotation::is_unfinished(cluster),
             "cluster {name} is in the middle of a rotation, and a secrets bundle has no place for two CAs. Finish it with ichor cluster rotate-ca"
@@ -55,8 +57,7 @@ impl Export {
         let mut objects = config::read_cluster(client, cluster.clone()).await?;
         let unread = config::read_secrets(client, &namespace, &mut objects.patches).await?;
         let machines: Vec<_> = objects.machines.iter().collect();
-        let answers = Answers::read(&machines, &access.credential, &secrets, dialer).await;
-        let answers = answers.map_err(|error| {
+        let answers = Answers::read(&machines, &access.credential, &secrets, dialer).await.map_err(|error| {
             anyhow!("{error}. Store the bundle that the cluster uses ({COMPLETE_BUNDLE}), or correct spec.endpoint")
         })?;
 
@@ -73,19 +74,18 @@ impl Export {
             files: BTreeMap::new(),
             warnings: unread
                 .iter()
-                .map(|it| format!("the export lacks {it}"))
+                .map(|patch| format!("the export lacks {patch}"))
                 .collect(),
         };
         export.add(TALOSCONFIG, talosconfig.text()?);
-        export.add(
-            OBJECTS,
-            Declared::list(client, &namespace, &name)
-                .await?
-                .iter()
-                .map(|it| it.text.as_str())
-                .collect::<String>(),
-        );
-        // The stored bundle may have the format of another tool.
+        let manifests: String = Declared::list(client, &namespace, &name)
+            .await?
+            .iter()
+            .map(|declared| declared.text.as_str())
+            .collect();
+        export.add(OBJECTS, manifests);
+        // Write the bundle in talosctl's format, because the stored text may have the format of
+        // another tool.
         export.add("secrets.yaml", secrets.to_yaml());
         export.add_declarations(&objects);
         let mut sections = Vec::new();
@@ -102,13 +102,21 @@ impl Export {
         Ok(export)
     }
 
+    fn warn(&mut self, machine: &str, text: &str) {
+        self.warnings.push(format!("machine {machine}: {text}"));
+    }
+
     fn add(&mut self, path: &str, text: String) {
         self.files.insert(path.to_owned(), text);
     }
 
-    /// Adds the patches and the schematics as people have written them.
+    /// Adds the patches and the schematics with their original text, including comments.
     fn add_declarations(&mut self, objects: &ClusterObjects) {
-        for patch in objects.patches.iter().filter(|it| !is_unread(&it.spec)) {
+        for patch in objects
+            .patches
+            .iter()
+            .filter(|patch| !is_unread(&patch.spec))
+        {
             self.add(
                 &format!("patches/{}.yaml", patch.name_any()),
                 patch.spec.patch.clone(),
@@ -118,11 +126,8 @@ impl Export {
             self.add("schematics/cluster.yaml", text.clone());
         }
         for machine in &objects.machines {
-            if let Some(text) = machine
-                .spec
-                .install
-                .as_ref()
-                .and_then(|it| it.schematic.as_ref())
+            if let Some(install) = &machine.spec.install
+                && let Some(text) = &install.schematic
             {
                 self.add(
                     &format!(
@@ -135,7 +140,9 @@ impl Export {
         }
     }
 
-    /// Adds what a machine runs, or else what its objects give. Returns its section of the README.
+    /// Adds the configuration that a machine runs. If the machine could not be read, adds the
+    /// configuration that is rendered from its objects instead. Returns the machine's section of
+    /// the README, or `None` if neither configuration is available.
     fn add_machine(
         &mut self,
         name: &str,
@@ -150,7 +157,7 @@ impl Export {
                     .concealed()
                     .diff(runs, rendered)
                     .into_iter()
-                    .map(|it| it.path)
+                    .map(|difference| difference.path)
                     .collect();
                 let text = format!(
                     "its objects differ in {}; the export has what it runs",
@@ -175,30 +182,33 @@ impl Export {
                 )),
             ),
         };
-        let is_staged = staged_hash(&objects.machine).is_some();
-        let staged = is_staged
-            .then(|| "it has staged a change, which takes effect at its next boot".to_owned());
-        self.warnings.extend(
-            warning
-                .into_iter()
-                .chain(staged)
-                .map(|it| format!("machine {name}: {it}")),
-        );
+        if let Some(warning) = warning {
+            self.warn(name, &warning);
+        }
+        if staged_hash(&objects.machine).is_some() {
+            self.warn(
+                name,
+                "it has staged a change, which takes effect at its next boot",
+            );
+        }
 
         let config = config?;
         self.add(&format!("machines/{name}.yaml"), config.to_yaml());
         let recipe = recipe::of(objects, config, secrets);
-        if let Some(recipe) = recipe.as_ref().filter(|it| !it.own.is_empty()) {
+        if let Some(recipe) = &recipe
+            && !recipe.own.is_empty()
+        {
             self.add(&format!("settings/{name}.yaml"), recipe.own.clone());
         }
         Some(readme::section(name, objects, recipe.as_ref()))
     }
 }
 
-/// Returns the host name of a machine if that is a safe and unique name for a file, and otherwise its UUID.
+/// Returns the name for the files of a machine: its host name if that is unique and safe in a path,
+/// and otherwise its UUID.
 fn file_name(machine: &TalosMachine, all: &[TalosMachine]) -> String {
     let label = machine.label();
-    let is_unique = all.iter().filter(|it| it.label() == label).count() == 1;
+    let is_unique = all.iter().filter(|other| other.label() == label).count() == 1;
     if is_unique && is_object_name(&label) {
         label
     } else {

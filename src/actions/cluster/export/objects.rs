@@ -12,16 +12,18 @@ use serde_json::json;
 /// An object that declares a part of a cluster.
 #[derive(Debug)]
 pub struct Declared {
-    /// Its kind.
+    /// The kind of the object.
     pub resource: ApiResource,
-    /// The object, with the fields that this version does not know.
+    /// The stored object, including fields that this version of Ichor does not know.
     pub object: DynamicObject,
-    /// The object as it would be in a repository.
+    /// The object as a YAML manifest, with only its name, namespace, labels and spec.
     pub text: String,
 }
 
 impl Declared {
-    /// Lists them in the order in which their deletion changes no machine: while the TalosCluster exists, a machine would lose a deleted patch.
+    /// Lists the objects of a cluster in an order in which they can be deleted without changing a
+    /// machine. The TalosCluster comes first: while it exists, the controller would remove the
+    /// settings of a deleted patch from the machines.
     pub async fn list(client: &Client, namespace: &str, cluster: &str) -> Result<Vec<Self>> {
         let mut all = of_kind::<TalosCluster>(client, namespace, cluster).await?;
         all.extend(of_kind::<TalosMachine>(client, namespace, cluster).await?);
@@ -31,7 +33,7 @@ impl Declared {
         Ok(all)
     }
 
-    /// Returns its kind and its name, as kubectl writes them.
+    /// Returns the object's name as `kind/name`, the form that kubectl accepts.
     pub fn name(&self) -> String {
         format!(
             "{}/{}",
@@ -40,12 +42,13 @@ impl Declared {
         )
     }
 
-    /// Returns the GitOps tool that manages it.
+    /// Returns the name of the GitOps tool that manages the object, if any.
     pub fn tool(&self) -> Option<&'static str> {
         gitops::tool(&self.object.metadata)
     }
 }
 
+/// Lists the objects of kind `K` that belong to a cluster.
 async fn of_kind<K: Namespaced>(
     client: &Client,
     namespace: &str,
@@ -60,7 +63,12 @@ async fn of_kind<K: Namespaced>(
         }
         let metadata =
             json!({"name": object.name_any(), "namespace": namespace, "labels": object.labels()});
-        let plain = json!({"apiVersion": resource.api_version, "kind": resource.kind, "metadata": metadata, "spec": object.data["spec"]});
+        let plain = json!({
+            "apiVersion": resource.api_version,
+            "kind": resource.kind,
+            "metadata": metadata,
+            "spec": object.data["spec"]
+        });
         found.push(Declared {
             resource: resource.clone(),
             text: documents([plain])?,

@@ -1,5 +1,6 @@
-//! The README of an export, with the commands of talosctl.
+//! Writes the README of an export, which shows how to manage each machine with talosctl.
 
+use ichor_core::MachineExt as _;
 use ichor_core::config::configuration::Objects;
 use ichor_core::config::image::Upgrade;
 use ichor_core::config::patch_text::contract_of;
@@ -7,7 +8,7 @@ use ichor_core::config::recipe::Recipe;
 use ichor_crds::{MachineRole, NodeAddress, TalosCluster};
 use kube::ResourceExt as _;
 
-/// Returns the whole text, with a section for each machine.
+/// Returns the whole README. `sections` has the result of [`section`] for each machine.
 pub(super) fn text(cluster: &TalosCluster, sections: &[String]) -> String {
     format!(
         "# Cluster {}
@@ -41,13 +42,13 @@ The first writes a new file in `generated/`, and never replaces one. The second 
     )
 }
 
-/// Returns the section of the machine whose files have this name.
+/// Returns the README's section about one machine. `name` is the name of the machine's files.
 pub(super) fn section(name: &str, objects: &Objects, recipe: Option<&Recipe<'_>>) -> String {
     let address = objects
         .machine
         .dial_endpoint()
-        .and_then(|it| it.parse::<NodeAddress>().ok());
-    let address = address.map_or("ADDRESS".to_owned(), |it| it.to_string());
+        .and_then(|endpoint| endpoint.parse::<NodeAddress>().ok())
+        .map_or("ADDRESS".to_owned(), |address| address.to_string());
     let (remark, generate) = match recipe {
         Some(recipe) if recipe.patches.is_empty() && !objects.patches.is_empty() => (
             "With talosctl, your patches do not give this configuration, so one patch has all settings.\n\n",
@@ -61,33 +62,41 @@ pub(super) fn section(name: &str, objects: &Objects, recipe: Option<&Recipe<'_>>
     };
     format!(
         "\n## {name}\n\n{remark}```sh\n{generate}talosctl apply-config --nodes {address} --file machines/{name}.yaml --dry-run\n```\n\n{}\n",
-        installer(objects)
+        installer_advice(objects)
     )
 }
 
-/// Without `--image`, talosctl installs a Talos without extensions.
-fn installer(objects: &Objects) -> String {
-    let status = objects.machine.status.as_ref();
-    let image = status.and_then(|status| {
-        let upgrade = Upgrade::new(
-            status.talos_version.as_deref()?,
-            None,
-            &objects.machine,
-            &objects.cluster.spec,
-        )
-        .ok()?;
-        Some(upgrade.choose(status.running_image.as_deref()?).ok()?.image)
-    });
-    match image {
-        Some(image) => format!("Its installer is `{}`. Pass it with a newer tag to `talosctl upgrade --image`, or the machine loses its extensions.", quoted(&image)),
-        None => "Its installer is not known. Before `talosctl upgrade`, find its schematic with `talosctl get extensions`.".to_owned(),
-    }
+/// Returns the paragraph that names the machine's installer image. The user needs the image for
+/// upgrades, because without `--image`, talosctl installs a Talos without extensions.
+fn installer_advice(objects: &Objects) -> String {
+    let Some(image) = installer_image(objects) else {
+        return "Its installer is not known. Before `talosctl upgrade`, find its schematic with `talosctl get extensions`.".to_owned();
+    };
+    format!(
+        "Its installer is `{}`. Pass it with a newer tag to `talosctl upgrade --image`, or the machine loses its extensions.",
+        quoted(&image)
+    )
 }
 
+/// Returns the installer image that Ichor would choose for the Talos version that the machine runs.
+fn installer_image(objects: &Objects) -> Option<String> {
+    let machine = &objects.machine;
+    let upgrade = Upgrade::new(
+        machine.talos_version()?,
+        None,
+        machine,
+        &objects.cluster.spec,
+    )
+    .ok()?;
+    Some(upgrade.choose(machine.running_image()?).ok()?.image)
+}
+
+/// Returns the `talosctl gen config` command that reproduces the machine's configuration.
 fn generate(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {
     let cluster = &objects.cluster;
-    // talosctl always makes both roles, and applies `--config-patch` to each.
-    let (role, patch) = match objects.machine.spec.role {
+    // talosctl always generates the configurations of both roles, and applies `--config-patch` to
+    // both. So use the flag that patches only this machine's role.
+    let (role, flag) = match objects.machine.spec.role {
         Some(MachineRole::ControlPlane) => ("controlplane", "--config-patch-control-plane"),
         Some(MachineRole::Worker) | None => ("worker", "--config-patch-worker"),
     };
@@ -104,18 +113,17 @@ fn generate(name: &str, objects: &Objects, recipe: &Recipe<'_>) -> String {
             quoted(recipe.disk)
         ),
     ];
-    lines.extend((!recipe.own.is_empty()).then(|| format!("{patch} @settings/{name}.yaml")));
-    lines.extend(
-        recipe
-            .patches
-            .iter()
-            .map(|it| format!("{patch} @patches/{}.yaml", it.name_any())),
-    );
+    if !recipe.own.is_empty() {
+        lines.push(format!("{flag} @settings/{name}.yaml"));
+    }
+    for patch in &recipe.patches {
+        lines.push(format!("{flag} @patches/{}.yaml", patch.name_any()));
+    }
     lines.push(format!("--output-types {role} --output generated/{name}.yaml --with-docs=false --with-examples=false"));
     lines.join(" \\\n  ") + "\n"
 }
 
-/// Keeps a text from an object or a machine one word in a shell.
+/// Quotes a value from an object or a machine, so that a shell reads it as one literal word.
 fn quoted(text: &str) -> String {
     let is_plain = |letter: char| letter.is_ascii_alphanumeric() || ".:/-_".contains(letter);
     if !text.is_empty() && text.chars().all(is_plain) {

@@ -1,4 +1,7 @@
-//! Installs Cilium before Ichor, whose Pods need the pod network. Each run of the command is one attempt.
+//! Installs Cilium during `ichor init`.
+//!
+//! Cilium is installed before Ichor, whose Pods need the pod network. A failed installation is not
+//! retried until the user runs the command again.
 
 use super::{Init, InitError, NAMESPACE, Progress};
 use crate::access::{AccessRefused, Nodes, control_plane};
@@ -15,7 +18,8 @@ use serde_json::json;
 use std::time::Duration;
 
 const DAY: Duration = Duration::from_hours(24);
-/// `--timeout` limits the other waits.
+/// The time limits of the Cilium steps. `silence` and `overdue` are set so high that `--timeout`
+/// normally ends those waits first.
 const LIMITS: Limits = Limits {
     observe: Duration::from_mins(2),
     silence: DAY,
@@ -24,27 +28,28 @@ const LIMITS: Limits = Limits {
 };
 
 impl Init {
+    /// Installs Cilium with a Helm job, and waits until Cilium is running. Does nothing unless the
+    /// request names a Cilium version.
     pub(super) async fn install_cilium(
         &self,
         client: &Client,
         progress: &mut Progress<'_>,
     ) -> Result<(), InitError> {
-        let Some(version) = settings(&self.request.cluster).and_then(|it| it.version.as_deref())
+        let Some(version) =
+            settings(&self.request.cluster).and_then(|cilium| cilium.version.as_deref())
         else {
             return Ok(());
         };
-        let (mut cluster, machines, lease) = (
-            self.request.cluster.clone(),
-            &self.request.machines,
-            Fence::new(),
-        );
+        let mut cluster = self.request.cluster.clone();
+        let machines = &self.request.machines;
+        let lease = Fence::new();
         cluster.status.get_or_insert_default().machines = machines.len().try_into().ok();
         lease.extend(clock::monotonic(), DAY);
         let nodes = Nodes::new(client.clone(), &cluster.name_any(), vec![lease]);
         let job = format!("{SECRET}-init-{}", clock::now().as_millisecond());
         let first = machines
             .iter()
-            .find(|it| it.role == MachineRole::ControlPlane)
+            .find(|machine| machine.role == MachineRole::ControlPlane)
             .context("there is no control plane")?;
         let start = async |_| {
             let read = async {
@@ -54,7 +59,7 @@ impl Init {
                     .await?;
                 control_plane(&connection)
                     .await
-                    .map_err(|it| anyhow!(it.message()))
+                    .map_err(|error| anyhow!(error.message()))
             };
             match read.await {
                 Ok(control_plane) => {
@@ -86,14 +91,13 @@ impl Init {
         Ok(())
     }
 
-    /// Adds the settings of Cilium to the adopted cluster, because the machines do not show them.
+    /// Stores the requested `spec.cni` in the adopted TalosCluster. Adoption derives the spec from
+    /// the machines, whose configurations do not contain the settings of Cilium.
     pub(super) async fn store_cilium(&self, client: &Client) -> anyhow::Result<()> {
         let cluster = &self.request.cluster;
         if settings(cluster).is_some() {
-            let (clusters, name): (Api<TalosCluster>, _) = (
-                Api::namespaced(client.clone(), NAMESPACE),
-                cluster.name_any(),
-            );
+            let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), NAMESPACE);
+            let name = cluster.name_any();
             let patch = Patch::Merge(json!({"spec": {"cni": cluster.spec.cni}}));
             bounded(
                 "storing the settings of Cilium",
@@ -105,16 +109,17 @@ impl Init {
     }
 }
 
+/// Repeats a step until it is done or has failed. The step receives the time since its first call.
 async fn until_done(
     progress: &mut Progress<'_>,
     step: impl AsyncFn(Duration) -> Result<Outcome, AccessRefused>,
 ) -> Result<(), InitError> {
     let begun = clock::monotonic();
     loop {
-        match step(clock::monotonic() - begun)
+        let outcome = step(clock::monotonic() - begun)
             .await
-            .unwrap_or_else(|it| Outcome::Waiting(it.to_string()))
-        {
+            .unwrap_or_else(|refused| Outcome::Waiting(refused.to_string()));
+        match outcome {
             Outcome::Done => return Ok(()),
             Outcome::Waiting(why) => progress.wait(format!("Cilium is not ready: {why}")).await?,
             Outcome::Failed(why) => {

@@ -1,15 +1,15 @@
-//! Why `ichor init` ends before the cluster manages itself.
+//! The errors that stop `ichor init` before the cluster manages itself.
 
-/// Why the work has ended. It can always be started again.
+/// Why `ichor init` has stopped. It is always safe to run the command again.
 #[derive(Debug, thiserror::Error)]
 pub enum InitError {
-    /// A person has to act.
+    /// The user has to act. The text says how.
     #[error("{0}")]
     Ask(String),
-    /// This has not changed for too long.
+    /// A step has exceeded its time limit. The text says what the step was waiting for.
     #[error("{0}")]
     Late(String),
-    /// A request is refused, or a file or a call has failed.
+    /// The request is invalid, or a file operation or an API call has failed.
     #[error(transparent)]
     Failed(#[from] anyhow::Error),
 }

@@ -1,4 +1,5 @@
-//! The state folder: the secrets bundle, and the records of what was confirmed and sent.
+//! The state folder of `ichor init`. It holds the secrets bundle, and records which machines the
+//! user has confirmed and which calls were sent to them.
 
 use crate::actions::files::folder::StateFolder;
 use crate::runtime::clock;
@@ -11,10 +12,10 @@ use std::path::{Path, PathBuf};
 const STATE: &str = "state.json";
 const BUNDLE: &str = "secrets.yaml";
 
-/// The folder.
+/// An open and locked state folder.
 pub(super) struct Folder(StateFolder);
 
-/// The secrets of the cluster.
+/// The secrets bundle of the cluster, as text and in its two parsed forms.
 pub(super) struct Keys {
     pub text: String,
     pub bundle: SecretsBundle,
@@ -32,11 +33,13 @@ impl Folder {
         self.0.path.join(BUNDLE)
     }
 
-    /// Reads the state and the keys. New keys are created only while no machine can have any.
+    /// Reads the state and the keys. If the folder has no keys, creates them in memory, but only if
+    /// no machine has been sent a configuration yet.
     pub fn read(&self) -> Result<(State, Keys)> {
         let bundle = self.bundle();
         let shown = bundle.display();
-        let (state, stored) = (self.0.json::<State>(STATE)?, self.0.text(BUNDLE)?);
+        let state = self.0.json::<State>(STATE)?;
+        let stored = self.0.text(BUNDLE)?;
         ensure!(
             state.is_some() || stored.is_none(),
             "{shown} exists without {STATE}, so it may belong to a cluster that runs. Use another --state-dir, or \"ichor adopt\""
@@ -64,12 +67,15 @@ impl Folder {
         self.0.write(STATE, &serde_json::to_string_pretty(state)?)
     }
 
-    /// Stores the keys, unless they were read from the folder.
+    /// Writes the secrets bundle and a `.gitignore`. Existing files are never replaced.
     pub fn save_keys(&self, keys: &Keys) -> Result<()> {
-        // The folder may be in a Git repository.
+        // The `.gitignore` comes first, because the folder may be in a Git repository.
         let files = [(".gitignore", "*\n"), (BUNDLE, keys.text.as_str())];
-        let files = files.into_iter();
-        let mut missing = files.filter(|(name, _)| !self.0.path.join(name).exists());
-        missing.try_for_each(|(name, text)| self.0.write(name, text))
+        for (name, text) in files {
+            if !self.0.path.join(name).exists() {
+                self.0.write(name, text)?;
+            }
+        }
+        Ok(())
     }
 }

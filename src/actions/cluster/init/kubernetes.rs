@@ -1,4 +1,5 @@
-//! Installs Ichor in the new cluster, and hands the cluster over to it. Every request here can be repeated.
+//! Installs Ichor in the new cluster, and hands the cluster over to Ichor. Every request in this
+//! module is safe to repeat.
 
 use super::manifests::{self, NAMESPACE, RELEASE};
 use super::{Init, InitError, Progress};
@@ -15,15 +16,20 @@ use kube::api::{ApiResource, DynamicObject, ListParams, Patch, PatchParams};
 use kube::core::GroupVersionKind;
 use kube::{Api, Client, ResourceExt as _};
 
-/// Helm changes and removes only fields of its own manager without a conflict.
+/// The field manager under which the manifests are applied. It has Helm's name, so that a later
+/// Helm release can change or remove these fields without a conflict.
 const MANAGER: &str = "helm";
 const DEPLOYMENT: &str = "ichor-controller";
+/// The label selector for the Pods of the controller.
 const PODS: &str = "app.kubernetes.io/name=ichor,app.kubernetes.io/component=controller";
 
 impl Init {
+    /// Creates a kubeconfig for the new cluster, with a certificate that is valid for `life`.
     pub(super) fn kubeconfig(&self, life: SignedDuration) -> Result<ClientConfig> {
-        let (cluster, now) = (&self.request.cluster, clock::now());
-        let (ca, url) = (self.keys.bundle.kubernetes_ca(now)?, &cluster.spec.endpoint);
+        let cluster = &self.request.cluster;
+        let now = clock::now();
+        let ca = self.keys.bundle.kubernetes_ca(now)?;
+        let url = &cluster.spec.endpoint;
         let name = cluster.name_any();
         Ok(ClientConfig::kubernetes(ca, &name, url, life, now)?)
     }
@@ -34,26 +40,30 @@ impl Init {
         client: &Client,
         progress: &mut Progress<'_>,
     ) -> Result<(), InitError> {
-        let (endpoint, image) = (&self.request.cluster.spec.endpoint, &self.request.image);
-        let is_released = persist(endpoint, progress, async || has_release(client).await).await?;
+        let endpoint = &self.request.cluster.spec.endpoint;
+        let image = &self.request.image;
+        let is_released = retry(endpoint, progress, async || has_release(client).await).await?;
         progress.done(format!("Kubernetes responds at {endpoint}"));
         if is_released {
             progress.done("Helm manages Ichor, so its objects were not changed");
         } else {
             for object in manifests::objects(image).context("reading the manifests")? {
                 let api = api_of(client, &object)?;
-                persist(endpoint, progress, async || apply(&api, &object).await).await?;
+                retry(endpoint, progress, async || apply(&api, &object).await).await?;
             }
             progress.done(format!("Ichor installed with the image {image}"));
         }
-        while let Some(why) = persist(endpoint, progress, async || unready(client).await).await? {
+        while let Some(why) =
+            retry(endpoint, progress, async || why_not_ready(client).await).await?
+        {
             progress.wait(format!("Ichor is not ready: {why}")).await?;
         }
         progress.done("Ichor is running");
         Ok(())
     }
 
-    /// Adopts the cluster. The webhook may answer some seconds after its Pod is ready.
+    /// Adopts the new cluster into the Ichor that runs in it. Transient errors are retried, because
+    /// the webhook may only respond some seconds after its Pod is ready.
     pub(super) async fn hand_over(
         &self,
         client: &Client,
@@ -91,7 +101,7 @@ impl Init {
 }
 
 /// Repeats a request while the API server is starting or cannot be reached.
-async fn persist<T>(
+async fn retry<T>(
     endpoint: &str,
     progress: &mut Progress<'_>,
     request: impl AsyncFn() -> Result<T, ActionError>,
@@ -109,7 +119,8 @@ async fn persist<T>(
     }
 }
 
-/// Whether Helm has taken the installation over. The manifests would replace the values of its release.
+/// Whether a Helm release manages Ichor. The manifests must then not be applied, because they would
+/// overwrite the values of that release.
 async fn has_release(client: &Client) -> Result<bool, ActionError> {
     let secrets: Api<Secret> = Api::namespaced(client.clone(), NAMESPACE);
     let labels = ListParams::default().labels(&format!("owner=helm,name={RELEASE}"));
@@ -127,14 +138,15 @@ fn api_of(client: &Client, object: &DynamicObject) -> Result<Api<DynamicObject>>
 }
 
 async fn apply(api: &Api<DynamicObject>, object: &DynamicObject) -> Result<(), ActionError> {
-    let (name, params) = (object.name_any(), PatchParams::apply(MANAGER).force());
+    let name = object.name_any();
+    let params = PatchParams::apply(MANAGER).force();
     let patch = Patch::Apply(object);
     let applied = bounded("installing Ichor", api.patch(&name, &params, &patch));
     applied.await.map(drop)
 }
 
-/// Returns the reason why no replica is ready, if any.
-async fn unready(client: &Client) -> Result<Option<String>, ActionError> {
+/// Returns why no replica of the controller is ready, or `None` if a replica is ready.
+async fn why_not_ready(client: &Client) -> Result<Option<String>, ActionError> {
     let deployments: Api<Deployment> = Api::namespaced(client.clone(), NAMESPACE);
     let deployment = bounded("reading the Deployment", deployments.get(DEPLOYMENT)).await?;
     let status = deployment.status.unwrap_or_default();
@@ -144,24 +156,39 @@ async fn unready(client: &Client) -> Result<Option<String>, ActionError> {
     let pods: Api<Pod> = Api::namespaced(client.clone(), NAMESPACE);
     let labels = ListParams::default().labels(PODS);
     let pods = bounded("listing the Pods", pods.list(&labels)).await?;
-    // After a change of the image, the old Pods stay until a new one is ready.
+    // Report on the newest Pod. After a change of the image, the old Pods stay until a new Pod is
+    // ready.
     let newest = pods.iter().max_by_key(|pod| pod.creation_timestamp());
-    let none = || "it has no Pod yet".to_owned();
-    Ok(Some(newest.map_or_else(none, obstacle)))
+    let why = match newest {
+        Some(pod) => obstacle(pod),
+        None => "it has no Pod yet".to_owned(),
+    };
+    Ok(Some(why))
 }
 
-/// Says why a Pod is not ready.
+/// Describes why a Pod is not ready, with the reason and message of a waiting container, or else
+/// those of a condition that is not true.
 fn obstacle(pod: &Pod) -> String {
     let status = pod.status.clone().unwrap_or_default();
-    let containers = status.container_statuses.into_iter().flatten();
-    let waiting = containers.filter_map(|it| it.state?.waiting);
-    let waiting = waiting.map(|it| [it.reason, it.message]);
-    let conditions = status.conditions.into_iter().flatten();
-    let unmet = conditions.filter(|it| it.status != "True");
-    let mut causes = waiting.chain(unmet.map(|it| [it.reason, it.message]));
-    let cause = causes.find(|cause| cause.iter().any(Option::is_some));
-    let cause = cause.map(|cause| cause.into_iter().flatten().collect::<Vec<_>>().join(": "));
-    let cause = cause.unwrap_or_else(|| "starting".to_owned());
+    let waiting_containers = status
+        .container_statuses
+        .into_iter()
+        .flatten()
+        .filter_map(|container| container.state?.waiting)
+        .map(|waiting| [waiting.reason, waiting.message]);
+    let unmet_conditions = status
+        .conditions
+        .into_iter()
+        .flatten()
+        .filter(|condition| condition.status != "True")
+        .map(|condition| [condition.reason, condition.message]);
+    let first_cause = waiting_containers
+        .chain(unmet_conditions)
+        .find(|texts| texts.iter().any(Option::is_some));
+    let cause = match first_cause {
+        Some(texts) => texts.into_iter().flatten().collect::<Vec<_>>().join(": "),
+        None => "starting".to_owned(),
+    };
     format!("Pod {}: {cause}", pod.name_any())
 }
 

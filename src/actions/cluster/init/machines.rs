@@ -1,4 +1,8 @@
-//! Installs Talos and bootstraps etcd: reads all machines, lets `core` decide, and sends each call after its record is on the disk.
+//! Installs Talos on the machines of `ichor init`, and bootstraps etcd.
+//!
+//! Each round reads all machines, lets [`decide`] choose the next steps, and carries them out. A
+//! call is recorded in the state folder before it is sent, so that a later run does not send it
+//! again by accident [at-most-once].
 
 use super::{Init, InitError, Listed, Progress};
 use crate::access::{
@@ -14,33 +18,45 @@ use ichor_crds::NodeAddress;
 use ichor_talos::{Connection, Credential, Kind, MachineType, Stage, TalosError};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
-/// The connection on which a machine was read [same-connection].
+/// The connection on which a machine was read. Calls that change the machine must use this
+/// connection, because another machine may take over the address [same-connection].
 enum Link {
     Maintenance(Box<Maintenance>),
-    Configured(Connection, Option<String>),
+    Configured {
+        connection: Connection,
+        boot_id: Option<String>,
+    },
 }
 
 impl Init {
-    /// Continues until all machines run.
+    /// Configures the machines and bootstraps etcd. Returns when all machines are running.
     pub(super) async fn install_talos(
         &mut self,
         progress: &mut Progress<'_>,
     ) -> Result<(), InitError> {
-        let retry = self.state.records().filter(|_| self.request.retry);
-        let retry: Vec<_> = retry.cloned().collect();
+        // Only calls of earlier runs may be repeated, so collect them before this run sends any.
+        let retry: Vec<Sent> = if self.request.retry {
+            self.state.records().cloned().collect()
+        } else {
+            Vec::new()
+        };
         loop {
             let (steps, mut links) = self.next_steps(&retry).await?;
             if steps.is_empty() {
                 progress.done("all machines run Talos");
                 return Ok(());
             }
-            let (mut wait, mut ask) = (None, None);
+            let mut wait = None;
+            let mut ask = None;
             for step in steps {
                 match step {
                     Step::Configure(index) | Step::Bootstrap(index) => {
-                        let link = links.get_mut(index).and_then(Option::take);
-                        let link = link.context("a machine has no connection")?;
-                        wait = wait.or(self.send(index, link, progress).await?);
+                        let link = links
+                            .get_mut(index)
+                            .and_then(Option::take)
+                            .context("a machine has no connection")?;
+                        let postponed = self.send(index, link, progress).await?;
+                        wait = wait.or(postponed);
                     }
                     Step::Wait(text) => wait = wait.or(Some(text)),
                     Step::Ask(text) => ask = ask.or(Some(text)),
@@ -55,11 +71,17 @@ impl Init {
         }
     }
 
+    /// Reads all machines, and returns the next steps with the connection to each machine. A step
+    /// names its machine by the index in the list of connections.
     async fn next_steps(&self, retry: &[Sent]) -> Result<(Vec<Step>, Vec<Option<Link>>)> {
-        let looks = self.listed.iter().map(|listed| Box::pin(self.look(listed)));
-        let (mut machines, mut links) = (Vec::new(), Vec::new());
-        for look in join_all(looks).await {
-            let (member, seen, link) = look?;
+        let reads = self
+            .listed
+            .iter()
+            .map(|listed| Box::pin(self.observe(listed)));
+        let mut machines = Vec::new();
+        let mut links = Vec::new();
+        for read in join_all(reads).await {
+            let (member, seen, link) = read?;
             machines.push((member, seen));
             links.push(link);
         }
@@ -77,30 +99,40 @@ impl Init {
         crate::access::credential(&self.keys.bundle)
     }
 
-    async fn look(&self, listed: &Listed) -> Result<(&Member, Seen, Option<Link>)> {
-        let member = self.state.machines.get(&listed.uuid);
-        let member = member.context("a machine has no record")?;
+    /// Returns the record of a machine, its current state, and a connection if it has responded.
+    async fn observe(&self, listed: &Listed) -> Result<(&Member, Seen, Option<Link>)> {
+        let member = self
+            .state
+            .machines
+            .get(&listed.uuid)
+            .context("a machine has no record")?;
         let credential = self.credential()?;
         let read = match self.dialer.connect(listed.address.ip(), &credential).await {
-            Ok(connection) => configured(connection).await,
+            Ok(connection) => observe_configured(connection).await,
             Err(error) => Err(error),
         };
         let (seen, link) = match read {
             Ok(read) => read,
             Err(error) if error.kind() == Kind::Maintenance => {
-                self.maintenance(listed.address, member).await
+                self.observe_maintenance(listed.address, member).await
             }
             Err(error) => (Seen::Silent(error.summary().to_owned()), None),
         };
         Ok((member, seen, link))
     }
 
-    /// Only the confirmed certificate leads to a connection [pin-maintenance-certificate].
-    async fn maintenance(&self, address: NodeAddress, member: &Member) -> (Seen, Option<Link>) {
+    /// Reads a machine in maintenance mode. The connection succeeds only if the machine presents
+    /// the certificate whose fingerprint the user has confirmed [pin-maintenance-certificate].
+    async fn observe_maintenance(
+        &self,
+        address: NodeAddress,
+        member: &Member,
+    ) -> (Seen, Option<Link>) {
         let pin = member.machine.spec.maintenance_fingerprint.as_deref();
         match pinned(&self.dialer, address.ip(), pin.unwrap_or_default()).await {
             Ok(machine) => {
-                let (identity, disks) = (machine.identity.clone(), machine.disks.clone());
+                let identity = machine.identity.clone();
+                let disks = machine.disks.clone();
                 let link = Link::Maintenance(Box::new(machine));
                 (Seen::Maintenance { identity, disks }, Some(link))
             }
@@ -109,8 +141,9 @@ impl Init {
         }
     }
 
-    /// Sends a machine in maintenance mode its configuration, and a configured one the Bootstrap [at-most-once]. Returns the reason if the call
-    /// has to wait.
+    /// Records and then sends the next call to a machine [at-most-once]: the configuration if the
+    /// machine is in maintenance mode, and otherwise the etcd bootstrap. If the call had no effect
+    /// and can be tried again later, returns the reason.
     async fn send(
         &mut self,
         index: usize,
@@ -127,8 +160,10 @@ impl Init {
         let mut recorded = self.state.clone();
         let (what, answer) = match link {
             Link::Maintenance(machine) => {
-                let member = recorded.machines.get_mut(&listed.uuid);
-                let member = member.context("a machine has no record")?;
+                let member = recorded
+                    .machines
+                    .get_mut(&listed.uuid)
+                    .context("a machine has no record")?;
                 member.configuration = Some(record(machine.boot_id.clone()));
                 self.folder.save(&recorded)?;
                 (
@@ -136,8 +171,11 @@ impl Init {
                     machine.apply(&listed.rendered).await.answer,
                 )
             }
-            Link::Configured(connection, boot) => {
-                recorded.bootstrap = Some(record(boot));
+            Link::Configured {
+                connection,
+                boot_id,
+            } => {
+                recorded.bootstrap = Some(record(boot_id));
                 self.folder.save(&recorded)?;
                 let sent = connection.bootstrap().await;
                 ("etcd bootstrap", answer(sent, "the Bootstrap"))
@@ -149,7 +187,8 @@ impl Init {
             progress.done(format!("{what} sent to {address}"));
             return Ok(None);
         };
-        // The call had no effect, so its record is removed [keep-uncertain-records].
+        // The call certainly had no effect, so save the previous state, which lacks the call's
+        // record [keep-uncertain-records].
         self.folder.save(&self.state)?;
         let text = format!("{address} did not accept its {what}: {why}");
         match cause {
@@ -163,7 +202,8 @@ impl Init {
     }
 }
 
-async fn configured(connection: Connection) -> Result<(Seen, Option<Link>), TalosError> {
+/// Reads the identity, the boot stage and the etcd state of a machine that has a configuration.
+async fn observe_configured(connection: Connection) -> Result<(Seen, Option<Link>), TalosError> {
     let (identity, boot, stage, kind) = tokio::try_join!(
         connection.identity(),
         connection.boot_id(),
@@ -183,6 +223,9 @@ async fn configured(connection: Connection) -> Result<(Seen, Option<Link>), Talo
         installation_error: Box::pin(installation_error(&connection)).await?,
         etcd,
     };
-    let link = Link::Configured(connection, boot);
+    let link = Link::Configured {
+        connection,
+        boot_id: boot,
+    };
     Ok((Seen::Configured(seen), Some(link)))
 }

@@ -1,4 +1,7 @@
-//! The objects of `manifests/base`, which the program contains, in the form in which Helm takes them over.
+//! The manifests with which `ichor init` installs Ichor.
+//!
+//! The objects of `manifests/base` are embedded in the program. They get the labels and annotations
+//! that let a Helm release take them over later.
 
 use kube::api::DynamicObject;
 use serde_json::{Value, json};
@@ -8,6 +11,7 @@ pub const NAMESPACE: &str = "ichor-system";
 /// The name of the Helm release that may take the objects over.
 pub const RELEASE: &str = "ichor";
 
+/// Expands to an array with the contents of the named YAML files in a folder of the repository.
 macro_rules! embedded {
     ($folder:literal: $($name:literal),+) => {
         [$(include_str!(concat!("../../../../", $folder, "/", $name, ".yaml"))),+]
@@ -26,13 +30,13 @@ const FILES: [&[&str]; 5] = [
     &embedded!("manifests/base": "networkpolicy", "service", "deployment"),
 ];
 
-/// Returns the objects of an installation with this image.
+/// Returns the objects that install Ichor, with `image` as the image of the controller.
 pub fn objects(image: &str) -> Result<Vec<DynamicObject>, serde_json::Error> {
     let mut objects = Vec::new();
     for file in FILES.concat() {
         let documents: Result<Vec<Value>, _> = serde_saphyr::from_multiple(file);
         for mut object in documents.map_err(serde::de::Error::custom)? {
-            mark(&mut object);
+            add_metadata(&mut object);
             if let Some(field) = object.pointer_mut("/spec/template/spec/containers/0/image") {
                 *field = json!(image);
             }
@@ -42,8 +46,10 @@ pub fn objects(image: &str) -> Result<Vec<DynamicObject>, serde_json::Error> {
     Ok(objects)
 }
 
-/// Adds the label of the kustomization, and the marks with which Helm accepts an object as its own. The chart has no namespace.
-fn mark(object: &mut Value) {
+/// Adds the label that the kustomization would add, and the label and annotations that Helm
+/// requires to take over an existing object. The Namespace is not marked for Helm, because the
+/// chart does not contain it.
+fn add_metadata(object: &mut Value) {
     let is_in_chart = object["kind"] != "Namespace";
     let metadata = &mut object["metadata"];
     metadata["labels"]["app.kubernetes.io/name"] = json!("ichor");
@@ -80,8 +86,10 @@ mod tests {
     fn the_program_contains_the_files_of_the_base() {
         let base = resources(&Path::new(env!("CARGO_MANIFEST_DIR")).join("manifests/base"));
         let embedded: BTreeSet<_> = FILES.concat().into_iter().map(str::to_owned).collect();
-        let different = base.symmetric_difference(&embedded);
-        let different: Vec<_> = different.map(|file| file.lines().next()).collect();
+        let different: Vec<_> = base
+            .symmetric_difference(&embedded)
+            .map(|file| file.lines().next())
+            .collect();
         assert!(different.is_empty(), "correct FILES: {different:?}");
     }
 
@@ -90,7 +98,7 @@ mod tests {
         let objects = objects("registry.internal/ichor:v9").expect("objects");
         let mut pods = objects
             .iter()
-            .map(|it| &it.data["spec"]["template"]["spec"]);
+            .map(|object| &object.data["spec"]["template"]["spec"]);
         let pod = pods.find(|pod| pod.is_object()).expect("a Deployment");
         assert_eq!(pod["containers"][0]["image"], "registry.internal/ichor:v9");
         let taint = "node-role.kubernetes.io/control-plane";

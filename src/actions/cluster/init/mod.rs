@@ -1,7 +1,9 @@
-//! Creates a cluster that runs Ichor and manages itself, from machines in maintenance mode and without a controller.
+//! Creates a self-managing cluster from machines in maintenance mode, without an existing
+//! controller.
 //!
-//! [`Init::open`] checks the request and reads the state folder. [`Init::plan`] reads the machines, and a person confirms them. [`Init::run`]
-//! stores the keys, installs Talos, installs Ichor, and adopts the cluster. A run that was killed continues from the folder.
+//! [`Init::open`] checks the request and reads the state folder. [`Init::plan`] reads the machines,
+//! which the user then confirms. [`Init::run`] stores the keys, installs Talos, installs Ichor, and
+//! adopts the cluster. If a run is interrupted, the next run continues from the state folder.
 
 mod cilium;
 mod error;
@@ -41,21 +43,23 @@ use std::time::Duration;
 /// Validity of the user's talosconfig and kubeconfig, as with talosctl.
 const YEAR: SignedDuration = SignedDuration::from_hours(365 * 24);
 
-/// The cluster to create. There is no `Debug`, because patches may contain passwords.
+/// The cluster to create. The type does not implement `Debug`, because patches may contain
+/// passwords.
 pub struct Request {
-    /// Its name and settings. The object is only rendered: adoption stores another one.
+    /// The name and settings of the cluster. This object is only used to render the configurations.
+    /// The TalosCluster that is stored later comes from the adoption.
     pub cluster: TalosCluster,
-    /// Its machines. The first control plane bootstraps etcd.
+    /// The machines of the cluster. The first control plane bootstraps etcd.
     pub machines: Vec<MachineRequest>,
-    /// Patches of their configurations.
+    /// The patches for the machine configurations.
     pub patches: Vec<TalosConfigPatch>,
-    /// The image of Ichor.
+    /// The container image of Ichor's controller.
     pub image: String,
     /// The state folder.
     pub folder: PathBuf,
-    /// The file that gets a context for Kubernetes, instead of the default one.
+    /// The kubeconfig to which the cluster's context is added. `None` means the default file.
     pub kubeconfig: Option<PathBuf>,
-    /// The file that gets a context for Talos, instead of the default one.
+    /// The talosconfig to which the cluster's context is added. `None` means the default file.
     pub talosconfig: Option<PathBuf>,
     /// Whether calls of earlier runs are repeated if they had no effect [at-most-once].
     pub retry: bool,
@@ -68,17 +72,17 @@ pub struct Request {
 /// A machine of the cluster.
 #[derive(Clone, Debug)]
 pub struct MachineRequest {
-    /// Its address, which it keeps.
+    /// The address of the machine. It must stay the same after the installation.
     pub address: NodeAddress,
-    /// Its role.
+    /// Whether the machine becomes a control plane or a worker.
     pub role: MachineRole,
-    /// Its host name.
+    /// The host name to give the machine.
     pub hostname: Option<String>,
     /// The disk to install Talos on: its serial number, WWID or path.
     pub disk: Option<String>,
 }
 
-/// The work on one state folder.
+/// One run of `ichor init`, which holds the lock on its state folder.
 pub struct Init {
     request: Request,
     folder: Folder,
@@ -88,8 +92,9 @@ pub struct Init {
     listed: Vec<Listed>,
 }
 
-/// A machine of the request, with its record's key and its configuration.
+/// A machine of the request, with its rendered configuration.
 struct Listed {
+    /// The UUID of the machine, which is also the key of its record in the state.
     uuid: String,
     address: NodeAddress,
     rendered: Rendered,
@@ -116,7 +121,7 @@ impl Init {
         })
     }
 
-    /// Whether an earlier run has done everything.
+    /// Whether an earlier run has completed the cluster.
     pub fn is_finished(&self) -> bool {
         self.state.finished
     }
@@ -126,13 +131,15 @@ impl Init {
         self.folder.bundle()
     }
 
-    /// Does the work, after a person has confirmed every [`Candidate`] of the plan. Returns the context for kubectl.
+    /// Creates the cluster, and returns the context that was added to the kubeconfig. Call this
+    /// only after the user has confirmed every [`Candidate`] of the plan.
     pub async fn run(&mut self, report: &mut dyn FnMut(Event)) -> Result<Merged, InitError> {
         let mut progress = Progress::new(report, self.request.timeout);
         self.folder.save(&self.state)?;
         self.folder.save_keys(&self.keys)?;
         progress.done(format!("keys saved in {}", self.bundle().display()));
-        // With them, a person can look at a cluster that does not start.
+        // Save the contexts before the installation, so that the user can debug a cluster that does
+        // not start.
         let (talos, kubernetes) = self.merge_contexts()?;
         for Merged { path, context, .. } in [&talos, &kubernetes] {
             progress.done(format!("context {context} saved in {}", path.display()));
@@ -151,12 +158,19 @@ impl Init {
         Ok(kubernetes)
     }
 
+    /// Adds a context for the cluster to the talosconfig and to the kubeconfig. Returns both
+    /// contexts in that order.
     fn merge_contexts(&self) -> Result<(Merged, Merged)> {
-        let (request, now) = (&self.request, clock::now());
-        let machines = request.machines.iter();
-        let control_planes = machines.filter(|it| it.role == MachineRole::ControlPlane);
-        let endpoints = control_planes.map(|it| it.address.to_string()).collect();
-        let (ca, name) = (self.keys.bundle.os_ca(now)?, request.cluster.name_any());
+        let request = &self.request;
+        let now = clock::now();
+        let endpoints = request
+            .machines
+            .iter()
+            .filter(|machine| machine.role == MachineRole::ControlPlane)
+            .map(|machine| machine.address.to_string())
+            .collect();
+        let ca = self.keys.bundle.os_ca(now)?;
+        let name = request.cluster.name_any();
         let talos = ClientConfig::talos(ca, &name, endpoints, TalosRole::Admin, YEAR, now)?;
         let kubernetes = self.kubeconfig(YEAR)?;
         Ok((
@@ -167,64 +181,72 @@ impl Init {
 }
 
 impl Request {
-    /// Returns all errors that need no machine. Admission would find them only after the machines were installed [report-all-errors].
+    /// Returns all errors that can be found without reading a machine [report-all-errors].
+    /// Admission would find these errors only after the machines were installed.
     fn errors(&self) -> Vec<String> {
-        let addresses: Vec<_> = self.machines.iter().map(|it| it.address).collect();
+        let addresses: Vec<_> = self
+            .machines
+            .iter()
+            .map(|machine| machine.address)
+            .collect();
         let settings = ichor_webhook::Settings {
             allow_local_addresses: self.allow_local_addresses,
             ..ichor_webhook::Settings::new(NAMESPACE)
         };
         let mut errors = ichor_webhook::check_new_cluster(&self.cluster, &addresses, &settings);
-        let (cluster, spec) = (self.cluster.name_any(), &self.cluster.spec);
-        let hostnames = self.machines.iter().filter_map(|it| it.hostname.as_deref());
+        let cluster = self.cluster.name_any();
+        let spec = &self.cluster.spec;
+        let hostnames = self
+            .machines
+            .iter()
+            .filter_map(|machine| machine.hostname.as_deref());
         let domain = spec
             .network
             .as_ref()
-            .and_then(|it| it.dns_domain.as_deref());
-        let sans = spec
+            .and_then(|network| network.dns_domain.as_deref());
+        let dns_sans = spec
             .cert_sans
             .iter()
-            .filter(|it| it.parse::<std::net::IpAddr>().is_err());
-        let sans = sans.map(|it| it.trim_start_matches("*."));
-        let names = hostnames.clone().chain(domain).chain(sans);
-        let is_name = |name: &str| is_object_name(name) && name.split('.').all(|it| it.len() < 64);
-        errors.extend(names.filter(|name| !is_name(name)).map(|name| {
+            .filter(|san| san.parse::<std::net::IpAddr>().is_err())
+            .map(|san| san.trim_start_matches("*."));
+        let names = hostnames.clone().chain(domain).chain(dns_sans);
+        errors.extend(names.filter(|name| !is_dns_name(name)).map(|name| {
             format!("{name:?} is not a name of lower-case letters, digits, dashes and dots")
         }));
         if cluster.len() > 63 {
             errors.push("the name of a cluster may have at most 63 characters".to_owned());
         }
-        if Minor::of(&spec.kubernetes_version).is_some_and(|it| it < OLDEST_KUBERNETES) {
+        if Minor::of(&spec.kubernetes_version).is_some_and(|minor| minor < OLDEST_KUBERNETES) {
             errors.push(format!("Ichor runs only on Kubernetes {OLDEST_KUBERNETES} or later; change --kubernetes-version"));
         }
         if !spec.endpoint.starts_with("https://") {
             errors.push("the endpoint must be a URL such as https://10.5.0.10:6443".to_owned());
         }
         let twice = [
-            repeated(addresses.iter()).map(|it| format!("address {it}")),
-            repeated(hostnames.filter_map(node_name)).map(|it| format!("host name {it}")),
+            repeated(addresses.iter()).map(|address| format!("address {address}")),
+            repeated(hostnames.filter_map(node_name)).map(|name| format!("host name {name}")),
             repeated(self.patches.iter().map(TalosConfigPatch::name_any))
-                .map(|it| format!("TalosConfigPatch {it}")),
+                .map(|name| format!("TalosConfigPatch {name}")),
         ];
-        errors.extend(
-            twice
-                .iter()
-                .flatten()
-                .map(|it| format!("{it} is given twice")),
-        );
-        let secret = self
-            .patches
-            .iter()
-            .filter(|it| it.spec.secret_ref.is_some());
-        errors.extend(secret.map(|patch| {
-            let name = patch.name_any();
-            format!("TalosConfigPatch {name} refers to a Secret, but there is no cluster yet; give its text in a file")
-        }));
+        for duplicate in twice.iter().flatten() {
+            errors.push(format!("{duplicate} is given twice"));
+        }
+        for patch in &self.patches {
+            if patch.spec.secret_ref.is_some() {
+                let name = patch.name_any();
+                errors.push(format!("TalosConfigPatch {name} refers to a Secret, but there is no cluster yet; give its text in a file"));
+            }
+        }
         errors
     }
 }
 
-fn repeated<T: Clone + Eq + Hash>(mut all: impl Iterator<Item = T>) -> Option<T> {
+fn is_dns_name(name: &str) -> bool {
+    is_object_name(name) && name.split('.').all(|label| label.len() < 64)
+}
+
+/// Returns the first value that occurs a second time.
+fn repeated<T: Clone + Eq + Hash>(mut values: impl Iterator<Item = T>) -> Option<T> {
     let mut seen = HashSet::new();
-    all.find(|item| !seen.insert(item.clone()))
+    values.find(|value| !seen.insert(value.clone()))
 }

@@ -1,4 +1,5 @@
-//! Reads the machines, and renders their configurations. Nothing is sent or stored.
+//! Plans `ichor init`: reads the machines and renders their configurations, without sending or
+//! storing anything.
 
 use super::{Init, Listed, MachineRequest};
 use crate::access::{Maintenance, Probe, machine_identity, probe};
@@ -6,6 +7,7 @@ use crate::actions::config::replace_patches;
 use crate::actions::machine::approval::{Approval, ApprovalRequest, Installation};
 use anyhow::{Context as _, Result, anyhow, bail, ensure};
 use futures::future::join_all;
+use ichor_core::MachineExt as _;
 use ichor_core::common::version::{Minor, too_old};
 use ichor_core::config::configuration::{self, Objects, Rendered};
 use ichor_core::config::fleet::Fleet;
@@ -23,30 +25,36 @@ const PROBES: u32 = 4;
 /// A machine whose fingerprint and disk a person has to confirm [compare-at-the-console].
 #[derive(Debug)]
 pub struct Candidate {
-    /// Its address.
+    /// The address at which the machine responded.
     pub address: NodeAddress,
     /// The machine with its hardware.
     pub machine: TalosMachine,
-    /// Its settings, fingerprint and disk.
+    /// The planned spec of the machine, with the fingerprint and the disk to confirm.
     pub approval: Approval,
-    /// The effect on its disks.
+    /// What the installation does to the disks of the machine.
     pub installation: Installation,
 }
 
 impl Init {
-    /// Reads the machines, and returns those that no earlier run has confirmed. Fails if any of them cannot be installed.
+    /// Reads the machines and renders their configurations. Returns the machines that the user has
+    /// not confirmed in an earlier run. Fails if any machine cannot be installed.
     pub async fn plan(&mut self) -> Result<Vec<Candidate>> {
         let requests = self.request.machines.clone();
-        let probes = requests.iter();
-        let probes = join_all(probes.map(|it| patiently(&self.dialer, it.address))).await;
-        let (mut candidates, mut planned) = (Vec::new(), Vec::<Objects>::new());
+        let probes = join_all(
+            requests
+                .iter()
+                .map(|request| patiently(&self.dialer, request.address)),
+        )
+        .await;
+        let mut candidates = Vec::new();
+        let mut planned: Vec<Objects> = Vec::new();
         for (request, probe) in requests.iter().zip(probes) {
             let address = request.address;
             let found = self.member(request, probe).await;
             let (member, approval) = found.with_context(|| format!("machine {address}"))?;
             let uuid = member.machine.name_any();
             ensure!(
-                planned.iter().all(|it| it.machine.name_any() != uuid),
+                planned.iter().all(|other| other.machine.name_any() != uuid),
                 "machine {address} has the UUID {uuid}, like another one in the list. List each machine once, and give each its own UUID"
             );
             let objects = self.objects(&member.machine);
@@ -61,9 +69,18 @@ impl Init {
             planned.push(objects);
             self.state.machines.insert(uuid, member);
         }
-        // Adoption keeps only what the machines run, so such a patch would be lost.
-        let used: Vec<_> = planned.iter().flat_map(|it| &it.patches).collect();
-        if let Some(unused) = self.request.patches.iter().find(|it| !used.contains(it)) {
+        // Reject a patch that applies to no machine. It would be lost, because the adoption stores
+        // only what the machines run.
+        let used: Vec<_> = planned
+            .iter()
+            .flat_map(|objects| &objects.patches)
+            .collect();
+        if let Some(unused) = self
+            .request
+            .patches
+            .iter()
+            .find(|patch| !used.contains(patch))
+        {
             let name = unused.name_any();
             bail!("TalosConfigPatch {name} applies to none of the machines; correct or remove it");
         }
@@ -75,7 +92,8 @@ impl Init {
         Ok(candidates)
     }
 
-    /// Returns the record for a machine, with its approval if that is new.
+    /// Returns the record for a machine. If the user still has to confirm the machine, also returns
+    /// the approval to show.
     async fn member(
         &self,
         request: &MachineRequest,
@@ -83,7 +101,7 @@ impl Init {
     ) -> Result<(Member, Option<Approval>)> {
         let known = match probe {
             Probe::Maintenance(seen) => return self.in_maintenance(request, &seen),
-            Probe::Configured => self.configured(request.address).await.context(
+            Probe::Configured => self.find_configured(request.address).await.context(
                 "it already has a configuration that is not from this state folder. To manage its cluster, use \"ichor adopt\"; to use the machine, wipe it",
             )?,
             Probe::Silence | Probe::Unclear | Probe::Other => self.sent_to(request.address).context(
@@ -93,8 +111,9 @@ impl Init {
         Ok((relisted(known, request), None))
     }
 
-    /// Finds the record of a configured machine. DHCP may have given it another address.
-    async fn configured(&self, address: NodeAddress) -> Option<&Member> {
+    /// Finds the record of a configured machine by its identity, because DHCP may have given the
+    /// machine another address. Falls back to the address if the identity cannot be read.
+    async fn find_configured(&self, address: NodeAddress) -> Option<&Member> {
         let read = async {
             let credential = self.credential().ok()?;
             let connection = self.dialer.connect(address.ip(), &credential).await;
@@ -103,16 +122,22 @@ impl Init {
         let Some(identity) = read.await else {
             return self.sent_to(address);
         };
-        let (identity, mut all) = (machine_identity(&identity), self.state.machines.values());
-        all.find(|member| is_same(&member.machine, &identity))
+        let identity = machine_identity(&identity);
+        self.state
+            .machines
+            .values()
+            .find(|member| is_same(&member.machine, &identity))
     }
 
-    /// Finds the machine that got a configuration at an address.
+    /// Finds the record of the machine to which an earlier run has sent a configuration at this
+    /// address.
     fn sent_to(&self, address: NodeAddress) -> Option<&Member> {
-        let mut all = self.state.machines.values();
-        all.find(|member| member.configuration.is_some() && member.address() == address.to_string())
+        self.state.machines.values().find(|member| {
+            member.configuration.is_some() && member.address() == address.to_string()
+        })
     }
 
+    /// Implements [`Self::member`] for a machine in maintenance mode.
     fn in_maintenance(
         &self,
         request: &MachineRequest,
@@ -122,12 +147,20 @@ impl Init {
             !self.state.finished,
             "it is in maintenance mode, but the cluster of this state folder is complete. To add the machine, use \"ichor machine add\"; to create another cluster, use another --state-dir"
         );
-        let mut all = self.state.machines.values();
-        let known = all.find(|member| is_same(&member.machine, &seen.identity));
+        let known = self
+            .state
+            .machines
+            .values()
+            .find(|member| is_same(&member.machine, &seen.identity));
         let sent = known.and_then(|member| member.configuration.clone());
         let pin = known.and_then(|member| member.machine.spec.maintenance_fingerprint.as_ref());
-        // It may be installing Talos, so that its disk is no longer empty.
-        if let Some(known) = known.filter(|_| sent.is_some() && pin == Some(&seen.fingerprint)) {
+        // A machine that was sent its configuration and still has the confirmed certificate may be
+        // installing Talos right now. Keep its record instead of planning again, because its disk
+        // may no longer be empty.
+        if let Some(known) = known
+            && sent.is_some()
+            && pin == Some(&seen.fingerprint)
+        {
             return Ok((relisted(known, request), None));
         }
         self.check_versions(&seen.talos_version)?;
@@ -146,7 +179,8 @@ impl Init {
         }
         machine.spec = approval.spec.clone();
         let is_new = known.is_none_or(|member| member.machine.spec != machine.spec);
-        // After a new boot, the machine can get a configuration again.
+        // Keep the record of a sent configuration only during the same boot. A machine that has
+        // rebooted into maintenance mode may be sent a configuration again.
         let configuration = sent.filter(|sent| sent.boot.is_some() && sent.boot == seen.boot_id);
         let member = Member {
             machine,
@@ -155,6 +189,8 @@ impl Init {
         Ok((member, is_new.then_some(approval)))
     }
 
+    /// Fails if the booted Talos is older than the cluster's contract, or does not support the
+    /// cluster's Kubernetes version.
     fn check_versions(&self, booted: &str) -> Result<()> {
         let spec = &self.request.cluster.spec;
         if let Some((release, contract)) = too_old(booted, spec) {
@@ -170,6 +206,7 @@ impl Init {
         }
     }
 
+    /// Returns the objects from which the configuration of a machine is rendered.
     fn objects(&self, machine: &TalosMachine) -> Objects {
         let mut objects = Objects {
             machine: machine.clone(),
@@ -181,10 +218,11 @@ impl Init {
         objects
     }
 
-    /// Renders the configuration of a machine, with the checks of the controller [check-the-render].
+    /// Renders the first configuration of a machine, and checks it as the controller would
+    /// [check-the-render].
     fn render(&self, address: NodeAddress, objects: &Objects, all: &[Objects]) -> Result<Listed> {
         let (rendered, claims) = objects.first(&self.keys.secrets)?;
-        let machines = all.iter().map(|it| &it.machine);
+        let machines = all.iter().map(|planned| &planned.machine);
         let fleet = Fleet::new(&objects.cluster, machines, &self.request.patches, []);
         fleet.check_first(&objects.machine, &claims)?;
         check_installer(&objects.machine, &rendered)?;
@@ -206,7 +244,8 @@ impl Init {
     }
 }
 
-/// Probes an address several times. A probe is made for scans, and gives up quickly.
+/// Probes an address until the result is clear, at most `PROBES` times. A single probe gives up
+/// quickly, because it is designed for network scans.
 pub async fn patiently(dialer: &ichor_talos::Dialer, address: NodeAddress) -> Probe {
     for _ in 1..PROBES {
         let found = Box::pin(probe(dialer, address.ip())).await;
@@ -217,7 +256,7 @@ pub async fn patiently(dialer: &ichor_talos::Dialer, address: NodeAddress) -> Pr
     Box::pin(probe(dialer, address.ip())).await
 }
 
-/// Returns the TalosMachine that discovery would create.
+/// Returns the TalosMachine that discovery would create for a machine in maintenance mode.
 pub fn sighted(cluster: &str, address: NodeAddress, seen: &Maintenance) -> Result<TalosMachine> {
     let place = Place {
         cluster,
@@ -230,7 +269,7 @@ pub fn sighted(cluster: &str, address: NodeAddress, seen: &Maintenance) -> Resul
         identity: seen.identity.clone(),
         hardware: seen.hardware.clone(),
         fingerprint: seen.fingerprint.clone(),
-        talos_version: Some(seen.talos_version.clone()).filter(|it| !it.is_empty()),
+        talos_version: Some(seen.talos_version.clone()).filter(|version| !version.is_empty()),
     };
     match discovery::decide(place, &sighting, &[], &Incumbent::Nothing, 0) {
         Decision::Register(machine) | Decision::Update(machine) => Ok(*machine),
@@ -239,17 +278,19 @@ pub fn sighted(cluster: &str, address: NodeAddress, seen: &Maintenance) -> Resul
     }
 }
 
-/// Refuses a first configuration whose installer does not fit what a sighted machine has booted [keep-what-runs].
+/// Fails if the installer image in a machine's first configuration does not fit the image that the
+/// machine has booted [keep-what-runs].
 pub(crate) fn check_installer(machine: &TalosMachine, rendered: &Rendered) -> Result<()> {
     let config = Config::parse(rendered.text())?;
-    let hardware = machine.status.as_ref().and_then(|it| it.hardware.as_ref());
-    match configuration::install_image(&config).zip(hardware) {
+    match configuration::install_image(&config).zip(machine.hardware()) {
         Some((image, hardware)) => check_first(image, hardware).map_err(anyhow::Error::msg),
         None => Ok(()),
     }
 }
 
-/// Returns the record of a machine that has a configuration, as it is listed now. If its role or name differ, so does its render.
+/// Updates the record of an already configured machine with the address, role and host name of the
+/// request. A changed role or host name changes the rendered configuration, which [`Init::render`]
+/// then rejects.
 fn relisted(known: &Member, request: &MachineRequest) -> Member {
     let mut member = known.clone();
     let spec = &mut member.machine.spec;

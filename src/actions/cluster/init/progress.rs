@@ -1,4 +1,4 @@
-//! Reports progress, and limits the time without any [every-wait-ends].
+//! Reports the progress of a long command, and fails a step that takes too long [every-wait-ends].
 
 use super::InitError;
 use crate::runtime::clock;
@@ -12,15 +12,17 @@ const POLL: Duration = Duration::from_secs(1);
 pub enum Event {
     /// A step is done.
     Done(String),
-    /// The work waits for this.
+    /// The current step is waiting. The text says for what.
     Waiting(String),
 }
 
-/// Passes events on, each wait only once per step.
+/// Sends events to a callback, and enforces the time limit of each step.
 pub(in crate::actions) struct Progress<'a> {
     report: &'a mut dyn FnMut(Event),
     timeout: Duration,
+    /// When the current step began.
     since: Instant,
+    /// The waits that were reported during the current step. Each is reported only once.
     reported: Vec<String>,
 }
 
@@ -34,14 +36,15 @@ impl<'a> Progress<'a> {
         }
     }
 
-    /// Reports a step. The time limit begins again.
+    /// Reports a completed step, and restarts the time limit for the next step.
     pub fn done(&mut self, text: impl Into<String>) {
         self.since = clock::monotonic();
         self.reported.clear();
         (self.report)(Event::Done(text.into()));
     }
 
-    /// Waits before the next attempt. Fails if the last step was too long ago.
+    /// Reports what the current step is waiting for, and sleeps until the next attempt. Fails if
+    /// the step has exceeded its time limit.
     pub async fn wait(&mut self, text: String) -> Result<(), InitError> {
         if clock::monotonic().duration_since(self.since) >= self.timeout {
             return Err(InitError::Late(text));
