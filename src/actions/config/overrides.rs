@@ -6,30 +6,36 @@ use ichor_crds::TalosConfigPatch;
 use ichor_machineconfig::Secrets;
 use kube::ResourceExt as _;
 
-/// Returns a warning for each patch of a machine that overrides settings of one of `patches`.
+/// Returns a warning for each patch of a machine that overrides a setting of one of `patches`.
+///
+/// A setting counts as overridden if applying its patch once more would change the configuration.
 pub fn overrides(objects: &Objects, patches: &[TalosConfigPatch]) -> Vec<String> {
     let mut ordered = objects.clone();
-    let all = &mut ordered.patches;
-    all.sort_by_cached_key(|it| (it.spec.priority, it.name_any()));
+    ordered
+        .patches
+        .sort_by_cached_key(|patch| (patch.spec.priority, patch.name_any()));
     let is_given = |patch: &TalosConfigPatch| {
-        let mut given = patches.iter();
-        given.any(|it| it.metadata.name == patch.metadata.name)
+        patches
+            .iter()
+            .any(|given| given.metadata.name == patch.metadata.name)
     };
     let count = ordered.patches.len();
     let mut warnings = Vec::new();
-    for (at, patch) in ordered.patches.iter().enumerate() {
-        if !is_given(patch) || at + 1 == count {
+    for (index, patch) in ordered.patches.iter().enumerate() {
+        if !is_given(patch) || index + 1 == count {
             continue;
         }
-        let mut lost = missing(&ordered, count, patch);
-        // A patch may change a configuration each time that it is applied.
-        let own = missing(&ordered, at + 1, patch);
-        lost.retain(|path| !own.contains(path));
-        for (at, later) in ordered.patches.iter().enumerate().skip(at + 1) {
+        let mut lost = changed_by_reapplying(&ordered, count, patch);
+        // Ignore the settings that the patch changes each time it is applied, even directly after
+        // itself. No later patch is to blame for those.
+        let always_changed = changed_by_reapplying(&ordered, index + 1, patch);
+        lost.retain(|path| !always_changed.contains(path));
+        // Blame each lost setting on the first later patch after which it is gone.
+        for (later_index, later) in ordered.patches.iter().enumerate().skip(index + 1) {
             if lost.is_empty() {
                 break;
             }
-            let gone = missing(&ordered, at + 1, patch);
+            let gone = changed_by_reapplying(&ordered, later_index + 1, patch);
             let paths: Vec<_> = lost.extract_if(.., |path| gone.contains(path)).collect();
             if !paths.is_empty() {
                 warnings.push(format!(
@@ -45,9 +51,9 @@ pub fn overrides(objects: &Objects, patches: &[TalosConfigPatch]) -> Vec<String>
     warnings
 }
 
-/// Returns the settings that `patch` would change if it was applied again after the first `count` patches. A patch that cannot be rendered
-/// has its own error.
-fn missing(objects: &Objects, count: usize, patch: &TalosConfigPatch) -> Vec<String> {
+/// Returns the paths of the settings that `patch` would change if it were applied again after the
+/// first `count` patches. Returns no paths if rendering fails, which is reported elsewhere.
+fn changed_by_reapplying(objects: &Objects, count: usize, patch: &TalosConfigPatch) -> Vec<String> {
     let secrets = Secrets::placeholders("unknown");
     let mut objects = objects.clone();
     objects.patches.truncate(count);
@@ -58,8 +64,12 @@ fn missing(objects: &Objects, count: usize, patch: &TalosConfigPatch) -> Vec<Str
     let (Ok(once), Ok(twice)) = (once, objects.render(None, &secrets)) else {
         return Vec::new();
     };
-    let found = objects.concealed().diff(&once, &twice).into_iter();
-    // Talos appends the items of most lists again.
-    let found = found.filter(|it| it.current.is_some() || !it.path.contains('['));
-    found.map(|it| it.path).collect()
+    objects
+        .concealed()
+        .diff(&once, &twice)
+        .into_iter()
+        // Ignore new list items, because Talos appends to most lists each time a patch is applied.
+        .filter(|difference| difference.current.is_some() || !difference.path.contains('['))
+        .map(|difference| difference.path)
+        .collect()
 }

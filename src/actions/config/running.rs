@@ -1,13 +1,15 @@
-//! Reads what several machines of a cluster run, and makes sure that they have the keys of a secrets bundle [a-way-out].
+//! Reads the configurations that the machines of a cluster run, and checks that their keys match a
+//! secrets bundle [a-way-out].
 
 use super::error::ConfigError;
 use super::node::read_current;
 use super::objects::add_first_versions;
 use super::preview::ClusterObjects;
 use futures::{StreamExt as _, stream};
+use ichor_core::MachineExt as _;
 use ichor_core::common::version::is_older;
 use ichor_core::config::configuration::Objects;
-use ichor_crds::{MachineRole, TalosMachine};
+use ichor_crds::TalosMachine;
 use ichor_machineconfig::{Config, Keys, Secrets, kubernetes_version, without_variant};
 use ichor_talos::{Credential, Dialer};
 use kube::ResourceExt as _;
@@ -15,7 +17,7 @@ use kube::ResourceExt as _;
 /// Maximum number of machines that are read at once.
 const AT_ONCE: usize = 32;
 
-/// A machine does not have the keys of the bundle. The text contains none.
+/// A machine has keys that differ from the secrets bundle. The message contains no key.
 #[derive(Debug, thiserror::Error)]
 #[error(
     "machine {machine} has other keys than the secrets bundle ({what}), so nothing was written"
@@ -25,11 +27,13 @@ pub struct OtherKeys {
     what: String,
 }
 
-/// The configurations that machines run, or why they were not read. There is no `Debug`.
+/// The configuration that each machine runs, or why it could not be read. The type does not
+/// implement `Debug`, because configurations contain keys.
 pub struct Answers(Vec<(TalosMachine, Result<Config, ConfigError>)>);
 
 impl Answers {
-    /// Reads the machines. A file from the bundle would lock out one that has other keys.
+    /// Reads the configurations of the machines. Fails if a machine has other keys than `secrets`,
+    /// because a configuration generated from that bundle would lock the machine out.
     pub async fn read(
         machines: &[&TalosMachine],
         credential: &Credential,
@@ -58,36 +62,43 @@ impl Answers {
         Ok(Self(answers))
     }
 
-    /// Returns what a machine runs, or why that is not known.
+    /// Returns the configuration that a machine runs, or why it is not known.
     pub fn of(&self, machine: &TalosMachine) -> Result<&Config, String> {
         let found = self
             .0
             .iter()
-            .find(|(it, _)| it.name_any() == machine.name_any());
+            .find(|(asked, _)| asked.name_any() == machine.name_any());
         let (_, answer) = found.ok_or("it was not asked")?;
         answer.as_ref().map_err(ToString::to_string)
     }
 
-    /// Returns the machines that have answered, with their configurations.
+    /// Returns the machines that have responded, with their configurations.
     pub fn all(&self) -> impl Iterator<Item = (&TalosMachine, &Config)> {
         self.0
             .iter()
             .filter_map(|(machine, answer)| Some((machine, answer.as_ref().ok()?)))
     }
 
-    /// Returns the objects of a machine. Unless it has a version of its own, it gets the lowest one of the control planes.
+    /// Returns the objects from which a machine's configuration is rendered. If the machine was not
+    /// read and its status has no Kubernetes version, it gets the lowest version that the control
+    /// planes run.
     pub fn objects(&self, cluster: &ClusterObjects, machine: &TalosMachine) -> Objects {
         let mut objects = cluster.objects(machine);
-        let status = machine.status.as_ref();
-        if self.of(machine).is_ok() || status.is_some_and(|it| it.kubernetes_version.is_some()) {
+        if self.of(machine).is_ok() || machine.kubernetes_version().is_some() {
             return objects;
         }
         add_first_versions(&mut objects.machine, &cluster.cluster, &cluster.machines);
-        let control_planes = self
+        let lowest = self
             .all()
-            .filter(|(it, _)| it.spec.role == Some(MachineRole::ControlPlane));
-        let versions = control_planes.filter_map(|(_, config)| kubernetes_version(config));
-        let lowest = versions.reduce(|one, other| if is_older(other, one) { other } else { one });
+            .filter(|(other, _)| other.is_control_plane())
+            .filter_map(|(_, config)| kubernetes_version(config))
+            .reduce(|lowest, version| {
+                if is_older(version, lowest) {
+                    version
+                } else {
+                    lowest
+                }
+            });
         if let Some(version) = lowest {
             objects
                 .machine

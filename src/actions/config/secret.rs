@@ -1,4 +1,4 @@
-//! Reads the texts of patches from their Secrets, with the rights of the user.
+//! Reads the texts of patches from their Secrets, with the permissions of the user.
 
 use super::error::ConfigError;
 use crate::actions::api::error::{ActionError, bounded};
@@ -8,7 +8,10 @@ use ichor_webhook::patch_text;
 use k8s_openapi::api::core::v1::Secret;
 use kube::{Api, Client, ResourceExt};
 
-/// Puts the texts from their Secrets into these copies of patches. Returns why some stay unread; no configuration is rendered with those.
+/// Sets `spec.patch` of each patch with a `secretRef` to the text in its Secret, in memory only.
+///
+/// Returns an error for each patch whose Secret is missing, unusable or forbidden. Such a patch
+/// stays empty, and no configuration can be rendered with it. Any other API error fails the call.
 pub async fn read_secrets(
     client: &Client,
     namespace: &str,
@@ -16,13 +19,13 @@ pub async fn read_secrets(
 ) -> Result<Vec<ConfigError>, ConfigError> {
     let secrets: Api<Secret> = Api::namespaced(client.clone(), namespace);
     let mut unread = Vec::new();
-    for patch in patches.iter_mut().filter(|it| is_unread(&it.spec)) {
+    for patch in patches.iter_mut().filter(|patch| is_unread(&patch.spec)) {
         let Some(reference) = &patch.spec.secret_ref else {
             continue;
         };
         let found = secrets.get_opt(&reference.name);
         let text = match bounded("reading the Secret of a patch", found).await {
-            Ok(found) => patch_text(reference, found.as_ref()).map_err(|it| it.to_string()),
+            Ok(found) => patch_text(reference, found.as_ref()).map_err(|error| error.to_string()),
             Err(ActionError::Kube(kube::Error::Api(status))) if status.is_forbidden() => {
                 Err(format!(
                     "you may not get Secret {} in namespace {namespace}, which contains the patch; ask an administrator for this permission",

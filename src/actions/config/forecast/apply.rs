@@ -1,4 +1,4 @@
-//! Does to the old objects what a tool and the API server would do with a commit.
+//! Simulates how a GitOps tool and the API server would apply a commit to the old objects.
 
 use super::Report;
 use super::state::{CLUSTER, MACHINE, Objects, PATCH, STORAGE, State, called, cluster_of, key};
@@ -13,7 +13,8 @@ use serde_json::Value;
 const PRUNED: &str = "objects that the files lack count as pruned, so --objects must name the whole folder. To take a machine out of Git, first commit the annotation \
     kustomize.toolkit.fluxcd.io/prune: disabled, or Prune=false for Argo CD";
 
-/// Returns the objects that are stored afterwards, and reports what admission says.
+/// Returns the objects that would be stored after the commit. Admission's rejections go to
+/// `report`, and its warnings to `warnings`.
 pub(super) async fn apply(
     old: &State,
     new: &State,
@@ -24,7 +25,8 @@ pub(super) async fn apply(
 ) -> Objects {
     let mut applied = old.objects.clone();
     let mut edited = Vec::new();
-    // Flux tests each object before it applies the first one.
+    // First check each edit on its own against the old objects, because Flux does a dry run of
+    // every object before it applies the first one.
     let before = DryRun::new(settings.clone(), old.objects.values());
     for (key, file) in &new.objects {
         let stored = old.objects.get(key).unwrap_or(&Value::Null);
@@ -58,8 +60,8 @@ pub(super) async fn apply(
     }
     let pruned = prune(old, new, &mut applied, report);
     for object in new.objects.values() {
-        if cluster_of(object)
-            .is_some_and(|name| !applied.contains_key(&(CLUSTER.to_owned(), name.to_owned())))
+        if let Some(name) = cluster_of(object)
+            && !applied.contains_key(&(CLUSTER.to_owned(), name.to_owned()))
         {
             let text = "no TalosCluster has this name; correct it, or add the file of the cluster";
             refuse(
@@ -74,11 +76,13 @@ pub(super) async fn apply(
         explain_order(&admission, &edited, report).await;
         return applied;
     }
-    // Two new objects may conflict with each other.
+    // Check each edit again against the resulting objects, because two edits of the commit may
+    // conflict with each other.
     for edit in &edited {
         let Edited { stored, file, .. } = *edit;
         match admission.judge(stored, &mut merged(file, stored)).await {
-            // Admission has no Secrets here, so it misses each.
+            // Ignore the warnings about a patch with a `secretRef`. This dry run has no Secrets, so
+            // admission would report every Secret as missing.
             Ok(_) if file["spec"]["secretRef"].is_object() => {}
             Ok(texts) => warnings.add(edit, &texts, &before, &pruned).await,
             Err(mistakes) => refuse(report, file, &mistakes),
@@ -93,7 +97,8 @@ pub(super) async fn apply(
     applied
 }
 
-/// Names the refused patches that `admission` accepts among the new objects.
+/// Adds a note for each rejected patch that would be valid once the rest of the commit is stored.
+/// `admission` checks against the objects after the commit.
 async fn explain_order(admission: &DryRun, edited: &[Edited<'_>], report: &mut Report) {
     for edit in edited {
         if edit.alone.is_some() || edit.file["kind"] != PATCH {
@@ -109,7 +114,10 @@ async fn explain_order(admission: &DryRun, edited: &[Edited<'_>], report: &mut R
     }
 }
 
-/// Removes the objects that the tool would delete, and returns them. Names those that the files lack, unless the commit itself shows that.
+/// Removes the objects that the GitOps tool would prune from `applied`, and returns them.
+///
+/// Notes name the objects that stay although the new files lack them. The pruned objects are named
+/// only in a comparison with stored objects, because a commit already shows what it deletes.
 fn prune<'a>(
     old: &'a State,
     new: &State,
@@ -124,10 +132,14 @@ fn prune<'a>(
         .iter()
         .filter(|(key, _)| !new.objects.contains_key(key))
     {
-        let is_beside = |file: &Value| cluster_of(file) == cluster_of(object);
+        let is_same_cluster = |file: &Value| cluster_of(file) == cluster_of(object);
         let is_pending = object["kind"] == MACHINE && object["spec"]["approval"] != "Approved";
-        // Single files, and files without their cluster, are only a part of its folder.
-        if old.is_stored && (is_pending || !new.is_whole || !new.of_kind(CLUSTER).any(is_beside)) {
+        // A stored object is not missing from the files if it is a pending machine, or if the files
+        // are only a part of its cluster's folder. That is the case for single files, and for a
+        // folder without the TalosCluster.
+        if old.is_stored
+            && (is_pending || !new.is_whole || !new.of_kind(CLUSTER).any(is_same_cluster))
+        {
             continue;
         }
         let is_owned = !old.is_stored || has_tool(object);
@@ -165,12 +177,13 @@ fn prune<'a>(
     pruned
 }
 
-/// Whether Flux or Argo CD has marked a stored object.
+/// Whether the metadata of a stored object shows that Flux or Argo CD manages it.
 pub(super) fn has_tool(object: &Value) -> bool {
     kube::core::ObjectMeta::deserialize(&object["metadata"])
         .is_ok_and(|metadata| Tool::of(&metadata).is_some())
 }
 
+/// Whether an annotation or a label tells Flux or Argo CD not to prune the object.
 fn is_protected(object: &Value) -> bool {
     TOOLS.iter().any(|tool| {
         let (key, options) = tool.keep;
@@ -182,6 +195,7 @@ fn is_protected(object: &Value) -> bool {
     })
 }
 
+/// Whether an annotation tells Flux not to update the object.
 fn is_skipped(object: &Value) -> bool {
     let marks = [
         ("reconcile", "disabled"),
@@ -195,7 +209,8 @@ fn is_skipped(object: &Value) -> bool {
     })
 }
 
-/// Returns what the API server makes of a file. The status stays, and so do the labels and annotations that no file has set.
+/// Returns the object that results from applying `file` over `stored`. The stored status stays, and
+/// so do the labels and annotations that were not set by applying a file.
 fn merged(file: &Value, stored: &Value) -> Value {
     let mut object = file.clone();
     let managers = stored["metadata"]["managedFields"]
@@ -211,10 +226,9 @@ fn merged(file: &Value, stored: &Value) -> Value {
                 .into_iter()
                 .flatten();
             for key in owned.filter_map(|(field, _)| field.strip_prefix("f:")) {
-                if let (None, Some(value)) = (
-                    file["metadata"][map].get(key),
-                    stored["metadata"][map].get(key),
-                ) {
+                if file["metadata"][map].get(key).is_none()
+                    && let Some(value) = stored["metadata"][map].get(key)
+                {
                     object["metadata"][map][key] = value.clone();
                 }
             }
@@ -222,20 +236,20 @@ fn merged(file: &Value, stored: &Value) -> Value {
     }
     if let Some(fields) = object.as_object_mut() {
         fields.remove("status");
-        fields.extend(
-            stored
-                .get("status")
-                .map(|status| ("status".to_owned(), status.clone())),
-        );
+        if let Some(status) = stored.get("status") {
+            fields.insert("status".to_owned(), status.clone());
+        }
     }
     object
 }
 
+/// Whether an entry of `managedFields` belongs to client-side `kubectl apply`, Flux or Argo CD.
 fn is_applier(manager: &Value) -> bool {
     let name = manager["manager"].as_str().unwrap_or_default();
     name == "kubectl-client-side-apply" || Tool::of_manager(name).is_some()
 }
 
+/// Reports each mistake as a reason for which the object would be rejected.
 fn refuse(report: &mut Report, object: &Value, mistakes: &[Mistake]) {
     for Mistake { path, text } in mistakes {
         let place = [called(object), path.clone()].join(": ");

@@ -1,7 +1,8 @@
-//! Shows what a commit does to each machine [forecast-has-no-rules].
+//! Predicts what a commit does to each machine [forecast-has-no-rules].
 //!
-//! `state` reads each side. `apply` does to the old objects what a tool and the API server would do, with the webhook. `sides` divides both
-//! states by cluster for `core::forecast`, and `text` writes the result.
+//! `state` reads the old and the new objects. `apply` simulates how a GitOps tool and the API
+//! server would apply the commit, and calls the real admission rules for that. `sides` splits both
+//! states by cluster for `core::forecast`, and `text` formats the result.
 
 mod apply;
 mod sides;
@@ -21,21 +22,24 @@ use ichor_webhook::Settings;
 use serde::Serialize;
 use std::collections::BTreeSet;
 
-/// The effect of a commit. It is also the output of `-o json`. Its texts may have control characters, but no secrets.
+/// The predicted effect of a commit, which `-o json` prints as it is. The texts may contain control
+/// characters, but no secrets.
 #[derive(Debug, Default, Serialize)]
 pub struct Report {
     /// The effect on each cluster.
     pub clusters: Vec<Forecast>,
-    /// The updates that would be refused. The effect is then not predicted.
+    /// The updates that the API server would reject. If there are any, `clusters` stays empty.
     pub refused: BTreeSet<String>,
     /// The edits whose effect is not known, and that concern no single cluster.
     pub unknown: BTreeSet<String>,
     /// The warnings of admission that the commit adds.
     pub warnings: BTreeSet<String>,
-    /// Those of them that only repeat why a machine has no configuration.
+    /// The entries of `warnings` that only repeat why a machine has no configuration. The text and
+    /// Markdown outputs omit them.
     #[serde(skip)]
     repeated: BTreeSet<String>,
-    /// What the files lack, and what was not read as Flux reads it.
+    /// Remarks about objects that the files lack, and about files that were not read the way Flux
+    /// reads them.
     pub notes: BTreeSet<String>,
     /// What the prediction assumes.
     pub assumptions: Vec<String>,
@@ -75,22 +79,12 @@ pub async fn forecast(
         ..Report::default()
     };
     old.assume(&new, &mut report)?;
-    for (one, other) in [(&old, &new), (&new, &old)]
-        .into_iter()
-        .filter(|_| !old.is_stored)
-    {
-        for (_, file) in one
-            .opaque
-            .iter()
-            .filter(|(hash, _)| !other.opaque.contains_key(*hash))
-        {
-            let name = file.rsplit('/').next().unwrap_or(file);
-            report
-                .unknown
-                .insert(format!("the effect of {name}; see the notes"));
-        }
+    if !old.is_stored {
+        report_opaque_files(&old, &new, &mut report);
+        report_opaque_files(&new, &old, &mut report);
     }
-    // Stored objects do not tell which files have changed, so each disputed one counts.
+    // A comparison with stored objects cannot show which files have changed. `old.disputes` is then
+    // empty, so every disputed file is reported.
     report
         .unknown
         .extend(new.disputes.changed_since(&old.disputes));
@@ -103,9 +97,10 @@ pub async fn forecast(
         report.assumptions.push(text.to_owned());
     }
     for request in &new.requests {
-        if !old.requests.iter().any(|known| {
+        let is_known = old.requests.iter().any(|known| {
             state::key(known) == state::key(request) && known["spec"] == request["spec"]
-        }) {
+        });
+        if !is_known {
             report.unknown.insert(format!(
                 "what {} does; keep requests out of Git",
                 state::called(request)
@@ -119,4 +114,17 @@ pub async fn forecast(
     }
     warnings.report(&mut report);
     Ok(report)
+}
+
+/// Reports an unknown effect for each file of `side` that Ichor cannot interpret, unless `other`
+/// has such a file with the same content.
+fn report_opaque_files(side: &State, other: &State, report: &mut Report) {
+    for (hash, file) in &side.opaque {
+        if !other.opaque.contains_key(hash) {
+            let name = file.rsplit('/').next().unwrap_or(file);
+            report
+                .unknown
+                .insert(format!("the effect of {name}; see the notes"));
+        }
+    }
 }

@@ -1,4 +1,5 @@
-//! Divides both states by cluster, and gives the patches the texts of their Secrets.
+//! Splits the old and the new objects by cluster, and adds the forecast of each cluster to the
+//! report. Patches with a `secretRef` get their text from the Secret where that is readable.
 
 use super::Report;
 use super::apply::has_tool;
@@ -18,7 +19,8 @@ use serde::Deserialize as _;
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Adds the forecast of each cluster that the files name.
+/// Adds the forecast of each cluster that the files refer to. `applied` has the objects that would
+/// be stored after the commit.
 pub(super) fn compare(
     old: &State,
     new: &State,
@@ -38,13 +40,14 @@ pub(super) fn compare(
     let is_from_git = |object: &Value| !old.is_stored || has_tool(object);
     let mut unread = BTreeSet::new();
     for name in names {
-        let place = (CLUSTER.to_owned(), name.to_owned());
+        let cluster_key = (CLUSTER.to_owned(), name.to_owned());
         let known: Vec<TalosCluster> = of_kind(
-            [old.objects.get(&place), applied.get(&place)]
+            [old.objects.get(&cluster_key), applied.get(&cluster_key)]
                 .into_iter()
                 .flatten(),
             CLUSTER,
         )?;
+        // If the commit creates or deletes the TalosCluster, its only version serves both sides.
         let Some((first, last)) = known.first().zip(known.last()) else {
             continue;
         };
@@ -69,8 +72,9 @@ pub(super) fn compare(
             cluster.unknown.push("whether these patches and TalosStorages are the deleted ones, which the machines still run. Apply all of them at once, because the first one ends the hold".to_owned());
         }
         let bundle = &last.spec.secrets_bundle_ref.name;
-        let is_compared =
-            !old.is_stored && old.objects.contains_key(&place) && new.objects.contains_key(&place);
+        let is_compared = !old.is_stored
+            && old.objects.contains_key(&cluster_key)
+            && new.objects.contains_key(&cluster_key);
         if is_compared
             && fingerprint(old, bundle, BUNDLE_KEY)? != fingerprint(new, bundle, BUNDLE_KEY)?
         {
@@ -90,6 +94,8 @@ pub(super) fn compare(
     Ok(())
 }
 
+/// Collects the approved machines, the patches and the TalosStorages of a cluster from `all`. If
+/// `all` lacks the TalosCluster itself, the result has no machines.
 fn side(
     cluster: &TalosCluster,
     all: &Objects,
@@ -128,8 +134,12 @@ fn was_applied(object: &Value) -> bool {
     DynamicObject::deserialize(object).is_ok_and(|object| is_applied(&object))
 }
 
-/// Assumes that new objects are those of a deleted folder, whose settings the machines have kept [pruning-changes-nothing]. Returns whether
-/// there are any. Otherwise, the diff would predict reboots, and advise to apply the folder in parts.
+/// Handles a commit that adds objects to a cluster whose patches and TalosStorages were all pruned.
+/// Returns whether that is the case.
+///
+/// The machines have kept the settings of the pruned objects [pruning-changes-nothing]. So the
+/// added objects are assumed to be the pruned ones, and are copied to `before`. Otherwise, the
+/// forecast would predict reboots, and advise the user to apply the folder in parts.
 fn assume_restored(before: &mut Side, after: &Side) -> bool {
     let is_pruned = Folder::of(&before.cluster, before.declared) != Folder::Intact;
     if !is_pruned || after.declared.all <= before.declared.all {
@@ -141,6 +151,8 @@ fn assume_restored(before: &mut Side, after: &Side) -> bool {
     true
 }
 
+/// Gives each old machine, on both sides, the status of a machine that runs the old objects. New
+/// machines get no status.
 fn assume_running(before: &mut Side, after: &mut Side) {
     let statuses: BTreeMap<_, _> = before
         .machines
@@ -157,14 +169,22 @@ fn assume_running(before: &mut Side, after: &mut Side) {
     }
 }
 
-/// Reads each Secret that is readable on every side that uses it. Otherwise, its settings would seem to come or go. Returns the others.
+/// Fills in the text of each patch with a `secretRef`, and returns the names of the Secrets that
+/// were not read.
+///
+/// A Secret is read only if it is readable on every side that uses it. Otherwise, the commit would
+/// seem to add or remove its settings. A patch whose Secret is not read gets a fingerprint instead,
+/// which shows whether the Secret has changed.
 fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeSet<String>> {
+    // Returns the state in which a side finds a Secret. A stored Secret that the new files lack
+    // stays as it is, so the new side finds it in the old state.
     let holder = |is_new: bool, name: &str| {
         let stays_stored =
             old.is_stored && !new.secrets.contains_key(name) && !new.sealed.contains_key(name);
         if is_new && !stays_stored { new } else { old }
     };
-    // A decrypted copy may be left over from before an edit.
+    // If the encrypted Secret has changed but its decrypted copy has not, the copy is left over
+    // from before the edit.
     let is_stale = |name: &str| {
         !old.is_stored
             && old.secrets.get(name) == new.secrets.get(name)
@@ -188,11 +208,11 @@ fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeS
                 continue;
             };
             let state = holder(is_new, &reference.name);
-            // SOPS leaves the names of the keys readable.
-            if let Some(sealed) = state
-                .sealed
-                .get(&reference.name)
-                .filter(|sealed| is_new && sealed["kind"] == "Secret")
+            // A missing key can be found even in an encrypted Secret, because SOPS encrypts only
+            // the values.
+            if is_new
+                && let Some(sealed) = state.sealed.get(&reference.name)
+                && sealed["kind"] == "Secret"
             {
                 let has_key = ["data", "stringData"]
                     .iter()
@@ -221,13 +241,15 @@ fn read_secrets([old, new]: [&State; 2], sides: [&mut Side; 2]) -> Result<BTreeS
     Ok(unread)
 }
 
+/// Returns a readable Secret of a state, with its `stringData` merged into `data`.
 fn secret(state: &State, name: &str) -> Result<Option<Secret>> {
     let mut found = of_kind::<Secret>(state.secrets.get(name), "Secret")?.pop();
     found.iter_mut().for_each(merge_string_data);
     Ok(found)
 }
 
-/// Identifies a value of a Secret. SOPS keeps the ciphertext of a value while others in its file are edited.
+/// Returns a hash that changes when the value at `key` of a Secret changes. For an encrypted
+/// Secret, the ciphertext is hashed, which SOPS keeps when other values in the file are edited.
 fn fingerprint(state: &State, name: &str, key: &str) -> Result<String> {
     let content = match (state.sealed.get(name), secret(state, name)?) {
         (Some(sealed), _) => format!(

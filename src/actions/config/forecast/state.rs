@@ -1,4 +1,5 @@
-//! One side of a forecast: the objects in some files, or those that a cluster stores.
+//! Reads one side of a forecast: the objects in a set of files, or the objects that an API server
+//! stores.
 
 use super::Report;
 use crate::actions::api::error::{ActionError, bounded};
@@ -27,27 +28,31 @@ pub(super) const STORAGE: &str = "TalosStorage";
 /// Objects by kind and name.
 pub(super) type Objects = BTreeMap<(String, String), Value>;
 
-/// The objects of one side. There is no `Debug`, because it has Secrets.
+/// The objects of one side of a forecast. The type does not implement `Debug`, because it contains
+/// Secrets.
 #[derive(Default)]
 pub struct State {
     pub(super) objects: Objects,
     /// The readable Secrets, by name.
     pub(super) secrets: BTreeMap<String, Value>,
-    /// The documents from which other Secrets are made.
+    /// The Secrets that cannot be read, by name. Each value is a Secret that SOPS has encrypted, or
+    /// an object that produces the Secret, such as an ExternalSecret.
     pub(super) sealed: BTreeMap<String, Value>,
+    /// The objects that request a single action, such as TalosOperations.
     pub(super) requests: Vec<Value>,
     /// See [`Loaded::opaque`](crate::actions::config::validate::Loaded::opaque).
     pub(super) opaque: BTreeMap<String, String>,
     pub(super) disputes: Disputes,
     pub(super) notes: Vec<String>,
-    /// Whether it comes from an API server.
+    /// Whether the objects come from an API server, and not from files.
     pub(super) is_stored: bool,
-    /// Whether it may be all that a tool applies. Single files are only a part of that.
+    /// Whether the objects may be everything that a GitOps tool applies. False if the user has
+    /// named only single files.
     pub(super) is_whole: bool,
 }
 
 impl State {
-    /// Reads the files that a tool would apply.
+    /// Reads the files that a GitOps tool would apply from these paths.
     pub fn of_paths(paths: &[PathBuf], schemas: &mut Schemas, namespace: &str) -> Result<Self> {
         let mut state = Self::of_files(&read_as_flux(paths)?, schemas, namespace)?;
         let secrets: Vec<&str> = state.objects.values().flat_map(secret_names).collect();
@@ -85,32 +90,38 @@ impl State {
             .iter()
             .filter(|source| !source.is_unlisted)
             .flat_map(secrets_in);
-        for secret in secrets.filter(|secret| {
-            secret["metadata"]["namespace"]
-                .as_str()
-                .is_none_or(|own| own == namespace)
-        }) {
-            let name = secret["spec"]["target"]["name"]
-                .as_str()
-                .map_or_else(|| key(&secret).1, str::to_owned);
-            if secret["kind"] != "Secret" || secret.get("sops").is_some() {
-                state.sealed.insert(name, secret);
-            } else {
-                let is_only = *state
-                    .secrets
-                    .entry(name.clone())
-                    .or_insert_with(|| secret.clone())
-                    == secret;
-                ensure!(
-                    is_only,
-                    "two different Secrets are named {name}; remove one"
-                );
+        for secret in secrets {
+            let own_namespace = secret["metadata"]["namespace"].as_str();
+            if own_namespace.is_none_or(|own| own == namespace) {
+                state.add_secret(secret)?;
             }
         }
         Ok(state)
     }
 
-    /// Reads the stored objects, and those Secrets of patches that the user may read. It reads no secrets bundle.
+    /// Adds a Secret, or an object that produces a Secret. Fails if a different readable Secret has
+    /// the same name.
+    fn add_secret(&mut self, secret: Value) -> Result<()> {
+        let name = secret["spec"]["target"]["name"]
+            .as_str()
+            .map_or_else(|| key(&secret).1, str::to_owned);
+        if secret["kind"] != "Secret" || secret.get("sops").is_some() {
+            self.sealed.insert(name, secret);
+            return Ok(());
+        }
+        let first = self
+            .secrets
+            .entry(name.clone())
+            .or_insert_with(|| secret.clone());
+        ensure!(
+            *first == secret,
+            "two different Secrets are named {name}; remove one"
+        );
+        Ok(())
+    }
+
+    /// Reads the stored objects. Also reads the Secrets of the stored patches and of the patches in
+    /// `new`, as far as the user may read them. The secrets bundle is never read.
     pub async fn of_cluster(client: &Client, namespace: &str, new: &Self) -> Result<Self> {
         let mut state = Self {
             is_stored: true,
@@ -135,11 +146,12 @@ impl State {
                     .insert((kind.kind.clone(), object.name_any()), json!(object));
             }
         }
-        if !state
+        // Files without any object of Ichor are accepted if they have the Secret of a stored patch.
+        let has_patch_secret = state
             .objects
             .values()
-            .any(|object| new.has_secret_of(object))
-        {
+            .any(|object| new.has_secret_of(object));
+        if !has_patch_secret {
             new.require_objects()?;
         }
         let patches = state.of_kind(PATCH).chain(new.of_kind(PATCH));
@@ -160,7 +172,8 @@ impl State {
         Ok(state)
     }
 
-    /// Fails if NEW is empty, as after a pipe that has failed.
+    /// Fails if the files contain no object of Ichor, as happens when the command that pipes them
+    /// in has failed.
     pub fn require_objects(&self) -> Result<()> {
         ensure!(
             !self.objects.is_empty() || !self.requests.is_empty(),
@@ -170,13 +183,13 @@ impl State {
         Ok(())
     }
 
-    /// Whether it has the Secret of a patch, in any form.
+    /// Whether this state has the Secret that a patch refers to, readable or not.
     pub(super) fn has_secret_of(&self, patch: &Value) -> bool {
         let name = patch["spec"]["secretRef"]["name"].as_str();
         name.is_some_and(|name| self.secrets.contains_key(name) || self.sealed.contains_key(name))
     }
 
-    /// Returns the notes for the end of an error.
+    /// Returns the notes as lines to append to an error message.
     pub(super) fn hints(&self) -> String {
         self.notes.iter().flat_map(|note| ["\n", note]).collect()
     }
@@ -187,7 +200,10 @@ impl State {
             .filter(move |object| object["kind"] == kind)
     }
 
-    /// Adds what admission and the controller would have stored, and reports the assumptions.
+    /// Completes the old state, and reports the assumptions of the forecast.
+    ///
+    /// Files lack the version contract that admission has set and the machine statuses that the
+    /// controller has written, so both are estimated. Stored objects stay as they are.
     pub(super) fn assume(&mut self, new: &Self, report: &mut Report) -> Result<()> {
         if self.is_stored {
             let text = "the machines are healthy and run the stored objects, each file replaces a whole spec, and no secrets bundle changes";
@@ -224,7 +240,11 @@ impl State {
     }
 }
 
-/// Admission has set the contract from the first version of Talos, which the files may no longer have. `named` is the contract in NEW.
+/// Guesses the contract of a cluster whose old files name no contract, and reports the guess.
+/// `named` is the contract in the new files.
+///
+/// Admission has derived the real contract from the cluster's first Talos version, which the files
+/// may no longer show.
 fn guess_contract<'a>(
     cluster: &'a TalosCluster,
     named: Option<&'a str>,
@@ -234,7 +254,7 @@ fn guess_contract<'a>(
     let newest = contract_of(&cluster.spec);
     let mut known = CONTRACTS.iter().copied();
     let contract = known
-        .find(|one| *one == newest || Some(*one) == named)
+        .find(|candidate| *candidate == newest || Some(*candidate) == named)
         .unwrap_or(newest);
     if named.is_some() {
         report.unknown.insert(format!("whether {name} has the contract {contract} today, because only the new files name one. Compare without --against"));
@@ -244,12 +264,14 @@ fn guess_contract<'a>(
     contract
 }
 
+/// Returns the kind and the name of an object, which are its key in [`Objects`].
 pub(super) fn key(object: &Value) -> (String, String) {
     let text = |value: &Value| value.as_str().unwrap_or_default().to_owned();
     (text(&object["kind"]), text(&object["metadata"]["name"]))
 }
 
-/// Returns the kind of an object, and the name that people use.
+/// Describes an object for messages, by its kind and its name. For a machine, the host name is used
+/// if the spec has one.
 pub(super) fn called(object: &Value) -> String {
     let (kind, name) = key(object);
     format!(
@@ -258,6 +280,7 @@ pub(super) fn called(object: &Value) -> String {
     )
 }
 
+/// Returns the name of the cluster that an object belongs to. A TalosCluster belongs to itself.
 pub(super) fn cluster_of(object: &Value) -> Option<&str> {
     let path = if object["kind"] == CLUSTER {
         "/metadata/name"

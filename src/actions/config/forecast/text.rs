@@ -1,4 +1,4 @@
-//! Writes a report for a terminal, or for a comment on a pull request.
+//! Formats the report of a forecast for a terminal, or for a comment on a pull request.
 
 use super::Report;
 use ichor_core::forecast::{Change, Forecast, Group, Membership, Reboot, Setting, Upgrade};
@@ -6,11 +6,13 @@ use ichor_crds::text::{bounded_bytes, escape};
 use ichor_machineconfig::Concealed;
 use std::collections::BTreeSet;
 
-/// Maximum size of a comment in bytes. GitHub allows 65,536 characters, and a workflow may add some.
+/// Maximum size of a pull request comment in bytes. GitHub allows 65,536 characters, and the
+/// workflow that posts the comment may add text of its own.
 const COMMENT_MAX: usize = 60_000;
-/// Maximum size of each part of a comment that is cut, except for the machines.
+/// Maximum size in bytes of each part of a truncated comment. The list of machines gets the
+/// remaining space instead.
 const PART_MAX: usize = 5_000;
-/// Maximum size of a line in such a comment.
+/// Maximum size in bytes of a line in a truncated comment.
 const LINE_MAX: usize = 1_000;
 const CUT: &str = "\nThis comment is cut. For the rest, run the command without `-o markdown`.\n";
 
@@ -26,8 +28,10 @@ pub fn text(report: &Report) -> String {
     paragraphs(&parts)
 }
 
-/// Returns the report as Markdown. Text from files stays inside a code block, where it can be no link, mention or HTML. Each line there has
-/// words of Ichor's own, so none can end the block.
+/// Returns the report as Markdown, truncated to fit into a pull request comment.
+///
+/// Text from the files stays inside a code block, where it cannot become a link, a mention or HTML.
+/// Such text never fills a whole line, so it cannot close the code block either.
 pub fn markdown(report: &Report) -> String {
     let mut headings: Vec<String> = verdicts(report)
         .iter()
@@ -59,6 +63,7 @@ pub fn markdown(report: &Report) -> String {
     write(&headings, &parts) + CUT
 }
 
+/// Keeps the first lines that fit into `max` bytes, and adds a line that counts the dropped lines.
 fn cut(lines: &mut Vec<String>, max: usize) {
     let count = lines.len();
     let mut size = 0;
@@ -72,6 +77,7 @@ fn cut(lines: &mut Vec<String>, max: usize) {
     }
 }
 
+/// Joins the parts that are not empty with blank lines, and escapes each line.
 fn paragraphs(parts: &[Vec<String>]) -> String {
     let paragraph = |lines: &Vec<String>| {
         lines
@@ -87,6 +93,7 @@ fn paragraphs(parts: &[Vec<String>]) -> String {
         .join("\n")
 }
 
+/// Returns a summary line for each cluster, or a single line if the commit would be rejected.
 fn verdicts(report: &Report) -> Vec<String> {
     if !report.refused.is_empty() {
         return vec!["This commit would be refused".to_owned()];
@@ -103,10 +110,10 @@ fn verdict(cluster: &Forecast, report: &Report) -> String {
         let groups = cluster.groups.iter().filter(|group| test(&group.change));
         groups.map(|group| group.machines.len()).sum()
     };
-    let counted = |count: usize, one: &str, many: &str| match count {
+    let counted = |count: usize, singular: &str, plural: &str| match count {
         0 => None,
-        1 => Some(format!("1 {one}")),
-        _ => Some(format!("{count} {many}")),
+        1 => Some(format!("1 {singular}")),
+        _ => Some(format!("{count} {plural}")),
     };
     let all = format!(
         "of {} machine{}",
@@ -129,7 +136,7 @@ fn verdict(cluster: &Forecast, report: &Report) -> String {
             "are held",
         ),
         counted(
-            missing(cluster).len(),
+            missing_acceptances(cluster).len(),
             "acceptance is missing",
             "acceptances are missing",
         ),
@@ -148,6 +155,7 @@ fn verdict(cluster: &Forecast, report: &Report) -> String {
     }
 }
 
+/// Returns the rejected updates, and then the changes of each group of machines.
 fn machines(report: &Report) -> Vec<String> {
     let mut lines: Vec<String> = report
         .refused
@@ -179,7 +187,7 @@ fn machines(report: &Report) -> Vec<String> {
                 change
                     .upgrades
                     .iter()
-                    .flat_map(|one| upgrade(one, change, cluster)),
+                    .flat_map(|planned| upgrade(planned, change, cluster)),
             );
             lines.extend(change.timing.iter().map(|text| format!("  when: {text}")));
             lines.extend(change.warnings.iter().map(|text| format!("  ! {text}")));
@@ -195,6 +203,7 @@ fn machines(report: &Report) -> Vec<String> {
     lines
 }
 
+/// Summarizes a group's change: whether its machines join or leave, reboot, or need an acceptance.
 fn heading(group: &Group, cluster: &Forecast) -> String {
     let change = &group.change;
     let membership = match change.membership {
@@ -232,6 +241,7 @@ fn heading(group: &Group, cluster: &Forecast) -> String {
     parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
 }
 
+/// Returns the end of a sentence that says when automatic reboots and upgrades start.
 fn window(cluster: &Forecast) -> String {
     match cluster.windows.as_slice() {
         [] => ", right after the merge".to_owned(),
@@ -239,6 +249,8 @@ fn window(cluster: &Forecast) -> String {
     }
 }
 
+/// Returns the lines about an upgrade: its versions and start, image changes, warnings and release
+/// notes.
 fn upgrade(upgrade: &Upgrade, change: &Change, cluster: &Forecast) -> Vec<String> {
     let Upgrade {
         product, old, new, ..
@@ -277,6 +289,7 @@ fn upgrade(upgrade: &Upgrade, change: &Change, cluster: &Forecast) -> Vec<String
         .collect()
 }
 
+/// Returns the line about a setting that is added (`+`), removed (`-`) or changed (`~`).
 fn setting(setting: &Setting) -> String {
     let value = |text: &str| match text {
         "" | "(present)" | Concealed::HIDDEN => String::new(),
@@ -298,7 +311,7 @@ fn setting(setting: &Setting) -> String {
 }
 
 /// Returns a line of YAML for each missing acceptance.
-fn missing(cluster: &Forecast) -> BTreeSet<String> {
+fn missing_acceptances(cluster: &Forecast) -> BTreeSet<String> {
     let changes = cluster.groups.iter().map(|group| &group.change);
     let entries = changes
         .clone()
@@ -315,7 +328,7 @@ fn missing(cluster: &Forecast) -> BTreeSet<String> {
 fn acceptances(report: &Report) -> Vec<String> {
     let mut lines = Vec::new();
     for cluster in &report.clusters {
-        let entries = missing(cluster);
+        let entries = missing_acceptances(cluster);
         if !entries.is_empty() {
             lines.push(format!(
                 "If you want this, add to spec.accept of TalosCluster {}:",
@@ -327,6 +340,7 @@ fn acceptances(report: &Report) -> Vec<String> {
     lines
 }
 
+/// Returns the lines about unknown effects, warnings and notes.
 fn remarks(report: &Report) -> Vec<String> {
     let mut lines: Vec<String> = report
         .unknown

@@ -1,4 +1,5 @@
-//! Tells the warnings that a commit adds from those that the old objects had.
+//! Separates the admission warnings that a commit introduces from those that the old objects
+//! already had.
 
 use super::Report;
 use super::state::{MACHINE, called};
@@ -8,25 +9,30 @@ use serde_json::Value;
 
 /// An object whose spec the commit creates or changes.
 pub(super) struct Edited<'a> {
-    /// Null for a new object.
+    /// The object before the commit. Null if the commit creates the object.
     pub(super) stored: &'a Value,
+    /// The object as the new files have it.
     pub(super) file: &'a Value,
-    /// The warnings about the edit among the old objects; `None` if admission refuses it there.
+    /// The warnings that this edit gets if it alone is applied to the old objects. `None` if
+    /// admission then rejects the edit.
     pub(super) alone: Option<Vec<Warning>>,
 }
 
 /// The warnings of admission about the edited objects.
 #[derive(Default)]
 pub(super) struct Warnings {
-    /// Each with the name of its object.
+    /// The warnings that the commit introduces, each with the name of its object.
     added: Vec<(String, Warning)>,
+    /// The warnings that already applied before the commit, each with the name of its object.
     known: Vec<(String, Warning)>,
-    /// Those of the pruned objects, once they are needed. A new object may be a renamed one.
+    /// The warnings of the pruned objects, computed on first use. They count as known for a new
+    /// object, which may be a pruned object under another name.
     of_pruned: Option<Vec<Warning>>,
 }
 
 impl Warnings {
-    /// Adds the warnings about an edit among the new objects. `before` is admission among the old ones.
+    /// Sorts the warnings about an edit into added and known warnings. `texts` are the warnings
+    /// that the edit gets among the new objects. `before` runs admission against the old objects.
     pub(super) async fn add(
         &mut self,
         edit: &Edited<'_>,
@@ -45,8 +51,10 @@ impl Warnings {
         } else {
             on_creation(before, &[edit.stored]).await
         };
-        // Among the new objects, "as before" may mean another edit of this commit, so only the old ones can confirm it.
-        // For a machine that joins, the problems of its patches are new.
+        // Admission marks some problems as existing already. Trust that mark only in the check
+        // against the old objects, because among the new objects, another edit of this commit may
+        // have caused the problem. A machine that was not approved before is an exception: for that
+        // machine, all problems of its patches are new.
         if edit.file["kind"] != MACHINE || edit.stored["spec"]["approval"] == "Approved" {
             let alone = edit.alone.iter().flatten();
             let confirmed = alone.filter(|old| {
@@ -64,7 +72,11 @@ impl Warnings {
         }
     }
 
-    /// Reports the added warnings. The one about the Talos API has the same text for any roles and namespaces, so the predicted settings decide.
+    /// Adds the warnings that the commit introduces to the report.
+    ///
+    /// The warning about Pods' access to the Talos API has the same text for all roles and
+    /// namespaces. So it is reported even if it is known, whenever the forecast adds or changes a
+    /// setting of that access.
     pub(super) fn report(self, report: &mut Report) {
         let groups = report.clusters.iter().flat_map(|cluster| &cluster.groups);
         let changes_access = groups
@@ -84,7 +96,8 @@ impl Warnings {
     }
 }
 
-/// Returns the warnings that stored objects would get as new ones. A refused object has none, so it hides no warning.
+/// Returns the warnings that existing objects would get if they were created now. A rejected object
+/// contributes none, so all warnings about its edit count as added.
 async fn on_creation(admission: &DryRun, objects: &[&Value]) -> Vec<Warning> {
     let mut warnings = Vec::new();
     for &object in objects {

@@ -1,4 +1,5 @@
-//! Compares the kernel command lines of the machines with GRUB with those of their next images.
+//! Finds the kernel arguments that machines which boot with GRUB would lose after a migration. It
+//! compares each machine's current kernel command line with that of its next image.
 
 use crate::actions::config::{Access, ConfigError, connect};
 use crate::runtime::clock;
@@ -12,7 +13,7 @@ use kube::Client;
 /// Maximum number of machines that are read at once.
 const AT_ONCE: usize = 32;
 
-/// Returns a warning for each machine that would lose arguments, or was not read.
+/// Returns a warning for each machine that would lose kernel arguments, or could not be read.
 pub(super) async fn command_lines(
     client: &Client,
     cluster: &TalosCluster,
@@ -24,28 +25,34 @@ pub(super) async fn command_lines(
         Err(why) => return vec![format!("no command line was compared: {why}")],
     };
     let credential = &access.credential;
-    let compared = machines
-        .iter()
-        .filter(|it| may_use_grub(it))
-        .map(|machine| async move {
-            let name = machine.label();
-            match Box::pin(read(machine, credential, dialer)).await {
-                Ok(line) => {
-                    let lost = lost_arguments(&line, machine, &cluster.spec);
-                    (!lost.is_empty()).then(|| {
-                        format!("{name} would lose the kernel arguments {}", listed(&lost))
-                    })
+    let comparisons =
+        machines
+            .iter()
+            .filter(|machine| may_use_grub(machine))
+            .map(|machine| async move {
+                let name = machine.label();
+                let line = match Box::pin(read_command_line(machine, credential, dialer)).await {
+                    Ok(line) => line,
+                    Err(why) => {
+                        return Some(format!(
+                            "the command line of {name} was not compared: {why}"
+                        ));
+                    }
+                };
+                let lost = lost_arguments(&line, machine, &cluster.spec);
+                if lost.is_empty() {
+                    return None;
                 }
-                Err(why) => Some(format!(
-                    "the command line of {name} was not compared: {why}"
-                )),
-            }
-        });
-    let warnings: Vec<Option<String>> = stream::iter(compared).buffered(AT_ONCE).collect().await;
+                Some(format!(
+                    "{name} would lose the kernel arguments {}",
+                    listed(&lost)
+                ))
+            });
+    let warnings: Vec<Option<String>> = stream::iter(comparisons).buffered(AT_ONCE).collect().await;
     warnings.into_iter().flatten().collect()
 }
 
-async fn read(
+async fn read_command_line(
     machine: &TalosMachine,
     credential: &Credential,
     dialer: &Dialer,

@@ -1,4 +1,4 @@
-//! Moves the patches in files.
+//! Migrates the patches in local files to the new contract.
 
 use crate::actions::config::validate::{
     ENCRYPTED, Selection, UNLISTED, find_files, unread_files, unread_patches,
@@ -13,28 +13,31 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use tempfile::NamedTempFile;
 
-/// The files that a move writes.
+/// The files that a migration writes.
 pub struct Files(Vec<Output>);
 
 struct Output {
     path: PathBuf,
-    /// The file whose permissions it gets.
+    /// The input file from which this file is derived, and whose permissions it gets.
     model: PathBuf,
     bytes: Vec<u8>,
 }
 
 impl Files {
-    /// Reads these files and folders, and plans the move.
+    /// Reads these files and folders, and plans the migration. Nothing is written.
     pub fn plan(paths: &[PathBuf], options: &Options, report: &mut Report) -> Result<Self> {
         ensure!(
-            !paths.iter().any(|it| is_standard_input(it)),
+            !paths.iter().any(|path| is_standard_input(path)),
             "standard input cannot be rewritten; save it as a file"
         );
-        let (mut files, mut saved) = (Vec::new(), Vec::new());
+        let mut files = Vec::new();
+        // The original form of each entry of `files`, in which the new text is written back.
+        let mut saved = Vec::new();
         let (found, others) = find_files(paths)?;
         let selection = Selection::of(paths)?;
         let mut unread = unread_files(&found, &others);
-        // Another cluster may share such a file, so it is rewritten only on request.
+        // A kustomization may list files outside the given paths. Another cluster may share such a
+        // file, so it is rewritten only if the user adds it to the paths.
         for path in selection.beyond(&found) {
             report.unread.push(format!(
                 "{} is a resource of a kustomization; add it to the paths",
@@ -53,21 +56,25 @@ impl Files {
             let bytes = input_bytes(&path).with_context(|| format!("reading {}", name(&path)))?;
             let path = path.strip_prefix(".").unwrap_or(&path).to_owned();
             match file::read(&bytes).map(|_| Saved::read(&bytes)) {
-                // No kustomization lists a plain patch, or the decrypted copy of a Secret.
-                Ok(Some(one))
+                // Skip a file with Ichor's objects that its kustomization does not list. Other
+                // unlisted files are still migrated, because a kustomization never lists a plain
+                // patch or the decrypted copy of a Secret.
+                Ok(Some(original))
                     if !selection.has(&path)
-                        && one.text().contains(&format!("{GROUP}/{VERSION}")) =>
+                        && original.text().contains(&format!("{GROUP}/{VERSION}")) =>
                 {
                     report.notes.push(format!("{} {UNLISTED}", name(&path)));
                 }
-                Ok(Some(one)) => {
-                    let text = one.text();
+                Ok(Some(original)) => {
+                    let text = original.text();
                     files.push(File { path, text });
-                    saved.push(one);
+                    saved.push(original);
                 }
                 Err(FileError::Encrypted) => {
                     report.unread.push(format!("{} {ENCRYPTED}", name(&path)));
-                    unread.extend(selection.has(&path).then_some(path));
+                    if selection.has(&path) {
+                        unread.push(path);
+                    }
                 }
                 Ok(None) => report
                     .refusals
@@ -87,7 +94,7 @@ impl Files {
                     name(&path)
                 ));
             }
-            if outputs.iter().any(|it| it.path == path) {
+            if outputs.iter().any(|output| output.path == path) {
                 report.refusals.push(format!(
                     "two files would be split into {}; rename {}",
                     name(&path),
@@ -108,14 +115,17 @@ impl Files {
         Ok(Self(outputs))
     }
 
-    /// Writes all files beside their places first, so that a full disk or a missing right changes none. Returns their number.
+    /// Writes the files, and returns their number. All are first written as temporary files and
+    /// then renamed, so that a full disk or a missing permission leaves every file unchanged.
     pub fn write(&self) -> Result<usize> {
         let failed = |path: &Path| format!("writing {}", name(path));
         let mut prepared = Vec::new();
         for output in &self.0 {
-            // A link stays a link.
-            let path = output.path.canonicalize();
-            let path = path.or_else(|_| std::path::absolute(&output.path))?;
+            // Write to the target of a symbolic link, so that the link itself is kept.
+            let path = output
+                .path
+                .canonicalize()
+                .or_else(|_| std::path::absolute(&output.path))?;
             let temporary = output.prepare(&path).with_context(|| failed(&path))?;
             prepared.push((temporary.into_temp_path(), path));
         }
@@ -139,6 +149,7 @@ fn left_behind(path: &Path) -> Option<String> {
 }
 
 impl Output {
+    /// Writes the content to a temporary file in the folder of `path`.
     fn prepare(&self, path: &Path) -> std::io::Result<NamedTempFile> {
         let mut temporary = NamedTempFile::new_in(path.parent().unwrap_or(path))?;
         temporary.write_all(&self.bytes)?;

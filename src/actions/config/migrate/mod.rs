@@ -1,4 +1,5 @@
-//! Reads patches from files or from the API server, and writes them in the format of contract v1.14 [migrate-with-proof].
+//! Rewrites patches in the format of contract v1.14, either in files or in the API server
+//! [migrate-with-proof].
 
 mod command_lines;
 mod files;

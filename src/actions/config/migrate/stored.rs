@@ -1,4 +1,4 @@
-//! Moves the stored patches of a cluster.
+//! Migrates the stored TalosConfigPatches of a cluster to the new contract.
 
 use super::command_lines::command_lines;
 use crate::actions::api::cluster::find_cluster;
@@ -13,16 +13,17 @@ use kube::api::Patch;
 use kube::{Client, ResourceExt as _};
 use serde_json::json;
 
-/// The objects that a move writes.
+/// The objects that a migration writes.
 pub struct Stored {
-    /// Each patch, with the stored one that it replaces. New ones come first.
+    /// Each patch to write, with the stored patch that it replaces. New patches come first.
     patches: Vec<(TalosConfigPatch, Option<TalosConfigPatch>)>,
-    /// The cluster, if it gets the new contract.
+    /// If the cluster gets the new contract, the cluster and the value for its
+    /// `spec.contractPatches`.
     cluster: Option<(TalosCluster, usize)>,
 }
 
 impl Stored {
-    /// Reads the objects of a cluster, and plans the move.
+    /// Reads the objects of a cluster, and plans the migration. Nothing is written.
     pub async fn plan(
         client: &Client,
         namespace: &str,
@@ -36,13 +37,15 @@ impl Stored {
         let mut readable = objects.patches.clone();
         let unread = read_secrets(client, namespace, &mut readable).await?;
         report.notes.extend(unread.iter().map(ToString::to_string));
-        let labelled = readable.into_iter();
-        let labelled = labelled.map(|it| (format!("TalosConfigPatch {}", it.name_any()), it));
+        let labelled: Vec<_> = readable
+            .into_iter()
+            .map(|patch| (format!("TalosConfigPatch {}", patch.name_any()), patch))
+            .collect();
         let subject = Subject {
             name,
             cluster: Some(&objects.cluster),
             machines: &objects.machines,
-            patches: &labelled.collect::<Vec<_>>(),
+            patches: &labelled,
             origin: Origin::Stored,
         };
         let plan = plan(&subject, options, report);
@@ -71,8 +74,10 @@ impl Stored {
         })
     }
 
-    /// Asks admission about every object, and then writes them. The cluster comes last, so machines keep their configuration until all patches
-    /// are stored [contract-with-patches]. Returns the number of objects.
+    /// Tests every object with a dry run, and then writes the objects. Returns their number.
+    ///
+    /// The cluster is written last, so the machines keep their configuration until all patches are
+    /// stored [contract-with-patches].
     pub async fn write(&self, client: &Client) -> Result<usize> {
         for (patch, stored) in &self.patches {
             let tested = match stored {
@@ -91,34 +96,31 @@ impl Stored {
         }
         let tested = self.raise_contract(client, true).await;
         tested.context("the new contract would be rejected; nothing was changed")?;
-        let again =
+        let incomplete =
             "the move is incomplete, and machines keep their configuration; run the command again";
         for (patch, stored) in &self.patches {
             store_patch(client, patch, stored.as_ref())
                 .await
-                .context(again)?;
+                .context(incomplete)?;
         }
-        self.raise_contract(client, false).await.context(again)?;
-        Ok(self.patches.len() + self.cluster.iter().len())
+        self.raise_contract(client, false)
+            .await
+            .context(incomplete)?;
+        Ok(self.patches.len() + usize::from(self.cluster.is_some()))
     }
 
+    /// Sets the new contract in the TalosCluster, if the plan calls for that.
     async fn raise_contract(&self, client: &Client, dry_run: bool) -> Result<()> {
-        match &self.cluster {
-            Some((cluster, patches)) => {
-                merge_spec(
-                    client,
-                    cluster,
-                    json!({"versionContract": CONTRACT, "contractPatches": patches}),
-                    dry_run,
-                )
-                .await
-            }
-            None => Ok(()),
-        }
+        let Some((cluster, patches)) = &self.cluster else {
+            return Ok(());
+        };
+        let spec = json!({"versionContract": CONTRACT, "contractPatches": patches});
+        merge_spec(client, cluster, spec, dry_run).await
     }
 }
 
-/// Unlike a replacement, this does not fail if the controller has written the status in the meantime.
+/// Changes an object's spec with a merge patch. Unlike a replacement, a merge patch does not
+/// conflict with a status that the controller has written in the meantime.
 async fn merge_spec<K: object::Namespaced>(
     client: &Client,
     target: &K,
@@ -127,7 +129,8 @@ async fn merge_spec<K: object::Namespaced>(
 ) -> Result<()> {
     let mut parameters = object::patch_params();
     parameters.dry_run = dry_run;
-    let (api, name) = (object::siblings(client, target), target.name_any());
+    let api = object::siblings(client, target);
+    let name = target.name_any();
     let change = Patch::Merge(json!({"spec": spec}));
     bounded(
         "changing the object",

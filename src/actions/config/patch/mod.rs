@@ -1,4 +1,4 @@
-//! Reads patches that are not stored, and tests them.
+//! Parses the patches in a user's file, and tests them against admission without storing them.
 
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::object;
@@ -18,10 +18,11 @@ use kube::{Client, Resource as _, ResourceExt};
 use serde_ignored::Path;
 use serde_json::Value;
 
-/// The highest priority, with which a patch is applied after the stored ones.
+/// The highest priority that a patch can have. A plain Talos patch gets this priority, so that it
+/// is applied after the stored patches.
 const LAST: i32 = 1000;
 
-/// Maximum number of characters that an error repeats of a name.
+/// Maximum number of characters of a name that an error message quotes.
 const SHOWN: usize = 253;
 
 /// Why a file with patches cannot be used.
@@ -33,7 +34,8 @@ pub enum PatchError {
     /// The text of the patch probably does not say what its author means.
     #[error("{0}")]
     Typo(Error),
-    /// The file has other objects, whose effect would be missing from the result.
+    /// The file has an object of another kind, whose effect the result would lack. The value is the
+    /// position of that object, counted from 1.
     #[error("object {0} is not a TalosConfigPatch of {version}; give only such objects, or only the text of one spec.patch", version = TalosConfigPatch::api_version(&()))]
     OtherKind(usize),
     /// An object cannot be decoded.
@@ -42,7 +44,7 @@ pub enum PatchError {
     /// An object has fields that its kind does not have.
     #[error("TalosConfigPatch {0} is not valid: {list}", list = .1.join(", "))]
     UnknownFields(String, Vec<String>),
-    /// One object would replace the other.
+    /// Two objects have the same name, so the second would replace the first.
     #[error("it contains TalosConfigPatch {0} twice; rename one of them")]
     Twice(String),
     /// No object belongs to the cluster.
@@ -50,8 +52,12 @@ pub enum PatchError {
     OtherCluster(String),
 }
 
-/// Reads patches for these machines of a cluster: TalosConfigPatches, in documents or in a List, or only the text of a `spec.patch`, which
-/// gets this name. At least one of them is for the cluster. A typo that the `stored` patch of the same name has is accepted [old-defects-may-stay].
+/// Parses a file with patches for these machines of a cluster.
+///
+/// The file contains either TalosConfigPatches, as documents or in a List, or a plain Talos patch.
+/// At least one TalosConfigPatch must belong to `cluster`. A plain patch becomes a TalosConfigPatch
+/// called `name`. A typo is accepted if the `stored` patch of the same name already has it
+/// [old-defects-may-stay].
 pub fn parse_patches(
     text: String,
     name: &str,
@@ -59,44 +65,52 @@ pub fn parse_patches(
     machines: &[TalosMachine],
     stored: &[TalosConfigPatch],
 ) -> Result<Vec<TalosConfigPatch>, PatchError> {
-    // If the text is not YAML, the error about the patch names the line.
+    // A text that is not valid YAML is treated as a plain patch. The later error about that patch
+    // names the line.
     let objects = serde_saphyr::from_multiple(&text).map(items);
     let objects = match objects {
         Ok(objects) if objects.is_empty() => return Err(PatchError::Empty),
         Ok(objects) if objects.iter().any(is_patch) => objects,
         _ if let Some(typo) = Typos::of(&text).first() => return Err(PatchError::Typo(typo)),
-        _ => return Ok(vec![unnamed(text, name, cluster, machines)]),
+        _ => return Ok(vec![from_plain_text(text, name, cluster, machines)]),
     };
     let mut patches: Vec<TalosConfigPatch> = Vec::new();
     for (number, object) in (1..).zip(objects) {
-        let version = object["apiVersion"].as_str();
-        if !is_patch(&object) || version.is_some_and(|it| it != TalosConfigPatch::api_version(&()))
-        {
+        let has_other_version = object["apiVersion"]
+            .as_str()
+            .is_some_and(|version| version != TalosConfigPatch::api_version(&()));
+        if !is_patch(&object) || has_other_version {
             return Err(PatchError::OtherKind(number));
         }
         let patch = decode(object, name, stored)?;
-        if patches.iter().any(|it| it.name_any() == patch.name_any()) {
+        if patches
+            .iter()
+            .any(|earlier| earlier.name_any() == patch.name_any())
+        {
             return Err(PatchError::Twice(quoted(&patch.name_any(), SHOWN)));
         }
         patches.push(patch);
     }
-    let mut clusters = patches.iter().map(|it| &it.spec.cluster_ref.name);
-    match clusters.clone().next() {
-        Some(other) if !clusters.any(|it| it == cluster) => {
-            Err(PatchError::OtherCluster(other.clone()))
-        }
-        _ => Ok(patches),
+    let is_for_cluster = |patch: &TalosConfigPatch| patch.spec.cluster_ref.name == cluster;
+    if let Some(first) = patches.first()
+        && !patches.iter().any(is_for_cluster)
+    {
+        return Err(PatchError::OtherCluster(
+            first.spec.cluster_ref.name.clone(),
+        ));
     }
+    Ok(patches)
 }
 
-/// Replaces the patches of a machine that have the same names as these. Returns whether any old or new one applies to the machine.
+/// Adds `patches` to the objects of a machine, as far as they apply to the machine, and removes its
+/// old patches with the same names. Returns whether any patch was added or removed.
 pub fn replace_patches(objects: &mut Objects, patches: &[TalosConfigPatch]) -> bool {
     let mut is_affected = false;
     for patch in patches {
         let count = objects.patches.len();
         objects
             .patches
-            .retain(|it| it.name_any() != patch.name_any());
+            .retain(|old| old.name_any() != patch.name_any());
         is_affected |= objects.patches.len() < count;
         if applies(
             &patch.spec.cluster_ref,
@@ -123,7 +137,8 @@ fn is_patch(object: &Value) -> bool {
     object["kind"] == "TalosConfigPatch"
 }
 
-/// Decodes an object as strictly as `kubectl apply` does. What the API server has added to it is dropped.
+/// Decodes a TalosConfigPatch as strictly as `kubectl apply` does. The status and the metadata that
+/// the API server has added are dropped.
 fn decode(
     mut object: Value,
     default_name: &str,
@@ -133,7 +148,7 @@ fn decode(
         .as_str()
         .unwrap_or(default_name)
         .to_owned();
-    // The name becomes part of a URL.
+    // Validate the name, because it becomes part of a request URL.
     if let Some(Err(defect)) = object["metadata"]["name"].as_str().map(names::object) {
         let defect = format!("metadata.name is {defect}");
         return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
@@ -149,16 +164,17 @@ fn decode(
         without_empty_metadata(object),
         &mut note,
     ));
-    // A misspelled field is also a missing one, and its name says more.
+    // Report unknown fields before a decoding error. A misspelled field causes both, and the
+    // misspelled name helps the user more.
     if !unknown.is_empty() {
         return Err(PatchError::UnknownFields(quoted(&name, SHOWN), unknown));
     }
-    let stored = stored
+    let stored_spec = stored
         .iter()
-        .find(|it| it.name_any() == name)
-        .map(|it| &it.spec);
+        .find(|patch| patch.name_any() == name)
+        .map(|patch| &patch.spec);
     let keeps_target =
-        |patch: &TalosConfigPatch| stored.is_some_and(|it| it.target == patch.spec.target);
+        |patch: &TalosConfigPatch| stored_spec.is_some_and(|spec| spec.target == patch.spec.target);
     if let Some(path) = blanks.iter().find(|path| blank::widens_target(path))
         && !decoded.as_ref().is_ok_and(keeps_target)
     {
@@ -171,7 +187,7 @@ fn decode(
         let defect = "exactly one of spec.patch and spec.secretRef is required".to_owned();
         return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
     }
-    let known = Typos::of(stored.map_or("", |it| &it.patch));
+    let known = Typos::of(stored_spec.map_or("", |spec| &spec.patch));
     if let Some(typo) = Typos::of(&patch.spec.patch).first_added(&known) {
         let defect = format!("spec.patch: {typo}");
         return Err(PatchError::Invalid(quoted(&name, SHOWN), defect));
@@ -186,7 +202,8 @@ fn decode(
     Ok(patch)
 }
 
-/// Copies the one annotation that is a part of the meaning of a patch.
+/// Copies the [`ALLOW_UNKNOWN`] annotation, the only annotation that affects the meaning of a
+/// patch.
 pub(super) fn copy_allowed(from: &TalosConfigPatch, to: &mut TalosConfigPatch) {
     if let Some(names) = from.annotations().get(ALLOW_UNKNOWN) {
         to.annotations_mut()
@@ -210,19 +227,31 @@ fn field(path: &Path<'_>) -> String {
     }
 }
 
-/// Makes an object from the text of a patch.
-fn unnamed(text: String, name: &str, cluster: &str, machines: &[TalosMachine]) -> TalosConfigPatch {
-    // Some settings are only for machines of one role.
-    let mut roles = machines.iter().map(|machine| machine.spec.role);
-    let role = roles.next().flatten();
-    let role = role.filter(|_| roles.all(|other| other == role));
-    // A host name is only for one machine.
-    let only = machines.iter().filter(|_| machines.len() == 1);
+/// Wraps a plain Talos patch in a TalosConfigPatch for these machines.
+///
+/// If all machines have the same role, the target names that role, because some settings are only
+/// valid for one role. If there is just one machine, the target also names the machine, because a
+/// setting such as the host name is only valid for a single machine.
+fn from_plain_text(
+    text: String,
+    name: &str,
+    cluster: &str,
+    machines: &[TalosMachine],
+) -> TalosConfigPatch {
+    let first_role = machines.first().and_then(|machine| machine.spec.role);
+    let is_common = machines
+        .iter()
+        .all(|machine| machine.spec.role == first_role);
+    let role = if is_common { first_role } else { None };
+    let only_machine = match machines {
+        [machine] => vec![machine.name_any()],
+        _ => Vec::new(),
+    };
     let spec = TalosConfigPatchSpec {
         cluster_ref: LocalReference::new(cluster),
         target: role.map(|role| MachineTarget {
             role: Some(role),
-            machines: only.map(ResourceExt::name_any).collect(),
+            machines: only_machine,
             ..MachineTarget::default()
         }),
         priority: LAST,
@@ -233,10 +262,12 @@ fn unnamed(text: String, name: &str, cluster: &str, machines: &[TalosMachine]) -
     TalosConfigPatch::new(name, spec)
 }
 
-/// Sends the patch to the API server, which tests it without storing it. So the errors and warnings are those of admission.
+/// Sends the patch to the API server as a dry run, so that the user gets the errors and warnings of
+/// admission. Nothing is stored.
 pub async fn test_patch(client: &Client, patch: &TalosConfigPatch) -> Result<(), ActionError> {
     match dry_run(client, patch).await {
-        // The controller has just written the status of the stored patch.
+        // A conflict occurs if the controller has just written the stored patch's status. Try once
+        // more.
         Err(ActionError::Kube(kube::Error::Api(status))) if status.is_conflict() => {
             dry_run(client, patch).await
         }

@@ -1,6 +1,8 @@
-//! Finds the files that Flux, Argo CD and Ichor would read differently. The effect of a change to one is unknown [forecast-has-no-rules].
+//! Finds the files that Flux, Argo CD and Ichor would read differently.
 //!
-//! The rules are those of `scanManifests` in fluxcd/pkg, and of `findManifests` in Argo CD with the shipped Application.
+//! If a commit changes such a disputed file, the forecast reports the effect as unknown
+//! [forecast-has-no-rules]. The rules follow `scanManifests` in fluxcd/pkg, and `findManifests` in
+//! Argo CD with the Application that Ichor ships.
 
 use super::kustomization::{self, Obstacle, is_kustomization};
 use super::paths::{all_files, is_hidden};
@@ -28,15 +30,18 @@ pub struct Disputes {
     sets_namespace: bool,
     /// Whether Argo CD finds some objects only with `recurse: true`.
     pub needs_recursion: bool,
-    /// Whether a named folder has a kustomization.
+    /// Whether one of the folders that the user has named contains a kustomization.
     pub needs_kustomize: bool,
 }
 
+/// A file that the tools would read differently.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Dispute {
     why: &'static str,
-    /// The path from the named folder, which is the same on both sides.
+    /// The path relative to the folder that the user has named, so that it is equal on both sides
+    /// of a commit.
     file: String,
+    /// A hash of the file's text and of the metadata that kustomizations set on its objects.
     digest: String,
 }
 
@@ -50,7 +55,8 @@ struct Folder<'a> {
 }
 
 impl Disputes {
-    /// Searches the folders among these paths. `namespace` is that of Ichor, and `secrets` are the names of the Secrets that its objects use.
+    /// Finds the disputed files in the folders among `paths`. `namespace` is Ichor's namespace, and
+    /// `secrets` are the names of the Secrets that Ichor's objects refer to.
     pub fn of(paths: &[PathBuf], namespace: &str, secrets: &[&str]) -> Result<Self> {
         let mut disputes = Self::default();
         for root in paths.iter().filter(|path| path.is_dir()) {
@@ -68,7 +74,8 @@ impl Disputes {
         Ok(disputes)
     }
 
-    /// Describes what a commit changes of these files, with a line for each reason.
+    /// Describes the disputed files that were added, removed or changed since `old`, with one line
+    /// for each reason of dispute.
     pub fn changed_since(&self, old: &Self) -> Vec<String> {
         let mut changed: BTreeMap<&str, BTreeSet<String>> = BTreeMap::new();
         for dispute in self.files.symmetric_difference(&old.files) {
@@ -95,6 +102,7 @@ impl Disputes {
         lines
     }
 
+    /// Adds the files of a folder on which the tools disagree.
     fn add_files(&mut self, folder: &Folder<'_>) -> Result<()> {
         let mut files = all_files(folder.root);
         files.extend(folder.selection.beyond(&files));
@@ -112,13 +120,16 @@ impl Disputes {
             } else {
                 None
             };
-            self.files
-                .extend(why.map(|why| folder.dispute(why, file, &text)));
+            if let Some(why) = why {
+                self.files.insert(folder.dispute(why, file, &text));
+            }
         }
         Ok(())
     }
 
-    /// Such a kustomization may rewrite any object, so even an edit that Ichor understands may have another effect.
+    /// Adds all input files of the kustomizations that Ichor cannot follow, and the kustomizations
+    /// that do not build. An unfollowed kustomization may rewrite any object, so even an edit that
+    /// Ichor understands may have a different effect.
     fn add_unfollowed(&mut self, folder: &Folder<'_>) -> Result<()> {
         for kustomization in &folder.selection.unfollowed {
             let mut noted = folder.selection.notes.iter();
@@ -153,12 +164,14 @@ impl Folder<'_> {
             || (is_manifest && !self.has_kustomization)
     }
 
+    /// Whether a text mentions Ichor's API group, or a Secret that Ichor's objects refer to.
     fn concerns_ichor(&self, text: &str) -> bool {
         let has_secret = text.contains("Secret") || text.contains("secretGenerator");
         text.contains(GROUP)
             || (has_secret && self.secrets.iter().any(|secret| text.contains(*secret)))
     }
 
+    /// Returns why the tools disagree on a kustomization, if they do.
     fn about_kustomization(&self, file: &Path) -> Option<&'static str> {
         if !self.has_kustomization && self.hides(file) {
             return Some(HIDDEN);
@@ -166,6 +179,7 @@ impl Folder<'_> {
         may_be_ignored(file).then_some(IGNORED)
     }
 
+    /// Returns why the tools disagree on a file with objects, if they do.
     fn about_objects(&self, file: &Path, text: &str) -> Option<&'static str> {
         if may_be_ignored(file) {
             Some(IGNORED)
@@ -188,7 +202,8 @@ impl Folder<'_> {
         }
     }
 
-    /// Without a kustomization at the root, each tool searches the folder in its own way.
+    /// Returns why the tools disagree on a file in a folder without a kustomization at its root.
+    /// Each tool searches such a folder by its own rules.
     fn about_search(&self, file: &Path, text: &str) -> Option<&'static str> {
         let is_excluded = name(file).ends_with(".sops.yaml") && text.contains(GROUP);
         if self.hides(file) {
@@ -233,7 +248,8 @@ fn is_jsonnet(file: &Path) -> bool {
     ["jsonnet", "libsonnet"].contains(&extension(file))
 }
 
-/// Reads any file for a search and a digest. Without its zeros, ASCII is the same in every encoding.
+/// Reads a file of any encoding, for searching and hashing. Zero bytes are dropped, so that ASCII
+/// words are found in UTF-16 as well.
 fn text_of(file: &Path) -> Result<String> {
     let bytes = input_bytes(file).with_context(|| format!("reading {}", name(file)))?;
     Ok(bytes

@@ -6,7 +6,7 @@ use serde_json::Value;
 use serde_saphyr::granit_parser::{Event, Parser, ScalarStyle};
 use std::collections::HashMap;
 
-/// The advice for a mistake near a variable or a template.
+/// The advice that is appended to an error if the text has a variable or a template.
 pub(super) const RENDER_FIRST: &str = "If ${…} or {{…}} is to be replaced, render the file first, for example with envsubst or helm template";
 
 /// A document, or an item of a List.
@@ -20,7 +20,7 @@ pub(super) struct Document {
 #[derive(Clone, Copy, Debug)]
 struct Position {
     line: usize,
-    /// Whether the value is a text whose lines follow this one unchanged.
+    /// Whether the value is a literal block (`|`), whose lines follow the field's line unchanged.
     is_literal: bool,
     /// Whether the value is a text with a variable or a template.
     is_template: bool,
@@ -31,7 +31,7 @@ struct Position {
 pub(super) struct Unreadable {
     pub(super) line: usize,
     pub(super) why: String,
-    /// Whether it only exceeds the limits of the parser.
+    /// Whether the document exceeds the limits of the parser. It may still be valid YAML.
     pub(super) is_too_large: bool,
 }
 
@@ -46,7 +46,7 @@ impl Unreadable {
 }
 
 impl Document {
-    /// Returns the line of a field, or of the closest field around it.
+    /// Returns the line of a field. If the field is absent, returns the line of its closest parent.
     pub(super) fn line(&self, path: &str) -> usize {
         let mut path = dotted(path);
         loop {
@@ -58,21 +58,27 @@ impl Document {
         }
     }
 
-    /// Whether a field, or one inside it, has a variable or a template.
+    /// Whether a field or any of its children contains a variable or a template.
     pub(super) fn has_template(&self, path: &str) -> bool {
         let start = format!("{}.", dotted(path));
-        let mut templates = self.positions.iter().filter(|(_, it)| it.is_template);
+        let mut templates = self
+            .positions
+            .iter()
+            .filter(|(_, position)| position.is_template);
         templates.any(|(path, _)| format!("{path}.").starts_with(&start))
     }
 
-    /// Returns the line of the file for a line of `spec.patch`.
+    /// Converts a line number within `spec.patch` into a line number of the file. This is only
+    /// possible if the patch is a literal block.
     pub(super) fn line_of_patch(&self, line: usize) -> Option<usize> {
         let position = self.positions.get(".spec.patch")?;
         let lines = self.value["spec"]["patch"].as_str()?.lines().count();
         (position.is_literal && line <= lines + 1).then(|| position.line + line)
     }
 
-    /// Returns the line of a field of Talos in `spec.patch`, such as `machine.time.servers`, if one document of the patch has it.
+    /// Returns the line of the file that has a Talos field of `spec.patch`, such as
+    /// `machine.time.servers`. Returns `None` unless exactly one document of the patch has the
+    /// field.
     pub(super) fn line_in_patch(&self, path: &str) -> Option<usize> {
         let path = dotted(path);
         let parts = split(self.value["spec"]["patch"].as_str()?);
@@ -82,12 +88,15 @@ impl Document {
         self.line_of_patch(line)
     }
 
-    /// Replaces a List with its items.
+    /// Returns the items if the document is a List, and otherwise the document itself.
     fn items(mut self) -> Vec<Self> {
         let is_list = self.value["kind"]
             .as_str()
-            .is_some_and(|it| it.ends_with("List"));
-        let Some(Value::Array(items)) = self.value.get_mut("items").filter(|_| is_list) else {
+            .is_some_and(|kind| kind.ends_with("List"));
+        if !is_list {
+            return vec![self];
+        }
+        let Some(Value::Array(items)) = self.value.get_mut("items") else {
             return vec![self];
         };
         let item = |value| Self {
@@ -98,7 +107,9 @@ impl Document {
         for (path, position) in self.positions {
             let rest = path.strip_prefix(".items.").unwrap_or_default();
             let (index, path) = rest.split_at(rest.find('.').unwrap_or(rest.len()));
-            if let Some(item) = index.parse().ok().and_then(|it: usize| items.get_mut(it)) {
+            if let Ok(index) = index.parse::<usize>()
+                && let Some(item) = items.get_mut(index)
+            {
                 item.positions.insert(path.to_owned(), position);
             }
         }
@@ -106,20 +117,27 @@ impl Document {
     }
 }
 
-/// Writes the path of a field as the keys of `positions` have it.
+/// Converts a field path into a key of `positions`: `a[0].b` becomes `.a.0.b`.
 fn dotted(path: &str) -> String {
     format!(".{}", path.replace('[', ".").replace(']', ""))
 }
 
-/// Reads each document by itself, so that one mistake hides no other. As in kubectl (`YAMLOrJSONDecoder`), a file that starts with `{` may
-/// have several JSON values in a row, or one that YAML follows.
+/// Parses each document of a file separately, so that an error in one document does not hide the
+/// others.
+///
+/// As in kubectl's `YAMLOrJSONDecoder`, a file that starts with `{` may contain several JSON values
+/// in a row, or a single JSON value followed by YAML.
 pub(super) fn read(text: &str) -> impl Iterator<Item = Result<Document, Unreadable>> {
     let (mut parts, lines, rest) = split_json(text);
     let mut after_json = None;
     if parts.len() < 2 {
         parts.extend(split(rest).map(|(before, text)| (lines + before, text)));
     } else if !rest.trim().is_empty() {
-        let line = lines + 1 + rest.lines().take_while(|it| it.trim().is_empty()).count();
+        let blank_lines = rest
+            .lines()
+            .take_while(|line| line.trim().is_empty())
+            .count();
+        let line = lines + 1 + blank_lines;
         let why = "after two JSON objects in a row, kubectl reads only JSON; correct this one, or put --- between all objects";
         after_json = Some(Err(Unreadable::new(line, why)));
     }
@@ -132,6 +150,7 @@ pub(super) fn read(text: &str) -> impl Iterator<Item = Result<Document, Unreadab
     documents.chain(after_json)
 }
 
+/// Parses one document. `before` is the number of lines that precede it in the file.
 fn parse(text: &str, before: usize) -> Result<Document, Unreadable> {
     let value = serde_saphyr::from_str(text).map_err(|error| {
         let (line, mut why) = explain(text, &error);
@@ -158,30 +177,36 @@ fn is_template(text: &str) -> bool {
     text.contains("${") || text.contains("{{")
 }
 
-/// Returns the JSON values at the start of a file like [`split`], then the number of lines before the rest, and the rest.
+/// Splits off the JSON values at the start of a file. Returns those values in the form of
+/// [`split`], the number of lines before the remaining text, and the remaining text.
 fn split_json(text: &str) -> (Vec<(usize, &str)>, usize, &str) {
-    let (mut parts, mut lines, mut start) = (Vec::new(), 0, 0);
+    let mut parts = Vec::new();
+    let mut lines = 0;
+    let mut start = 0;
     let mut values = serde_json::Deserializer::from_str(text).into_iter::<IgnoredAny>();
     let is_json = text.trim_start().starts_with('{');
     while is_json && matches!(values.next(), Some(Ok(_))) {
         let part = &text[start..values.byte_offset()];
         let value = part.trim_start();
-        (start, lines) = (start + part.len(), lines + part.matches('\n').count());
+        start += part.len();
+        lines += part.matches('\n').count();
         parts.push((lines - value.matches('\n').count(), value));
     }
     (parts, lines, &text[start..])
 }
 
+/// Whether the document's first line has anything but a comment after its `---`.
 fn has_text_after_marker(document: &str) -> bool {
-    let rest = document
+    document
         .lines()
         .next()
-        .and_then(|it| it.strip_prefix("---"));
-    rest.map(str::trim)
-        .is_some_and(|it| !it.is_empty() && !it.starts_with('#'))
+        .and_then(|line| line.strip_prefix("---"))
+        .map(str::trim)
+        .is_some_and(|rest| !rest.is_empty() && !rest.starts_with('#'))
 }
 
-/// Returns the line and the cause of an error, whose own text may quote a secret.
+/// Returns the line and the cause of a parse error. The parser's own message is not used, because
+/// it may quote a secret.
 fn explain(text: &str, error: &serde_saphyr::Error) -> (usize, String) {
     if let Err(FileError::Pasted {
         line,
@@ -207,7 +232,7 @@ fn explain(text: &str, error: &serde_saphyr::Error) -> (usize, String) {
     };
     let line = error
         .location()
-        .and_then(|it| usize::try_from(it.line()).ok());
+        .and_then(|location| usize::try_from(location.line()).ok());
     (line.unwrap_or(1).max(1), why.to_owned())
 }
 
@@ -215,17 +240,20 @@ fn explain(text: &str, error: &serde_saphyr::Error) -> (usize, String) {
 fn split(text: &str) -> impl Iterator<Item = (usize, &str)> {
     let is_marker = |at: &usize| {
         text.get(at + 3..)
-            .is_some_and(|it| it.starts_with([' ', '\t', '\n']))
+            .is_some_and(|rest| rest.starts_with([' ', '\t', '\n']))
     };
     let starts = text
         .match_indices("\n---")
         .map(|(at, _)| at + 1)
         .filter(is_marker);
-    let (mut start, mut before) = (0, 0);
+    let mut start = 0;
+    let mut before = 0;
     starts.chain([text.len()]).map(move |end| {
-        let document = (before, &text[start..end]);
-        (start, before) = (end, before + document.1.matches('\n').count());
-        document
+        let document = &text[start..end];
+        let lines_before = before;
+        start = end;
+        before += document.matches('\n').count();
+        (lines_before, document)
     })
 }
 
@@ -236,8 +264,12 @@ enum Next {
     Value(String),
 }
 
+/// Returns the position of every field and list item of a document, by its path. `before` is the
+/// number of lines that precede the document in the file.
 fn positions(text: &str, before: usize) -> HashMap<String, Position> {
-    let (mut positions, mut open) = (HashMap::new(), Vec::<(String, Next)>::new());
+    let mut positions = HashMap::new();
+    // The maps and lists that enclose the current event, each with its path. The innermost is last.
+    let mut open: Vec<(String, Next)> = Vec::new();
     for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
         let inner = match event {
             Event::MappingStart(..) => Some(Next::Key),
@@ -269,7 +301,9 @@ fn positions(text: &str, before: usize) -> HashMap<String, Position> {
         });
         position.is_literal = matches!(event, Event::Scalar(_, ScalarStyle::Literal, ..));
         position.is_template = matches!(&event, Event::Scalar(text, ..) if is_template(text));
-        open.extend(inner.map(|next| (path, next)));
+        if let Some(next) = inner {
+            open.push((path, next));
+        }
     }
     positions
 }

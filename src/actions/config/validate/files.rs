@@ -1,4 +1,4 @@
-//! Finds and reads the files to check.
+//! Finds and reads the files that `ichor config validate` checks.
 
 use super::kustomization::CommonMetadata;
 use super::paths::{canonical, has_extension, has_objects, is_hidden};
@@ -17,19 +17,21 @@ use walkdir::{DirEntry, WalkDir};
 
 /// Maximum number of YAML and JSON files.
 const FILES_MAX: usize = 20_000;
-/// Maximum size of another file that is searched for secrets and objects, in bytes.
+/// Maximum size in bytes of a file that is not checked, but is still searched for secrets and for
+/// Ichor's objects.
 const OTHER_BYTES_MAX: u64 = 1 << 20;
 
 /// A file to check.
 #[derive(Debug)]
 pub struct Source {
-    /// Its path, as the user would type it.
+    /// The path of the file, as the user would type it.
     pub name: String,
-    /// Its text, or what to report instead of checking it.
+    /// The text of the file, or the problem to report instead of checking the file.
     pub text: Result<String, Problem>,
-    /// Whether a kustomization leaves it out. It is then only searched for keys.
+    /// Whether the kustomization of its folder does not list the file. The objects in such a file
+    /// are not checked, but the file is searched for unencrypted keys.
     pub is_unlisted: bool,
-    /// What kustomizations set on its objects.
+    /// The namespace, labels and annotations that kustomizations set on the file's objects.
     pub(super) metadata: CommonMetadata,
 }
 
@@ -45,7 +47,8 @@ impl Source {
     }
 }
 
-/// Like [`read_as_flux`], but ignores kustomizations that list no object of Ichor, as at the root of a repository.
+/// Reads files like [`read_as_flux`]. But if the kustomizations list no file with an object of
+/// Ichor, as at the root of a repository, all files count as listed.
 pub fn read(paths: &[PathBuf]) -> Result<Vec<Source>> {
     let mut sources = read_as_flux(paths)?;
     let mut listed = sources
@@ -60,13 +63,13 @@ pub fn read(paths: &[PathBuf]) -> Result<Vec<Source>> {
     Ok(sources)
 }
 
-/// Reads these files, and the YAML and JSON files in these folders. Other entries of the folders are returned if they need a warning. Hidden
-/// folders are skipped.
+/// Reads the files among `paths`, and the YAML and JSON files in the folders among them. Hidden
+/// folders are skipped. Any other entry of a folder is returned only if it needs a warning.
 pub fn read_as_flux(paths: &[PathBuf]) -> Result<Vec<Source>> {
     let (mut files, others) = find_files(paths)?;
     let selection = Selection::of(paths)?;
     files.extend(selection.beyond(&files));
-    let seen = files.iter().map(|it| canonical(it)).collect();
+    let seen = files.iter().map(|path| canonical(path)).collect();
     let mut sources = Vec::new();
     for path in &files {
         let text = read_text(path).with_context(|| format!("reading {}", name(path)))?;
@@ -79,13 +82,15 @@ pub fn read_as_flux(paths: &[PathBuf]) -> Result<Vec<Source>> {
     for (path, problem) in selection.notes.into_iter().chain(selection.warnings) {
         sources.push(source(&path, Err(problem)));
     }
-    sources.extend(others.iter().filter_map(|it| inspect_other(it, &seen)));
+    sources.extend(others.iter().filter_map(|path| inspect_other(path, &seen)));
     Ok(sources)
 }
 
-/// Returns these files and the YAML and JSON files in these folders, each once, and then the other entries of the folders.
+/// Searches `paths`, and returns two lists. The first has the files among `paths` and the YAML and
+/// JSON files in the folders, without duplicates. The second has all other entries of the folders.
 pub fn find_files(paths: &[PathBuf]) -> Result<(Vec<PathBuf>, Vec<PathBuf>)> {
-    let (mut files, mut others) = (Vec::new(), Vec::new());
+    let mut files = Vec::new();
+    let mut others = Vec::new();
     for path in paths {
         if !path.is_dir() {
             files.push(path.clone());
@@ -105,19 +110,21 @@ pub fn find_files(paths: &[PathBuf]) -> Result<(Vec<PathBuf>, Vec<PathBuf>)> {
         }
     }
     let mut seen = HashSet::new();
-    files.retain(|it| seen.insert(canonical(it)));
+    files.retain(|path| seen.insert(canonical(path)));
     Ok((files, others))
 }
 
-/// Follows the name of a file with objects that its kustomization does not list.
+/// The end of a message about a file with objects that its kustomization does not list.
 pub const UNLISTED: &str = "is left out, because the resources of its kustomization do not list it";
 
-/// Follows the name of a file that SOPS has encrypted.
+/// The end of a message about a file that SOPS has encrypted.
 pub const ENCRYPTED: &str = "is encrypted with SOPS; if it has a patch, decrypt it first";
 
-/// Describes the `others` of [`find_files`] that may have Talos patches: templates, and links that lead to more `files`, or nowhere.
+/// Returns a message for each entry of `others` that may hold Talos patches but is not read: a
+/// template, a broken link, or a link to a folder with further files. The arguments are the two
+/// results of [`find_files`].
 pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
-    let read: HashSet<PathBuf> = files.iter().map(|it| canonical(it)).collect();
+    let read: HashSet<PathBuf> = files.iter().map(|path| canonical(path)).collect();
     let unread = others
         .iter()
         .filter(|path| !is_hidden(path))
@@ -127,9 +134,9 @@ pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
             } else if is_template(path) {
                 "is a template; render it to a file whose name ends with .yaml"
             } else if path.is_symlink() && path.is_dir() {
-                // A folder that cannot be listed may have patches.
+                // An entry that cannot be listed counts as missed, because it may hold patches.
                 let mut behind = walk(WalkDir::new(path).follow_links(true));
-                if behind.all(|entry| entry.is_ok_and(|it| !is_missed(it.path(), &read))) {
+                if behind.all(|entry| entry.is_ok_and(|found| !is_missed(found.path(), &read))) {
                     return None;
                 }
                 "is a link to a folder, which is not followed; name that folder itself"
@@ -144,10 +151,11 @@ pub fn unread_patches(files: &[PathBuf], others: &[PathBuf]) -> Vec<String> {
     unread.collect()
 }
 
-/// Returns the files of which [`unread_patches`] speaks, and hidden files with the extension of a manifest.
+/// Returns the paths of the files that [`unread_patches`] warns about, and of the hidden YAML and
+/// JSON files.
 pub fn unread_files(files: &[PathBuf], others: &[PathBuf]) -> Vec<PathBuf> {
     let read: HashSet<PathBuf> = files.iter().map(|file| canonical(file)).collect();
-    // Flux also applies hidden files.
+    // Hidden files matter, because Flux applies them although Ichor skips them.
     let (hidden, visible): (Vec<_>, Vec<_>) = others.iter().partition(|path| is_hidden(path));
     let entries = visible
         .into_iter()
@@ -159,22 +167,26 @@ pub fn unread_files(files: &[PathBuf], others: &[PathBuf]) -> Vec<PathBuf> {
     missed.chain(hidden.cloned()).collect()
 }
 
+/// Whether a path is a template, or a YAML or JSON file that is not among the `read` files.
 fn is_missed(path: &Path, read: &HashSet<PathBuf>) -> bool {
     is_template(path) || (has_objects(path) && !read.contains(&canonical(path)))
 }
 
 fn is_template(path: &Path) -> bool {
     let extension = path.extension().unwrap_or_default();
-    let mut known = [
+    let known = [
         "gotmpl", "j2", "jinja", "jinja2", "template", "tftpl", "tmpl", "tpl",
-    ]
-    .iter();
-    known.any(|it| extension.eq_ignore_ascii_case(it)) && path.is_file()
+    ];
+    known
+        .iter()
+        .any(|ending| extension.eq_ignore_ascii_case(ending))
+        && path.is_file()
 }
 
+/// Walks a folder in the order of the file names, and skips its hidden subfolders.
 fn walk(folder: WalkDir) -> impl Iterator<Item = walkdir::Result<DirEntry>> {
     let is_entered =
-        |it: &DirEntry| it.depth() == 0 || !is_hidden(it.path()) || !it.path().is_dir();
+        |entry: &DirEntry| entry.depth() == 0 || !is_hidden(entry.path()) || !entry.path().is_dir();
     folder
         .sort_by_file_name()
         .into_iter()
@@ -185,10 +197,12 @@ pub(super) fn source(path: &Path, text: Result<String, Problem>) -> Source {
     Source::new(name(path.strip_prefix(".").unwrap_or(path)), text)
 }
 
-/// A file that cannot be decoded is an error only if it may have objects of Ichor.
+/// Returns the text of a file. A file that cannot be decoded is an error only if it may contain
+/// objects of Ichor. Any other such file counts as empty, unless a secret is found in it.
 fn read_text(path: &Path) -> io::Result<Result<String, Problem>> {
     let bytes = input_bytes(path)?;
-    // Unlike a single file, a folder may have files that SOPS has encrypted.
+    // Use `decode`, because `file::read` would reject the SOPS-encrypted files that a folder may
+    // contain.
     let error = match file::decode(&bytes) {
         Ok(mut text) => return Ok(Ok(std::mem::take(&mut *text))),
         Err(error) => error,
@@ -204,12 +218,16 @@ fn read_text(path: &Path) -> io::Result<Result<String, Problem>> {
     if is_own {
         return Ok(Err(Problem::new(Severity::Error, line, error.to_string())));
     }
-    let is_small = bytes.len() as u64 <= OTHER_BYTES_MAX;
-    let secret = is_small.then(|| skipped::find_secret(&String::from_utf8_lossy(&bytes)));
-    Ok(secret.flatten().map_or(Ok(String::new()), Err))
+    if bytes.len() as u64 <= OTHER_BYTES_MAX
+        && let Some(problem) = skipped::find_secret(&String::from_utf8_lossy(&bytes))
+    {
+        return Ok(Err(problem));
+    }
+    Ok(Ok(String::new()))
 }
 
-/// Searches a file of any size for Ichor's API group. Without its zeros, ASCII is the same in every encoding.
+/// Searches a file of any size for Ichor's API group, one chunk at a time. Zero bytes are dropped,
+/// so that the group is found in UTF-16 as well.
 fn mentions_group(mut file: impl Read) -> io::Result<bool> {
     let mut window = Vec::new();
     while file.by_ref().take(1 << 20).read_to_end(&mut window)? > 0 {
@@ -222,19 +240,22 @@ fn mentions_group(mut file: impl Read) -> io::Result<bool> {
     Ok(false)
 }
 
-/// Returns a warning about an entry of a folder that is not checked, unless it is one of the files in `checked`.
+/// Returns a warning about a folder entry that is not checked, if it needs one: a broken link, a
+/// link to unchecked files, or a file with a secret or an object of Ichor. `checked` has the
+/// canonical paths of the checked files.
 fn inspect_other(path: &Path, checked: &HashSet<PathBuf>) -> Option<Source> {
     let warn =
         |path: &Path, text: &str| source(path, Err(Problem::new(Severity::Warning, 1, text)));
     let Ok(metadata) = fs::metadata(path) else {
         let text = "this link leads nowhere, so nothing is checked; correct or remove it";
-        // It may stand for a folder.
+        // The link may have been meant to lead to a folder with objects.
         return (!is_hidden(path)).then(|| warn(path, text));
     };
     if metadata.is_dir() && path.is_symlink() {
-        let behind = walk(WalkDir::new(path).follow_links(true)).flatten();
-        let mut behind = behind.map(DirEntry::into_path);
-        let first = behind.find(|it| has_objects(it) && !checked.contains(&canonical(it)))?;
+        let first = walk(WalkDir::new(path).follow_links(true))
+            .flatten()
+            .map(DirEntry::into_path)
+            .find(|file| has_objects(file) && !checked.contains(&canonical(file)))?;
         let text = format!(
             "this file is not checked, because kubectl does not follow the link {}; add that folder to the paths",
             name(path)
@@ -246,8 +267,11 @@ fn inspect_other(path: &Path, checked: &HashSet<PathBuf>) -> Option<Source> {
         return None;
     }
     let text = file::decode(&fs::read(path).ok()?).ok()?;
-    let is_documentation = path.extension().is_some_and(|it| it == "md");
-    let object = || skipped::find_object(&text).filter(|_| !is_documentation);
-    let problem = skipped::find_secret(&text).or_else(object)?;
+    let is_documentation = path.extension().is_some_and(|extension| extension == "md");
+    let problem = match skipped::find_secret(&text) {
+        Some(secret) => secret,
+        None if is_documentation => return None,
+        None => skipped::find_object(&text)?,
+    };
     Some(source(path, Err(problem)))
 }

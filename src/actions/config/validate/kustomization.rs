@@ -1,4 +1,7 @@
-//! Reads one kustomization. Only local `resources`, labels and annotations are followed, because all else needs kustomize itself.
+//! Reads one kustomization file.
+//!
+//! Ichor follows only local `resources`, the namespace, labels and annotations. Every other feature
+//! needs kustomize itself.
 
 use super::document;
 use super::paths::{canonical, mentions};
@@ -10,20 +13,23 @@ use std::collections::{BTreeMap, HashSet};
 use std::path::{Path, PathBuf};
 
 const NAMES: [&str; 3] = ["kustomization.yaml", "kustomization.yml", "Kustomization"];
-/// The fields that are followed, or that change no machine.
+/// The fields of a kustomization that Ichor follows, or that cannot affect a machine.
 const PLAIN: &str = "apiVersion buildMetadata commonAnnotations commonLabels kind labels metadata namespace resources sortOptions";
-/// The other fields that kustomize knows, in any letter case (`api/types/kustomization.go`).
+/// The other fields that kustomize knows (`api/types/kustomization.go`). Kustomize accepts them in
+/// any letter case.
 const OTHERS: &str = "bases components configMapGenerator configurations crds generatorOptions generators helmChartInflationGenerator \
     helmCharts helmGlobals imageTags images namePrefix nameSuffix openapi patches patchesJson6902 patchesStrategicMerge replacements \
     replicas secretGenerator transformers validators vars";
-/// Such an object applies a folder that no list names.
+/// The start of the `apiVersion` of a Flux Kustomization. Such an object applies a further folder,
+/// which no `resources` list names.
 const FLUX_KUSTOMIZATION: &str = "kustomize.toolkit.fluxcd.io/v";
 
-/// A kustomization that is followed.
+/// A kustomization that Ichor can follow without running kustomize.
 pub(super) struct Kustomization {
     pub(super) resources: Vec<PathBuf>,
     pub(super) metadata: CommonMetadata,
-    /// Whether it sets nothing. Kustomize refuses that, but Flux excuses it in the folder that it applies.
+    /// Whether the kustomization has no fields besides `apiVersion` and `kind`. Kustomize rejects
+    /// such a file, although Flux tolerates it at the root of the folder that it applies.
     pub(super) is_empty: bool,
 }
 
@@ -36,7 +42,7 @@ pub(super) enum Obstacle {
     NeedsKustomize(String),
 }
 
-/// What kustomizations set on all their objects.
+/// The namespace, labels and annotations that kustomizations set on all their objects.
 #[derive(Clone, Debug, Default)]
 pub struct CommonMetadata {
     pub(super) namespace: Option<String>,
@@ -53,7 +59,8 @@ impl CommonMetadata {
         self
     }
 
-    /// Sets the labels and annotations. The namespace is not set, because the `targetNamespace` of Flux may replace it again.
+    /// Sets the labels and annotations on an object. The namespace is not set, because Flux's
+    /// `targetNamespace` may override the namespace of the kustomization.
     pub(super) fn set_on(&self, object: &mut Value) {
         let Some(Value::Object(metadata)) = object.get_mut("metadata") else {
             return;
@@ -125,11 +132,13 @@ pub(super) fn read(path: &Path) -> Result<Kustomization, Obstacle> {
     })
 }
 
-/// Says why a kustomization cannot use a resource that exists. A file that cannot be read or parsed has its own finding.
+/// Returns why a kustomization cannot use an existing resource, if there is a reason. A file that
+/// cannot be read or parsed is reported elsewhere.
 pub(super) fn resource_problem(kustomization: &Path, resource: &Path) -> Option<String> {
     let path = find(resource).unwrap_or_else(|| resource.to_owned());
     let name = file::name(&path);
-    // If Flux does not get the kustomization either, another tool applies it.
+    // A resource that is hidden from Flux is no problem if the kustomization is hidden too, because
+    // then another tool applies both.
     if is_surely_ignored(&path) && !may_be_ignored(kustomization) {
         return Some(format!("a .sourceignore hides {name} from Flux"));
     }
@@ -150,7 +159,8 @@ pub(super) fn line_of_no_resource(path: &Path) -> Option<usize> {
     Some(wrong.line(""))
 }
 
-/// Returns the local files that a kustomization names in any field, also through other kustomizations.
+/// Returns the local files that any field of a kustomization names, including the files that nested
+/// kustomizations name.
 pub(super) fn named_files(kustomization: &Path) -> Vec<PathBuf> {
     let mut found = BTreeMap::new();
     let mut pending = vec![kustomization.to_owned()];
@@ -173,6 +183,7 @@ pub(super) fn named_files(kustomization: &Path) -> Vec<PathBuf> {
     found.into_values().collect()
 }
 
+/// Returns all kustomization files of a folder. Kustomize fails if there is more than one.
 fn all_in(folder: &Path) -> Vec<PathBuf> {
     let paths = NAMES.iter().map(|name| folder.join(name));
     paths.filter(|path| path.is_file()).collect()
@@ -180,15 +191,17 @@ fn all_in(folder: &Path) -> Vec<PathBuf> {
 
 fn parse(path: &Path) -> Result<Value, String> {
     let text = file::read(path).map_err(|_| "it cannot be read")?;
-    let documents: Result<Vec<_>, _> = document::read(&text).collect();
-    let documents = documents.map_err(|_| "it is not valid YAML")?;
-    let mut values = documents.into_iter().map(|document| document.value);
-    values
+    let documents = document::read(&text)
+        .collect::<Result<Vec<_>, _>>()
+        .map_err(|_| "it is not valid YAML")?;
+    documents
+        .into_iter()
+        .map(|document| document.value)
         .find(Value::is_object)
         .ok_or_else(|| "it is empty".to_owned())
 }
 
-/// Finds the usual reasons for which kustomize fails.
+/// Checks a kustomization for the common mistakes that make kustomize fail.
 fn check(folder: &Path, content: &Value) -> Result<(), String> {
     if all_in(folder).len() > 1 {
         return Err("its folder has a second one".to_owned());
@@ -224,7 +237,7 @@ fn check(folder: &Path, content: &Value) -> Result<(), String> {
     Ok(())
 }
 
-/// Both fields may be left out.
+/// Checks `kind` and `apiVersion`. Both fields are optional.
 fn check_type(content: &Value) -> Result<(), String> {
     let version = match content["kind"].as_str().unwrap_or_default() {
         "" | "Kustomization" => "kustomize.config.k8s.io/v1beta1",
@@ -238,7 +251,8 @@ fn check_type(content: &Value) -> Result<(), String> {
     Ok(())
 }
 
-/// Whether kustomize accepts a document as a resource. It skips an empty one.
+/// Whether kustomize accepts a document in a resource file. An empty document is accepted, because
+/// kustomize skips it.
 fn is_resource(value: &Value) -> bool {
     match value["kind"].as_str() {
         Some(kind) => kind.ends_with("List") || !value["metadata"]["name"].is_null(),
@@ -250,6 +264,7 @@ fn is_resource(value: &Value) -> bool {
     }
 }
 
+/// Returns the paths in a kustomization that must exist for kustomize to build it.
 fn required_paths(content: &Value) -> Vec<&str> {
     let mut paths = Vec::new();
     for field in ["resources", "bases", "components", "patchesStrategicMerge"] {
@@ -262,21 +277,22 @@ fn required_paths(content: &Value) -> Vec<&str> {
         "configMapGenerator",
         "secretGenerator",
     ] {
-        for item in items(&content[field]) {
-            paths.extend(texts(&item["path"]));
-            paths.extend(texts(&item["envs"]));
-            paths.extend(texts(&item["files"]).into_iter().map(without_key));
+        for entry in items(&content[field]) {
+            paths.extend(texts(&entry["path"]));
+            paths.extend(texts(&entry["envs"]));
+            paths.extend(texts(&entry["files"]).into_iter().map(without_key));
         }
     }
     paths
 }
 
-/// Also true for inline YAML. No message repeats such an entry, because it may have a token.
+/// Whether an entry is a remote address or inline YAML, and not a local path. Messages must not
+/// quote such an entry, because it may contain a token.
 fn is_remote(entry: &str) -> bool {
     entry.contains([':', '@', '?']) || entry.starts_with("github.com/")
 }
 
-/// A generator names a file as `PATH` or `KEY=PATH`.
+/// Returns the path in a generator's file entry, which has the form `PATH` or `KEY=PATH`.
 fn without_key(entry: &str) -> &str {
     entry.split_once('=').map_or(entry, |(_, path)| path)
 }
@@ -289,7 +305,7 @@ fn pairs(map: &Value) -> Map<String, Value> {
     map.as_object().cloned().unwrap_or_default()
 }
 
-/// Returns the texts at any depth, which the parser has limited.
+/// Returns all strings in a value, at any depth. The parser's depth limit bounds the recursion.
 fn texts(value: &Value) -> Vec<&str> {
     match value {
         Value::String(text) => vec![text.as_str()],

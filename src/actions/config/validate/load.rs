@@ -1,4 +1,5 @@
-//! Reads the objects of Ichor in files, and the Secrets that they name, for commands that work without an API server.
+//! Loads Ichor's objects and their Secrets from files, for commands that work without an API
+//! server.
 
 use super::report::{Finding, Object, Report, Severity};
 use super::{
@@ -25,41 +26,47 @@ const SECRET_NAMES: [&str; 6] = [
     "/status/rotatedCAs/talos/secret",
 ];
 
-/// Returns the names of the Secrets with the keys or the patch of an object.
+/// Returns the names of the Secrets in which an object keeps its keys or its patch.
 pub fn secret_names(object: &Value) -> impl Iterator<Item = &str> {
     SECRET_NAMES
         .iter()
-        .filter_map(|it| object.pointer(it)?.as_str())
+        .filter_map(|pointer| object.pointer(pointer)?.as_str())
 }
 
-/// The content of files. There is no `Debug`.
+/// The objects that were loaded from files. The type does not implement `Debug`, because it may
+/// contain Secrets.
 #[derive(Default)]
 pub struct Loaded {
     /// The objects and their Secrets.
     pub objects: Vec<Value>,
-    /// The files of the Secrets that SOPS has encrypted, by the names of those.
+    /// The name of the file that has each SOPS-encrypted Secret, by the name of the Secret.
     pub encrypted: BTreeMap<String, String>,
-    /// What is not read, with the file and the line.
+    /// Messages about content that was not used, each with its file and line.
     pub warnings: Vec<String>,
-    /// The objects that ask for one action.
+    /// The objects that request a single action, such as TalosOperations.
     pub requests: Vec<Value>,
-    /// The files that may change objects, but are not understood, by the hashes of their texts.
+    /// The names of the files that may affect objects but that Ichor cannot interpret, by the hash
+    /// of their text.
     pub opaque: BTreeMap<String, String>,
 }
 
-/// Reads the files. Each object must fit its CRD. Admission is not asked, because it may have stored what it would refuse today.
+/// Loads Ichor's objects and the Secrets that they refer to. Each object must match the schema of
+/// its CRD. The admission rules are not applied, because a cluster may have stored objects that
+/// admission would reject today.
 pub fn load(sources: &[Source], namespace: &str) -> Result<Loaded> {
     let mut loaded = load_objects(&mut Schemas::default(), sources, namespace)?;
     loaded.add_secrets(sources);
     Ok(loaded)
 }
 
-/// Does the same without the Secrets.
+/// Loads Ichor's objects like [`load`], but not their Secrets.
 pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) -> Result<Loaded> {
-    let (mut found, mut checked) = (Report::default(), Report::default());
-    let all = sources.iter().flat_map(|it| find_objects(it, &mut found));
-    let (requests, mut objects): (Vec<_>, Vec<_>) =
-        all.partition(|it| REQUESTS.contains(&it.kind()));
+    let mut found = Report::default();
+    let mut checked = Report::default();
+    let (requests, mut objects): (Vec<_>, Vec<_>) = sources
+        .iter()
+        .flat_map(|source| find_objects(source, &mut found))
+        .partition(|object| REQUESTS.contains(&object.kind()));
     ensure!(
         objects.len() <= OBJECTS_MAX,
         "there are more than {OBJECTS_MAX} objects; name the folder of one cluster"
@@ -73,7 +80,8 @@ pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) 
         ..Loaded::default()
     };
     for object in &mut objects {
-        // The output of kubectl has statuses, which the check removes.
+        // Files that come from `kubectl get` have a status. The schema check removes the status, so
+        // save it and put it back.
         let status = object.value().get("status").cloned();
         check_alone(object, schemas, namespace, &mut checked);
         is_first(object, &mut seen, &mut checked);
@@ -83,20 +91,29 @@ pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) 
         }
         loaded.objects.push(value);
     }
-    let findings = found.findings.iter().chain(&checked.findings);
-    let errors = findings.filter(|finding| finding.severity == Severity::Error);
-    let errors: Vec<String> = errors
+    let errors: Vec<String> = found
+        .findings
+        .iter()
+        .chain(&checked.findings)
+        .filter(|finding| finding.severity == Severity::Error)
         .take(ERRORS_MAX)
         .map(|error| format!("{}:{}: {}", error.file, error.line, error.text))
         .collect();
     ensure!(errors.is_empty(), errors.join("\n"));
-    let unread = found
+    let unread: Vec<_> = found
         .findings
         .iter()
-        .filter(|it| !skipped::is_about_secrecy(&it.text));
-    loaded.opaque = opaque(sources, &unread.clone().collect::<Vec<_>>());
+        .filter(|finding| !skipped::is_about_secrecy(&finding.text))
+        .collect();
+    loaded.opaque = opaque(sources, &unread);
     loaded.warnings = unread
-        .map(|it| format!("{}:{} is not used: {}", it.file, it.line, it.text))
+        .iter()
+        .map(|finding| {
+            format!(
+                "{}:{} is not used: {}",
+                finding.file, finding.line, finding.text
+            )
+        })
         .collect();
     loaded.warnings.extend(
         found
@@ -107,31 +124,34 @@ pub fn load_objects(schemas: &mut Schemas, sources: &[Source], namespace: &str) 
     Ok(loaded)
 }
 
+/// Returns the value for [`Loaded::opaque`]: the listed files that an `unread` finding is about.
 fn opaque(sources: &[Source], unread: &[&Finding]) -> BTreeMap<String, String> {
     let is_opaque = |name: &str| unread.iter().any(|finding| finding.file == name);
-    let files = sources
+    sources
         .iter()
-        .filter(|source| !source.is_unlisted && is_opaque(&source.name));
-    files
+        .filter(|source| !source.is_unlisted && is_opaque(&source.name))
         .filter_map(|source| Some((hash(source.text.as_ref().ok()?), source.name.clone())))
         .collect()
 }
 
-/// Returns the Secrets in a file, and the objects from which Secrets are made, such as an `ExternalSecret`.
+/// Returns the Secrets in a file, and the objects that produce Secrets, such as ExternalSecrets.
 pub fn secrets_in(source: &Source) -> impl Iterator<Item = Value> {
-    let texts = source.text.iter().filter(|text| text.contains("Secret"));
-    let values = texts
+    source
+        .text
+        .iter()
+        .filter(|text| text.contains("Secret"))
         .flat_map(|text| document::read(text).flatten())
-        .map(|document| document.value);
-    let secrets = values.filter(|value| {
-        value["kind"]
-            .as_str()
-            .is_some_and(|kind| kind.ends_with("Secret"))
-    });
-    secrets.map(without_line_breaks)
+        .map(|document| document.value)
+        .filter(|value| {
+            value["kind"]
+                .as_str()
+                .is_some_and(|kind| kind.ends_with("Secret"))
+        })
+        .map(without_line_breaks)
 }
 
-/// The API server ignores line breaks in base64, and kustomize writes them.
+/// Removes line breaks from the base64 values of a Secret. Kustomize writes such line breaks, and
+/// the API server ignores them.
 fn without_line_breaks(mut secret: Value) -> Value {
     if let Some(Value::Object(data)) = secret.get_mut("data") {
         for value in data.values_mut() {
@@ -143,7 +163,7 @@ fn without_line_breaks(mut secret: Value) -> Value {
     secret
 }
 
-/// Returns the decrypted Secrets of patches.
+/// Returns the unencrypted Secrets in `sources` that the patches among `objects` refer to.
 pub(super) fn readable_secrets(objects: &[Object<'_>], sources: &[Source]) -> Vec<Secret> {
     let patches = objects
         .iter()
@@ -156,12 +176,12 @@ pub(super) fn readable_secrets(objects: &[Object<'_>], sources: &[Source]) -> Ve
     if !loaded.objects.is_empty() {
         loaded.add_secrets(sources);
     }
-    // A Secret that cannot be decoded counts as missing, and the report says that its patch was not checked.
-    let found = loaded
+    // A Secret that cannot be decoded counts as missing. The report then says that its patch was
+    // not checked.
+    let mut secrets: Vec<Secret> = loaded
         .objects
         .into_iter()
-        .filter(|object| object["kind"] == "Secret");
-    let mut secrets: Vec<Secret> = found
+        .filter(|object| object["kind"] == "Secret")
         .filter_map(|secret| serde_json::from_value(secret).ok())
         .collect();
     secrets.iter_mut().for_each(merge_string_data);
@@ -169,6 +189,8 @@ pub(super) fn readable_secrets(objects: &[Object<'_>], sources: &[Source]) -> Ve
 }
 
 impl Loaded {
+    /// Adds the Secrets that the loaded objects refer to. A Secret that SOPS has encrypted is only
+    /// recorded in `encrypted`.
     fn add_secrets(&mut self, sources: &[Source]) {
         let mut wanted = HashSet::new();
         for object in &self.objects {
@@ -177,13 +199,14 @@ impl Loaded {
         let namespaces: Vec<Value> = self
             .objects
             .iter()
-            .map(|it| it["metadata"]["namespace"].clone())
+            .map(|object| object["metadata"]["namespace"].clone())
             .collect();
-        // In an emergency, the keys may be in any file. The first Secret with a name is used.
+        // Search unlisted files too, because in an emergency the keys may be in any file. Listed
+        // files come first, because the first Secret with a name is used.
         let mut sources: Vec<&Source> = sources.iter().collect();
         sources.sort_by_key(|source| source.is_unlisted);
         for source in sources {
-            for secret in secrets_in(source).filter(|it| it["kind"] == "Secret") {
+            for secret in secrets_in(source).filter(|value| value["kind"] == "Secret") {
                 let name = secret["metadata"]["name"]
                     .as_str()
                     .unwrap_or_default()

@@ -1,4 +1,7 @@
-//! Renders each machine with all objects of its cluster. Admission cannot do this, because it must accept objects in any order.
+//! Renders the configuration of each machine from all objects of its cluster, and reports the
+//! problems.
+//!
+//! Admission cannot do this check, because it must accept objects in any order.
 
 use super::report::{Object, Report, Severity};
 use ichor_core::config::configuration::{ConfigurationError, Objects};
@@ -12,115 +15,197 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::{Resource, ResourceExt as _};
 use serde::de::DeserializeOwned;
 
-/// The objects of one kind, with their indices among all objects.
+/// A decoded object, with its index among all objects of the files. Findings need the index to name
+/// the file and the line.
+struct Indexed<K> {
+    index: usize,
+    object: K,
+}
+
+/// Decodes the objects of kind `K`, and skips those that cannot be decoded.
 fn of_kind<K: Resource<DynamicType = ()> + DeserializeOwned>(
     all: &[Object<'_>],
-) -> Vec<(usize, K)> {
-    let found = all
-        .iter()
+) -> Vec<Indexed<K>> {
+    all.iter()
         .enumerate()
-        .filter(|(_, it)| it.kind() == K::kind(&()));
-    found
-        .filter_map(|(index, it)| Some((index, K::deserialize(it.value()).ok()?)))
+        .filter(|(_, object)| object.kind() == K::kind(&()))
+        .filter_map(|(index, object)| {
+            let object = K::deserialize(object.value()).ok()?;
+            Some(Indexed { index, object })
+        })
         .collect()
 }
 
-/// Renders the approved machines whose objects have no errors, which would only be reported again.
+/// Renders the approved machines of managed clusters, and warns about targets that match no
+/// machine. A machine is skipped if one of its objects has errors, which rendering would only
+/// report again.
 pub(super) fn render(all: &mut [Object<'_>], secrets: &[Secret], report: &mut Report) {
-    let (clusters, machines) = (of_kind::<TalosCluster>(all), of_kind::<TalosMachine>(all));
-    let (mut patches, storages) = (
-        of_kind::<TalosConfigPatch>(all),
-        of_kind::<TalosStorage>(all),
-    );
-    for (index, patch) in &mut patches {
-        if let Err(why) = add_text(patch, secrets) {
-            report.about(Severity::Error, &mut all[*index], "spec.secretRef", &why);
+    let clusters = of_kind::<TalosCluster>(all);
+    let machines = of_kind::<TalosMachine>(all);
+    let mut patches = of_kind::<TalosConfigPatch>(all);
+    let storages = of_kind::<TalosStorage>(all);
+    for patch in &mut patches {
+        if let Err(why) = add_text(&mut patch.object, secrets) {
+            report.about(
+                Severity::Error,
+                &mut all[patch.index],
+                "spec.secretRef",
+                &why,
+            );
         }
     }
-    let is_wrong: Vec<_> = all.iter().map(|it| it.has_errors).collect();
-    report.secret_patches = patches.iter().filter(|(_, it)| is_unread(&it.spec)).count();
-    for (index, machine) in machines.iter().filter(|(_, it)| it.is_approved()) {
-        let reference = machine.spec.cluster_ref.as_ref();
-        let Some((of_cluster, cluster)) = clusters
-            .iter()
-            .find(|(_, it)| reference.is_some_and(|own| own.name == it.name_any()))
-        else {
-            continue;
-        };
-        let patches: Vec<_> = patches
-            .iter()
-            .filter(|(_, it)| applies(&it.spec.cluster_ref, it.spec.target.as_ref(), machine))
-            .collect();
-        let storages: Vec<_> = storages
-            .iter()
-            .filter(|(_, it)| applies(&it.spec.cluster_ref, it.spec.target.as_ref(), machine))
-            .collect();
-        let sources = patches
-            .iter()
-            .map(|it| &it.0)
-            .chain(storages.iter().map(|it| &it.0));
-        if !cluster.is_managed() || sources.chain([index, of_cluster]).any(|it| is_wrong[*it]) {
+    // Copy the flags now, so that an error found for one machine does not skip the next machines.
+    let has_errors: Vec<_> = all.iter().map(|object| object.has_errors).collect();
+    report.secret_patches = patches
+        .iter()
+        .filter(|patch| is_unread(&patch.object.spec))
+        .count();
+
+    for machine in &machines {
+        if !machine.object.is_approved() {
             continue;
         }
-        let readable = patches.iter().filter(|(_, it)| !is_unread(&it.spec));
+        let Some(inputs) = Inputs::of(machine, &clusters, &patches, &storages) else {
+            continue;
+        };
+        if inputs.cluster.object.is_managed() && !inputs.has_errors(&has_errors) {
+            inputs.render(all, report);
+        }
+    }
+
+    let machines: Vec<_> = machines.into_iter().map(|machine| machine.object).collect();
+    let patch_targets = patches
+        .iter()
+        .map(|Indexed { index, object }| (*index, &object.spec.cluster_ref, &object.spec.target));
+    let storage_targets = storages
+        .iter()
+        .map(|Indexed { index, object }| (*index, &object.spec.cluster_ref, &object.spec.target));
+    for (index, cluster, target) in patch_targets.chain(storage_targets) {
+        if !has_errors[index]
+            && let Some(target) = target
+            && let Some((path, text)) = unmatched_target(cluster, target, &machines)
+        {
+            report.about(Severity::Warning, &mut all[index], &path, text);
+        }
+    }
+}
+
+/// The objects from which the configuration of one machine is rendered.
+struct Inputs<'a> {
+    machine: &'a Indexed<TalosMachine>,
+    cluster: &'a Indexed<TalosCluster>,
+    patches: Vec<&'a Indexed<TalosConfigPatch>>,
+    storages: Vec<&'a Indexed<TalosStorage>>,
+}
+
+impl<'a> Inputs<'a> {
+    /// Selects the objects that apply to a machine. Returns `None` if its cluster is missing.
+    fn of(
+        machine: &'a Indexed<TalosMachine>,
+        clusters: &'a [Indexed<TalosCluster>],
+        patches: &'a [Indexed<TalosConfigPatch>],
+        storages: &'a [Indexed<TalosStorage>],
+    ) -> Option<Self> {
+        let reference = machine.object.spec.cluster_ref.as_ref()?;
+        let cluster = clusters
+            .iter()
+            .find(|cluster| reference.name == cluster.object.name_any())?;
+        let patches = patches
+            .iter()
+            .filter(|patch| {
+                let spec = &patch.object.spec;
+                applies(&spec.cluster_ref, spec.target.as_ref(), &machine.object)
+            })
+            .collect();
+        let storages = storages
+            .iter()
+            .filter(|storage| {
+                let spec = &storage.object.spec;
+                applies(&spec.cluster_ref, spec.target.as_ref(), &machine.object)
+            })
+            .collect();
+        Some(Self {
+            machine,
+            cluster,
+            patches,
+            storages,
+        })
+    }
+
+    /// Whether any of these objects has errors. `flags` has an entry for each object of the files.
+    fn has_errors(&self, flags: &[bool]) -> bool {
+        flags[self.machine.index]
+            || flags[self.cluster.index]
+            || self.patches.iter().any(|patch| flags[patch.index])
+            || self.storages.iter().any(|storage| flags[storage.index])
+    }
+
+    /// Renders the configuration without the patches whose Secrets were not read. A problem is
+    /// reported at the patch or TalosStorage that causes it, and otherwise at the machine.
+    fn render(&self, all: &mut [Object<'_>], report: &mut Report) {
         let objects = Objects {
-            machine: machine.clone(),
-            cluster: cluster.clone(),
-            patches: readable.map(|(_, it)| it.clone()).collect(),
-            storages: storages.iter().map(|(_, it)| it.clone()).collect(),
+            machine: self.machine.object.clone(),
+            cluster: self.cluster.object.clone(),
+            patches: self
+                .patches
+                .iter()
+                .filter(|patch| !is_unread(&patch.object.spec))
+                .map(|patch| patch.object.clone())
+                .collect(),
+            storages: self
+                .storages
+                .iter()
+                .map(|storage| storage.object.clone())
+                .collect(),
         };
         report.rendered += 1;
         let Some(error) = problem(&objects) else {
-            continue;
+            return;
         };
-        let of_patch = |name: &String| {
-            patches
-                .iter()
-                .find(|(_, it)| it.metadata.name.as_ref() == Some(name))
-                .map(|it| (it.0, "spec.patch"))
+        let text = match &error {
+            ConfigurationError::Patch { reason, .. } => reason.clone(),
+            _ => error.to_string(),
         };
-        let (blamed, text) = match &error {
-            ConfigurationError::Patch { name, reason } => (of_patch(name), reason.clone()),
-            ConfigurationError::Render(RenderError::Patch { name, .. }) => {
-                (of_patch(name), error.to_string())
-            }
-            ConfigurationError::Render(RenderError::Volume { volume, .. }) => {
-                let storage = storages
-                    .iter()
-                    .find(|(_, it)| it.spec.volumes.iter().any(|it| it.name == *volume));
-                (storage.map(|it| (it.0, "spec.volumes")), error.to_string())
-            }
-            _ => (
-                cause(&objects, &error).and_then(of_patch),
-                error.to_string(),
-            ),
-        };
-        let (index, path) = blamed.unwrap_or((*index, "spec"));
-        if objects.patches.len() < patches.len() && other_patch_may_solve(&error) {
+        let (index, path) = self
+            .blame(&objects, &error)
+            .unwrap_or((self.machine.index, "spec"));
+        let has_unread_patch = objects.patches.len() < self.patches.len();
+        if has_unread_patch && other_patch_may_solve(&error) {
             let text = format!("{text}. A patch in a Secret may solve this");
             report.about(Severity::Warning, &mut all[index], path, &text);
         } else {
             report.about(Severity::Error, &mut all[index], path, &text);
         }
     }
-    let machines: Vec<_> = machines.into_iter().map(|(_, it)| it).collect();
-    let patches = patches
-        .iter()
-        .map(|(index, it)| (index, &it.spec.cluster_ref, &it.spec.target));
-    let storages = storages
-        .iter()
-        .map(|(index, it)| (index, &it.spec.cluster_ref, &it.spec.target));
-    for (index, cluster, target) in patches.chain(storages).filter(|it| !is_wrong[*it.0]) {
-        if let Some((path, text)) = target
-            .as_ref()
-            .and_then(|it| missed(cluster, it, &machines))
-        {
-            report.about(Severity::Warning, &mut all[*index], &path, text);
-        }
+
+    /// Returns the index and the field of the patch or TalosStorage that causes an error.
+    fn blame(
+        &self,
+        objects: &Objects,
+        error: &ConfigurationError,
+    ) -> Option<(usize, &'static str)> {
+        let name = match error {
+            ConfigurationError::Patch { name, .. }
+            | ConfigurationError::Render(RenderError::Patch { name, .. }) => name,
+            ConfigurationError::Render(RenderError::Volume { volume, .. }) => {
+                let storage = self.storages.iter().find(|storage| {
+                    let volumes = &storage.object.spec.volumes;
+                    volumes.iter().any(|declared| declared.name == *volume)
+                })?;
+                return Some((storage.index, "spec.volumes"));
+            }
+            _ => causing_patch(objects, error)?,
+        };
+        let patch = self
+            .patches
+            .iter()
+            .find(|patch| patch.object.metadata.name.as_ref() == Some(name))?;
+        Some((patch.index, "spec.patch"))
     }
 }
 
-/// Puts the text of its Secret into a patch, if the files have that Secret.
+/// Sets the text of a patch from its Secret, if the files contain that Secret. Fails if the Secret
+/// has no valid patch.
 fn add_text(patch: &mut TalosConfigPatch, secrets: &[Secret]) -> Result<(), String> {
     if let Some(reference) = &patch.spec.secret_ref
         && let Some(secret) = secrets
@@ -135,7 +220,9 @@ fn add_text(patch: &mut TalosConfigPatch, secrets: &[Secret]) -> Result<(), Stri
     Ok(())
 }
 
-/// An adopted machine may already run with what Ichor would not install.
+/// Renders a machine's configuration with placeholder secrets, and returns the error, if any. An
+/// adopted machine is spared the checks for a first installation, because it may already run a
+/// configuration that Ichor would not install.
 fn problem(objects: &Objects) -> Option<ConfigurationError> {
     let secrets = Secrets::placeholders("sample");
     if objects.machine.spec.adopted {
@@ -157,40 +244,50 @@ fn other_patch_may_solve(error: &ConfigurationError) -> bool {
     )
 }
 
-/// Returns the name of a patch without which the machine would not have this problem.
-fn cause<'a>(objects: &'a Objects, error: &ConfigurationError) -> Option<&'a String> {
+/// Returns the name of the last patch without which the machine would not have this error.
+fn causing_patch<'a>(objects: &'a Objects, error: &ConfigurationError) -> Option<&'a String> {
     let names = objects
         .patches
         .iter()
-        .filter_map(|it| it.metadata.name.as_ref());
+        .filter_map(|patch| patch.metadata.name.as_ref());
     names.rev().find(|name| {
         let mut others = objects.clone();
         others
             .patches
-            .retain(|it| it.metadata.name.as_ref() != Some(name));
+            .retain(|patch| patch.metadata.name.as_ref() != Some(name));
         problem(&others).as_ref() != Some(error)
     })
 }
 
-/// Returns the field of a target that misses the machines of its cluster, if the files have any.
-fn missed(
+/// Returns a field path and a warning if a target names an unknown machine, or if its selector
+/// matches no machine. Returns `None` if the files have no machines of the cluster to compare with.
+fn unmatched_target(
     cluster: &LocalReference,
     target: &MachineTarget,
     machines: &[TalosMachine],
 ) -> Option<(String, &'static str)> {
     let own: Vec<_> = machines
         .iter()
-        .filter(|it| applies(cluster, None, it))
+        .filter(|machine| applies(cluster, None, machine))
         .collect();
-    own.first()?;
-    let is_unknown = |name: &String| !own.iter().any(|it| it.metadata.name.as_ref() == Some(name));
+    if own.is_empty() {
+        return None;
+    }
+    let is_unknown = |name: &String| {
+        !own.iter()
+            .any(|machine| machine.metadata.name.as_ref() == Some(name))
+    };
     if let Some(index) = target.machines.iter().position(is_unknown) {
         return Some((
             format!("spec.target.machines[{index}]"),
             "no machine of the cluster in these files has this UUID",
         ));
     }
-    let is_empty =
-        target.selector.is_some() && !own.iter().any(|it| applies(cluster, Some(target), it));
-    is_empty.then(|| ("spec.target".to_owned(), "selects no machine in these files; compare it with metadata.labels of the TalosMachines"))
+    let is_empty = target.selector.is_some()
+        && !own
+            .iter()
+            .any(|machine| applies(cluster, Some(target), machine));
+    let text =
+        "selects no machine in these files; compare it with metadata.labels of the TalosMachines";
+    is_empty.then(|| ("spec.target".to_owned(), text))
 }

@@ -1,5 +1,7 @@
-//! Checks files with objects of Ichor, without a cluster and without secrets: each object against its CRD, then by admission with all others
-//! stored, and last the configuration of each machine.
+//! Checks files with Ichor's objects, without a cluster and without secrets.
+//!
+//! Each object is first checked against its CRD, and then by the admission rules as if all other
+//! objects were stored. Finally, the configuration of each machine is rendered.
 
 mod disputes;
 mod document;
@@ -38,14 +40,27 @@ use report::Object;
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, HashMap};
 
-/// Maximum number of objects, each of which is compared with all others.
+/// Maximum number of objects. The work grows quadratically, because each object is compared with
+/// all others.
 const OBJECTS_MAX: usize = 5_000;
-/// The kinds that ask for something once. Their admission depends on the state of machines.
+/// The kinds that request a single action. They cannot be checked by the admission rules here,
+/// because those rules depend on the state of the machines.
 const REQUESTS: [&str; 3] = ["MachineReclaim", "TalosAccessRequest", "TalosOperation"];
+
+/// What the files contain of the TalosCluster that an object refers to.
+enum ClusterState {
+    /// The cluster has no errors, or the object refers to no cluster.
+    Usable,
+    /// The cluster has errors.
+    Invalid,
+    /// No cluster has the name.
+    Missing,
+}
 
 /// Checks the objects in the files.
 pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> {
-    let (mut report, mut schemas) = (Report::default(), Schemas::default());
+    let mut report = Report::default();
+    let mut schemas = Schemas::default();
     let mut objects = Vec::new();
     for source in sources {
         objects.extend(find_objects(source, &mut report));
@@ -56,7 +71,8 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
     }
     report.objects = objects.len();
     note_other_namespace(sources, &objects, &settings.namespace, &mut report);
-    // A document that cannot be read may be a cluster.
+    // A document that cannot be parsed may be a TalosCluster. So missing clusters are reported only
+    // if there are no errors so far.
     let is_complete = report.count(Severity::Error) == 0;
     let mut wrong_fields = Vec::new();
     let mut seen = HashMap::new();
@@ -64,30 +80,36 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
         let fields = check_alone(object, &mut schemas, &settings.namespace, &mut report);
         let is_declared =
             !REQUESTS.contains(&object.kind()) && is_first(object, &mut seen, &mut report);
-        wrong_fields.extend(is_declared.then_some(fields));
+        if is_declared {
+            wrong_fields.push(fields);
+        }
         is_declared
     });
-    let clusters = objects.iter().filter(|it| it.kind() == "TalosCluster");
-    let clusters: BTreeMap<_, _> = clusters
-        .map(|it| (it.name().to_owned(), it.has_errors))
+    let cluster_has_errors: BTreeMap<_, _> = objects
+        .iter()
+        .filter(|object| object.kind() == "TalosCluster")
+        .map(|cluster| (cluster.name().to_owned(), cluster.has_errors))
         .collect();
-    // An API server would not have stored the others.
-    let stored = objects.iter().filter(|it| !it.has_errors);
+    // Admission sees only the objects without errors, because an API server would not have stored
+    // the others.
+    let stored = objects.iter().filter(|object| !object.has_errors);
     let admission = DryRun::new(settings, stored.map(Object::value));
     for (object, wrong) in objects.iter_mut().zip(wrong_fields) {
         let cluster = object.value()["spec"]["clusterRef"]["name"].as_str();
-        let has_errors = cluster.map(|name| clusters.get(name).copied());
+        let state = match cluster.map(|name| cluster_has_errors.get(name).copied()) {
+            None | Some(Some(false)) => ClusterState::Usable,
+            Some(Some(true)) => ClusterState::Invalid,
+            Some(None) => ClusterState::Missing,
+        };
         let warnings = admit(&admission, object, &wrong, &mut report).await;
-        match has_errors {
-            // Without their cluster, warnings rest on a guessed contract.
-            Some(Some(true)) => {}
-            Some(None) if !is_complete => {}
-            Some(None) => report_missing_cluster(
-                object,
-                clusters.keys().cloned().collect::<Vec<_>>().as_slice(),
-                &mut report,
-            ),
-            _ => warn(&admission, object, warnings, &mut report).await,
+        match state {
+            ClusterState::Missing if is_complete => {
+                let names: Vec<_> = cluster_has_errors.keys().cloned().collect();
+                report_missing_cluster(object, &names, &mut report);
+            }
+            // Drop the warnings, because without the cluster, admission has to guess the contract.
+            ClusterState::Missing | ClusterState::Invalid => {}
+            ClusterState::Usable => warn(&admission, object, warnings, &mut report).await,
         }
     }
     let secrets = load::readable_secrets(&objects, sources);
@@ -95,7 +117,8 @@ pub async fn validate(sources: &[Source], settings: Settings) -> Result<Report> 
     Ok(report)
 }
 
-/// This is no warning, because Ichor may run in that namespace, and the check may only lack `-n`.
+/// Adds a note if a kustomization moves Ichor's objects out of `namespace`. It is not a warning,
+/// because Ichor may run in the other namespace, and the user may only have omitted `-n`.
 fn note_other_namespace(
     sources: &[Source],
     objects: &[Object<'_>],
@@ -146,15 +169,16 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
     if let Some(key) = skipped::find_private_key(text) {
         report.add(key.severity, file, key.line, key.text);
     }
-    // A folder may also have templates and other files that are not YAML.
+    // A parse failure is an error only in a file that mentions Ichor's API group, because a folder
+    // may also contain templates and other files that are not valid YAML.
     let is_own = text.contains(GROUP);
     let mut objects = Vec::new();
     let mut has_known_secret = false;
     for document in document::read(text) {
         match document {
-            Err(it) if is_own => report.add(Severity::Error, file, it.line, it.why),
-            Err(it) if it.is_too_large => {}
-            Err(it) => report.add(Severity::Warning, file, it.line, it.why),
+            Err(error) if is_own => report.add(Severity::Error, file, error.line, error.why),
+            Err(error) if error.is_too_large => {}
+            Err(error) => report.add(Severity::Warning, file, error.line, error.why),
             Ok(mut document) if skipped::is_checked(&document.value) => {
                 source.metadata.set_on(&mut document.value);
                 objects.push(Object {
@@ -182,7 +206,8 @@ fn find_objects<'a>(source: &'a Source, report: &mut Report) -> Vec<Object<'a>> 
     objects
 }
 
-/// Applies the rules that need no other object. Returns the fields with errors.
+/// Checks an object against its CRD and for fields that do not belong in Git, and sets its default
+/// namespace. Returns the paths of the fields that violate the schema.
 fn check_alone(
     object: &mut Object<'_>,
     schemas: &mut Schemas,
@@ -209,12 +234,14 @@ fn check_alone(
         metadata.entry("namespace").or_insert(json!(namespace));
         metadata.remove("managedFields");
     }
-    mistakes.into_iter().map(|it| it.path).collect()
+    mistakes.into_iter().map(|mistake| mistake.path).collect()
 }
 
-/// Returns the fields that have a bad effect if a tool applies them again and again.
+/// Returns the path and a warning for each field that does harm if a GitOps tool applies it
+/// repeatedly.
 fn not_for_git(object: &Value) -> Vec<(String, &'static str)> {
-    let (metadata, mut found) = (&object["metadata"], Vec::new());
+    let metadata = &object["metadata"];
+    let mut found = Vec::new();
     if REQUESTS.iter().any(|kind| object["kind"] == *kind) {
         let text = "keep this request out of Git: once it is deleted, the next apply would carry it out again";
         found.push(("kind".to_owned(), text));
@@ -238,7 +265,8 @@ fn not_for_git(object: &Value) -> Vec<(String, &'static str)> {
     found
 }
 
-/// Reports an object with the name of an earlier one.
+/// Returns whether this is the first object with its kind and name, and reports an error if it is
+/// not. `seen` records the file and line of each first object.
 fn is_first(
     object: &mut Object<'_>,
     seen: &mut HashMap<(String, String), String>,
@@ -246,7 +274,12 @@ fn is_first(
 ) -> bool {
     let here = format!("{}:{}", object.file, object.document.line("metadata.name"));
     let key = (object.kind().to_owned(), object.name().to_owned());
-    let Some(first) = seen.get(&key).filter(|_| !object.name().is_empty()) else {
+    let earlier = if object.name().is_empty() {
+        None
+    } else {
+        seen.get(&key)
+    };
+    let Some(first) = earlier else {
         seen.insert(key, here);
         return true;
     };
@@ -257,8 +290,9 @@ fn is_first(
     false
 }
 
-/// Reports the errors of admission, except for the fields in `wrong`, about which the schema has said enough. Returns the warnings of an admitted
-/// object.
+/// Runs admission on an object, and reports its errors. Errors about the fields in `wrong` are
+/// skipped, because the schema check has already reported those fields. Returns admission's
+/// warnings if the object has passed both checks.
 async fn admit(
     admission: &DryRun,
     object: &mut Object<'_>,
@@ -269,17 +303,19 @@ async fn admit(
         .judge(&Value::Null, &mut object.document.value)
         .await;
     for Mistake { path, text } in answer.as_ref().err().into_iter().flatten() {
-        if !wrong
+        let is_reported = wrong
             .iter()
-            .any(|it| it.starts_with(path) || path.starts_with(it))
-        {
+            .any(|field| field.starts_with(path) || path.starts_with(field));
+        if !is_reported {
             report.about(Severity::Error, object, path, text);
         }
     }
-    // The object has lost its wrong fields, so a warning may be about something that the file does not say.
-    answer.ok().filter(|_| wrong.is_empty())
+    // The schema check has removed the invalid fields from the object. A warning about such an
+    // object may not apply to what the file really says.
+    if wrong.is_empty() { answer.ok() } else { None }
 }
 
+/// Reports the warnings of admission about an object, each with the severity of its kind.
 async fn warn(
     admission: &DryRun,
     object: &mut Object<'_>,
@@ -289,10 +325,10 @@ async fn warn(
     let Some(mut warnings) = warnings else {
         return;
     };
-    let refusals = if_edited(admission, object.value().clone()).await;
-    // The refusals say the same, and are complete.
+    let refusals = refusals_if_not_adopted(admission, object.value().clone()).await;
+    // The refusals describe the same problems as the `Excused` warnings, and list all of them.
     warnings.retain(|warning| warning.kind != WarningKind::Excused || refusals.is_empty());
-    let whole = if object.value()["spec"]["patch"].is_string() {
+    let default_path = if object.value()["spec"]["patch"].is_string() {
         "spec.patch"
     } else {
         ""
@@ -302,9 +338,11 @@ async fn warn(
             WarningKind::Mistake | WarningKind::Excused | WarningKind::StillInvalid => {
                 Severity::Warning
             }
-            // A healthy cluster must pass `--strict`.
+            // These warnings are only notes, because a healthy cluster may have them and must still
+            // pass `--strict`.
             WarningKind::Lasting | WarningKind::ApiAccess | WarningKind::Variable => Severity::Note,
-            // Files have no Secrets, and the others repeat another finding.
+            // This dry run has no Secrets, so `NoPatchSecret` means nothing. The other two kinds
+            // repeat another finding.
             WarningKind::NoPatchSecret | WarningKind::AsBefore | WarningKind::BreaksOther => {
                 continue;
             }
@@ -312,7 +350,7 @@ async fn warn(
         report.about(
             severity,
             object,
-            warning.path.unwrap_or(whole),
+            warning.path.unwrap_or(default_path),
             &warning.text,
         );
     }
@@ -322,12 +360,16 @@ async fn warn(
     }
 }
 
-/// Admission excuses what machines ran when they were adopted, but not an edit that adds it. A file does not tell which it is.
-async fn if_edited(admission: &DryRun, mut object: Value) -> Vec<Mistake> {
+/// Returns the errors that an adopted patch would get without its adoption label.
+///
+/// Admission tolerates problems that the machines already had when they were adopted, but rejects
+/// an edit that adds such a problem. A file does not show which of the two is the case.
+async fn refusals_if_not_adopted(admission: &DryRun, mut object: Value) -> Vec<Mistake> {
     let labels = object
         .pointer_mut("/metadata/labels")
         .and_then(Value::as_object_mut);
-    if labels.and_then(|it| it.remove(ADOPTED)).is_none() || object["kind"] != "TalosConfigPatch" {
+    let was_adopted = labels.and_then(|labels| labels.remove(ADOPTED)).is_some();
+    if !was_adopted || object["kind"] != "TalosConfigPatch" {
         return Vec::new();
     }
     admission
@@ -337,7 +379,8 @@ async fn if_edited(admission: &DryRun, mut object: Value) -> Vec<Mistake> {
         .unwrap_or_default()
 }
 
-/// Files without any cluster may be for one that is stored elsewhere.
+/// Reports that an object refers to a TalosCluster that the files lack. If the files contain no
+/// cluster at all, this is only a warning, because the cluster may be defined elsewhere.
 fn report_missing_cluster(object: &mut Object<'_>, clusters: &[String], report: &mut Report) {
     let (severity, text) = if clusters.is_empty() {
         (

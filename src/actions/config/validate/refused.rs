@@ -1,6 +1,7 @@
-//! Finds the files for which Flux or Argo CD refuses a whole folder that has no kustomization.
+//! Finds the files that make Flux or Argo CD reject a whole folder that has no kustomization.
 //!
-//! The rules are those of `kustomize_generator.go` and `sourceignore.go` in fluxcd/pkg, and of `findManifests` in Argo CD with `recurse: true`.
+//! The rules follow `kustomize_generator.go` and `sourceignore.go` in fluxcd/pkg, and
+//! `findManifests` in Argo CD with `recurse: true`.
 
 use super::files::{Source, source};
 use super::kustomization::{self, is_kustomization, line_of_no_resource};
@@ -14,11 +15,13 @@ use std::path::{Path, PathBuf};
 /// The files and folders that Flux leaves out of its copy of a repository.
 #[rustfmt::skip]
 const IGNORED_BY_FLUX: [&str; 12] = [
-    ".circleci", ".drone.yml", ".flux.yaml", ".github", ".gitlab-ci.yml", ".goreleaser.yml", ".sops.yaml", ".travis.yml", "appveyor.yml",
-    "cloudbuild.yaml", "codeship-services.yml", "codeship-steps.yml",
+    ".circleci", ".drone.yml", ".flux.yaml", ".github", ".gitlab-ci.yml", ".goreleaser.yml",
+    ".sops.yaml", ".travis.yml", "appveyor.yml", "cloudbuild.yaml", "codeship-services.yml",
+    "codeship-steps.yml",
 ];
 
-/// Returns a warning for each such file in the folders among these paths.
+/// Returns a warning for each file that would make Flux or Argo CD reject one of the folders among
+/// `paths`.
 pub fn refused_by_tools(paths: &[PathBuf]) -> Vec<Source> {
     let folders = paths.iter().filter(|path| path.is_dir());
     folders.flat_map(|root| in_folder(root)).collect()
@@ -39,7 +42,7 @@ fn in_folder(root: &Path) -> Vec<Source> {
     });
     let warnings = files.iter().filter_map(|file| {
         let (line, why) = if is_kustomization(file) {
-            (1, of_argo_cd(file)?)
+            (1, argo_cd_refusal(file)?)
         } else if is_searched_by_flux(root, file) {
             let why =
                 "Flux refuses the whole folder, because this document lacks kind or metadata.name";
@@ -59,13 +62,15 @@ fn in_folder(root: &Path) -> Vec<Source> {
     warnings.collect()
 }
 
-/// Whether a file has objects that no kustomization applies. At the root of a repository, those in subfolders are applied by themselves.
+/// Whether a file suggests that a tool applies `root` without a kustomization: the file has objects
+/// of Ichor, and no kustomization is above it. If `root` is the root of a repository, files in
+/// subfolders do not count, because a tool applies those subfolders separately.
 fn shows_that_it_is_applied(root: &Path, file: &Path) -> bool {
     let is_own = file.parent() == Some(root) || !root.join(".git").exists();
     is_own && has_objects(file) && !has_kustomization(root, file) && mentions(file, GROUP)
 }
 
-/// Whether a folder from the file up to the root has a kustomization.
+/// Whether any folder between the file and `root`, including `root`, has a kustomization.
 fn has_kustomization(root: &Path, file: &Path) -> bool {
     let mut folders = file
         .ancestors()
@@ -74,14 +79,16 @@ fn has_kustomization(root: &Path, file: &Path) -> bool {
     folders.any(|folder| kustomization::find(folder).is_some())
 }
 
+/// Whether Flux reads a file when it generates a kustomization for `root`.
 fn is_searched_by_flux(root: &Path, file: &Path) -> bool {
     let mut names = file.strip_prefix(root).unwrap_or(file).iter();
     let is_ignored = names.any(|own| IGNORED_BY_FLUX.iter().any(|ignored| own == *ignored));
     !is_ignored && !file.is_symlink() && !has_kustomization(root, file) && !may_be_ignored(file)
 }
 
-/// Argo CD skips a file without a kind.
-fn of_argo_cd(kustomization: &Path) -> Option<&'static str> {
+/// Returns a warning if Argo CD would mistake the kustomization of a subfolder for an object. That
+/// does not happen if the file has no `kind`, or is marked to be skipped.
+fn argo_cd_refusal(kustomization: &Path) -> Option<&'static str> {
     let is_object =
         mentions(kustomization, "kind:") && !mentions(kustomization, "+argocd:skip-file-rendering");
     is_object.then_some("Argo CD refuses the whole folder, because it takes the kustomization of a subfolder for an object")

@@ -1,4 +1,4 @@
-//! The result of a validation.
+//! Collects the findings of a validation, each with its file and line.
 
 use super::document::{Document, RENDER_FIRST};
 use serde_json::Value;
@@ -9,9 +9,10 @@ use std::collections::BTreeSet;
 pub enum Severity {
     /// Ichor would refuse the object, or could not use it.
     Error,
-    /// Ichor would accept it, but a person should look.
+    /// Ichor would accept the object, but the user should review it.
     Warning,
-    /// It says how the files were read, or what may be intended. It changes no exit code.
+    /// A remark on how the files were read, or on something that may be intended. A note does not
+    /// affect the exit code.
     Note,
 }
 
@@ -22,9 +23,10 @@ pub struct Finding {
     pub file: String,
     /// The line, from 1.
     pub line: usize,
-    /// How serious it is.
+    /// How serious the finding is.
     pub severity: Severity,
-    /// The object, the field, the cause and the remedy. It may have control characters.
+    /// The message, which names the object, the field, the cause and the remedy. It may contain
+    /// control characters.
     pub text: String,
 }
 
@@ -50,9 +52,9 @@ impl Problem {
 /// What was checked and found.
 #[derive(Debug, Default)]
 pub struct Report {
-    /// The findings, in the order of files and lines.
+    /// The errors and warnings, sorted by file and line.
     pub findings: BTreeSet<Finding>,
-    /// The notes, in the same order.
+    /// The notes, sorted by file and line.
     pub notes: BTreeSet<Finding>,
     /// Number of Ichor's objects.
     pub objects: usize,
@@ -91,10 +93,11 @@ impl Report {
     pub fn count(&self, severity: Severity) -> usize {
         self.findings
             .iter()
-            .filter(|it| it.severity == severity)
+            .filter(|finding| finding.severity == severity)
             .count()
     }
 
+    /// Adds a finding at a line of a file.
     pub(super) fn add(
         &mut self,
         severity: Severity,
@@ -102,7 +105,8 @@ impl Report {
         line: usize,
         text: impl Into<String>,
     ) {
-        let (file, text) = (file.to_owned(), text.into());
+        let file = file.to_owned();
+        let text = text.into();
         let all = match severity {
             Severity::Error | Severity::Warning => &mut self.findings,
             Severity::Note => &mut self.notes,
@@ -113,7 +117,8 @@ impl Report {
             severity,
             text,
         };
-        // Admission only warns of some problems that the render refuses.
+        // An error replaces an identical warning. Admission only warns about some problems that
+        // later make rendering fail.
         if severity == Severity::Error {
             all.remove(&Finding {
                 severity: Severity::Warning,
@@ -123,7 +128,8 @@ impl Report {
         all.insert(finding);
     }
 
-    /// Adds a finding about a field of an object. One about the text of a patch gets the line within it.
+    /// Adds a finding about a field of an object. A finding about `spec.patch` points to the line
+    /// within the patch, if its text names a line or a setting.
     pub(super) fn about(
         &mut self,
         severity: Severity,
@@ -133,16 +139,18 @@ impl Report {
     ) {
         object.has_errors |= severity == Severity::Error;
         let document = &object.document;
-        let within = (path == "spec.patch").then(|| within_patch(document, text));
-        let (line, text) = within
-            .flatten()
-            .unwrap_or_else(|| (document.line(path), text.to_owned()));
+        let in_patch = if path == "spec.patch" {
+            within_patch(document, text)
+        } else {
+            None
+        };
+        let (line, text) = in_patch.unwrap_or_else(|| (document.line(path), text.to_owned()));
         let text = if severity == Severity::Error && document.has_template(path) {
             format!("{text}. {RENDER_FIRST}")
         } else {
             text
         };
-        // kubectl's word for most errors of admission would read like a lack of rights.
+        // Most admission errors begin with "Forbidden", which would read like a missing permission.
         let text = text.strip_prefix("Forbidden: ").unwrap_or(&text);
         let called = object.value()["spec"]["hostname"]
             .as_str()
@@ -150,7 +158,7 @@ impl Report {
         let called = format!("{} {called}", object.kind());
         let parts = [called.trim(), path, text]
             .into_iter()
-            .filter(|it| !it.is_empty());
+            .filter(|part| !part.is_empty());
         self.add(
             severity,
             object.file,
@@ -160,24 +168,23 @@ impl Report {
     }
 }
 
-/// Finds the line that a message names by its number or by a field. A number is replaced with that in the file.
+/// Finds the line of the file that a message about a patch refers to, either by "line N" or by the
+/// path of a setting. Returns the line and the message, in which N is replaced with that line.
 fn within_patch(document: &Document, text: &str) -> Option<(usize, String)> {
     let numbered = text.split_once("line ").and_then(|(start, rest)| {
         let (number, end) = rest.split_at(
-            rest.find(|it: char| !it.is_ascii_digit())
+            rest.find(|character: char| !character.is_ascii_digit())
                 .unwrap_or(rest.len()),
         );
         let line = document.line_of_patch(number.parse().ok()?)?;
         Some((line, format!("{start}line {line}{end}")))
     });
-    let words = text
-        .split_whitespace()
-        .map(|it| it.trim_matches([':', ',', ';', '"']));
-    let mut fields = words.filter(|it| it.contains('.'));
     numbered.or_else(|| {
-        Some((
-            fields.find_map(|it| document.line_in_patch(it))?,
-            text.to_owned(),
-        ))
+        let line = text
+            .split_whitespace()
+            .map(|word| word.trim_matches([':', ',', ';', '"']))
+            .filter(|word| word.contains('.'))
+            .find_map(|field| document.line_in_patch(field))?;
+        Some((line, text.to_owned()))
     })
 }

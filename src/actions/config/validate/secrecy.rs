@@ -1,5 +1,7 @@
-//! Finds the secrets that can be read in a document. Only the values decide: if its rule matches no field, SOPS adds its block, encrypts nothing,
-//! and reports success.
+//! Finds unencrypted secrets in a document.
+//!
+//! The values themselves are checked, because a `sops` block proves nothing. If its rule matches no
+//! field, SOPS adds the block, encrypts nothing, and reports success.
 
 use serde_json::Value;
 
@@ -11,7 +13,8 @@ pub(super) const MISSED_BY_SOPS: &str = "these secrets are not encrypted, althou
 
 pub(super) const IN_ANNOTATION: &str = "the annotation last-applied-configuration has a copy of this Secret that is not encrypted; remove it with sops edit";
 
-/// The places of keys in the files that Ichor and talosctl write. `*` is any field or item.
+/// The paths of the keys in the files that Ichor and talosctl write. `*` matches any field or list
+/// item.
 const KEYS: &[&[&str]] = &[
     // A secrets bundle.
     &["certs", "os", "key"],
@@ -33,7 +36,7 @@ const KEYS: &[&[&str]] = &[
     &["cluster", "etcd", "ca", "key"],
     &["cluster", "secretboxEncryptionSecret"],
     &["cluster", "serviceAccount", "key"],
-    // Its documents since contract v1.14.
+    // The separate documents of a machine configuration, since contract v1.14.
     &["issuingCA", "key"],
     &["issuer", "privateKey"],
     &["clusterSecret"],
@@ -54,7 +57,8 @@ const KEYS: &[&[&str]] = &[
     &["users", "*", "user", "token"],
 ];
 
-/// In the files of other programs, these fields may hold the name of a Secret.
+/// The paths that count as secret only in a document that also has one of [`KEYS`]. In the files of
+/// other programs, these fields may just hold the name of a Secret.
 const BESIDE_KEYS: &[&[&str]] = &[&["cluster", "secret"], &["cluster", "token"]];
 
 const IN_A_SECRET: &[&[&str]] = &[&["data", "*"], &["stringData", "*"]];
@@ -72,13 +76,14 @@ const ENCODED: [&str; 6] = [
     "Y2x1c3RlcjoKICBpZDog",             // a bundle, indented by two spaces
 ];
 
-/// Returns the number of the first line with an encoded key. This finds keys without a known place, such as those in a comment.
+/// Returns the number of the first line with a base64-encoded key. This also finds keys outside the
+/// known paths, for example in a comment.
 pub(super) fn line_with_key(text: &str) -> Option<usize> {
     let has_key = |line: &str| ENCODED.iter().any(|start| line.contains(start));
     text.lines().position(has_key).map(|index| index + 1)
 }
 
-/// Returns the warning about a document in which a secret can be read.
+/// Returns a warning if a document contains an unencrypted secret.
 pub(super) fn warning(document: &Value) -> Option<&'static str> {
     let mut secrets = select(document, KEYS);
     if !secrets.is_empty() {
@@ -99,7 +104,8 @@ pub(super) fn warning(document: &Value) -> Option<&'static str> {
     (is_secret && is_readable(copy)).then_some(IN_ANNOTATION)
 }
 
-/// Whether SOPS has encrypted nothing in a Talos patch. Its password may be in any field.
+/// Whether a document is a Talos patch in which SOPS has encrypted nothing. A patch may have a
+/// password in any field, so the known paths are not enough to check it.
 fn is_untouched_patch(document: &Value) -> bool {
     let is_patch = document["apiVersion"] == "v1alpha1"
         || document["machine"].is_object()
@@ -123,7 +129,8 @@ pub(super) fn is_encrypted(value: &Value) -> bool {
     value.as_str().is_some_and(|text| text.starts_with("ENC["))
 }
 
-/// SOPS leaves empty values as they are.
+/// Whether a value contains anything unencrypted. Empty values do not count, because SOPS never
+/// encrypts them.
 fn is_readable(value: &Value) -> bool {
     match value {
         Value::Null => false,
@@ -133,6 +140,7 @@ fn is_readable(value: &Value) -> bool {
     }
 }
 
+/// Returns the values that a document has at any of these paths.
 fn select<'a>(document: &'a Value, paths: &[&[&str]]) -> Vec<&'a Value> {
     let mut selected = Vec::new();
     for path in paths {
@@ -148,6 +156,7 @@ fn select<'a>(document: &'a Value, paths: &[&[&str]]) -> Vec<&'a Value> {
     selected
 }
 
+/// Returns the field `name` of a value, or all its fields or list items if `name` is `*`.
 fn children<'a>(parent: &'a Value, name: &str) -> Vec<&'a Value> {
     match (parent, name) {
         (Value::Array(items), "*") => items.iter().collect(),

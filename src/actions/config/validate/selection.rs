@@ -9,31 +9,35 @@ use std::collections::{BTreeMap, HashSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
-/// What the kustomizations of some folders select.
+/// The files that kustomize would read from the given paths, and the problems found on the way.
 #[derive(Default)]
 pub struct Selection {
-    /// The selected files, by their canonical paths.
+    /// The selected files, by their canonical paths. Each has its path as it was found, and the
+    /// metadata that kustomizations set on its objects.
     files: BTreeMap<PathBuf, (PathBuf, CommonMetadata)>,
+    /// The canonical paths of the folders that were visited, so that no folder is read twice.
     folders: HashSet<PathBuf>,
     /// The kustomizations that are not followed, including those of other projects.
     pub(super) unfollowed: Vec<PathBuf>,
-    /// Those of them that concern Ichor, each with the reason.
+    /// The entries of `unfollowed` that concern Ichor, each with the reason why it is not followed.
     pub notes: Vec<(PathBuf, Problem)>,
-    /// The other kustomizations that do not build.
+    /// The kustomizations that do not build, apart from the reasons in `notes`.
     pub(super) warnings: Vec<(PathBuf, Problem)>,
 }
 
 /// One run of kustomize.
 #[derive(Default)]
 struct Build {
-    /// Whether the user has named the path at which it starts.
+    /// Whether the build starts at a path that the user has named.
     is_named: bool,
-    /// Its resources so far, each with its namespace.
+    /// The resources that the build has included so far, each with its namespace.
     resources: HashSet<(PathBuf, Option<String>)>,
 }
 
 impl Build {
-    /// A repository has many kustomizations of other projects.
+    /// Whether the problems of a kustomization should be reported: the user has named its build, or
+    /// one of its inputs mentions Ichor's API group. A repository may have many kustomizations of
+    /// other projects.
     fn concerns_ichor(&self, kustomization: &Path) -> bool {
         self.is_named
             || inputs(kustomization)
@@ -43,7 +47,8 @@ impl Build {
 }
 
 impl Selection {
-    /// Selects these files, and those in these folders.
+    /// Selects the files among `paths`, and the files that kustomize would read from the folders
+    /// among them.
     pub fn of(paths: &[PathBuf]) -> io::Result<Self> {
         let mut selection = Self::default();
         for path in paths {
@@ -61,7 +66,8 @@ impl Selection {
         self.metadata(path).is_some()
     }
 
-    /// Returns the selected files that `found` lacks. A list may name any file, also outside its folder.
+    /// Returns the selected files that `found` lacks. A kustomization may list any file, even
+    /// outside its own folder.
     pub fn beyond(&self, found: &[PathBuf]) -> Vec<PathBuf> {
         let known: HashSet<PathBuf> = found.iter().map(|path| canonical(path)).collect();
         let missing = self.files.iter().filter(|(real, _)| !known.contains(*real));
@@ -75,6 +81,9 @@ impl Selection {
             .map(|(_, metadata)| metadata)
     }
 
+    /// Selects a file, or the resources of a folder's kustomization. If the folder has no
+    /// kustomization that can be followed, selects its entries instead. `outer` is the metadata
+    /// that the enclosing kustomizations set.
     fn add(&mut self, path: &Path, outer: &CommonMetadata, build: &mut Build) -> io::Result<()> {
         if !path.is_dir() {
             self.files
@@ -119,6 +128,7 @@ impl Selection {
         Ok(())
     }
 
+    /// Selects the YAML and JSON files of a folder, and starts a separate build for each subfolder.
     fn add_entries(&mut self, folder: &Path, outer: &CommonMetadata) -> io::Result<()> {
         for entry in folder.read_dir()? {
             let path = entry?.path();
@@ -129,7 +139,8 @@ impl Selection {
         Ok(())
     }
 
-    /// Says why a kustomization is not followed, and which of its bases and components do not build.
+    /// Records why a kustomization is not followed, and which of its bases and components do not
+    /// build.
     fn explain(&mut self, folder: &Path, file: &Path, obstacle: &Obstacle) {
         let text = format!("{obstacle}. The folder is read without it");
         let problem = match obstacle {
@@ -158,7 +169,8 @@ impl Selection {
     }
 }
 
-/// Returns the files that a kustomization may use. A plugin or a chart may read files of its folder that it does not name.
+/// Returns the files that a kustomization may use. They include all files of its folder except
+/// Markdown, because a plugin or a chart may read files that the kustomization does not name.
 pub(super) fn inputs(kustomization: &Path) -> Vec<PathBuf> {
     let mut files = all_files(kustomization.parent().unwrap_or(kustomization));
     files.retain(|file| file.extension().is_none_or(|extension| extension != "md"));

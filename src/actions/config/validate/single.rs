@@ -1,4 +1,4 @@
-//! Checks the object of a client-side dry run.
+//! Checks a single object without an API server, for client-side dry runs.
 
 use super::REQUESTS;
 use anyhow::{Result, bail};
@@ -6,23 +6,26 @@ use ichor_core::common::schema::Schemas;
 use ichor_webhook::{DryRun, Settings};
 use serde::Serialize;
 
-/// Fails if the CRD or admission would refuse a new object in every cluster. Admission of a request needs other objects, so it is skipped.
+/// Fails if the CRD or admission would reject a new object, regardless of what else is stored. The
+/// kinds in `REQUESTS` are only checked against their CRD, because their admission depends on
+/// other objects.
 pub async fn check_object(object: &impl Serialize) -> Result<()> {
     let mut object = serde_json::to_value(object)?;
     let mut mistakes = Schemas::default().check(&mut object);
     if !REQUESTS.iter().any(|kind| object["kind"] == *kind) {
         let mut settings =
             Settings::new(object["metadata"]["namespace"].as_str().unwrap_or_default());
-        // Only the controller knows whether it allows them.
+        // Whether loopback and link-local addresses are allowed is a setting of the controller,
+        // which is not known here. So accept them.
         settings.allow_local_addresses = true;
         let answer = DryRun::new(settings, []).create(&mut object).await;
         let mut refusals = answer.err().unwrap_or_default();
-        refusals.retain(|it| mistakes.iter().all(|known| known.path != it.path));
+        refusals.retain(|refusal| mistakes.iter().all(|known| known.path != refusal.path));
         mistakes.extend(refusals);
     }
     let lines: Vec<_> = mistakes
         .iter()
-        .map(|it| format!("{}: {}", it.path, it.text))
+        .map(|mistake| format!("{}: {}", mistake.path, mistake.text))
         .collect();
     if !lines.is_empty() {
         let kind = object["kind"].as_str().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Decides which documents are checked, and what to say about the other documents and files.
+//! Decides which documents the validation checks, and finds the warnings about the documents and
+//! files that it skips.
 
 use super::document;
 use super::report::{Problem, Severity};
@@ -18,20 +19,24 @@ pub(super) fn is_checked(value: &Value) -> bool {
     is_own(value) && value.get("sops").is_none()
 }
 
-/// Returns the warning about a document that is not checked.
+/// Returns the warning for a document that is not checked, or `None` if it needs no warning.
 pub(super) fn warning(value: &Value) -> Option<&'static str> {
     if let Some(text) = secrecy::warning(value) {
         return Some(text);
     }
     if value.get("sops").is_some() {
-        // SOPS encrypts only values. A file that it treats as binary becomes one value.
+        // SOPS leaves field names readable, so an encrypted object can be recognized by its fields.
+        // The exception is a file that SOPS treats as binary, which becomes a single `data` value.
         let is_opaque = value["kind"].is_null() && value["data"].is_string();
-        let is_object =
-            |it: &Value| is_own(it) || (is_encrypted(&it["apiVersion"]) && has_own_spec(it));
+        let is_object = |nested: &Value| {
+            is_own(nested) || (is_encrypted(&nested["apiVersion"]) && has_own_spec(nested))
+        };
         return (is_opaque || contains(value, &is_object))
             .then_some("this object is encrypted, so it is not checked; encrypt only Secrets");
     }
-    if contains(value, &|it| is_own(it) && it["spec"].is_object()) {
+    if contains(value, &|nested| {
+        is_own(nested) && nested["spec"].is_object()
+    }) {
         return Some(if value.is_array() {
             "kubectl refuses objects in an array, and they are not checked; separate them with ---, or make them the items of a List"
         } else {
@@ -63,7 +68,8 @@ pub(super) fn find_secret(text: &str) -> Option<Problem> {
         .or_else(|| find_encoded_key(text))
 }
 
-/// Finds a variable that Flux may replace. It may also belong to a script in a patch.
+/// Returns a note about the first `${…}` outside a comment. Flux may substitute such a variable,
+/// but it may also belong to a script in a patch.
 pub(super) fn find_variable(text: &str) -> Option<Problem> {
     let index = text
         .lines()
@@ -72,17 +78,17 @@ pub(super) fn find_variable(text: &str) -> Option<Problem> {
     Some(Problem::new(Severity::Note, index + 1, text))
 }
 
-/// Finds a key in base64, wherever it is.
+/// Finds a base64-encoded private key or secrets bundle anywhere in a text.
 pub(super) fn find_encoded_key(text: &str) -> Option<Problem> {
     let line = secrecy::line_with_key(text)?;
     Some(Problem::new(Severity::Warning, line, NOT_ENCRYPTED))
 }
 
-/// Finds an identity of age, or a file of PEM with a private key.
+/// Finds an age identity, or an unencrypted private key in PEM format.
 pub(super) fn find_private_key(text: &str) -> Option<Problem> {
     let index = text.lines().position(|line| {
         let mut identities = line.split("AGE-SECRET-KEY-").skip(1);
-        identities.any(|rest| rest.starts_with(|it: char| it.is_ascii_alphanumeric()))
+        identities.any(|rest| rest.starts_with(|first: char| first.is_ascii_alphanumeric()))
             || (line.starts_with("-----BEGIN ")
                 && line.contains("PRIVATE KEY")
                 && !line.contains("ENCRYPTED"))
@@ -102,32 +108,39 @@ pub(super) fn find_object(text: &str) -> Option<Problem> {
     Some(Problem::new(Severity::Warning, index + 1, text))
 }
 
+/// Whether a document is meant as an object of Ichor, even if its `apiVersion` is misspelled.
 fn is_own(value: &Value) -> bool {
     let version = value["apiVersion"].as_str().unwrap_or_default();
-    let group = version.split('/').next().filter(|it| it.contains('.'));
-    // Other projects have kinds with the same names.
+    let group = version
+        .split('/')
+        .next()
+        .filter(|group| group.contains('.'));
+    // The kind decides only if the document names no API group, because other projects have kinds
+    // with the same names.
     match group {
         Some(group) => group
             .split('.')
             .any(|part| ["ichor", "maesh"].contains(&part)),
         None => value["kind"]
             .as_str()
-            .is_some_and(|it| it.starts_with("Talos") || it == "MachineReclaim"),
+            .is_some_and(|kind| kind.starts_with("Talos") || kind == "MachineReclaim"),
     }
 }
 
-/// Whether the spec has a field by which one of Ichor's kinds names its cluster, its secrets or its machine.
+/// Whether the spec has a field that is typical of Ichor's kinds: a reference to a cluster or to
+/// secrets, or the UUID of a machine.
 fn has_own_spec(value: &Value) -> bool {
     let fields = ["clusterRef", "secretsBundleRef", "credentialSecretRef"];
     let spec = &value["spec"];
-    fields.iter().any(|it| spec.get(it).is_some()) || spec["identity"].get("uuid").is_some()
+    fields.iter().any(|field| spec.get(field).is_some()) || spec["identity"].get("uuid").is_some()
 }
 
-/// Whether the value, or one inside it, passes the test. The parser has limited the depth.
+/// Whether any map in a value passes the test, including the value itself. The parser's depth limit
+/// bounds the recursion.
 fn contains(value: &Value, test: &impl Fn(&Value) -> bool) -> bool {
     match value {
-        Value::Array(items) => items.iter().any(|it| contains(it, test)),
-        Value::Object(fields) => test(value) || fields.values().any(|it| contains(it, test)),
+        Value::Array(items) => items.iter().any(|child| contains(child, test)),
+        Value::Object(fields) => test(value) || fields.values().any(|child| contains(child, test)),
         _ => false,
     }
 }

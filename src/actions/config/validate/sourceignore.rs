@@ -1,27 +1,33 @@
-//! Tells whether a `.sourceignore` hides a file from Flux. The patterns are those of Git, and the last one that matches decides.
+//! Determines whether a `.sourceignore` hides a file from Flux.
+//!
+//! The patterns have the syntax of `.gitignore`, and the last matching pattern decides.
 
 use super::paths::canonical;
 use std::path::Path;
 
-/// The signs of character classes and escapes, which are not interpreted.
+/// The characters that begin a character class or an escape. This module supports neither, so it
+/// cannot be sure whether a pattern with them matches.
 const SPECIAL: [char; 2] = ['[', '\\'];
 
-/// What becomes of a file that a pattern with [`SPECIAL`] signs may match.
+/// What to assume about a file if a pattern with a [`SPECIAL`] character may match it.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Doubt {
     Ignored,
     Kept,
 }
 
+/// Whether a `.sourceignore` hides a file. Returns true if in doubt.
 pub(super) fn may_be_ignored(file: &Path) -> bool {
     search(file, Doubt::Ignored)
 }
 
+/// Whether a `.sourceignore` hides a file. Returns false if in doubt.
 pub(super) fn is_surely_ignored(file: &Path) -> bool {
     search(file, Doubt::Kept)
 }
 
-/// Reads the patterns of each folder from the file up to the root of its repository.
+/// Whether a file is ignored. Tries the `.sourceignore` of each folder from the file up to the root
+/// of its repository, and the nearest one with a matching pattern decides.
 fn search(file: &Path, in_doubt: Doubt) -> bool {
     let file = canonical(file);
     for folder in file.ancestors().skip(1) {
@@ -38,10 +44,14 @@ fn search(file: &Path, in_doubt: Doubt) -> bool {
     false
 }
 
-/// Returns `None` if no pattern matches.
+/// Returns whether the patterns of one `.sourceignore` hide a file, or `None` if no pattern
+/// matches.
 fn decide(patterns: &str, file: &Path, in_doubt: Doubt) -> Option<bool> {
-    let lines = patterns.lines().rev().map(str::trim_end);
-    let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
+    let mut lines = patterns
+        .lines()
+        .rev()
+        .map(str::trim_end)
+        .filter(|line| !line.is_empty() && !line.starts_with('#'));
     let applies = |pattern: &str, result: Doubt| {
         (result == in_doubt || !pattern.contains(SPECIAL)) && matches_path(pattern, file)
     };
@@ -68,6 +78,8 @@ fn matches_path(pattern: &str, file: &Path) -> bool {
     matches_all(&parts, &names, "**", matches_name)
 }
 
+/// Whether one segment of a pattern matches the name of a file or folder. The rest of the segment
+/// from its first [`SPECIAL`] character on counts as `*`.
 fn matches_name(pattern: &str, name: &str) -> bool {
     let signs: Vec<char> = match pattern.split_once(SPECIAL) {
         Some((start, _)) => start.chars().chain(['*']).collect(),
@@ -79,14 +91,15 @@ fn matches_name(pattern: &str, name: &str) -> bool {
     })
 }
 
-/// Matches a sequence without backtracking. `star` stands for any number of items.
+/// Whether a pattern matches a whole sequence, without backtracking. `star` matches any number of
+/// items, and `fits` compares every other part of the pattern with one item.
 fn matches_all<T: Copy + PartialEq>(
     pattern: &[T],
     items: &[T],
     star: T,
     fits: impl Fn(T, T) -> bool,
 ) -> bool {
-    // The numbers of items that the pattern so far can match, in ascending order.
+    // The lengths of the prefixes of `items` that the pattern matches so far, in ascending order.
     let mut ends: Vec<usize> = vec![0];
     for &part in pattern {
         let Some(&shortest) = ends.first() else {
