@@ -64,7 +64,7 @@ impl Level {
             Self::Waiting => "Waiting",
             Self::PoweredOff => "PoweredOff",
             Self::InProgress => "InProgress",
-            Self::Working => "Working",
+            Self::Working => WORKING,
             Self::Inactive => "Inactive",
         }
     }
@@ -72,6 +72,12 @@ impl Level {
 
 /// The [`Assessment::word`] of an object that waits for a maintenance window.
 pub const SCHEDULED: &str = "Scheduled";
+/// The [`Assessment::word`] of an object that works, and waits for nothing.
+pub const WORKING: &str = "Working";
+/// The [`Assessment::word`] of an operation that waits, and continues by itself afterwards.
+pub const DELAYED: &str = "Delayed";
+/// The [`Assessment::word`] of an operation whose findings a person has to confirm.
+pub const UNCONFIRMED: &str = "Unconfirmed";
 
 /// A state with its cause. The texts may come from machines, and are not escaped.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

@@ -1,6 +1,7 @@
 //! What an operation needs from a person.
 
 use super::SCHEDULED;
+use super::{DELAYED, UNCONFIRMED};
 use crate::operations::preflight::{losses, unaccepted, unconfirmed_claims};
 use crate::operations::queue::{is_scheduled, waiting_reason};
 use crate::operations::shutdown::is_incomplete;
@@ -52,12 +53,12 @@ impl<'a> State<'a> {
 pub fn word(operation: &TalosOperation) -> &'static str {
     match State::of(operation) {
         State::Working if is_scheduled(operation) && impasse(operation).is_none() => SCHEDULED,
-        State::Working if waiting_reason(operation).is_some() => "Delayed",
+        State::Working if waiting_reason(operation).is_some() => DELAYED,
         State::Working if phase(operation) == OperationPhase::Pending => "Pending",
         State::Working => "InProgress",
         State::ShutDown => "ShutDown",
         State::Paused => "Paused",
-        State::Unconfirmed => "Unconfirmed",
+        State::Unconfirmed => UNCONFIRMED,
         State::Failed(_) => "Failed",
         State::Copied => "Inactive",
         State::Completed if was_withdrawn(operation) => "Cancelled",

@@ -8,7 +8,7 @@ use super::topics::{self, Reach};
 use super::{Input, Member};
 use crate::config::configuration::Objects;
 use crate::config::patch_text::contract_of;
-use ichor_crds::{MachineRole, PatchSecretRef, TalosCluster};
+use ichor_crds::{PatchSecretRef, TalosCluster};
 use ichor_machineconfig::{Config, Difference, Patch, Setting, derive, diff};
 use kube::ResourceExt;
 use std::collections::{BTreeSet, HashSet};

@@ -336,7 +336,7 @@ fn disk(member: &Member) -> Option<Install> {
     })
 }
 
-fn lowest<'a>(versions: impl Iterator<Item = &'a str>) -> Option<&'a str> {
+fn lowest_version<'a>(versions: impl Iterator<Item = &'a str>) -> Option<&'a str> {
     let valid = versions.filter(|version| Minor::of(version).is_some());
     valid.min_by_key(|version| {
         let patch = version
