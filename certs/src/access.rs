@@ -1,5 +1,7 @@
-//! Client certificates for people. The key is made on the person's computer, and the CA gets only a signing request
-//! [key-stays-with-requester].
+//! Creates and signs the client certificates of users.
+//!
+//! The private key is created on the user's computer and never leaves it. The CA receives only a
+//! certificate signing request [key-stays-with-requester].
 
 use crate::authority::CertificateAuthority;
 use crate::bundle::create::{ecdsa_key, ed25519_key};
@@ -15,7 +17,7 @@ use x509_parser::certification_request::X509CertificationRequest;
 use x509_parser::prelude::FromDer as _;
 use zeroize::{Zeroize as _, Zeroizing};
 
-/// A private key, which is zeroed when it is dropped and never shown.
+/// A private key. Its memory is zeroed when it is dropped, and `Debug` does not show the key.
 pub struct PrivateKey {
     pem: Zeroizing<String>,
     pair: KeyPair,
@@ -24,20 +26,20 @@ pub struct PrivateKey {
 impl PrivateKey {
     /// Creates an Ed25519 key, in the form that talosctl writes.
     pub fn for_talos() -> Result<Self, MintError> {
-        Self::from_pem(&ed25519_key().map_err(failed)?)
+        Self::from_pem(&ed25519_key().map_err(sign_error)?)
     }
 
     /// Creates an ECDSA key on P-256, as in the kubeconfigs of Talos.
     pub fn for_kubernetes() -> Result<Self, MintError> {
-        Self::from_pem(&ecdsa_key().map_err(failed)?)
+        Self::from_pem(&ecdsa_key().map_err(sign_error)?)
     }
 
     /// Reads a key that [`Self::pem`] returned.
     pub fn from_pem(text: &str) -> Result<Self, MintError> {
-        let pkcs8 = keys::private_key(text.as_bytes(), &[]).map_err(failed)?;
+        let pkcs8 = keys::private_key(text.as_bytes(), &[]).map_err(sign_error)?;
         let pair = KeyPair::try_from(&PrivatePkcs8KeyDer::from(pkcs8.as_slice()));
         Ok(Self {
-            pair: pair.map_err(failed)?,
+            pair: pair.map_err(sign_error)?,
             pem: Zeroizing::new(text.to_owned()),
         })
     }
@@ -52,8 +54,8 @@ impl PrivateKey {
         let mut params = CertificateParams::default();
         params.distinguished_name = DistinguishedName::new();
         params.distinguished_name.push(DnType::CommonName, "ichor");
-        let request = params.serialize_request(&self.pair).map_err(failed)?;
-        request.pem().map_err(failed)
+        let request = params.serialize_request(&self.pair).map_err(sign_error)?;
+        request.pem().map_err(sign_error)
     }
 
     /// Whether the certificate is for this key.
@@ -81,7 +83,7 @@ pub struct Grant<'a> {
     pub organization: &'a str,
     /// The name of the user.
     pub name: &'a str,
-    /// The validity from now on. It ends with that of the CA at the latest.
+    /// How long the certificate is valid from now on. It never outlasts the CA.
     pub life: SignedDuration,
 }
 
@@ -90,20 +92,22 @@ pub struct Grant<'a> {
 pub struct Signed {
     /// The certificate as PEM.
     pub certificate: String,
-    /// End of its validity.
+    /// The time at which the certificate expires.
     pub not_after: Timestamp,
 }
 
-/// Issues a client certificate. Of the signing request, only the public key is used: its subject and its extensions are
-/// the requester's own words [role-from-the-request].
+/// Issues a client certificate for the public key in a certificate signing request.
+///
+/// The subject and the validity come from `grant`. The subject and the extensions of the signing
+/// request are ignored, because the requester can put any role there [role-from-the-request].
 pub fn sign(
     ca: &CertificateAuthority,
     request: &str,
     grant: Grant<'_>,
     now: Timestamp,
 ) -> Result<Signed, MintError> {
-    let key = public_key(request).ok_or_else(|| {
-        failed("the certificate signing request is invalid, or has an unsupported key")
+    let key = verified_public_key(request).ok_or_else(|| {
+        sign_error("the certificate signing request is invalid, or has an unsupported key")
     })?;
     let mut subject = DistinguishedName::new();
     subject.push(DnType::OrganizationName, grant.organization);
@@ -111,20 +115,21 @@ pub fn sign(
     let (not_before, not_after) = validity(ca, now, grant.life);
     let signed = ca.sign(client_params(subject, not_before, not_after), &key);
     Ok(Signed {
-        certificate: keys::certificate_pem(&signed.map_err(failed)?),
+        certificate: keys::certificate_pem(&signed.map_err(sign_error)?),
         not_after,
     })
 }
 
-/// The key of a signing request that is signed with it.
-fn public_key(request: &str) -> Option<SubjectPublicKeyInfo> {
+/// Returns the public key in a certificate signing request. Returns `None` if the request cannot be
+/// parsed, or was not signed with the matching private key.
+fn verified_public_key(request: &str) -> Option<SubjectPublicKeyInfo> {
     let block = pem::parse(request).ok()?;
     let (_, request) = X509CertificationRequest::from_der(block.contents()).ok()?;
     request.verify_signature().ok()?;
     SubjectPublicKeyInfo::from_der(request.certification_request_info.subject_pki.raw).ok()
 }
 
-fn failed(cause: impl fmt::Display) -> MintError {
+fn sign_error(cause: impl fmt::Display) -> MintError {
     MintError::Sign(cause.to_string())
 }
 
@@ -133,7 +138,7 @@ fn failed(cause: impl fmt::Display) -> MintError {
 pub struct Summary {
     /// The roles in the Talos API, or the groups in Kubernetes.
     pub organizations: Vec<String>,
-    /// End of the validity.
+    /// The time at which the certificate expires.
     pub not_after: Timestamp,
     public_key: Vec<u8>,
 }
@@ -143,10 +148,13 @@ impl Summary {
     pub fn of(text: &[u8]) -> Option<Self> {
         let der = keys::certificates(text).into_iter().next()?;
         let certificate = x509::parse(&der)?;
-        let organizations = certificate.subject().iter_organization();
-        let organizations = organizations.map(|it| it.as_str().unwrap_or_default().to_owned());
+        let organizations = certificate
+            .subject()
+            .iter_organization()
+            .map(|organization| organization.as_str().unwrap_or_default().to_owned())
+            .collect();
         Some(Self {
-            organizations: organizations.collect(),
+            organizations,
             not_after: x509::validity(&certificate)?.not_after,
             public_key: certificate.public_key().raw.to_vec(),
         })

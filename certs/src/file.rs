@@ -1,5 +1,7 @@
-//! Turns a YAML file as people save it into the text that parsers expect. Bundles, talosconfigs, kubeconfigs and
-//! patches all pass through here, whether they come from a path, standard input or a Secret.
+//! Decodes and cleans up a user's YAML file before it is parsed.
+//!
+//! Secrets bundles, talosconfigs, kubeconfigs and patches all pass through here, whether they come
+//! from a path, standard input or a Secret.
 
 use serde_saphyr::granit_parser::{Event, Parser};
 use zeroize::Zeroizing;
@@ -10,7 +12,7 @@ pub const MAX_BYTES: usize = 16 << 20;
 /// The start of a value that SOPS has encrypted.
 pub(crate) const ENCRYPTED: &str = "ENC[AES256_GCM,";
 
-/// Why a file cannot be read. The texts contain nothing from the file.
+/// Why a file cannot be read. The messages never quote the file.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum FileError {
@@ -23,10 +25,11 @@ pub enum FileError {
         /// The first line that cannot be decoded.
         line: usize,
     },
-    /// The file is not YAML because of something that an editor or a web page has added, which is hard to see.
+    /// The file is invalid YAML because of something that is easy to overlook, and that usually
+    /// comes from an editor or a web page, such as a no-break space.
     #[error("line {line} of the file has {cause}, which YAML does not allow; {remedy}")]
     Pasted {
-        /// The line.
+        /// The number of the line, starting at 1.
         line: usize,
         /// What was added.
         cause: &'static str,
@@ -38,50 +41,56 @@ pub enum FileError {
     Encrypted,
 }
 
-/// Returns the text of a file like [`decode`], but refuses one that is encrypted, or was damaged by pasting.
+/// Returns the text of a file as [`decode`] does, but rejects a file that is encrypted with SOPS or
+/// was damaged by pasting.
 pub fn read(bytes: &[u8]) -> Result<Zeroizing<String>, FileError> {
     let text = decode(bytes)?;
     if is_encrypted(&text) {
         return Err(FileError::Encrypted);
     }
-    pasted(&text).map_or(Ok(text), Err)
+    find_paste_damage(&text).map_or(Ok(text), Err)
 }
 
-/// Returns the text of a file in UTF-8 or UTF-16, with Unix line ends, and without byte order marks and empty
-/// documents. Every line keeps its number, and every value its meaning.
+/// Decodes a file in UTF-8 or UTF-16. The result has Unix line ends, no byte order marks and no
+/// empty YAML documents. Line numbers and the meaning of all values are unchanged.
 pub fn decode(bytes: &[u8]) -> Result<Zeroizing<String>, FileError> {
     if bytes.len() > MAX_BYTES {
         return Err(FileError::TooLarge);
     }
-    let text = characters(bytes)?;
+    let text = decode_unicode(bytes)?;
     let text = Zeroizing::new(text.replace("\r\n", "\n"));
-    // Files that were joined have a mark at the start of each part.
-    let lines = text.split_inclusive('\n');
-    let lines: Vec<_> = lines.map(|it| it.trim_start_matches('\u{feff}')).collect();
+    // Concatenated files have a byte order mark at the start of each part.
+    let lines: Vec<_> = text
+        .split_inclusive('\n')
+        .map(|line| line.trim_start_matches('\u{feff}'))
+        .collect();
     let mut clean = Zeroizing::new(String::with_capacity(text.len()));
-    for document in lines.chunk_by(|_, next| after_marker(next).is_none()) {
+    for document in lines.chunk_by(|_, next| after_document_marker(next).is_none()) {
         let is_empty = document.iter().all(|line| has_no_value(line));
         for line in document {
             let is_dropped = is_empty && !is_comment(line);
-            // Unlike an empty line, a comment ends a block scalar of the previous document.
+            // A dropped line becomes a comment. An empty line could become part of a block scalar
+            // at the end of the previous document.
             clean.push_str(if is_dropped { "#\n" } else { line });
         }
     }
     Ok(clean)
 }
 
-/// Detects the encoding as YAML does (YAML 1.2.2, section 5.2). Windows PowerShell writes UTF-16.
-fn characters(bytes: &[u8]) -> Result<Zeroizing<String>, FileError> {
+/// Decodes UTF-8 or UTF-16, and detects the encoding as YAML does (YAML 1.2.2, section 5.2). UTF-16
+/// is supported because Windows PowerShell writes it.
+fn decode_unicode(bytes: &[u8]) -> Result<Zeroizing<String>, FileError> {
     let mut text = Zeroizing::new(String::with_capacity(bytes.len()));
-    let unit: Option<fn([u8; 2]) -> u16> = match bytes {
+    let read_utf16_unit: Option<fn([u8; 2]) -> u16> = match bytes {
         [0xfe, 0xff, ..] | [0, _, ..] => Some(u16::from_be_bytes),
         [0xff, 0xfe, ..] | [_, 0, ..] => Some(u16::from_le_bytes),
         _ => None,
     };
-    // A zero stands for what cannot be decoded, because text has none.
-    if let Some(unit) = unit {
+    // Bytes that cannot be decoded become a NUL character. A text file never contains NUL, so the
+    // first NUL marks the line to report.
+    if let Some(read_utf16_unit) = read_utf16_unit {
         let (pairs, rest) = bytes.as_chunks();
-        let decoded = char::decode_utf16(pairs.iter().copied().map(unit));
+        let decoded = char::decode_utf16(pairs.iter().copied().map(read_utf16_unit));
         text.extend(decoded.map(Result::unwrap_or_default));
         text.extend(rest.first().map(|_| '\0'));
     } else if let Some(chunk) = bytes.utf8_chunks().next() {
@@ -96,8 +105,8 @@ fn characters(bytes: &[u8]) -> Result<Zeroizing<String>, FileError> {
     }
 }
 
-/// The rest of a line that starts a document.
-fn after_marker(line: &str) -> Option<&str> {
+/// Returns the text after `---` if the line starts a YAML document.
+fn after_document_marker(line: &str) -> Option<&str> {
     let rest = line.strip_prefix("---")?;
     (rest.is_empty() || rest.starts_with([' ', '\t', '\n'])).then_some(rest)
 }
@@ -107,16 +116,18 @@ fn is_comment(line: &str) -> bool {
 }
 
 fn has_no_value(line: &str) -> bool {
-    let content = after_marker(line).unwrap_or(line);
+    let content = after_document_marker(line).unwrap_or(line);
     is_comment(content) || matches!(content.trim(), "" | "..." | "null" | "~")
 }
 
-/// Returns the likely cause of a syntax error. Inside of a text value, these characters are allowed.
-fn pasted(text: &str) -> Option<FileError> {
-    let fault = Parser::new_from_str(text).find_map(Result::err)?;
-    // The parser names the start of a value that the next line seems to continue.
-    let causes = (1..=fault.marker().line() + 1).zip(text.lines());
-    let causes = causes.filter_map(|(line, content)| {
+/// Returns the likely cause of a YAML syntax error, if it is a typical result of pasting. Valid
+/// YAML is never reported, because a string value may contain the same characters.
+fn find_paste_damage(text: &str) -> Option<FileError> {
+    let error = Parser::new_from_str(text).find_map(Result::err)?;
+    // If a damaged line looks like the continuation of a value, the parser reports the line in
+    // which that value starts. So the search includes the line after the reported one.
+    let numbered_lines = (1..=error.marker().line() + 1).zip(text.lines());
+    let causes = numbered_lines.filter_map(|(line, content)| {
         let start = content.trim_start_matches(' ');
         let (cause, remedy) = if content.starts_with("```") {
             ("a code fence of Markdown", "remove it")
@@ -138,17 +149,24 @@ fn pasted(text: &str) -> Option<FileError> {
     causes.last()
 }
 
-/// Only whole values count, because a patch may contain a manifest that stays encrypted. SOPS also writes its checksum
-/// (`mac`) into a file in which it found nothing to encrypt.
+/// Whether SOPS has encrypted a value of the file.
+///
+/// Only a value that is encrypted as a whole counts, because a patch may embed a manifest that is
+/// meant to stay encrypted. The checksum `mac` does not count, because SOPS also writes it into a
+/// file in which it found nothing to encrypt.
 fn is_encrypted(text: &str) -> bool {
-    let mut is_checksum = false;
-    let mut events = Parser::new_from_str(text).map_while(Result::ok);
-    text.contains(ENCRYPTED)
-        && events.any(|(event, _)| {
-            let Event::Scalar(value, ..) = event else {
-                return false;
-            };
-            let is_value = !std::mem::replace(&mut is_checksum, value == "mac");
-            is_value && value.starts_with(ENCRYPTED)
-        })
+    if !text.contains(ENCRYPTED) {
+        return false;
+    }
+    let mut follows_mac_key = false;
+    for (event, _) in Parser::new_from_str(text).map_while(Result::ok) {
+        let Event::Scalar(value, ..) = event else {
+            continue;
+        };
+        if !follows_mac_key && value.starts_with(ENCRYPTED) {
+            return true;
+        }
+        follows_mac_key = value == "mac";
+    }
+    false
 }

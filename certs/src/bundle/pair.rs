@@ -1,4 +1,4 @@
-//! One CA of a bundle, as a rotation reads, creates and replaces it.
+//! Reads, creates and replaces a single CA of a secrets bundle, for the rotation of that CA.
 
 use super::layout::Layout;
 use super::{BundleError, CreateError, Part, authority, create, pem_pair, valid_at};
@@ -9,7 +9,8 @@ use jiff::Timestamp;
 use std::fmt;
 use zeroize::Zeroizing;
 
-/// A CA with the texts of its certificate and its key, which Talos gets unchanged. `Debug` shows neither.
+/// A CA with the original PEM texts of its certificate and its key, so that Talos gets both
+/// unchanged. `Debug` shows neither text.
 pub struct CaPair {
     part: Part,
     certificate: String,
@@ -18,7 +19,8 @@ pub struct CaPair {
 }
 
 impl CaPair {
-    /// Reads a CA from a bundle, or from a file that has only its `certs`.
+    /// Reads a CA from a secrets bundle, or from a file that has only the section `certs` of a
+    /// bundle.
     pub fn read(text: &[u8], part: Part) -> Result<Self, BundleError> {
         let layout = Layout::read(text)?;
         let [certificate, key] = pem_pair(part, &layout)?;
@@ -30,10 +32,10 @@ impl CaPair {
         })
     }
 
-    /// Creates a CA like that of `talosctl gen secrets`.
+    /// Creates a new CA, as `talosctl gen secrets` does.
     pub fn create(part: Part, now: Timestamp) -> Result<Self, CreateError> {
         let text = create::ca_file(part, now)?;
-        Self::read(text.as_bytes(), part).map_err(|it| CreateError(it.to_string()))
+        Self::read(text.as_bytes(), part).map_err(|error| CreateError(error.to_string()))
     }
 
     /// The certificate as PEM.
@@ -46,21 +48,22 @@ impl CaPair {
         &self.key
     }
 
-    /// Whether its certificate is the one in this PEM text.
+    /// Whether the first certificate in a PEM text is the certificate of this CA.
     pub fn is(&self, certificate: &str) -> bool {
-        let all = keys::certificates(certificate.as_bytes());
-        all.first().map(Vec::as_slice) == Some(self.authority.certificate_der().as_ref())
+        let certificates = keys::certificates(certificate.as_bytes());
+        certificates.first().map(Vec::as_slice) == Some(self.authority.certificate_der().as_ref())
     }
 
-    /// The CA, if it is valid at `now`.
+    /// Returns the CA for signing, or an error if it is not valid at `now`.
     pub fn authority(&self, now: Timestamp) -> Result<&CertificateAuthority, BundleError> {
         valid_at(self.part, &self.authority, now)
     }
 
-    /// Returns a bundle with this CA in place of its own. `{}` gives a file with only the CA.
+    /// Returns a copy of `bundle` in which this CA replaces the CA of the same part. If `bundle` is
+    /// `{}`, the result is a file with only this CA.
     ///
-    /// During a rotation, machines also accept another CA. Its certificate goes into the field `accepted`, which talosctl does not know, so
-    /// such a bundle stays in memory.
+    /// During a rotation, machines also accept a second CA, whose certificate is `accepted`. It
+    /// goes into a field that talosctl does not know, so keep such a bundle in memory only.
     pub fn put_into(
         &self,
         bundle: &[u8],
@@ -73,7 +76,7 @@ impl CaPair {
             ("accepted", accepted),
         ];
         for (name, pem) in fields {
-            let value = pem.map(|it| Zeroizing::new(STANDARD.encode(it)));
+            let value = pem.map(|text| Zeroizing::new(STANDARD.encode(text)));
             layout.set(&self.part.field(name), value);
         }
         Ok(layout.text())

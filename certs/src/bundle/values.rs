@@ -1,5 +1,7 @@
-//! Checks that the tokens and keys of a bundle have the form that Talos and Kubernetes need. Talos accepts most wrong
-//! values in a configuration, and fails only when it uses them.
+//! Checks that the tokens and keys of a secrets bundle have the form that Talos and Kubernetes
+//! need.
+//!
+//! Talos accepts most malformed values in a configuration, and fails only when it uses them.
 
 use super::layout::Layout;
 use crate::file::{ENCRYPTED, FileError};
@@ -13,15 +15,15 @@ const SECRETBOX: &str = "secrets.secretboxencryptionsecret";
 /// Talos 1.2 and older create this key instead of [`SECRETBOX`].
 const AESCBC: &str = "secrets.aescbcencryptionsecret";
 
-/// The values that a configuration contains.
+/// The fields of a bundle that go into a machine configuration, each with its required form.
 const FIELDS: [(&str, Form); 15] = [
-    // Talos never decodes the ID. Before Talos 1.14, it was written in the base64 of URLs.
+    // Talos never decodes the ID. Before Talos 1.14, it was written in URL-safe base64.
     ("cluster.id", Form::Text),
     ("cluster.secret", Form::AesKey),
     ("secrets.bootstraptoken", Form::BootstrapToken),
     (SECRETBOX, Form::SecretboxKey),
     (AESCBC, Form::AesKey),
-    // Talos only compares this token, so one that a person has chosen works too.
+    // Talos only compares this token, so any text that a user has chosen works too.
     ("trustdinfo.token", Form::Text),
     ("certs.etcd.crt", Form::Certificate),
     ("certs.etcd.key", Form::PrivateKey),
@@ -34,7 +36,8 @@ const FIELDS: [(&str, Form); 15] = [
     ("certs.os.key", Form::PrivateKey),
 ];
 
-/// Why no machine may be installed with a bundle. The texts name a field, and never its value.
+/// Why a secrets bundle cannot be used to install machines. The messages name a field, but never
+/// contain its value.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
 pub enum ValueError {
@@ -48,7 +51,7 @@ pub enum ValueError {
     Malformed {
         /// The field, such as `secrets.bootstraptoken`.
         field: &'static str,
-        /// The form that it needs.
+        /// A description of the form that the value must have.
         form: &'static str,
     },
     /// A value is missing or empty.
@@ -61,11 +64,13 @@ pub enum ValueError {
     },
 }
 
-/// Returns the first defect. Encryption comes first, because it explains the others.
+/// Returns the first problem with the values of a bundle. SOPS encryption is checked first, because
+/// encrypted values would otherwise be reported as malformed.
 pub(super) fn check(layout: &Layout) -> Result<(), ValueError> {
     let present = || {
-        let fields = FIELDS.into_iter();
-        fields.filter_map(|(field, form)| Some((field, form, layout.value(field)?)))
+        FIELDS
+            .into_iter()
+            .filter_map(|(field, form)| Some((field, form, layout.value(field)?)))
     };
     if present().any(|(.., value)| value.starts_with(ENCRYPTED)) {
         return Err(ValueError::File(FileError::Encrypted));
@@ -75,6 +80,7 @@ pub(super) fn check(layout: &Layout) -> Result<(), ValueError> {
         return Err(ValueError::Malformed { field, form });
     }
     let is_missing = |field: &&str| match *field {
+        // Any one of these fields is enough to encrypt the Secrets in etcd.
         SECRETBOX | AESCBC => [SECRETBOX, AESCBC, "secrets.encryptionconfig"]
             .iter()
             .all(|key| layout.value(key).is_none()),
@@ -84,6 +90,7 @@ pub(super) fn check(layout: &Layout) -> Result<(), ValueError> {
     missing.map_or(Ok(()), |field| Err(ValueError::Missing { field }))
 }
 
+/// The form that a value of the bundle must have.
 #[derive(Clone, Copy)]
 enum Form {
     Text,
@@ -108,41 +115,48 @@ impl Form {
         }
     }
 
-    /// The forms of the bootstrap token and of the keys for etcd are those that the API server of Kubernetes requires.
+    /// Whether a value has this form. The rules for the bootstrap token and for the keys that
+    /// encrypt etcd come from the Kubernetes API server.
     fn fits(self, value: &str) -> bool {
         let size = || decode(value, &['\n']).map(|key| key.len());
         match self {
             Self::Text => !is_placeholder(value),
             Self::BootstrapToken => {
-                let is_allowed = |it: char| it.is_ascii_lowercase() || it.is_ascii_digit();
-                let parts = value.split('.');
-                let sizes = parts.map(|it| it.chars().all(is_allowed).then_some(it.len()));
-                sizes.eq([Some(6), Some(16)])
+                let is_allowed =
+                    |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
+                value
+                    .split('.')
+                    .map(|part| part.chars().all(is_allowed).then_some(part.len()))
+                    .eq([Some(6), Some(16)])
             }
             Self::AesKey => matches!(size(), Some(16 | 24 | 32)),
             Self::SecretboxKey => size() == Some(32),
-            Self::Certificate => has_block(value, "CERTIFICATE"),
-            Self::PrivateKey => has_block(value, "PRIVATE KEY"),
+            Self::Certificate => has_pem_block(value, "CERTIFICATE"),
+            Self::PrivateKey => has_pem_block(value, "PRIVATE KEY"),
         }
     }
 }
 
-/// Whether a value is what a template, a reference to a secret store, or Talos's redaction leaves behind.
+/// Whether a value is a placeholder: an unexpanded variable of a template, a reference to a secret
+/// store, or the asterisks with which Talos redacts a secret.
 fn is_placeholder(value: &str) -> bool {
-    let is_name = |name: &str| {
+    let is_variable_name = |name: &str| {
         name.chars()
-            .all(|it| it.is_ascii_uppercase() || it.is_ascii_digit() || it == '_')
+            .all(|letter| letter.is_ascii_uppercase() || letter.is_ascii_digit() || letter == '_')
     };
     let enclosed = [("$(", ")"), ("<", ">")];
     enclosed
         .iter()
         .any(|(start, end)| value.starts_with(start) && value.ends_with(end))
-        || value.strip_prefix('$').is_some_and(is_name)
-        || ["${", "{{", "://"].iter().any(|it| value.contains(it))
-        || value.chars().all(|it| it == '*')
+        || value.strip_prefix('$').is_some_and(is_variable_name)
+        || ["${", "{{", "://"]
+            .iter()
+            .any(|marker| value.contains(marker))
+        || value.chars().all(|letter| letter == '*')
 }
 
-fn has_block(value: &str, label: &str) -> bool {
+/// Whether a value is PEM in base64, with a block that has valid DER and a label ending in `label`.
+fn has_pem_block(value: &str, label: &str) -> bool {
     let text = decode(value, &['\n', ' ', '\t']).unwrap_or_default();
     let blocks = pem::parse_many(text.as_slice()).unwrap_or_default();
     blocks.into_iter().any(|block| {
