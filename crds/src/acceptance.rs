@@ -1,4 +1,5 @@
-//! Changes that could cut off a cluster, and a person's acceptance of them [accept-risky-changes].
+//! Risky changes, which could make a cluster unreachable, and the entries with which a user accepts
+//! them [accept-risky-changes].
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -17,58 +18,71 @@ pub struct Acceptance {
 }
 
 impl Acceptance {
-    /// The URL of the Kubernetes API changes to the value.
+    /// The URL of the Kubernetes API changes. The value is the new URL.
     pub const ENDPOINT: &str = "endpoint";
-    /// A machine loses this virtual or static address.
+    /// A machine loses a virtual or static address. The value is that address.
     pub const REMOVE_ADDRESS: &str = "removeAddress";
-    /// Several machines have this address on a link that Ichor does not dial.
+    /// Several machines have the same address on a link that Ichor does not connect through. The
+    /// value is that address.
     pub const SHARED_ADDRESS: &str = "sharedAddress";
     /// The pod network that Talos installs changes to `flannel`, `custom` or `none`.
     pub const CNI: &str = "cni";
-    /// KubePrism moves to this port, or is switched `off`.
+    /// KubePrism gets another port or is switched off. The value is the new port, or `off`.
     pub const KUBE_PRISM: &str = "kubePrism";
-    /// The encryption of a volume changes. The value names the volume and its kinds of keys, such as `STATE=nodeID,tpm`.
+    /// The encryption of a volume changes. The value names the volume and its kinds of keys, such
+    /// as `STATE=nodeID,tpm`.
     pub const DISK_ENCRYPTION: &str = "diskEncryption";
-    /// A Kubernetes Node gets this name.
+    /// The name of a Kubernetes Node changes. The value is the new name.
     pub const HOSTNAME: &str = "hostname";
-    /// API servers no longer have to answer at this port, or at this endpoint.
+    /// Switches off the check that an API server or the endpoint is reachable. The value is the
+    /// port of the API servers, or the URL of the endpoint.
     pub const CLOSED_PORT: &str = "closedPort";
-    /// The firewall closes the Talos API to this pod network, in which Ichor runs.
+    /// The firewall closes the Talos API to the pod network in which Ichor runs. The value is that
+    /// network.
     pub const CLOSED_TO_PODS: &str = "closedToPods";
-    /// A machine has no address left in these subnets of etcd or the kubelet, such as `validSubnets=10.5.0.0/24`.
+    /// The subnets of etcd or the kubelet select no address of a machine. The value names the
+    /// subnets, such as `validSubnets=10.5.0.0/24`.
     pub const OUTSIDE_SUBNETS: &str = "outsideSubnets";
-    /// Control planes may lack this virtual IP address of the endpoint.
+    /// A control plane lacks the virtual IP address of the endpoint. The value is that address.
     pub const WITHOUT_VIP: &str = "withoutVIP";
-    /// Changes of the network or of the only API server are sent without try mode, because a reboot is needed, too. The value is their digest.
+    /// Changes of the network or of the only API server are sent without try mode, because they
+    /// also need a reboot. The value is a digest of the changes.
     pub const WITHOUT_TRY: &str = "withoutTry";
-    /// The change that was sent at this time, and has failed, is sent once more.
+    /// A failed change is sent once more. The value identifies the failed attempt.
     pub const TRY_AGAIN: &str = "tryAgain";
-    /// What a restored machine has saved for its next boot is replaced by the configuration that it runs.
+    /// A restored machine loses the configuration that it has staged for its next boot, and keeps
+    /// the configuration that it runs.
     pub const NEXT_BOOT: &str = "nextBoot";
-    /// Machines lose their settings after all patches and storages from Git were deleted. The value is the time of that.
+    /// Machines lose their settings because all patches and TalosStorages from Git were deleted.
+    /// The value is the time of the deletion.
     pub const PRUNED: &str = "pruned";
-    /// Machines may run this minor release of Talos, which follows the newest one that Ichor knows.
+    /// Machines may run the minor release of Talos after the newest release that Ichor knows. The
+    /// value is that minor release, such as `v1.16`.
     pub const UNTESTED_TALOS: &str = "untestedTalos";
-    /// The changes that do not fit into a status, by their number and a hash.
+    /// Accepts the changes that do not fit into a status. The value is their number and a hash.
     pub const OTHER_SETTINGS: &str = "otherSettings";
     /// An upgrade changes the overlay of a machine, such as `rpi_generic to none`.
     pub const OVERLAY: &str = "overlay";
-    /// An automatic upgrade removes this extension or kernel argument, or installs this image of unknown content.
+    /// An automatic upgrade removes an extension or a kernel argument, or installs an image of
+    /// unknown content. The value names the extension, the argument or the image.
     pub const REMOVE_FROM_IMAGE: &str = "removeFromImage";
-    /// This Node is drained although no other one is healthy.
+    /// A Node is drained although no other Node is healthy. The value names the drained Node.
     pub const LAST_HEALTHY_NODE: &str = "lastHealthyNode";
-    /// A drain begins although this `PodDisruptionBudget` allows no eviction.
+    /// A drain begins although the `PodDisruptionBudget` in the value allows no eviction.
     pub const CLOSED_BUDGET: &str = "closedBudget";
-    /// A drain begins although its Node has the last replica of this claim of Longhorn.
+    /// A drain begins although the Node has the last replica of a Longhorn volume. The value names
+    /// the PVC.
     pub const LAST_REPLICA: &str = "lastReplica";
-    /// The drain of a policy begins although `spec.drain` forbids the eviction of this Pod. It is still not evicted.
+    /// A policy begins a drain although `spec.drain` forbids the eviction of the Pod in the value.
+    /// The acceptance does not allow Ichor to evict that Pod.
     pub const BLOCKING_POD: &str = "blockingPod";
-    /// A rollout does not wait for this health code of Ceph.
+    /// A rollout continues although Ceph reports the health code in the value.
     pub const CEPH_WARNING: &str = "cephWarning";
-    /// The machine with this name reboots although a controller of Talos fails that its boot needs.
+    /// A machine reboots although a Talos controller that is needed for booting is failing. The
+    /// value names the machine.
     pub const FAILING_CONTROLLER: &str = "failingController";
 
-    /// Whether it confirms a finding of an operation, and not a change of a configuration.
+    /// Whether this entry accepts a finding of an operation, and not a change of a configuration.
     pub fn is_for_operations(&self) -> bool {
         let settings = [
             Self::OVERLAY,
@@ -95,7 +109,8 @@ impl Acceptance {
 impl fmt::Display for Acceptance {
     /// Writes the entry as YAML.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let (setting, value) = (json!(self.setting), json!(self.value));
+        let setting = json!(self.setting);
+        let value = json!(self.value);
         write!(f, "{{setting: {setting}, value: {value}}}")
     }
 }
@@ -137,7 +152,7 @@ pub struct PreflightFinding {
 }
 
 impl PreflightFinding {
-    /// Returns the entry of `spec.accept` that confirms it.
+    /// Returns the entry of `spec.accept` that accepts this finding.
     pub fn acceptance(&self) -> Acceptance {
         Acceptance::new(&self.setting, &self.value)
     }

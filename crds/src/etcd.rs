@@ -1,4 +1,4 @@
-//! What statuses say about the database of etcd, and the policy that defragments it.
+//! The status of an etcd database, and the policy for its defragmentation.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;

@@ -1,4 +1,4 @@
-//! The kinds of operations, which the status of a cluster names too.
+//! The kinds of operations. Both a TalosOperation and the status of a TalosCluster use them.
 
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};

@@ -1,4 +1,5 @@
-//! The UPS of a cluster, and the address of the NUT server that reports its state.
+//! The settings for a shutdown on a power cut, and the address of a UPS at a NUT (Network UPS
+//! Tools) server.
 
 use kube::KubeSchema;
 use serde::{Deserialize, Serialize};
@@ -37,7 +38,7 @@ pub struct UpsAddress {
 /// Why a text is not the address of a UPS.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum UpsAddressError {
-    /// The name is missing, or could end a word or a line of the protocol.
+    /// The name is missing, or has a character that could end a word or a line in the NUT protocol.
     #[error(
         "must be NAME@HOST or NAME@HOST:PORT, such as rack@nas.example:3493, with letters, digits, \".\", \"_\" and \"-\" in the name; upsc -l HOST lists the names"
     )]
@@ -45,13 +46,13 @@ pub enum UpsAddressError {
     /// The host is missing, or is neither a name nor an address.
     #[error("must have a host name, an IPv4 address, or an IPv6 address in brackets after the @")]
     Host,
-    /// The port is no port.
+    /// The port is not a number from 1 to 65535.
     #[error("must have a port from 1 to 65535")]
     Port,
 }
 
 impl UpsAddress {
-    /// The name of the UPS. It is one word of the protocol.
+    /// The name of the UPS. It is safe to send as a single word in the NUT protocol.
     pub fn name(&self) -> &str {
         &self.name
     }
@@ -80,15 +81,19 @@ impl FromStr for UpsAddress {
     type Err = UpsAddressError;
 
     fn from_str(text: &str) -> Result<Self, UpsAddressError> {
-        let parts = text.trim().split_once('@');
-        let parts = parts.filter(|(name, _)| is_word(name));
-        let (name, server) = parts.ok_or(UpsAddressError::Name)?;
+        let (name, server) = text
+            .trim()
+            .split_once('@')
+            .filter(|(name, _)| is_word(name))
+            .ok_or(UpsAddressError::Name)?;
         let (host, port) = match server.rsplit_once(':') {
             Some((host, port)) if !server.ends_with(']') => (host, Some(port)),
             Some(_) | None => (server, None),
         };
-        let in_brackets = host.strip_prefix('[');
-        let host = match in_brackets.and_then(|rest| rest.strip_suffix(']')) {
+        let in_brackets = host
+            .strip_prefix('[')
+            .and_then(|rest| rest.strip_suffix(']'));
+        let host = match in_brackets {
             Some(address) if address.parse::<Ipv6Addr>().is_ok() => address,
             None if is_word(host) => host,
             Some(_) | None => return Err(UpsAddressError::Host),
@@ -109,7 +114,7 @@ impl fmt::Display for UpsAddress {
 }
 
 fn is_word(text: &str) -> bool {
-    let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || "._-".contains(sign);
+    let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || "._-".contains(letter);
     !text.is_empty() && text.chars().all(is_allowed)
 }
 

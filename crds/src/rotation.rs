@@ -1,4 +1,4 @@
-//! What the status of a cluster says about its rotated CAs. It has only certificates, which are public.
+//! The status of a cluster's CA rotations. It contains certificates, which are public, but no keys.
 
 use kube::KubeSchema;
 use schemars::JsonSchema;
@@ -15,10 +15,10 @@ pub enum ClusterCa {
 }
 
 impl ClusterCa {
-    /// Both, in the order in which they are rotated.
+    /// Both CAs, in the order in which they are rotated.
     pub const ALL: [Self; 2] = [Self::Talos, Self::Kubernetes];
 
-    /// Returns the name of its field, and of its flag.
+    /// Returns the name of this CA as a field in the API, and as a command-line flag.
     pub fn field(self) -> &'static str {
         match self {
             Self::Talos => "talos",
@@ -67,8 +67,9 @@ impl RotatedCas {
 
     /// Returns the last rotation of each CA that has one.
     pub fn all(&self) -> impl Iterator<Item = (ClusterCa, &RotatedCa)> {
-        let all = ClusterCa::ALL.into_iter();
-        all.filter_map(|ca| Some((ca, self.get(ca)?)))
+        ClusterCa::ALL
+            .into_iter()
+            .filter_map(|ca| Some((ca, self.get(ca)?)))
     }
 }
 

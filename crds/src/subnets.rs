@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 /// Whether a list such as `validSubnets` selects an address (`FilterIPs` of `siderolabs/net`).
 ///
-/// Each entry is a network or an address, and the last one that matches decides. An entry with `!` only takes addresses away again, so a list
-/// without another entry selects nothing.
+/// Each entry is a network or an address, and the last matching entry decides. An entry that starts
+/// with `!` only excludes addresses, so a list with only such entries selects nothing.
 pub fn subnets_select<'a>(subnets: impl IntoIterator<Item = &'a str>, address: IpAddr) -> bool {
     let matching = subnets.into_iter().filter(|entry| {
         let subnet = entry.trim_start_matches('!');

@@ -1,4 +1,5 @@
-//! What a TalosCluster says about upgrades and bootstrap manifests.
+//! The upgrade policy of a TalosCluster, and the status of its automatic upgrades, automatic
+//! reboots and bootstrap manifests.
 
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 use kube::KubeSchema;

@@ -1,5 +1,7 @@
-//! Reads versions in specs. An object keeps the spelling of its file, which GitOps tools compare [reapply-changes-nothing], and Ichor always
-//! sees the `v`.
+//! Deserializes the versions in specs, so that Ichor always sees the prefix `v`.
+//!
+//! The stored object keeps the user's spelling, because GitOps tools compare it with their file
+//! [reapply-changes-nothing].
 
 use serde::{Deserialize as _, Deserializer};
 
@@ -8,14 +10,15 @@ pub(crate) fn required<'de, D: Deserializer<'de>>(source: D) -> Result<String, D
     String::deserialize(source).map(add_prefix)
 }
 
-/// As [`required`], for a field that may be absent.
+/// Reads `1.14.3` as `v1.14.3`, in a field that may be absent.
 pub(crate) fn optional<'de, D: Deserializer<'de>>(source: D) -> Result<Option<String>, D::Error> {
     Ok(Option::deserialize(source)?.map(add_prefix))
 }
 
-/// A text that is no version stays as it is, because an error repeats it.
+/// Adds `v` to a text that looks like a version. Any other text stays as the user wrote it, because
+/// a validation error will quote it.
 fn add_prefix(mut text: String) -> String {
-    if text.starts_with(|it: char| it.is_ascii_digit()) && text.split('.').count() >= 3 {
+    if text.starts_with(|first: char| first.is_ascii_digit()) && text.split('.').count() >= 3 {
         text.insert(0, 'v');
     }
     text
