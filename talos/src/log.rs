@@ -10,7 +10,10 @@ use futures::stream::{self, BoxStream};
 use futures::{StreamExt as _, TryStreamExt as _};
 use tonic::{Response, Status, Streaming};
 
-/// A log that is being read. Dropping it ends the call. Its connection must have no other call meanwhile, and no lease limits it.
+/// The stream of a log. Dropping it ends the call.
+///
+/// Make no other call on the same connection while the log is open. Unlike other calls, it does not
+/// end when the lease of the controller expires.
 pub struct Log {
     connection: Connection,
     method: &'static str,
@@ -28,19 +31,23 @@ impl Connection {
         Ok(list.ids)
     }
 
-    /// Reads the log of a service: its last `tail` lines, or all that Talos has kept of this boot.
+    /// Reads the last `tail` lines of a service's log. Without `tail`, reads all lines that Talos
+    /// has kept since the boot.
     pub fn service_log(&self, id: &str, tail: Option<u32>, follow: bool) -> Log {
         let request = LogsRequest {
             namespace: "system".to_owned(),
             id: id.to_owned(),
             follow,
-            tail_lines: tail.and_then(|it| i32::try_from(it).ok()).unwrap_or(-1),
+            tail_lines: tail
+                .and_then(|lines| i32::try_from(lines).ok())
+                .unwrap_or(-1),
         };
         let mut client = self.machine();
         self.log("Logs", follow, async move { client.logs(request).await })
     }
 
-    /// Reads the log of the kernel. Talos sends either its whole past, or none of it.
+    /// Reads the log of the kernel. With `with_past`, Talos first sends all earlier lines. It
+    /// cannot send only the last few.
     pub fn kernel_log(&self, with_past: bool, follow: bool) -> Log {
         let request = DmesgRequest {
             follow,
@@ -50,7 +57,8 @@ impl Connection {
         self.log("Dmesg", follow, async move { client.dmesg(request).await })
     }
 
-    /// The answer begins only with the first line, so the call is a part of the stream.
+    /// Wraps a call as a [`Log`]. Talos does not respond until it has a first line to send, so the
+    /// call is awaited as part of the stream, and not here.
     fn log(
         &self,
         method: &'static str,
@@ -69,9 +77,11 @@ impl Connection {
 }
 
 impl Log {
-    /// Returns the next bytes, which may end inside a line; `None` at the end. If the future is dropped, nothing is lost.
+    /// Returns the next bytes, which may end in the middle of a line, or `None` at the end of the
+    /// log. No bytes are lost if the future is dropped.
     pub async fn chunk(&mut self) -> Result<Option<Vec<u8>>, TalosError> {
-        // Flow control limits what has arrived, so a log may have any size.
+        // Earlier chunks are not kept, so they do not count toward the size limit of a response.
+        // Flow control limits how much unread data can arrive.
         self.connection.meter().restart();
         let next = self.chunks.try_next();
         let next = if self.follows {
@@ -80,8 +90,8 @@ impl Log {
             let limited = tokio::time::timeout(self.connection.usual(), next).await;
             limited.unwrap_or_else(|_| Err(Status::deadline_exceeded("")))
         };
-        let failed =
+        let classify =
             |status| class::verified_status(self.connection.address(), self.method, &status);
-        Ok(next.map_err(failed)?.map(|data| data.bytes))
+        Ok(next.map_err(classify)?.map(|data| data.bytes))
     }
 }

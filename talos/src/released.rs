@@ -1,4 +1,4 @@
-//! Items of earlier releases that Ichor itself no longer uses.
+//! Deprecated public items that Ichor no longer uses, kept for users of earlier releases.
 
 #![allow(deprecated, reason = "the items refer to each other")]
 
@@ -18,7 +18,8 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 /// Maximum number of connections in a [`Pool`].
 const CAPACITY: usize = 256;
-/// The types and IDs of the resources from which Talos makes the Pod of the API server. Older versions lack some.
+/// The types and IDs of the resources from which Talos derives the Pod of the API server. Older
+/// versions of Talos lack some of these resources.
 const API_SERVER_SETTINGS: [(&str, &str); 5] = [
     ("APIServerConfigs.kubernetes.talos.dev", "kube-apiserver"),
     (
@@ -37,15 +38,15 @@ const API_SERVER_SETTINGS: [(&str, &str); 5] = [
 #[deprecated(since = "0.2.0", note = "use `Connection::reboot`")]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum RebootMode {
-    /// As Talos chooses, which may be kexec.
+    /// Talos chooses the method, which may be kexec.
     #[default]
     Default,
-    /// Through the firmware.
+    /// The machine reboots through its firmware.
     PowerCycle,
 }
 
 impl Connection {
-    /// As [`Self::reboot`], in this mode.
+    /// Reboots the machine like [`Self::reboot`], but in the given mode.
     #[deprecated(since = "0.2.0", note = "use `reboot`")]
     pub async fn reboot_with(&self, mode: RebootMode) -> Result<String, TalosError> {
         let mode = match mode {
@@ -55,14 +56,18 @@ impl Connection {
         self.request_reboot(mode).await
     }
 
-    /// Whether the Pod of the API server is as new as its settings. Talos accepts some from which it then makes no Pod, such as a flag that it
-    /// reserves. The old Pod keeps running, but after the next boot there is none. This requires os:admin.
+    /// Whether the Pod definition of the API server is at least as new as its settings. This
+    /// requires the role os:admin.
+    ///
+    /// Talos accepts some settings from which it cannot derive a Pod, such as a flag that Talos
+    /// reserves for itself. The old Pod then keeps running, but no API server starts after the next
+    /// boot.
     #[deprecated(since = "0.7.0", note = "use `controller_events`")]
     pub async fn has_current_api_server_pod(&self) -> Result<bool, TalosError> {
         let updated = async |kind: Type, id: &str| {
             let resource = self.resource(kind, id, MESSAGE_LIMIT).await?;
-            let time = resource.and_then(|it| it.metadata?.updated);
-            Ok::<_, TalosError>(time.map(|it| (it.seconds, it.nanos)))
+            let time = resource.and_then(|resource| resource.metadata?.updated);
+            Ok::<_, TalosError>(time.map(|time| (time.seconds, time.nanos)))
         };
         let mut newest = None;
         for (name, id) in API_SERVER_SETTINGS {
@@ -73,7 +78,8 @@ impl Connection {
         Ok(pod.is_some() && pod >= newest)
     }
 
-    /// Whether further calls can succeed: the connection is open, and no call has ended without an answer.
+    /// Whether further calls can succeed: the connection is open, and no call has ended without a
+    /// response.
     #[deprecated(since = "0.2.0", note = "connect again after an error")]
     pub fn is_usable(&self) -> bool {
         !self.has_failed() && !self.wire().is_closed()
@@ -94,12 +100,13 @@ impl Credential {
     }
 }
 
-/// Keeps connections for reading. A call that changes a machine requires its own connection [same-connection].
+/// A pool of connections for read-only calls. A call that changes a machine requires its own
+/// connection [same-connection].
 #[deprecated(since = "0.2.0", note = "use `Dialer::connect`")]
 #[derive(Debug)]
 pub struct Pool {
     dialer: Dialer,
-    /// The connection that was used last is at the back.
+    /// The kept connections, with the most recently used connection at the back.
     kept: Mutex<VecDeque<(Key, Connection)>>,
 }
 
@@ -115,7 +122,8 @@ impl Pool {
         }
     }
 
-    /// Returns a kept connection that is still usable, or a new one, which may reach another machine.
+    /// Returns a kept connection if it is still usable, and connects again otherwise. A new
+    /// connection may reach another machine at the same address.
     pub async fn get(
         &self,
         address: IpAddr,

@@ -1,4 +1,6 @@
-//! Calls that take a snapshot of etcd and restore one. Like all actions, they affect the machine on this connection, and this crate never
+//! Calls that take a snapshot of etcd, and restore etcd from a snapshot.
+//!
+//! Like all actions, these calls affect the machine on this connection, and this crate never
 //! repeats them [same-connection].
 
 use crate::connection::Connection;
@@ -13,27 +15,32 @@ use tonic::Status;
 const TRANSFER: Duration = Duration::from_hours(2);
 /// Time limit for the next part of a snapshot.
 const IDLE: Duration = Duration::from_mins(1);
-/// Time limit of a restart. Talos answers when the old process has ended.
+/// Time limit for the restart of a service. Talos responds when the old process has ended.
 const RESTART: Duration = Duration::from_mins(2);
-/// Size of the parts that are passed on, in bytes. Talos sends 1 KiB at a time.
+/// Size of the parts in which a snapshot is handed to the caller, in bytes. Talos sends 1 KiB at a
+/// time.
 const PART: usize = 256 << 10;
 /// Maximum size of a snapshot, in bytes: twice the largest database that etcd recommends.
 const SNAPSHOT_MAX: u64 = 16 << 30;
 
 impl Connection {
-    /// Sends a snapshot of etcd to `parts`: the database, and then its SHA-256. Check that hash, because a truncated stream can end without an
-    /// error. The call ends early if nobody receives the parts.
+    /// Streams a snapshot of etcd to `parts`: first the database, and then its SHA-256 hash. The
+    /// call ends early if the receiver is dropped.
+    ///
+    /// The caller must check the hash, because a truncated stream can end without an error.
     pub async fn etcd_snapshot(&self, parts: mpsc::Sender<Vec<u8>>) -> Result<(), TalosError> {
         let mut machine = self.machine();
         let read = async {
-            let late = |_| Status::deadline_exceeded("");
-            let stream = tokio::time::timeout(IDLE, machine.etcd_snapshot(())).await;
-            let (mut stream, mut size) = (stream.map_err(late)??.into_inner(), 0);
+            let timed_out = |_| Status::deadline_exceeded("");
+            let response = tokio::time::timeout(IDLE, machine.etcd_snapshot(())).await;
+            let mut stream = response.map_err(timed_out)??.into_inner();
+            let mut size = 0;
             while size <= SNAPSHOT_MAX {
                 let mut part = Vec::with_capacity(PART + (4 << 10));
                 let fill = async {
                     while part.len() < PART {
-                        // The stream is not kept, so it needs no slot for large answers.
+                        // Each part is handed on and not kept, so the bytes read so far do not
+                        // count toward the size limit of a response.
                         self.meter().restart();
                         match stream.message().await? {
                             Some(data) => part.extend_from_slice(&data.bytes),
@@ -42,7 +49,9 @@ impl Connection {
                     }
                     Ok(false)
                 };
-                let has_ended = tokio::time::timeout(IDLE, fill).await.map_err(late)??;
+                let has_ended = tokio::time::timeout(IDLE, fill)
+                    .await
+                    .map_err(timed_out)??;
                 size += part.len() as u64;
                 if parts.send(part).await.is_err() || has_ended {
                     return Ok(());
@@ -53,8 +62,8 @@ impl Connection {
         self.call("EtcdSnapshot", TRANSFER, read).await
     }
 
-    /// Stores a snapshot on a control plane, for [`Self::recover_etcd`]. Talos does not check it, and a second call replaces it. A part may have
-    /// at most 1 MiB.
+    /// Uploads a snapshot to a control plane, for [`Self::recover_etcd`]. Each part may have at
+    /// most 1 MiB. Talos does not check the snapshot, and a second upload replaces the first.
     pub async fn upload_snapshot(
         &self,
         parts: impl Stream<Item = Vec<u8>> + Send + 'static,
@@ -68,8 +77,10 @@ impl Connection {
         self.call("EtcdRecover", TRANSFER, upload).await.map(drop)
     }
 
-    /// Starts etcd from the uploaded snapshot, with this control plane as its only member. Talos answers before it restores, and blocks if the
-    /// hash of the snapshot is wrong.
+    /// Starts etcd from the uploaded snapshot, with this control plane as the only member.
+    ///
+    /// Talos responds before it restores the snapshot, so a response does not prove success. If the
+    /// hash of the snapshot is wrong, the restore blocks.
     pub async fn recover_etcd(&self) -> Result<(), TalosError> {
         let mut machine = self.machine();
         let request = machine::BootstrapRequest {
@@ -82,16 +93,19 @@ impl Connection {
             .map(drop)
     }
 
-    /// Wipes EPHEMERAL, and reboots the machine with its configuration. It does not leave etcd. Set `is_separate` if the data of etcd has its own
-    /// partition, to wipe that as well.
+    /// Wipes the partition EPHEMERAL and reboots the machine, which keeps its configuration and
+    /// does not leave the etcd cluster. If etcd has its own partition, set `is_separate` to wipe
+    /// that partition as well.
     pub async fn wipe_etcd(&self, is_separate: bool) -> Result<(), TalosError> {
-        let labels = ["EPHEMERAL"]
-            .into_iter()
-            .chain(is_separate.then_some("ETCD"));
-        self.wipe_partitions(labels.collect()).await
+        let mut labels = vec!["EPHEMERAL"];
+        if is_separate {
+            labels.push("ETCD");
+        }
+        self.wipe_partitions(labels).await
     }
 
-    /// Does the same to the partition ETCD alone, and keeps EPHEMERAL. Talos refuses if there is no such partition.
+    /// Wipes only the partition ETCD and reboots the machine. EPHEMERAL is kept. Talos rejects the
+    /// call if there is no partition ETCD.
     pub async fn wipe_etcd_partition(&self) -> Result<(), TalosError> {
         self.wipe_partitions(vec!["ETCD"]).await
     }

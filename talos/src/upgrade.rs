@@ -1,5 +1,7 @@
-//! Calls that install another version of Talos. Like all actions, they affect the machine on this connection, and this
-//! crate never repeats them [same-connection].
+//! Calls that pull images and install another version of Talos.
+//!
+//! Like all actions, these calls affect the machine on this connection, and this crate never
+//! repeats them [same-connection].
 
 use crate::connection::Connection;
 use crate::error::{Class, Kind, TalosError};
@@ -12,18 +14,21 @@ use crate::proto::machine::{self, ContainerDriver, ContainerdNamespace};
 use std::time::Duration;
 use tonic::{Status, Streaming};
 
-/// Time limit of a pull or an installation. Talos up to 1.13 repeats a failed pull for 20 minutes, and names the cause only then.
+/// Time limit of a pull or an installation. Talos up to 1.13 retries a failed pull for 20 minutes
+/// before it reports the cause, so the limit must be longer than that.
 const TIMEOUT: Duration = Duration::from_mins(30);
-/// Time to wait for the end of the stream after the exit code. Talos holds its lock until then.
+/// Time to wait for the end of the stream after the installer's exit code. Talos holds its upgrade
+/// lock until the stream ends.
 const CLEANUP: Duration = Duration::from_secs(5);
-/// Maximum size of a stream of progress, in bytes. A pull reports about 1 KiB per second for each layer.
+/// Maximum size of a stream of progress messages, in bytes. A pull reports about 1 KiB per second
+/// for each layer.
 const PROGRESS_LIMIT: usize = 32 << 20;
-/// Maximum size of the output that is kept of an installer, in bytes.
+/// Maximum number of bytes that are kept from the end of an installer's output.
 const OUTPUT_LIMIT: usize = 1024;
 /// Maximum size of the name of a pulled image, in bytes.
 const NAME_LIMIT: usize = 512;
 
-/// The store of installer images that `talosctl` uses, too.
+/// The containerd namespace for installer images. `talosctl` uses the same namespace.
 const STORE: machine::ContainerdInstance = machine::ContainerdInstance {
     driver: ContainerDriver::Cri as i32,
     namespace: ContainerdNamespace::NsSystem as i32,
@@ -41,20 +46,21 @@ pub enum UpgradeApi {
 /// The result of an installer that has ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Installed {
-    /// 0 if the next boot uses the new version.
+    /// The installer's exit code. If it is 0, the next boot uses the new version.
     pub exit_code: i32,
-    /// The last lines of the installer, at most 1 KiB. They are unchanged, so remove secrets and control characters before
-    /// showing them: the installer quotes a configuration that it rejects.
+    /// The last lines of the installer's output, at most 1 KiB. Remove secrets and control
+    /// characters before showing them, because the installer quotes a configuration that it
+    /// rejects.
     pub output: String,
 }
 
 impl Connection {
-    /// Pulls an installer image, and returns the name to install. With [`UpgradeApi::Lifecycle`], the name has a digest
-    /// instead of the tag. Pulling again is harmless. The error is [`Class::Gone`] if there is no such
-    /// image.
+    /// Pulls an installer image, and returns the image name to install. With
+    /// [`UpgradeApi::Lifecycle`], that name has a digest instead of the tag. It is safe to pull
+    /// twice. The error is [`Class::Gone`] if the image does not exist.
     ///
-    /// [`Self::upgrade`] pulls by itself, into a store that this call of [`UpgradeApi::Machine`] cannot reach. So that pull
-    /// only shows that the machine can get the image.
+    /// With [`UpgradeApi::Machine`], the pull only proves that the machine can get the image.
+    /// [`Self::upgrade`] pulls the image again, into a store that this call cannot reach.
     pub async fn pull_image(&self, api: UpgradeApi, image: &str) -> Result<String, TalosError> {
         match api {
             UpgradeApi::Lifecycle => self.pull_for_install(image).await,
@@ -65,7 +71,8 @@ impl Connection {
         }
     }
 
-    /// Pulls the image of a Pod. That of the kubelet belongs in the store of [`Self::pull_image`] with [`UpgradeApi::Machine`].
+    /// Pulls the image of a Pod. For the image of the kubelet, which is in another store, use
+    /// [`Self::pull_image`] with [`UpgradeApi::Machine`].
     pub async fn pull_pod_image(&self, image: &str) -> Result<(), TalosError> {
         self.pull_into(ContainerdNamespace::NsCri, image).await
     }
@@ -93,8 +100,9 @@ impl Connection {
             .max_decoding_message_size(MESSAGE_LIMIT);
         let pull = async {
             let mut stream = images.pull(request).await?.into_inner();
-            let (mut name, mut read) = (String::new(), 0);
-            while let Some(message) = self.progress(&mut stream, &mut read).await? {
+            let mut name = String::new();
+            let mut bytes_read = 0;
+            while let Some(message) = self.next_progress(&mut stream, &mut bytes_read).await? {
                 if !message.name.is_empty() {
                     name = message.name;
                 }
@@ -112,11 +120,12 @@ impl Connection {
         })
     }
 
-    /// Installs an image of [`Self::pull_image`] for the next boot. Talos does not check etcd, drain or reboot. An installer
-    /// that fails is no error, but has an exit code.
+    /// Installs an image from [`Self::pull_image`] for the next boot. Talos does not check etcd,
+    /// drain the Node or reboot. If the installer fails, the result is `Ok` with its exit code.
     ///
-    /// The installer outlives this call. Do not repeat it on the same boot after [`Outcome::Unknown`](crate::Outcome): a
-    /// second installation replaces the running version, to which Talos would fall back.
+    /// The installer keeps running if this call is interrupted. After
+    /// [`Outcome::Unknown`](crate::Outcome), do not repeat the call during the same boot: a second
+    /// installation would overwrite the running version, which Talos needs as its fallback.
     pub async fn install(&self, image: &str) -> Result<Installed, TalosError> {
         let request = machine::LifecycleUpgradeRequest {
             containerd: Some(STORE),
@@ -129,8 +138,9 @@ impl Connection {
         let mut has_started = false;
         let install = async {
             let mut stream = lifecycle.upgrade(request).await?.into_inner();
-            let (mut output, mut read) = (String::new(), 0);
-            while let Some(message) = self.progress(&mut stream, &mut read).await? {
+            let mut output = String::new();
+            let mut bytes_read = 0;
+            while let Some(message) = self.next_progress(&mut stream, &mut bytes_read).await? {
                 has_started = true;
                 match message.progress.and_then(|progress| progress.response) {
                     Some(Progress::Message(line)) => append(&mut output, &line),
@@ -160,16 +170,17 @@ impl Connection {
         }
     }
 
-    /// Lets Talos pull an image, drain the Node, install the image and reboot. Unless `force` is set, a control plane refuses
-    /// if etcd has two members or an unhealthy one.
+    /// Asks Talos to pull an image, drain the Node, install the image and reboot. Unless `force` is
+    /// set, a control plane refuses if etcd has only two members or an unhealthy member.
     ///
-    /// An answer means that Talos accepted the request. If the installer fails, the machine reboots into its old version
-    /// [verify-the-effect].
+    /// A response only means that Talos has accepted the request. If the installer fails, the
+    /// machine reboots into its old version [verify-the-effect].
     pub async fn upgrade(&self, image: &str, force: bool) -> Result<(), TalosError> {
         self.upgrade_with(image, force, false).await
     }
 
-    /// As [`Self::upgrade`]. With `power_cycle`, the machine reboots through its firmware instead of with kexec.
+    /// Upgrades the machine like [`Self::upgrade`]. With `power_cycle`, the machine reboots through
+    /// its firmware instead of with kexec.
     pub async fn upgrade_with(
         &self,
         image: &str,
@@ -192,23 +203,25 @@ impl Connection {
         self.call("Upgrade", TIMEOUT, upgrade).await.map(|_| ())
     }
 
-    /// Reads the next message of a stream whose messages are not kept. `read` is the size of the stream so far.
+    /// Reads the next message of a progress stream. `bytes_read` is the size of the stream so far.
     ///
-    /// Such a stream lasts for minutes, so it must not occupy a slot for large answers. After [`PROGRESS_LIMIT`], it counts
-    /// like any other answer, and the meter ends it.
-    async fn progress<M>(
+    /// A progress stream lasts for minutes and its messages are not kept, so it must not occupy one
+    /// of the slots for large responses. The meter is therefore reset before each message. After
+    /// [`PROGRESS_LIMIT`] bytes it is no longer reset, so that the meter ends an endless stream.
+    async fn next_progress<M>(
         &self,
         stream: &mut Streaming<M>,
-        read: &mut usize,
+        bytes_read: &mut usize,
     ) -> Result<Option<M>, Status> {
-        if *read < PROGRESS_LIMIT {
-            *read += self.meter().restart();
+        if *bytes_read < PROGRESS_LIMIT {
+            *bytes_read += self.meter().restart();
         }
         stream.message().await
     }
 }
 
-/// Appends a line, and removes the oldest ones that exceed the limit. Of a single long line, the end remains.
+/// Appends a line to `output`, and removes the oldest lines until it fits [`OUTPUT_LIMIT`]. If the
+/// new line alone is too long, only its end is kept.
 fn append(output: &mut String, line: &str) {
     output.push_str(line.trim_end());
     output.push('\n');
@@ -237,7 +250,7 @@ mod tests {
         assert_eq!(output, "ä".repeat(OUTPUT_LIMIT / 2 - 1) + "\n");
     }
 
-    /// Otherwise a wrong password of a registry would be reported as a timeout.
+    /// With a shorter limit, a wrong registry password would be reported as a timeout.
     #[test]
     fn a_pull_may_take_longer_than_the_retries_of_talos() {
         assert!(TIMEOUT > Duration::from_mins(20));

@@ -1,4 +1,4 @@
-//! Reads the addresses of a machine, and distinguishes its own from those that Pods add.
+//! Reads the addresses of a machine, and separates its own addresses from those that Pods add.
 
 use super::address;
 use crate::connection::Connection;
@@ -11,12 +11,13 @@ const STATUSES: Type = Type {
     namespace: "network",
     name: "AddressStatuses.net.talos.dev",
 };
-/// The addresses that Talos assigns: static ones, and those from DHCP, the platform and its virtual IP addresses.
+/// The addresses that Talos assigns: static addresses, virtual IP addresses, and addresses from
+/// DHCP or the platform.
 const SPECS: Type = Type {
     namespace: "network",
     name: "AddressSpecs.net.talos.dev",
 };
-/// The link under which Talos lists the public addresses that a cloud translates.
+/// The link name under which Talos lists public addresses that a cloud maps to the machine by NAT.
 const EXTERNAL: &str = "external";
 /// `RT_SCOPE_UNIVERSE` of Linux.
 const GLOBAL: i32 = 0;
@@ -27,9 +28,10 @@ const SECONDARY: u32 = 1;
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Addresses {
-    /// Those from Talos or the platform, and the first one in each network. Talos's virtual IP addresses are among them.
+    /// The addresses that Talos or the platform has assigned, including Talos's virtual IP
+    /// addresses, and the primary address in each network.
     pub own: Vec<IpAddr>,
-    /// Those that a program such as kube-vip has added, and may move to another machine.
+    /// The addresses that a program such as kube-vip has added, and may move to another machine.
     pub floating: Vec<IpAddr>,
 }
 
@@ -39,7 +41,8 @@ pub struct Addresses {
 pub struct LinkAddress {
     /// The address.
     pub ip: IpAddr,
-    /// The name of its link; `None` for a public address that a cloud translates.
+    /// The name of the link, or `None` for a public address that a cloud maps to the machine by
+    /// NAT.
     pub link: Option<String>,
 }
 
@@ -73,27 +76,32 @@ impl LinkAddress {
 }
 
 impl Addresses {
-    /// `assigned` has the IDs of the specs, such as `eth0/10.5.0.2/24`. They do not suffice, because an address may also come from a router
-    /// advertisement or a container runtime.
-    fn of(assigned: &[String], statuses: Vec<specs::AddressStatus>) -> Self {
-        let assigned = assigned.iter();
-        let assigned = assigned.filter_map(|id| id.rsplit('/').nth(1)?.parse().ok());
-        let assigned: Vec<IpAddr> = assigned.collect();
-        let mut all = Self::default();
-        for status in statuses.into_iter().filter(|it| it.scope == GLOBAL) {
+    /// Sorts the global addresses into own and floating addresses.
+    ///
+    /// `spec_ids` are the IDs of the addresses that Talos has assigned, such as `eth0/10.5.0.2/24`.
+    /// A machine can also get its own address from a router advertisement or a container runtime,
+    /// so the primary address in each network counts as its own, too.
+    fn of(spec_ids: &[String], statuses: Vec<specs::AddressStatus>) -> Self {
+        let assigned: Vec<IpAddr> = spec_ids
+            .iter()
+            .filter_map(|id| id.rsplit('/').nth(1)?.parse().ok())
+            .collect();
+        let mut addresses = Self::default();
+        for status in statuses.into_iter().filter(|status| status.scope == GLOBAL) {
             let prefix = status.address.unwrap_or_default();
             let Some(ip) = address(&specs::Ip { ip: prefix.ip }) else {
                 continue;
             };
-            let has_network = prefix.prefix_length < if ip.is_ipv4() { 32 } else { 128 };
-            let is_first = has_network && status.flags & SECONDARY == 0;
-            if is_first || assigned.contains(&ip) || status.link_name == EXTERNAL {
-                all.own.push(ip);
+            let address_bits = if ip.is_ipv4() { 32 } else { 128 };
+            let has_network = prefix.prefix_length < address_bits;
+            let is_primary = has_network && status.flags & SECONDARY == 0;
+            if is_primary || assigned.contains(&ip) || status.link_name == EXTERNAL {
+                addresses.own.push(ip);
             } else {
-                all.floating.push(ip);
+                addresses.floating.push(ip);
             }
         }
-        all
+        addresses
     }
 }
 

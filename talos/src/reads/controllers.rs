@@ -1,4 +1,6 @@
-//! Reads when the controllers of Talos have started and failed. Only their log tells this (`rruntime/run.go` in cosi-project/runtime).
+//! Reads when the controllers of Talos have started and failed.
+//!
+//! Talos reports these events only in its log (`rruntime/run.go` in cosi-project/runtime).
 
 use super::{CONFIGURATION, CONFIGURATION_LIMIT};
 use crate::connection::Connection;
@@ -6,9 +8,10 @@ use crate::error::TalosError;
 use jiff::Timestamp;
 
 const LOG: &str = "controller-runtime";
-/// Maximum number of bytes that are read. Talos keeps about one megabyte.
+/// Maximum number of bytes that are read from the log. Talos keeps about one megabyte.
 const BYTES_MAX: usize = 4 << 20;
-/// Number of bytes that are kept of a line. The error comes after them, or after the name of the controller.
+/// Number of bytes that are kept from the start of each line. The name of the controller comes
+/// before the error text, so only the error text is cut off.
 const LINE_MAX: usize = 256;
 
 /// A start or a failure of a controller. The error is left out, because it may quote secrets.
@@ -19,12 +22,13 @@ pub struct ControllerEvent<'a> {
     pub controller: &'a str,
     /// The time, by the clock of the node.
     pub at: Timestamp,
-    /// Whether the controller has failed. Otherwise, it has started. Talos logs no success.
+    /// True for a failure, and false for a start. Talos does not log a controller's success.
     pub is_failure: bool,
 }
 
 impl Connection {
-    /// The starts and failures of the controllers with these names, in their order, as far as Talos has kept them of this boot.
+    /// Returns the starts and failures of the named controllers, oldest first. The list covers as
+    /// much of the current boot as Talos still has in its log.
     pub async fn controller_events<'a>(
         &self,
         names: &[&'a str],
@@ -34,7 +38,7 @@ impl Connection {
         let mut bytes = 0;
         while let Some(chunk) = log.chunk().await? {
             bytes += chunk.len();
-            // The newest lines come last, so a part of the log proves nothing.
+            // The newest lines come last, so stopping early could report an outdated state.
             if bytes > BYTES_MAX {
                 return Err(self.invalid_answer(LOG));
             }
@@ -43,7 +47,8 @@ impl Connection {
         Ok(parser.events)
     }
 
-    /// When the node got the configuration that it runs, by its own clock. This requires os:admin.
+    /// Returns when the node received its running configuration, by the clock of the node. This
+    /// requires the role os:admin.
     pub async fn configured_at(&self) -> Result<Timestamp, TalosError> {
         let _large = self.meter().allow(CONFIGURATION_LIMIT);
         let resource = self
@@ -56,6 +61,7 @@ impl Connection {
     }
 }
 
+/// Collects events from the chunks of a log, which may end in the middle of a line.
 #[derive(Default)]
 struct Parser<'a> {
     /// The start of the line that has not ended yet.
@@ -70,15 +76,18 @@ impl<'a> Parser<'a> {
             self.line.extend(piece.iter().take(room));
             if piece.ends_with(b"\n") {
                 let line = String::from_utf8_lossy(&self.line);
-                self.events.extend(event(&line, names));
+                self.events.extend(parse_event(&line, names));
                 self.line.clear();
             }
         }
     }
 }
 
-/// A line has the time, the level, the message and a JSON object. Each is read at its place, because an error may quote any text.
-fn event<'a>(line: &str, names: &[&'a str]) -> Option<ControllerEvent<'a>> {
+/// Parses a log line, which consists of the time, the level, the message and a JSON object.
+///
+/// The parts are read by position. A search for their text could match inside an error, which may
+/// quote anything.
+fn parse_event<'a>(line: &str, names: &[&'a str]) -> Option<ControllerEvent<'a>> {
     let (time, rest) = line.split_once(' ')?;
     let (_level, rest) = rest.split_once(' ')?;
     let (message, fields) = rest.split_once(" {")?;

@@ -1,4 +1,5 @@
-//! Reads whether a machine works: the conditions of Talos, and the API server of a control plane [talos-readiness].
+//! Reads the readiness conditions of Talos, and the state of the static Pods on a control plane
+//! [talos-readiness].
 
 use super::MACHINE_STATUS;
 use crate::connection::Connection;
@@ -19,35 +20,40 @@ const STATIC_POD_STATUSES: Type = Type {
     namespace: "k8s",
     name: "StaticPodStatuses.kubernetes.talos.dev",
 };
-/// Maximum size of the answer with the status of a Pod, in bytes. It usually has 5 kB.
+/// Maximum size of a response with the status of a Pod, in bytes. The usual size is 5 kB.
 const POD_STATUS_LIMIT: usize = 128 << 10;
-/// Seconds within which Talos reports a new static Pod, if it can read the kubelet. It usually takes less than a minute.
+/// Seconds within which Talos reports a new static Pod, if it can reach the kubelet. It usually
+/// takes less than a minute.
 const REPORTED_WITHIN: i64 = 180;
 /// Maximum number of unmet conditions that are kept. Talos has five.
 const UNMET_MAX: usize = 8;
 
-/// What Talos reports about its own readiness. It checks this only at the stages `booting` and `running`.
+/// The readiness that Talos reports. Talos checks its conditions only at the stages `booting` and
+/// `running`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Readiness {
     /// The stage.
     pub stage: Stage,
-    /// Names and reasons of the unmet conditions, as the node wrote them. The one about the Node is not among them.
+    /// The name and the reason of each unmet condition, as the node wrote them. The condition
+    /// `nodeReady` is reported in [`Self::node_is_ready`] instead.
     pub unmet: Vec<(String, String)>,
-    /// Whether the Kubernetes Node is ready; `None` if Talos has not seen it. A kubelet that does not register counts as ready.
+    /// Whether the Kubernetes Node is ready, or `None` if Talos has not seen the Node yet. A
+    /// machine whose kubelet registers no Node counts as ready.
     pub node_is_ready: Option<bool>,
 }
 
 /// The state of kube-apiserver on a control plane. Talos updates it every 15 seconds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ApiServer {
-    /// The kubelet has not started it, or it fails its probes.
+    /// The kubelet has not started the API server, or the API server fails its probes.
     NotReady,
-    /// It still runs with earlier settings, and the kubelet is about to replace it.
+    /// The API server still runs with earlier settings, and the kubelet is about to replace it.
     Outdated,
-    /// It is ready with the current settings.
+    /// The API server is ready with the current settings.
     Ready,
-    /// Talos cannot read the kubelet, for example until its serving certificate is approved.
+    /// Talos cannot get the status from the kubelet, for example until the kubelet's serving
+    /// certificate is approved.
     Unknown,
 }
 
@@ -78,7 +84,8 @@ struct Running {
 }
 
 impl Connection {
-    /// The stage and the unmet conditions; `None` while a booting machine has neither.
+    /// Returns the stage and the unmet conditions, or `None` if a booting machine does not report
+    /// them yet.
     pub async fn readiness(&self) -> Result<Option<Readiness>, TalosError> {
         let spec: Option<specs::MachineStatus> = self.get(MACHINE_STATUS, "machine").await?;
         Ok(spec.map(readiness))
@@ -87,20 +94,25 @@ impl Connection {
     /// The state of the API server on the control plane with this Node name.
     pub async fn api_server(&self, node: &str, now: Timestamp) -> Result<ApiServer, TalosError> {
         let id = format!("kube-system/kube-apiserver-{node}");
-        let (wanted, reported) = tokio::try_join!(
+        let (definition, reported) = tokio::try_join!(
             self.resource(STATIC_PODS, "kube-apiserver", MESSAGE_LIMIT),
             self.resource(STATIC_POD_STATUSES, &id, POD_STATUS_LIMIT),
         )?;
-        let Some(wanted) = wanted.and_then(|it| it.metadata) else {
+        let Some(definition) = definition.and_then(|resource| resource.metadata) else {
             return Ok(ApiServer::NotReady);
         };
-        let status = reported.and_then(|it| it.spec).map(|it| it.yaml_spec);
-        api_server(&wanted, status.as_deref(), now)
+        let status = reported
+            .and_then(|resource| resource.spec)
+            .map(|spec| spec.yaml_spec);
+        api_server(&definition, status.as_deref(), now)
             .ok_or_else(|| self.invalid_answer(STATIC_POD_STATUSES.name))
     }
 
-    /// The image of a static Pod, such as `kube-scheduler`, on the control plane with this Node name, and whether it is ready.
-    /// `None` if Talos has no status of it, as when it cannot read the kubelet.
+    /// Returns the image of a static Pod such as `kube-scheduler`, and whether the Pod is ready.
+    /// `node` is the Node name of the control plane.
+    ///
+    /// Returns `None` if Talos has no status for the Pod, for example because it cannot reach the
+    /// kubelet.
     pub async fn static_pod(
         &self,
         pod: &str,
@@ -110,48 +122,66 @@ impl Connection {
         let reported = self
             .resource(STATIC_POD_STATUSES, &id, POD_STATUS_LIMIT)
             .await?;
-        let Some(spec) = reported.and_then(|it| it.spec) else {
+        let Some(spec) = reported.and_then(|resource| resource.spec) else {
             return Ok(None);
         };
         let status: PodStatus = serde_saphyr::from_str(&spec.yaml_spec)
             .map_err(|_| self.invalid_answer(STATIC_POD_STATUSES.name))?;
-        let container = status.container_statuses.into_iter().next();
-        Ok(Some(
-            container.map(|it| (it.image, it.ready)).unwrap_or_default(),
-        ))
+        let container = status
+            .container_statuses
+            .into_iter()
+            .next()
+            .unwrap_or_default();
+        Ok(Some((container.image, container.ready)))
     }
 }
 
 fn readiness(spec: specs::MachineStatus) -> Readiness {
     let mut unmet = spec.status.unwrap_or_default().unmet_conditions;
     unmet.truncate(UNMET_MAX);
-    let (node, unmet): (Vec<_>, _) = unmet.into_iter().partition(|it| it.name == "nodeReady");
+    let (about_node, others): (Vec<_>, Vec<_>) = unmet
+        .into_iter()
+        .partition(|condition| condition.name == "nodeReady");
     Readiness {
         stage: Stage::from_number(spec.stage),
-        unmet: unmet.into_iter().map(|it| (it.name, it.reason)).collect(),
-        node_is_ready: match node.first() {
+        unmet: others
+            .into_iter()
+            .map(|condition| (condition.name, condition.reason))
+            .collect(),
+        node_is_ready: match about_node.first() {
             None => Some(true),
-            Some(node) => node.reason.ends_with("is not ready").then_some(false),
+            Some(condition) if condition.reason.ends_with("is not ready") => Some(false),
+            Some(_) => None,
         },
     }
 }
 
-/// Compares the definition of the Pod with its status. Both times come from the clock of the node.
-fn api_server(wanted: &Metadata, status: Option<&str>, now: Timestamp) -> Option<ApiServer> {
-    let updated = wanted.updated.unwrap_or_default().seconds;
+/// Determines the state of the API server from the definition of its Pod and the Pod's status.
+/// Returns `None` if the status cannot be parsed.
+///
+/// The update time of the definition and the start time of the container are comparable, because
+/// both come from the clock of the node.
+fn api_server(definition: &Metadata, status: Option<&str>, now: Timestamp) -> Option<ApiServer> {
+    let updated = definition.updated.unwrap_or_default().seconds;
     let is_late = now.as_second().saturating_sub(updated) >= REPORTED_WITHIN;
-    let unreported = |state| if is_late { ApiServer::Unknown } else { state };
+    let unknown_if_late = |state| if is_late { ApiServer::Unknown } else { state };
     let Some(status) = status else {
-        return Some(unreported(ApiServer::NotReady));
+        return Some(unknown_if_late(ApiServer::NotReady));
     };
     let status: PodStatus = serde_saphyr::from_str(status).ok()?;
-    let Some(container) = status.container_statuses.first().filter(|it| it.ready) else {
+    let Some(container) = status
+        .container_statuses
+        .first()
+        .filter(|container| container.ready)
+    else {
         return Some(ApiServer::NotReady);
     };
     let started: Timestamp = container.state.running.started_at.parse().ok()?;
-    // Talos creates the same definition again after etcd was unhealthy, and the kubelet may not notice that.
-    if wanted.version != "1" && started.as_second() < updated {
-        return Some(unreported(ApiServer::Outdated));
+    // A container that started before the last update of the definition has earlier settings.
+    // Version 1 is an exception: after etcd was unhealthy, Talos creates the same definition anew,
+    // and the kubelet may keep the container running.
+    if definition.version != "1" && started.as_second() < updated {
+        return Some(unknown_if_late(ApiServer::Outdated));
     }
     Some(ApiServer::Ready)
 }

@@ -1,4 +1,4 @@
-//! Reads which image a machine has booted. Maintenance mode reports this to everybody.
+//! Reads which image a machine has booted. In maintenance mode, this needs no credentials.
 
 use crate::connection::Connection;
 use crate::error::TalosError;
@@ -28,7 +28,8 @@ const INSTALLING: i32 = 1;
 const SCHEMATIC: &str = "schematic";
 
 impl Connection {
-    /// Why the first installation has failed, in the words of the machine. Talos reports this from 1.14 on.
+    /// Returns the error of the first installation, as the machine wrote it. Talos reports this
+    /// error from version 1.14 on.
     pub async fn installation_error(&self) -> Result<Option<String>, TalosError> {
         Ok(self.installation().await?.and_then(|status| status.error))
     }
@@ -51,18 +52,23 @@ impl Connection {
             self.get::<specs::PlatformMetadata>(PLATFORM, "platformmetadata"),
             self.get::<specs::SecurityState>(SECURITY, "securitystate"),
         )?;
-        let (schematics, others): (Vec<_>, Vec<_>) =
-            extensions.into_iter().partition(|it| it.name == SCHEMATIC);
+        let (schematics, others): (Vec<_>, Vec<_>) = extensions
+            .into_iter()
+            .partition(|extension| extension.name == SCHEMATIC);
         let schematic = schematics.into_iter().next().unwrap_or_default();
         Ok(BootImage {
-            factory: factory(&schematic.author).unwrap_or_default().to_owned(),
-            factory_url: url(&schematic.author).unwrap_or_default().to_owned(),
+            factory: factory_host(&schematic.author)
+                .unwrap_or_default()
+                .to_owned(),
+            factory_url: factory_url(&schematic.author)
+                .unwrap_or_default()
+                .to_owned(),
             definition: schematic.extra_info,
             schematic: schematic.version,
             platform: platform.unwrap_or_default().platform,
             uki: security.as_ref().map(|state| state.booted_with_uki),
-            secure_boot: security.map(|it| it.secure_boot),
-            extensions: others.into_iter().map(|it| it.name).collect(),
+            secure_boot: security.map(|state| state.secure_boot),
+            extensions: others.into_iter().map(|extension| extension.name).collect(),
         })
     }
 
@@ -73,14 +79,15 @@ impl Connection {
     }
 }
 
-/// The URL in an author such as `Image Factory (https://factory.talos.dev/)`.
-fn url(author: &str) -> Option<&str> {
+/// Returns the URL in the author of a schematic, such as
+/// `Image Factory (https://factory.talos.dev/)`.
+fn factory_url(author: &str) -> Option<&str> {
     Some(author.strip_suffix(')')?.rsplit_once(" (")?.1)
 }
 
-/// The host in that URL.
-fn factory(author: &str) -> Option<&str> {
-    url(author)?.split_once("://")?.1.split('/').next()
+/// Returns the host of the Image Factory that the author of a schematic names.
+fn factory_host(author: &str) -> Option<&str> {
+    factory_url(author)?.split_once("://")?.1.split('/').next()
 }
 
 #[cfg(test)]
@@ -95,7 +102,7 @@ mod tests {
             ("Image Factory", None),
             ("Image Factory (lab)", None),
         ] {
-            assert_eq!(factory(author), want, "{author}");
+            assert_eq!(factory_host(author), want, "{author}");
         }
     }
 }

@@ -1,7 +1,9 @@
-//! Reads whether the kubelet works with its current settings.
+//! Reads whether the kubelet is healthy with its current settings.
 //!
-//! Talos copies the settings into `KubeletConfig`, makes `KubeletSpec` from that, and restarts the kubelet when the spec changes. From some
-//! settings, such as a typo in `extraConfig`, it makes no spec. The old kubelet then keeps running, but after the next boot there is none.
+//! Talos copies the settings into the resource `KubeletConfig`, derives `KubeletSpec` from it, and
+//! restarts the kubelet when the spec changes. With invalid settings, such as a typo in
+//! `extraConfig`, Talos derives no new spec. The old kubelet then keeps running, but no kubelet
+//! starts after the next boot.
 
 use super::SERVICES;
 use crate::connection::Connection;
@@ -24,9 +26,10 @@ const SPEC: Type = Type {
     name: "KubeletSpecs.kubernetes.talos.dev",
 };
 const ID: &str = "kubelet";
-/// Maximum size of the answer with the settings or the spec, in bytes. It usually has 5 kB.
+/// Maximum size of a response with the settings or the spec, in bytes. The usual size is 5 kB.
 const LIMIT: usize = 512 << 10;
-/// The fields of the kubelet's configuration that a spec omits if they are false or 0. Any other missing field is a typo.
+/// The fields of the kubelet's configuration that the spec omits if they are false or 0. If the
+/// spec lacks any other field of the settings, that field is misspelled.
 const OMITTED: [&str; 15] = [
     "enableContentionProfiling",
     "eventBurst",
@@ -46,33 +49,34 @@ const OMITTED: [&str; 15] = [
 ];
 
 impl Connection {
-    /// Since when the kubelet has been healthy with the settings of the running configuration, by the clock of the node; `None` if it is not.
-    /// This requires os:admin.
+    /// Returns since when the kubelet has been healthy with the settings of the running
+    /// configuration, by the clock of the node. Returns `None` if the kubelet is unhealthy, or does
+    /// not use these settings yet. This requires the role os:admin.
     pub async fn kubelet_healthy_since(&self) -> Result<Option<Timestamp>, TalosError> {
         let filters = self
             .specs("k8s", "NodeIPConfigs.kubernetes.talos.dev")
             .await?;
         let picked = self.specs("k8s", "NodeIPs.kubernetes.talos.dev").await?;
-        // The order is that in which Talos writes them. Otherwise, an old spec or service could pass for the result of newer settings.
+        // Read the resources in the order in which Talos writes them. Otherwise, an old spec or
+        // service could be mistaken for the result of newer settings.
         let settings = self.resource(SETTINGS, ID, LIMIT).await?;
         let spec = self.resource(SPEC, ID, LIMIT).await?;
         let service = self.resource(SERVICES, ID, MESSAGE_LIMIT).await?;
-        let has_own_address = settings
+        let has_node_ip_flag = settings
             .as_ref()
             .and_then(content)
             .is_some_and(|settings| !settings["extraArgs"]["node-ip"].is_null());
-        if !has_own_address
-            && filters
-                .iter()
-                .zip(&picked)
-                .any(|(filter, picked)| !allows(filter, picked))
-        {
+        let has_stale_address = filters
+            .iter()
+            .zip(&picked)
+            .any(|(filter, picked)| !allows(filter, picked));
+        if has_stale_address && !has_node_ip_flag {
             return Ok(None);
         }
-        Ok(settings
-            .zip(spec)
-            .zip(service)
-            .and_then(|((settings, spec), service)| healthy_since(&settings, &spec, service)))
+        let (Some(settings), Some(spec), Some(service)) = (settings, spec, service) else {
+            return Ok(None);
+        };
+        Ok(healthy_since(&settings, &spec, service))
     }
 }
 
@@ -80,7 +84,8 @@ fn content(resource: &Resource) -> Option<Value> {
     serde_saphyr::from_str(&resource.spec.as_ref()?.yaml_spec).ok()
 }
 
-/// Whether the addresses of the Node are in `validSubnets`. If no address is, Talos keeps the old ones until its next boot.
+/// Whether all addresses that Talos has picked for the Node are in the filter's `validSubnets`. If
+/// the machine has no address in new subnets, Talos keeps the old addresses until the next boot.
 fn allows(filter: &Value, picked: &Value) -> bool {
     let subnets = || {
         filter["validSubnets"]
@@ -95,7 +100,11 @@ fn allows(filter: &Value, picked: &Value) -> bool {
         .all(|address| subnets_select(subnets(), address))
 }
 
-/// Talos deletes the resource of a service whenever that stops, and updates it when its health changes.
+/// Returns since when the kubelet's service has been healthy, if it was started with the settings.
+///
+/// Talos deletes the resource of a service when the service stops, and updates the resource when
+/// the health changes. So its creation time is the last start, and its update time is the last
+/// change of health.
 fn healthy_since(settings: &Resource, spec: &Resource, service: Resource) -> Option<Timestamp> {
     let time = |time: prost_types::Timestamp| Timestamp::new(time.seconds, time.nanos).ok();
     let updated = |resource: &Resource| time(resource.metadata.as_ref()?.updated?);
@@ -107,7 +116,8 @@ fn healthy_since(settings: &Resource, spec: &Resource, service: Resource) -> Opt
     (is_current && has_restarted && state.running && state.healthy).then_some(since)
 }
 
-/// Whether a spec that is older than the settings has them all the same, because they only repeat its defaults.
+/// Whether a spec already contains all settings. Settings that only repeat defaults leave the spec
+/// unchanged, so a spec can be current although it is older than the settings.
 fn reflects(spec: &Value, settings: &Value) -> bool {
     let mut flags = settings["extraArgs"].as_object().into_iter().flatten();
     let has_flags = flags.all(|(name, value)| {
@@ -119,7 +129,7 @@ fn reflects(spec: &Value, settings: &Value) -> bool {
             let flag = format!("--{name}={}", value.as_str().unwrap_or_default());
             spec["args"]
                 .as_array()
-                .is_some_and(|own| own.contains(&Value::from(flag)))
+                .is_some_and(|arguments| arguments.contains(&Value::from(flag)))
         })
     });
     has_flags
@@ -127,6 +137,8 @@ fn reflects(spec: &Value, settings: &Value) -> bool {
         && contains(&spec["config"], &settings["extraConfig"])
 }
 
+/// Whether the kubelet's configuration has every value in `wanted`. Durations are compared by their
+/// length, so `60s` matches `1m0s`.
 fn contains(config: &Value, wanted: &Value) -> bool {
     let duration = |value: &Value| value.as_str()?.parse::<SignedDuration>().ok();
     match wanted {
@@ -138,7 +150,7 @@ fn contains(config: &Value, wanted: &Value) -> bool {
         Value::Array(items) => items
             .iter()
             .enumerate()
-            .all(|(index, item)| contains(&config[index], item)),
+            .all(|(index, element)| contains(&config[index], element)),
         Value::String(text) => {
             config.as_str().unwrap_or_default() == text
                 || duration(wanted).is_some_and(|wanted| duration(config) == Some(wanted))

@@ -26,31 +26,43 @@ struct Item {
 }
 
 impl Connection {
-    /// The Kubernetes objects that Talos creates in its cluster. They contain secrets.
+    /// Returns the Kubernetes objects that Talos creates in its cluster. They contain secrets.
     pub async fn manifests(&self) -> Result<Vec<Value>, TalosError> {
         let objects = |_, manifest: Manifest| {
-            let objects = manifest.items.into_iter().filter_map(|it| it.object);
-            objects
-                .map(|it| json(Some(Kind::StructValue(it))))
+            manifest
+                .items
+                .into_iter()
+                .filter_map(|entry| entry.object)
+                .map(|object| to_json(Some(Kind::StructValue(object))))
                 .collect()
         };
-        let all: Vec<Vec<Value>> = self.list_large(MANIFESTS, MANIFEST_LIMIT, objects).await?;
-        Ok(all.into_iter().flatten().collect())
+        let manifests: Vec<Vec<Value>> =
+            self.list_large(MANIFESTS, MANIFEST_LIMIT, objects).await?;
+        Ok(manifests.into_iter().flatten().collect())
     }
 }
 
-fn json(value: Option<Kind>) -> Value {
+/// Converts a protobuf value to JSON.
+fn to_json(value: Option<Kind>) -> Value {
     match value {
         None | Some(Kind::NullValue(_)) => Value::Null,
-        Some(Kind::BoolValue(it)) => it.into(),
-        Some(Kind::StringValue(it)) => it.into(),
-        // Protobuf has only floats, and Kubernetes rejects `2.0` for an integer.
-        Some(Kind::NumberValue(it)) => it.to_string().parse().map_or(Value::Null, Value::Number),
-        Some(Kind::ListValue(it)) => it.values.into_iter().map(|it| json(it.kind)).collect(),
-        Some(Kind::StructValue(it)) => it
+        Some(Kind::BoolValue(flag)) => flag.into(),
+        Some(Kind::StringValue(text)) => text.into(),
+        // Protobuf stores every number as a float, and Kubernetes rejects `2.0` for an integer.
+        // Formatting and parsing the number turns a whole float into an integer.
+        Some(Kind::NumberValue(number)) => number
+            .to_string()
+            .parse()
+            .map_or(Value::Null, Value::Number),
+        Some(Kind::ListValue(list)) => list
+            .values
+            .into_iter()
+            .map(|element| to_json(element.kind))
+            .collect(),
+        Some(Kind::StructValue(object)) => object
             .fields
             .into_iter()
-            .map(|(key, it)| (key, json(it.kind)))
+            .map(|(key, field)| (key, to_json(field.kind)))
             .collect(),
     }
 }
@@ -62,7 +74,7 @@ mod tests {
     #[test]
     fn a_whole_number_is_an_integer() {
         for (number, want) in [(2.0, "2"), (0.5, "0.5"), (-1.0, "-1"), (4e9, "4000000000")] {
-            assert_eq!(json(Some(Kind::NumberValue(number))).to_string(), want);
+            assert_eq!(to_json(Some(Kind::NumberValue(number))).to_string(), want);
         }
     }
 }

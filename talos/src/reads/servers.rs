@@ -1,4 +1,4 @@
-//! Lets a machine ask its name servers and time servers.
+//! Checks whether a machine can reach its name servers and its time servers.
 
 use crate::connection::Connection;
 use crate::error::TalosError;
@@ -9,16 +9,18 @@ use futures::future::join_all;
 use serde_json::Value;
 use std::time::Duration;
 
-/// Time in which Talos's check of a name server ends.
+/// Time to wait until Talos has finished its check of a name server.
 const NAME_CHECK: Duration = Duration::from_millis(2500);
-/// Maximum number of time servers that are asked.
+/// Maximum number of time servers that are checked.
 const TIME_SERVERS_MAX: usize = 16;
 
 impl Connection {
-    /// Whether all name servers fail Talos's check. Without host DNS, Talos checks none.
+    /// Whether all name servers fail Talos's health check. Returns false if host DNS is off,
+    /// because Talos then checks no name server.
     pub async fn lacks_name_server(&self) -> Result<bool, TalosError> {
         let upstreams = || self.specs("network", "DNSUpstreams.net.talos.dev");
-        // A read starts a check, and returns the result of the previous one.
+        // Reading the resource starts a check, but returns the result of the previous check. So
+        // read twice, and wait in between.
         if upstreams().await?.is_empty() {
             return Ok(false);
         }
@@ -27,7 +29,8 @@ impl Connection {
         Ok(!checked.is_empty() && checked.iter().all(|server| server["healthy"] == "false"))
     }
 
-    /// Whether time sync is on, and no time server responds. `TimeCheck` cannot use NTS, so such servers are not asked.
+    /// Whether time sync is on and no time server responds. Servers that use Network Time Security
+    /// (NTS) are skipped, because Talos's call `TimeCheck` does not support it.
     pub async fn lacks_time_server(&self) -> Result<bool, TalosError> {
         let statuses = self
             .specs("runtime", "TimeStatuses.v1alpha1.talos.dev")
@@ -38,14 +41,15 @@ impl Connection {
         let lists = self
             .specs("network", "TimeServerStatuses.net.talos.dev")
             .await?;
-        let plain = lists.iter().filter(|list| list["useNTS"] != true);
-        let servers = plain
+        let servers = lists
+            .iter()
+            .filter(|list| list["useNTS"] != true)
             .filter_map(|list| list["timeServers"].as_array())
             .flatten();
         let checks: Vec<_> = servers
             .filter_map(Value::as_str)
             .take(TIME_SERVERS_MAX)
-            .map(|server| self.has_time(server))
+            .map(|server| self.time_server_responds(server))
             .collect();
         let results = join_all(checks).await;
         if results.is_empty() || results.iter().any(|result| matches!(result, Ok(true))) {
@@ -57,7 +61,7 @@ impl Connection {
             .map_or(Ok(true), Err)
     }
 
-    async fn has_time(&self, server: &str) -> Result<bool, TalosError> {
+    async fn time_server_responds(&self, server: &str) -> Result<bool, TalosError> {
         let mut client = TimeServiceClient::with_origin(self.wire(), self.origin())
             .max_decoding_message_size(MESSAGE_LIMIT);
         let request = TimeRequest {
@@ -79,16 +83,16 @@ impl Connection {
         self.call("TimeCheck", self.usual(), check).await
     }
 
+    /// Returns the spec of each resource of a type, parsed from its YAML.
     pub(super) async fn specs(
         &self,
         namespace: &'static str,
         name: &'static str,
     ) -> Result<Vec<Value>, TalosError> {
         let resources = self.resources_as_yaml(namespace, name).await?;
-        let specs = resources
+        resources
             .iter()
-            .map(|(_, text)| serde_saphyr::from_str(text));
-        specs
+            .map(|(_, text)| serde_saphyr::from_str(text))
             .collect::<Result<_, _>>()
             .map_err(|_| self.invalid_answer(name))
     }

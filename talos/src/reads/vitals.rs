@@ -1,4 +1,6 @@
-//! Reads how a machine is doing, for people. The role os:reader is enough. The texts are those of the machine, and are not escaped.
+//! Reads the load, services, mounts and diagnostics of a machine, for display to users.
+//!
+//! The role os:reader is enough. Texts are returned as the machine wrote them, and are not escaped.
 
 use crate::connection::Connection;
 use crate::error::TalosError;
@@ -10,10 +12,12 @@ const DIAGNOSTICS: Type = Type {
     namespace: "runtime",
     name: "Diagnostics.runtime.talos.dev",
 };
-/// Maximum size of an answer, in bytes. It grows with the processors, the events of services, and the mounts of Pods.
+/// Maximum size of a response, in bytes. Responses grow with the number of processors, service
+/// events and mounts of Pods.
 const ANSWER_LIMIT: usize = 512 << 10;
 
-/// The counters of the kernel. The use of the processors is the difference between two readings.
+/// The kernel's counters for processors and memory. To get the processor usage, take the difference
+/// between two readings.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct Load {
     /// The time of the boot.
@@ -22,7 +26,7 @@ pub struct Load {
     pub cpus: usize,
     /// Seconds that all processors together have worked since the boot.
     pub busy_seconds: f64,
-    /// Seconds that they have been idle, or have waited for disks.
+    /// Seconds that all processors together have been idle, or have waited for disks.
     pub idle_seconds: f64,
     /// Size of the memory, in bytes.
     pub memory: u64,
@@ -33,15 +37,15 @@ pub struct Load {
 /// A service of Talos, whether it runs or not.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ServiceState {
-    /// Its name, which is also that of its log.
+    /// The name of the service, which is also the name of its log.
     pub id: String,
-    /// Such as `Running`, `Waiting`, `Finished` or `Failed`.
+    /// The state, such as `Running`, `Waiting`, `Finished` or `Failed`.
     pub state: String,
-    /// The result of its last health check; `None` without one.
+    /// The result of the last health check, or `None` if there is no result.
     pub healthy: Option<bool>,
-    /// Its last event.
+    /// The message of the last event.
     pub event: String,
-    /// The time of that event.
+    /// The time of the last event.
     pub changed_at: Option<Timestamp>,
 }
 
@@ -50,22 +54,22 @@ pub struct ServiceState {
 pub struct Mount {
     /// The device, or a type such as `tmpfs`.
     pub device: String,
-    /// Where it is mounted.
+    /// The mount point.
     pub path: String,
-    /// Its size in bytes.
+    /// The size of the file system, in bytes.
     pub size: u64,
-    /// Its free bytes.
+    /// The free space, in bytes.
     pub available: u64,
 }
 
 /// A problem that Talos has found by itself.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Diagnostic {
-    /// Its name, such as `address-overlap`.
+    /// The name of the problem, such as `address-overlap`.
     pub id: String,
-    /// The problem.
+    /// A description of the problem.
     pub message: String,
-    /// Facts about it.
+    /// Further details about the problem.
     pub details: Vec<String>,
 }
 
@@ -76,11 +80,13 @@ impl Connection {
         let answer = self.call("SystemStat", self.usual(), client.system_stat(()));
         let system = self.message("SystemStat", answer.await?.into_inner().messages)?;
         let answer = self.call("Memory", self.usual(), client.memory(()));
-        let memory = self.message("Memory", answer.await?.into_inner().messages)?;
-        let memory = memory.meminfo.unwrap_or_default();
+        let memory = self
+            .message("Memory", answer.await?.into_inner().messages)?
+            .meminfo
+            .unwrap_or_default();
         let cpu = system.cpu_total.unwrap_or_default();
         Ok(Load {
-            booted_at: i64::try_from(system.boot_time).ok().and_then(time),
+            booted_at: i64::try_from(system.boot_time).ok().and_then(known_time),
             cpus: system.cpu.len(),
             busy_seconds: cpu.user + cpu.nice + cpu.system + cpu.irq + cpu.soft_irq + cpu.steal,
             idle_seconds: cpu.idle + cpu.iowait,
@@ -89,35 +95,42 @@ impl Connection {
         })
     }
 
-    /// All services. Unlike [`Self::services`], it includes those that wait or have failed.
+    /// Returns all services. Unlike [`Self::services`], this includes services that are waiting or
+    /// have failed.
     pub async fn service_states(&self) -> Result<Vec<ServiceState>, TalosError> {
         let mut client = self.machine().max_decoding_message_size(ANSWER_LIMIT);
         let answer = self.call("ServiceList", self.usual(), client.service_list(()));
         let list = self.message("ServiceList", answer.await?.into_inner().messages)?;
         let state = |service: machine::ServiceInfo| {
-            let event = service.events.and_then(|mut it| it.events.pop());
-            let event = event.unwrap_or_default();
+            let event = service
+                .events
+                .and_then(|mut history| history.events.pop())
+                .unwrap_or_default();
             ServiceState {
                 id: service.id,
                 state: service.state,
-                healthy: service.health.filter(|it| !it.unknown).map(|it| it.healthy),
+                healthy: service
+                    .health
+                    .filter(|health| !health.unknown)
+                    .map(|health| health.healthy),
                 event: event.msg,
-                changed_at: event.ts.and_then(|it| time(it.seconds)),
+                changed_at: event.ts.and_then(|timestamp| known_time(timestamp.seconds)),
             }
         };
         Ok(list.services.into_iter().map(state).collect())
     }
 
-    /// All mounts, including those of Pods. Talos fails the whole call if it cannot measure one.
+    /// Returns all mounts, including those of Pods. The whole call fails if Talos cannot read the
+    /// size of any mount.
     pub async fn mounts(&self) -> Result<Vec<Mount>, TalosError> {
         let mut client = self.machine().max_decoding_message_size(ANSWER_LIMIT);
         let answer = self.call("Mounts", self.usual(), client.mounts(()));
         let list = self.message("Mounts", answer.await?.into_inner().messages)?;
-        let mount = |it: machine::MountStat| Mount {
-            device: it.filesystem,
-            path: it.mounted_on,
-            size: it.size,
-            available: it.available,
+        let mount = |stat: machine::MountStat| Mount {
+            device: stat.filesystem,
+            path: stat.mounted_on,
+            size: stat.size,
+            available: stat.available,
         };
         Ok(list.stats.into_iter().map(mount).collect())
     }
@@ -133,6 +146,10 @@ impl Connection {
     }
 }
 
-fn time(second: i64) -> Option<Timestamp> {
-    Timestamp::from_second(second).ok().filter(|_| second > 0)
+/// Converts seconds since the Unix epoch. Zero and negative values count as unknown.
+fn known_time(second: i64) -> Option<Timestamp> {
+    if second <= 0 {
+        return None;
+    }
+    Timestamp::from_second(second).ok()
 }
