@@ -1,27 +1,31 @@
-//! The names of the unknown settings that a text may have [name-unknown-settings].
+//! Lists the settings that a patch or a configuration may contain although Ichor does not know them
+//! [name-unknown-settings].
 
-/// The unknown kinds and fields that a text may have. By default, there are none.
+/// The unknown kinds and fields that a patch or a configuration may contain. The default allows
+/// none.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Allowed {
-    is_open: bool,
+    allows_all: bool,
     names: Vec<String>,
 }
 
 impl Allowed {
-    /// Allows all of them.
+    /// Allows every unknown kind and field.
     pub fn all() -> Self {
         Self {
-            is_open: true,
+            allows_all: true,
             names: Vec::new(),
         }
     }
 
-    /// Allows those in a list such as `NewConfig, machine.newField, LinkConfig.routes.newField`.
+    /// Allows the kinds and fields in a list such as
+    /// `NewConfig, machine.newField, LinkConfig.routes.newField`.
     pub fn named(list: &str) -> Self {
-        let names = list.split([',', ' ', '\t', '\r', '\n']);
-        let names = names.filter(|name| !name.is_empty());
+        let names = list
+            .split([',', ' ', '\t', '\r', '\n'])
+            .filter(|name| !name.is_empty());
         Self {
-            is_open: false,
+            allows_all: false,
             names: names.map(str::to_owned).collect(),
         }
     }
@@ -33,11 +37,12 @@ impl Allowed {
 
     /// Whether a kind, or the field at a path, is allowed.
     pub(crate) fn has(&self, path: &str) -> bool {
-        self.is_open || self.names.contains(&name_of(path))
+        self.allows_all || self.names.contains(&name_of(path))
     }
 }
 
-/// Turns `LinkConfig eth0: routes[1].mtu` into `LinkConfig.routes.mtu`.
+/// Turns the path of a setting into the name that allows it. For example,
+/// `LinkConfig eth0: routes[1].mtu` becomes `LinkConfig.routes.mtu`.
 pub(crate) fn name_of(path: &str) -> String {
     let fields = without_indices(path);
     match fields.split_once(": ") {

@@ -2,11 +2,12 @@
 
 use serde_json::Value;
 
-/// Reads the value of an argument as a decimal number. Of a repeated one, a program takes the last.
+/// Reads the value of an argument as a decimal number. A list stands for a repeated argument: every
+/// value must be a number, and the last value wins.
 pub fn argument_number(value: &Value) -> Option<i64> {
     match value {
-        Value::Array(all) => {
-            let numbers: Option<Vec<_>> = all.iter().map(argument_number).collect();
+        Value::Array(values) => {
+            let numbers: Option<Vec<_>> = values.iter().map(argument_number).collect();
             numbers?.pop()
         }
         Value::String(text) => text.parse().ok(),

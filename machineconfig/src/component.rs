@@ -1,10 +1,14 @@
-//! The components of Kubernetes in a configuration. Each has its settings in the main document or, since v1.14, in one of its own.
+//! Reads and changes the settings and images of the Kubernetes components in a configuration.
+//!
+//! Each component has its settings in the main document or, since Talos 1.14, in a separate
+//! document.
 
 use crate::Config;
 use crate::schema::MAIN;
 use serde_json::Value;
 
-/// Maximum number of places at which the name of an image is looked for. Comments and manifests may have it, too.
+/// Maximum number of occurrences of an image name that [`Component::with_image`] tries to replace.
+/// The name may also occur in comments and manifests.
 const PLACES_MAX: usize = 16;
 
 /// A component of Kubernetes.
@@ -18,7 +22,7 @@ pub enum Component {
     Scheduler,
     /// kube-proxy, which runs from a bootstrap manifest.
     Proxy,
-    /// The kubelet, which is the only one on a worker.
+    /// The kubelet, which is the only component that a worker's configuration sets up.
     Kubelet,
 }
 
@@ -32,7 +36,7 @@ impl Component {
         Self::Kubelet,
     ];
 
-    /// Returns the name of its program.
+    /// Returns the name of the component's program.
     pub fn name(self) -> &'static str {
         match self {
             Self::ApiServer => "kube-apiserver",
@@ -43,7 +47,8 @@ impl Component {
         }
     }
 
-    /// The kinds of the documents that may have its image, and the places in them.
+    /// Returns the two places that may have the component's image, each as the kind of a document
+    /// and a JSON pointer.
     pub(crate) fn images(self) -> [(&'static str, &'static str); 2] {
         let (main, kind) = match self {
             Self::ApiServer => ("/cluster/apiServer/image", "KubeAPIServerConfig"),
@@ -58,49 +63,65 @@ impl Component {
         [(MAIN, main), (kind, "/image")]
     }
 
-    /// Returns its settings in both places.
+    /// Returns the component's settings from the main document and from its separate document, if
+    /// they exist.
     pub fn settings(self, config: &Config) -> impl Iterator<Item = &Value> {
         self.images().into_iter().filter_map(|(kind, image)| {
-            let document = config.documents().iter().find(|it| it.kind() == kind)?;
+            let document = config
+                .documents()
+                .iter()
+                .find(|document| document.kind() == kind)?;
             document.value().pointer(image.strip_suffix("/image")?)
         })
     }
 
-    /// Returns its image.
+    /// Returns the component's image, if the configuration sets one.
     pub fn image(self, config: &Config) -> Option<&str> {
-        let mut images = self.settings(config).filter_map(|it| it["image"].as_str());
-        images.find(|image| !image.is_empty())
+        self.settings(config)
+            .filter_map(|settings| settings["image"].as_str())
+            .find(|image| !image.is_empty())
     }
 
-    /// Whether the configuration switches it off.
+    /// Whether the configuration disables the component.
     pub fn is_disabled(self, config: &Config) -> bool {
         let name = match self {
             Self::ControllerManager => "controllerManager",
             Self::Scheduler => "scheduler",
             _ => "",
         };
-        let mut main = config.documents().iter().filter(|it| it.kind() == MAIN);
-        main.any(|it| it.value()["machine"]["controlPlane"][name]["disabled"] == true)
-            || (self.settings(config)).any(|it| it["disabled"] == true || it["enabled"] == false)
+        let is_disabled_on_machine = config
+            .documents()
+            .iter()
+            .filter(|document| document.kind() == MAIN)
+            .any(|main| main.value()["machine"]["controlPlane"][name]["disabled"] == true);
+        is_disabled_on_machine
+            || self
+                .settings(config)
+                .any(|settings| settings["disabled"] == true || settings["enabled"] == false)
     }
 
-    /// Replaces its image in the text of a configuration, and keeps all other bytes. `None` if the text has no such image, or if a YAML alias
-    /// shares it with another setting.
+    /// Replaces the component's image in the text of a configuration, and keeps all other bytes.
+    /// Returns `None` if the text has no such image, or if a YAML alias shares the image with
+    /// another setting.
     pub fn with_image(self, text: &str, image: &str) -> Option<String> {
         let mut wanted = Config::parse(text).ok()?;
         let old = self.image(&wanted)?.to_owned();
         self.set_image(&mut wanted, image);
-        let places = text.match_indices(&old).take(PLACES_MAX);
-        let mut changed =
-            places.map(|(at, _)| [&text[..at], image, &text[at + old.len()..]].concat());
-        changed.find(|text| Config::parse(text).is_ok_and(|it| it == wanted))
+        // Replace one occurrence at a time, until the text parses to the wanted configuration.
+        text.match_indices(&old)
+            .take(PLACES_MAX)
+            .map(|(at, _)| [&text[..at], image, &text[at + old.len()..]].concat())
+            .find(|candidate| Config::parse(candidate).is_ok_and(|parsed| parsed == wanted))
     }
 
-    /// Replaces its image, if the configuration has one.
+    /// Replaces the component's image, if the configuration sets one.
     pub(crate) fn set_image(self, config: &mut Config, image: &str) {
         for (kind, place) in self.images() {
-            let document = config.documents.iter_mut().find(|it| it.kind() == kind);
-            if let Some(value) = document.and_then(|it| it.value.pointer_mut(place)) {
+            let document = config
+                .documents
+                .iter_mut()
+                .find(|document| document.kind() == kind);
+            if let Some(value) = document.and_then(|document| document.value.pointer_mut(place)) {
                 *value = image.into();
             }
         }
@@ -109,24 +130,31 @@ impl Component {
 
 /// Returns the version in the tag of an image, without the variant of the kubelet, such as `-slim`.
 pub fn without_variant(tag: &str) -> &str {
-    let mut variants = ["-slim", "-fat"].into_iter();
-    variants.find_map(|it| tag.strip_suffix(it)).unwrap_or(tag)
+    ["-slim", "-fat"]
+        .into_iter()
+        .find_map(|variant| tag.strip_suffix(variant))
+        .unwrap_or(tag)
 }
 
-/// Returns the version of Kubernetes in the name of an image; `None` if its tag is no version, or if a digest determines its content.
+/// Returns the Kubernetes version in the name of an image. Returns `None` if the tag is not a
+/// version, or if the image is pinned by a digest.
 pub fn image_version(image: &str) -> Option<&str> {
-    let (_, tag) = image.rsplit_once(':').filter(|_| !image.contains('@'))?;
+    if image.contains('@') {
+        return None;
+    }
+    let (_, tag) = image.rsplit_once(':')?;
     numbers(tag).map(|_| without_variant(tag))
 }
 
-/// Returns the same image of another version. It keeps its registry and its variant.
+/// Returns the name of an image with another version in its tag. The repository and the variant,
+/// such as `-slim`, are kept.
 pub fn at_version(image: &str, version: &str) -> Option<String> {
     let (repository, tag) = image.rsplit_once(':')?;
     let variant = tag.strip_prefix(image_version(image)?)?;
     Some(format!("{repository}:{version}{variant}"))
 }
 
-/// Returns the three numbers of a version.
+/// Returns the major, minor and patch numbers of a version such as `v1.35.2`.
 pub(crate) fn numbers(version: &str) -> Option<[u32; 3]> {
     let mut parts = version.strip_prefix('v')?.split(['.', '-', '+']);
     let mut next = || parts.next()?.parse().ok();
@@ -186,7 +214,7 @@ mod tests {
         ] {
             let config = Config::parse(text).expect("a configuration");
             let mut all = Component::ALL.to_vec();
-            all.retain(|it| it.is_disabled(&config));
+            all.retain(|component| component.is_disabled(&config));
             assert_eq!(all, want, "{text}");
         }
     }

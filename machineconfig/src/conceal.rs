@@ -1,4 +1,5 @@
-//! Hides the values of patches that come from Secrets, also in fields that are normally shown [never-show-secrets].
+//! Hides the values of patches that come from Secrets, even in fields that are normally shown
+//! [never-show-secrets].
 
 use crate::derive::secret;
 use crate::network::address;
@@ -12,56 +13,64 @@ use std::fmt;
 
 pub(crate) const HIDDEN: &str = "(hidden)";
 
-/// The texts and numbers of some patches, in each spelling that Ichor prints. The names of fields and documents are not
-/// among them, except for keys that a typo has split from a value.
+/// The values that diffs and messages must hide.
+///
+/// It has the strings and numbers of some patches, in each spelling that Ichor prints. Names of
+/// fields and documents stay visible, except for a key that a typo has split off from a value.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Concealed {
     values: BTreeSet<String>,
+    /// Keys that a typo has split off from a value. See [`Self::add_typos`].
     stray_keys: BTreeSet<String>,
-    /// The texts that the reader of a diff knows from patches.
+    /// Values of revealed patches, which the reader of a diff already knows.
     known: BTreeSet<String>,
-    /// Whether its diffs are previews. The others name acceptances, so they keep their values.
+    /// Whether diffs also hide values in harmless fields that look like credentials. Only previews
+    /// do so, because acceptances refer to the values in other diffs.
     pub(crate) is_preview: bool,
-    /// Whether its diffs are only hashed.
+    /// Whether diffs are only hashed, and never shown. See [`Self::for_digest`].
     pub(crate) is_for_digest: bool,
     /// The key of the digests that distinguish hidden values.
     key: Option<[u8; 32]>,
 }
 
 impl Concealed {
-    /// The text that replaces a value. It does not distinguish values.
+    /// The text that replaces a hidden value. It is the same for all values.
     pub const HIDDEN: &str = HIDDEN;
 
     /// Collects the values of patches.
     pub fn of<'a>(patches: impl IntoIterator<Item = &'a Patch>) -> Self {
-        let mut all = Self::default();
+        let mut concealed = Self::default();
         for value in patches.into_iter().flat_map(Patch::values) {
-            all.add(value);
+            concealed.add(value);
         }
-        all
+        concealed
     }
 
-    /// Also hides the keys that these typos have split from values, such as `tiger` in `{password: green,tiger}`.
+    /// Also hides the keys that typos have split off from values, such as `tiger` in
+    /// `{password: green,tiger}`.
     pub fn add_typos(&mut self, typos: Typos) {
         self.stray_keys.extend(typos.stray_keys());
     }
 
-    /// Lets [`Self::diff`] show the values of a patch that its reader has read or written. Concealed values, fields for
-    /// credentials, and texts that look like credentials stay hidden.
+    /// Lets [`Self::diff`] show the values of a patch that the reader of the diff has already read
+    /// or written. Concealed values, credential fields, and texts that look like credentials stay
+    /// hidden.
     pub fn reveal(&mut self, patch: &Patch) {
         for value in patch.values() {
             self.reveal_value(value);
         }
     }
 
-    /// Lets [`Self::diff`] hide what looks like a credential in harmless fields, too.
+    /// Makes [`Self::diff`] also hide values that look like credentials in otherwise harmless
+    /// fields.
     #[must_use]
     pub fn for_preview(mut self) -> Self {
         self.is_preview = true;
         self
     }
 
-    /// Lets [`Self::diff`] list every new value in full, unless it may be secret. The result is for a digest, and must not be shown.
+    /// Makes [`Self::diff`] list every new value in full, unless the value may be secret. Such a
+    /// diff is only input for a digest, and must not be shown.
     #[must_use]
     pub fn for_digest(mut self) -> Self {
         self.is_for_digest = true;
@@ -78,20 +87,22 @@ impl Concealed {
         secret::names_credential(word)
     }
 
-    /// Whether a field has credentials or free text.
+    /// Whether a field with this name is meant for credentials or free text.
     pub fn is_private_field(name: &str) -> bool {
         secret::is_credential(name)
     }
 
-    /// Like [`Self::reveal`], for a part of another object.
+    /// Reveals the values in a part of any object, as [`Self::reveal`] does for a patch.
     pub fn reveal_value(&mut self, value: &Value) {
         match value {
             Value::String(text) if !secret::is_private(text) => {
                 self.known.insert(text.clone());
             }
-            // A number or a boolean of a JSON patch may become a text.
-            Value::Number(_) | Value::Bool(_) => drop(self.known.insert(value.to_string())),
-            Value::Array(items) => items.iter().for_each(|item| self.reveal_value(item)),
+            // A number or a boolean in a JSON patch may end up as a string in the configuration.
+            Value::Number(_) | Value::Bool(_) => {
+                self.known.insert(value.to_string());
+            }
+            Value::Array(list) => list.iter().for_each(|entry| self.reveal_value(entry)),
             Value::Object(fields) => fields.values().for_each(|field| self.reveal_value(field)),
             Value::String(_) | Value::Null => {}
         }
@@ -102,16 +113,18 @@ impl Concealed {
         !self.known.is_empty()
     }
 
-    /// Whether this is a text of a revealed patch.
+    /// Whether a value is a string that occurs in a revealed patch.
     pub(crate) fn is_known(&self, value: &Value) -> bool {
         value.as_str().is_some_and(|text| self.known.contains(text))
     }
 
-    /// Whether a key of a map is a part of a value.
+    /// Whether a map key is really part of a value, which a typo has split off.
     pub fn is_stray_key(&self, key: &str) -> bool {
         self.stray_keys.contains(key)
     }
 
+    /// Conceals every string and number in a value. Strings are also added in the shortened forms
+    /// that Ichor prints, and addresses in their normalized forms.
     fn add(&mut self, value: &Value) {
         match value {
             Value::String(text) if !text.is_empty() => {
@@ -122,19 +135,23 @@ impl Concealed {
                         .extend([net.to_string(), net.addr().to_string()]);
                 }
             }
-            Value::Number(number) => drop(self.values.insert(number.to_string())),
-            Value::Array(items) => items.iter().for_each(|it| self.add(it)),
-            Value::Object(fields) => fields.values().for_each(|it| self.add(it)),
+            Value::Number(number) => {
+                self.values.insert(number.to_string());
+            }
+            Value::Array(list) => list.iter().for_each(|entry| self.add(entry)),
+            Value::Object(fields) => fields.values().for_each(|field| self.add(field)),
             _ => {}
         }
     }
 
-    /// Whether this is one of the values.
+    /// Whether a value is concealed.
     pub fn contains(&self, value: &str) -> bool {
         self.values.contains(value)
     }
 
-    /// Lets [`Self::mask`] distinguish values, with a key from the cluster's secrets. Without that key, nobody can test a guess.
+    /// Makes [`Self::mask`] add a digest, so that different hidden values can be told apart. The
+    /// digest is keyed with a secret of the cluster, so it cannot be used to test guesses of a
+    /// value.
     #[must_use]
     pub fn with_digests(mut self, secrets: &Secrets) -> Self {
         let key = Sha256::new_with_prefix("hidden values\n").chain_update(&secrets.talos.key.text);
@@ -142,38 +159,48 @@ impl Concealed {
         self
     }
 
-    /// Returns the text that replaces the new value of a setting: `(hidden)`, or `(hidden 0123456789abcdef)` with digests.
+    /// Returns the text that replaces the new value of a setting: `(hidden)`, or a text such as
+    /// `(hidden 0123456789abcdef)` after [`Self::with_digests`].
     pub fn mask(&self, setting: &str, value: &str) -> String {
         let Some(key) = self.key else {
             return HIDDEN.to_owned();
         };
-        // All parts have a fixed length, so a digest cannot be extended.
-        let digest = Sha256::new_with_prefix(key).chain_update(Sha256::digest(setting));
-        let digest = digest.chain_update(Sha256::digest(value)).finalize();
+        // All inputs have a fixed length, which prevents a length extension attack.
+        let digest = Sha256::new_with_prefix(key)
+            .chain_update(Sha256::digest(setting))
+            .chain_update(Sha256::digest(value))
+            .finalize();
         format!("(hidden {digest:.16x})")
     }
 
-    /// Hides the values in a message. A short value or a plain word may also be a part of the sentence, so it is hidden
-    /// only in quotation marks.
+    /// Hides the concealed values in a message. A short value or a plain lower-case word could also
+    /// be part of the sentence, so it is hidden only where it is quoted.
     pub fn message(&self, message: &str) -> String {
+        // Replace the longest values first, because one value may contain another.
         let mut values: Vec<_> = self.values.iter().collect();
-        values.sort_by_key(|it| std::cmp::Reverse(it.len()));
-        let message = values.into_iter().fold(message.to_owned(), |text, value| {
-            let text = text.replace(&quoted(value, 256), HIDDEN);
-            if value.len() < 4 || value.bytes().all(|it| it.is_ascii_lowercase()) {
-                text
-            } else {
-                text.replace(value, HIDDEN)
+        values.sort_by_key(|value| std::cmp::Reverse(value.len()));
+        let mut text = message.to_owned();
+        for value in values {
+            text = text.replace(&quoted(value, 256), HIDDEN);
+            let could_be_prose =
+                value.len() < 4 || value.bytes().all(|byte| byte.is_ascii_lowercase());
+            if !could_be_prose {
+                text = text.replace(value, HIDDEN);
             }
-        });
-        self.hide_stray_keys(&message)
+        }
+        self.hide_stray_keys(&text)
     }
 
-    /// Hides single words, because a message may shorten or escape a key.
+    /// Hides the stray keys in a message. They are matched word by word, because the message may
+    /// shorten or escape a key.
     fn hide_stray_keys(&self, message: &str) -> String {
         let is_separator = |letter: char| !letter.is_alphanumeric();
-        let words = self.stray_keys.iter().flat_map(|it| it.split(is_separator));
-        let words: BTreeSet<&str> = words.filter(|it| !it.is_empty()).collect();
+        let words: BTreeSet<&str> = self
+            .stray_keys
+            .iter()
+            .flat_map(|key| key.split(is_separator))
+            .filter(|word| !word.is_empty())
+            .collect();
         let parts = message.split_inclusive(is_separator).map(|part| {
             let word = part.trim_end_matches(is_separator);
             if words.contains(word) {
@@ -193,8 +220,8 @@ impl fmt::Debug for Concealed {
 }
 
 impl Error {
-    /// Describes the error without names from the text. After a typing error, such as a missing space, a name may
-    /// contain a value.
+    /// Describes the error without quoting any name from the input. After a typo such as a missing
+    /// space, the name of a field may contain a secret value.
     pub fn without_names(&self) -> String {
         match self {
             Self::UnknownKind { line, .. } => format!(

@@ -1,5 +1,8 @@
-//! The optional entries of a secrets bundle, which say what its keys mean [protect-values]. Each exists only where a cluster differs from a
-//! generated one. They are scalars, because talosctl ignores those, and a rotation keeps them.
+//! The optional entries of a secrets bundle: the encryption of etcd, and the issuers of service
+//! account tokens [protect-values].
+//!
+//! An entry exists only if the cluster differs from a newly generated cluster in that setting. Each
+//! entry is a YAML scalar, because talosctl ignores unknown scalars and a CA rotation keeps them.
 
 use crate::config::{Config, Document};
 use crate::encryption::{self, Encryption};
@@ -18,6 +21,7 @@ pub(crate) const ISSUER: &str = "certs.k8sserviceaccount.issuerurl";
 pub(crate) const ACCEPTED: &str = "certs.k8sserviceaccount.accepted";
 const ACCOUNTS: &str = "KubeServiceAccountConfig";
 
+/// The optional entries of one secrets bundle.
 #[derive(Clone, Default, PartialEq)]
 pub(crate) struct Entries {
     pub encryption: Option<Encryption>,
@@ -25,18 +29,20 @@ pub(crate) struct Entries {
     accepted: Option<Value>,
 }
 
-/// Whose service account tokens the API server of a control plane accepts.
+/// The issuers whose service account tokens the API server of a control plane accepts.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Issuers {
     url: String,
-    /// Whether the URL differs from the endpoint, and so does not follow it.
+    /// Whether the issuer's URL differs from the cluster's endpoint. Such a URL stays the same when
+    /// the endpoint changes.
     is_pinned: bool,
-    /// The further issuers, audiences and public keys.
+    /// The additional issuers, audiences and public keys that are accepted.
     accepted: Option<Value>,
 }
 
 impl Entries {
-    /// Reads the entries of a bundle. `keys` are its secretbox key and its AES-CBC key.
+    /// Reads the entries of a bundle. `text` returns the value of a field, and `keys` are the
+    /// bundle's secretbox key and AES-CBC key.
     pub fn read<'a>(
         text: impl Fn(&'static str) -> Result<Option<&'a str>, Error>,
         keys: [Option<&str>; 2],
@@ -46,14 +52,17 @@ impl Entries {
             entries.encryption = Some(read_encryption(text, keys)?);
         }
         if let Some(url) = text(ISSUER)? {
-            if !url.contains("://") || !fits("issuer", &json!({"issuerURL": url})) {
-                return Err(wrong(ISSUER, "is not a URL"));
+            if !url.contains("://")
+                || !is_valid_accounts_field("issuer", &json!({"issuerURL": url}))
+            {
+                return Err(entry_error(ISSUER, "is not a URL"));
             }
             entries.issuer = Some(url.to_owned());
         }
         if let Some(text) = text(ACCEPTED)? {
-            let accepted = unpacked(text).filter(|accepted| fits("accepted", accepted));
-            entries.accepted = Some(accepted.ok_or(wrong(
+            let accepted = from_base64_yaml(text)
+                .filter(|accepted| is_valid_accounts_field("accepted", accepted));
+            entries.accepted = Some(accepted.ok_or(entry_error(
                 ACCEPTED,
                 "is not the field accepted of a KubeServiceAccountConfig in base64",
             ))?);
@@ -61,14 +70,14 @@ impl Entries {
         Ok(entries)
     }
 
-    /// Returns the entries that a control plane needs.
+    /// Returns the entries that a bundle needs to reproduce the configuration of a control plane.
     pub fn of(config: &Config) -> Self {
         let mut entries = Self::default();
-        let runs = Encryption::of(config);
+        let running = Encryption::of(config);
         if config.find(encryption::DOCUMENT, "").is_some()
-            && runs != Encryption::generated(runs.first_keys())
+            && running != Encryption::generated(running.first_keys())
         {
-            entries.encryption = Some(runs);
+            entries.encryption = Some(running);
         }
         if let Some(issuers) = Issuers::of(config) {
             entries.issuer = issuers.is_pinned.then_some(issuers.url);
@@ -77,18 +86,19 @@ impl Entries {
         entries
     }
 
-    /// Returns each entry with its field.
-    pub fn written(&self) -> Vec<(&'static str, Value)> {
-        let encryption = self
-            .encryption
-            .iter()
-            .map(|encryption| (ENCRYPTION, packed(&encryption.written())));
-        let issuer = self.issuer.iter().map(|url| (ISSUER, url.as_str().into()));
-        let accepted = self
-            .accepted
-            .iter()
-            .map(|accepted| (ACCEPTED, packed(accepted)));
-        encryption.chain(issuer).chain(accepted).collect()
+    /// Returns each existing entry as the name of its field in the bundle, and its value.
+    pub fn to_fields(&self) -> Vec<(&'static str, Value)> {
+        let mut fields: Vec<(&'static str, Value)> = Vec::new();
+        if let Some(encryption) = &self.encryption {
+            fields.push((ENCRYPTION, to_base64_yaml(&encryption.to_config_field())));
+        }
+        if let Some(url) = &self.issuer {
+            fields.push((ISSUER, url.as_str().into()));
+        }
+        if let Some(accepted) = &self.accepted {
+            fields.push((ACCEPTED, to_base64_yaml(accepted)));
+        }
+        fields
     }
 
     pub fn has_issuers(&self) -> bool {
@@ -108,7 +118,7 @@ impl Entries {
 }
 
 impl Issuers {
-    /// Reads them; `None` for a worker.
+    /// Reads the issuers from a configuration. Returns `None` for a worker.
     pub fn of(config: &Config) -> Option<Self> {
         if config.is_worker() {
             return None;
@@ -122,7 +132,8 @@ impl Issuers {
         })
     }
 
-    /// Returns the fields of the bundle that have another value in `new`. An issuer may follow the endpoint.
+    /// Returns the fields of the bundle that have another value in `new`. An issuer's URL that only
+    /// changes together with the endpoint does not count.
     pub fn replaced_in(&self, new: &Self) -> Vec<&'static str> {
         let mut fields = Vec::new();
         if (self.is_pinned || new.is_pinned) && self.url != new.url {
@@ -139,7 +150,7 @@ impl Issuers {
         !self.is_pinned && self.accepted.is_none()
     }
 
-    /// Returns a digest of all of them.
+    /// Returns a digest of the issuer's URL and of the additionally accepted issuers.
     pub fn digest(&self) -> String {
         format!(
             "{:.12x}",
@@ -149,27 +160,28 @@ impl Issuers {
 }
 
 fn read_encryption(text: &str, plain_keys: [Option<&str>; 2]) -> Result<Encryption, Error> {
-    let encryption = Encryption::read(&unpacked(text).unwrap_or_default());
+    let encryption = Encryption::read(&from_base64_yaml(text).unwrap_or_default());
     let keys = encryption.keys();
     if keys.is_empty() {
-        return Err(wrong(
+        return Err(entry_error(
             ENCRYPTION,
             "is not the field config of a KubeEtcdEncryptionConfig in base64, with a key",
         ));
     }
     if !keys.iter().all(|(provider, key)| is_usable(provider, key)) {
-        return Err(wrong(
+        return Err(entry_error(
             ENCRYPTION,
             "has a key without a name, or with a value that its provider rejects",
         ));
     }
-    // One of the two was edited, and nothing says which is right.
+    // The bundle also has its keys in plain fields. If the entry lacks one of these keys, either
+    // the field or the entry was edited, and Ichor cannot know which is right.
     let is_listed = |plain: &str| {
         keys.iter()
             .any(|(_, key)| key["secret"].as_str().map(str::trim) == Some(plain))
     };
     if !plain_keys.into_iter().flatten().all(is_listed) {
-        return Err(wrong(
+        return Err(entry_error(
             ENCRYPTION,
             "lacks the secretbox or AES-CBC key that the bundle has beside it",
         ));
@@ -177,6 +189,7 @@ fn read_encryption(text: &str, plain_keys: [Option<&str>; 2]) -> Result<Encrypti
     Ok(encryption)
 }
 
+/// Whether a key has a name, and a value of a size that its provider accepts.
 fn is_usable(provider: &str, key: &Value) -> bool {
     let secret = key["secret"].as_str().unwrap_or_default();
     let size = BASE64_STANDARD
@@ -190,22 +203,22 @@ fn is_usable(provider: &str, key: &Value) -> bool {
 }
 
 /// Whether a field of a KubeServiceAccountConfig may have this value.
-fn fits(field: &str, value: &Value) -> bool {
+fn is_valid_accounts_field(field: &str, value: &Value) -> bool {
     let document = json!({"apiVersion": "v1alpha1", "kind": ACCOUNTS, field: value});
     value.is_object() && Document::read_known(&Node::from_value(&document)).is_ok()
 }
 
-fn wrong(field: &'static str, problem: &'static str) -> Error {
+fn entry_error(field: &'static str, problem: &'static str) -> Error {
     Error::BundleEntry { field, problem }
 }
 
-fn packed(value: &Value) -> Value {
+fn to_base64_yaml(value: &Value) -> Value {
     let mut text = String::new();
     yaml::write(&mut text, value);
     encoded(&text)
 }
 
-fn unpacked(text: &str) -> Option<Value> {
+fn from_base64_yaml(text: &str) -> Option<Value> {
     let nodes = yaml::parse(&decoded(&text.into())?, MAX_NODES).ok()?;
     nodes
         .iter()

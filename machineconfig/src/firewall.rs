@@ -1,4 +1,7 @@
-//! Who reaches the Talos API through the ingress firewall (`nftables_chain_config.go` in `internal/app/machined/pkg/controllers/network`).
+//! Determines which networks can reach the Talos API through the ingress firewall of a machine.
+//!
+//! The rules follow `nftables_chain_config.go` in Talos's
+//! `internal/app/machined/pkg/controllers/network`.
 
 use crate::config::{Config, Document};
 use crate::network::items;
@@ -8,17 +11,18 @@ use serde_json::Value;
 /// The port of the Talos API.
 pub(crate) const API_PORT: u64 = 50_000;
 
-/// Whether every address of a network reaches the Talos API at the machine's own address. Talos makes no exception for Pods there.
+/// Whether every address in `source` can reach the Talos API at the machine's own address. Talos
+/// makes no exception for traffic from Pods to that address.
 pub fn admits(config: &Config, source: IpNet) -> bool {
     if blocks_by_default(config) {
         covers(rules(config), source)
     } else {
-        // Each rule then drops what it does not list.
+        // If traffic is accepted by default, each rule drops the sources that it does not list.
         rules(config).all(|rule| covers([rule].into_iter(), source))
     }
 }
 
-/// Whether the port is closed for everybody.
+/// Whether the firewall closes the port of the Talos API to all sources.
 pub(crate) fn admits_nobody(config: &Config) -> bool {
     let is_empty = |rule: &Value| items(&rule["ingress"]).is_empty();
     if blocks_by_default(config) {
@@ -28,6 +32,8 @@ pub(crate) fn admits_nobody(config: &Config) -> bool {
     }
 }
 
+/// Whether the subnets of these rules together contain all of `source`. A rule does not count if
+/// one of its exceptions overlaps `source`.
 fn covers<'a>(rules: impl Iterator<Item = &'a Value>, source: IpNet) -> bool {
     let networks = |rule: &'a Value, field: &'static str| {
         items(&rule["ingress"])
@@ -35,8 +41,10 @@ fn covers<'a>(rules: impl Iterator<Item = &'a Value>, source: IpNet) -> bool {
             .filter_map(move |entry| entry[field].as_str()?.parse::<IpNet>().ok())
     };
     let overlaps = |other: IpNet| other.contains(&source) || source.contains(&other);
-    let whole = rules.filter(|rule| !networks(rule, "except").any(overlaps));
-    let listed = whole.flat_map(|rule| networks(rule, "subnet")).collect();
+    let listed = rules
+        .filter(|rule| !networks(rule, "except").any(overlaps))
+        .flat_map(|rule| networks(rule, "subnet"))
+        .collect();
     IpNet::aggregate(&listed)
         .iter()
         .any(|network| network.contains(&source))
@@ -55,8 +63,9 @@ fn rules(config: &Config) -> impl Iterator<Item = &Value> {
 }
 
 fn of_kind<'a>(config: &'a Config, kind: &'a str) -> impl Iterator<Item = &'a Value> {
-    let documents = config.documents().iter();
-    documents
+    config
+        .documents()
+        .iter()
         .filter(move |document| document.kind() == kind)
         .map(Document::value)
 }
@@ -67,6 +76,6 @@ fn has_api_port(ports: &Value) -> bool {
         return ports.as_u64() == Some(API_PORT);
     };
     let (low, high) = text.split_once('-').unwrap_or((text, text));
-    let [low, high] = [low, high].map(|it| it.trim().parse().unwrap_or_default());
+    let [low, high] = [low, high].map(|port| port.trim().parse().unwrap_or_default());
     (low..=high).contains(&API_PORT)
 }

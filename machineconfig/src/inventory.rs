@@ -1,4 +1,5 @@
-//! Lists the settings and list items of a configuration as digests, by which one change is recognized on different machines [one-gate].
+//! Lists the settings and list items of a configuration as digests, so that the same change can be
+//! recognized on different machines [one-gate].
 
 use crate::component::{Component, at_version};
 use crate::config::{Config, Document, Id};
@@ -12,21 +13,25 @@ use std::fmt;
 /// Maximum length of the path of a part, in characters.
 const PATH_MAX: usize = 80;
 
-/// The settings and list items of a configuration. The digests are keyed with the token of the cluster, so nobody can test a guess of a secret.
+/// The digests of all settings and list items of a configuration. They are keyed with the cluster's
+/// machine token, so they cannot be used to test guesses of a secret.
 #[derive(Clone, Debug)]
 pub struct Inventory(BTreeMap<u64, Entry>);
 
-/// One setting or list item that a change sets or removes. Its text is stored in statuses, so the digests never change.
+/// One setting or list item that a change sets or removes. Statuses store parts as text, so the
+/// computation of the digests must not change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Part {
-    /// The field that has it, such as `machine.env` or `KubeletConfig: extraArgs`. The keys of maps are left out, because they may be secret.
+    /// The field that contains the part, such as `machine.env` or `KubeletConfig: extraArgs`. The
+    /// keys of maps are left out, because they may be secret.
     pub path: String,
-    /// Digest of its full path. For a list item, it covers the item instead of its position.
+    /// Digest of the part's full path. A list item is identified by its content, and not by its
+    /// position.
     pub place: u64,
-    /// Digest of its value before the change; `None` if it was absent.
+    /// Digest of the value before the change, or `None` if the change adds the part.
     pub before: Option<u64>,
-    /// Digest of its value after the change; `None` if it is removed.
+    /// Digest of the value after the change, or `None` if the change removes the part.
     pub after: Option<u64>,
 }
 
@@ -34,12 +39,14 @@ pub struct Part {
 struct Entry {
     path: String,
     value: u64,
-    /// Whether it has no entries below it. Any other entry comes and goes with those, and is no change of its own.
+    /// Whether the entry stands alone. Other entries, such as a filled map, appear and disappear
+    /// with their children, which does not count as a separate change.
     is_leaf: bool,
 }
 
 impl Inventory {
-    /// Lists a configuration. The version of Kubernetes is left out, because an upgrade neither makes nor corrects a change.
+    /// Lists the settings of a configuration. The Kubernetes version in images is left out, because
+    /// an upgrade must count neither as a change nor as the correction of a change.
     pub fn of(config: &Config) -> Self {
         let main = config.documents().first().map(Document::value);
         let token = main.and_then(|main| main["machine"]["token"].as_str());
@@ -49,21 +56,19 @@ impl Inventory {
             repeats: HashMap::new(),
         };
         for document in config.in_usual_places().documents() {
-            let is_main = document.id.is_main();
+            let identity = format!(
+                "{} {}",
+                document.kind(),
+                document.name().unwrap_or_default()
+            );
+            let path = if document.id.is_main() {
+                String::new()
+            } else {
+                format!("{}: ", document.kind())
+            };
             let top = Position {
-                place: listing.digest(
-                    0,
-                    &format!(
-                        "{} {}",
-                        document.kind(),
-                        document.name().unwrap_or_default()
-                    ),
-                ),
-                path: if is_main {
-                    String::new()
-                } else {
-                    format!("{}: ", document.kind())
-                },
+                place: listing.digest(0, &identity),
+                path,
                 ty: document.kind_entry().map(|kind| &kind.ty),
             };
             listing.add(&top, &settings(document));
@@ -86,7 +91,8 @@ impl Inventory {
         for (place, entry) in self.0.iter().chain(removed) {
             let before = earlier.0.get(place).map(|old| old.value);
             let after = self.0.get(place).map(|new| new.value);
-            if before != after && (entry.is_leaf || before.and(after).is_some()) {
+            let is_in_both = before.is_some() && after.is_some();
+            if before != after && (entry.is_leaf || is_in_both) {
                 parts.push(Part {
                     path: entry
                         .path
@@ -106,7 +112,7 @@ impl Inventory {
 }
 
 impl Part {
-    /// Reads the text of a part; `None` for any other text.
+    /// Parses a part in the form that `Display` writes. Returns `None` for any other text.
     pub fn parse(text: &str) -> Option<Self> {
         let (rest, values) = text.rsplit_once(' ')?;
         let (path, place) = rest.rsplit_once(' ')?;
@@ -141,6 +147,8 @@ impl fmt::Display for Part {
     }
 }
 
+/// Returns the normalized settings of a document, without the fields that identify the document,
+/// and without the Kubernetes version in images.
 fn settings(document: &Document) -> Value {
     let mut settings = normalize::of(document);
     if let Some(fields) = settings.as_object_mut() {
@@ -165,10 +173,12 @@ struct Position {
     ty: Option<&'static Type>,
 }
 
+/// An inventory that is being built.
 struct Listing {
     key: [u8; 32],
     entries: BTreeMap<u64, Entry>,
-    /// How often each item has appeared in its list.
+    /// How often each list item has appeared so far, by its digest. This gives repeated items
+    /// different places.
     repeats: HashMap<u64, usize>,
 }
 
@@ -196,34 +206,38 @@ impl Listing {
         }
     }
 
-    /// A patch may set one field of an item that has a key, such as the MTU of a link. The other fields differ between machines.
-    fn add_list(&mut self, at: &Position, items: &[Value]) {
-        self.insert(at, at.place, "", items.is_empty());
+    /// Adds the items of a list, and one more entry for their order.
+    ///
+    /// An item that has a merge key is listed field by field. A patch may set only one of its
+    /// fields, such as the MTU of a link, while the other fields differ between machines.
+    fn add_list(&mut self, at: &Position, elements: &[Value]) {
+        self.insert(at, at.place, "", elements.is_empty());
         let keyed = if let Some(Type::Keyed(name)) = at.ty {
             schema::keyed(name)
         } else {
             None
         };
         let mut texts = Vec::new();
-        for item in items {
-            let mut item = item.clone();
-            item.sort_all_objects();
-            if let Some((_, key)) = keyed.and_then(|keyed| merge::keys(keyed, &item).next()) {
+        for element in elements {
+            let mut element = element.clone();
+            element.sort_all_objects();
+            if let Some((_, key)) = keyed.and_then(|keyed| merge::keys(keyed, &element).next()) {
                 let inside = Position {
                     place: self.place_of_item(at, &key),
                     path: at.path.clone(),
                     ty: at.ty.map(Type::item),
                 };
-                self.add(&inside, &item);
+                self.add(&inside, &element);
                 texts.push(key);
             } else {
-                let text = item.to_string();
+                let text = element.to_string();
                 let place = self.place_of_item(at, &text);
                 self.insert(at, place, "", true);
                 texts.push(text);
             }
         }
-        // Only lists with the same items share the place of their order.
+        // The place of the order depends on the sorted items. So the order counts as changed only
+        // between two lists that have the same items.
         let order = texts.join(",");
         texts.sort();
         let place = self.digest(at.place, &format!("order {}", texts.join(",")));
@@ -231,11 +245,11 @@ impl Listing {
     }
 
     fn place_of_item(&mut self, at: &Position, text: &str) -> u64 {
-        let item = self.digest(at.place, &format!("item {text}"));
-        let repeats = self.repeats.entry(item).or_default();
+        let item_digest = self.digest(at.place, &format!("item {text}"));
+        let repeats = self.repeats.entry(item_digest).or_default();
         *repeats += 1;
         let number = repeats.to_string();
-        self.digest(item, &number)
+        self.digest(item_digest, &number)
     }
 
     fn insert(&mut self, at: &Position, place: u64, value: &str, is_leaf: bool) {
@@ -247,10 +261,13 @@ impl Listing {
         self.entries.insert(place, entry);
     }
 
-    /// Returns 48 bits. Thousands of statuses may have them.
+    /// Returns the keyed digest of a text below a parent. It has only 48 bits, because thousands of
+    /// statuses may store such digests.
     fn digest(&self, parent: u64, text: &str) -> u64 {
-        let keyed = Sha256::new_with_prefix(self.key).chain_update(parent.to_be_bytes());
-        let bytes = keyed.chain_update(text).finalize();
+        let bytes = Sha256::new_with_prefix(self.key)
+            .chain_update(parent.to_be_bytes())
+            .chain_update(text)
+            .finalize();
         bytes
             .iter()
             .take(6)

@@ -1,4 +1,5 @@
-//! Compares the keys and tokens of a cluster, wherever a contract has them [keys-never-change].
+//! Reads and compares the keys and tokens of a cluster, in a secrets bundle or in a configuration
+//! of any contract [keys-never-change].
 
 use crate::entries::{ACCEPTED, ENCRYPTION, Entries, ISSUER};
 use crate::schema::MAIN;
@@ -14,62 +15,156 @@ use std::fmt;
 const SECRETBOX: &str = "secrets.secretboxencryptionsecret";
 const AESCBC: &str = "secrets.aescbcencryptionsecret";
 
-/// A field of the secrets bundle, its value there, and its places in configurations. [`Encryption`] reads its own keys.
-type Row = (
-    &'static str,
-    fn(&Secrets) -> Option<&str>,
-    &'static [(&'static str, &'static str)],
-);
+/// A field of the secrets bundle, and where to find its value.
+struct Row {
+    /// The path of the field in the bundle.
+    field: &'static str,
+    /// Reads the value from a parsed bundle.
+    in_bundle: fn(&Secrets) -> Option<&str>,
+    /// The places that may have the value in a configuration, each as the kind of a document and a
+    /// JSON pointer. Empty for the keys that encrypt etcd, which [`Encryption`] reads.
+    places: &'static [(&'static str, &'static str)],
+}
 
-#[rustfmt::skip]
 const TABLE: [Row; 15] = [
-    ("cluster.id", |it| Some(&it.cluster_id), &[(MAIN, "/cluster/id"), ("DiscoveryIdentityConfig", "/clusterID")]),
-    ("cluster.secret", |it| Some(&it.cluster_secret), &[(MAIN, "/cluster/secret"), ("DiscoveryIdentityConfig", "/clusterSecret")]),
-    ("trustdinfo.token", |it| Some(&it.machine_token), &[(MAIN, "/machine/token")]),
-    ("secrets.bootstraptoken", |it| Some(&it.bootstrap_token), &[(MAIN, "/cluster/token")]),
-    (SECRETBOX, |it| it.secretbox.as_deref(), &[]),
-    (AESCBC, |it| it.aescbc.as_deref(), &[]),
-    ("certs.os.crt", |it| Some(text(&it.talos.crt)), &[(MAIN, "/machine/ca/crt")]),
-    ("certs.os.key", |it| Some(text(&it.talos.key)), &[(MAIN, "/machine/ca/key")]),
-    ("certs.k8s.crt", |it| Some(text(&it.kubernetes.crt)), &[(MAIN, "/cluster/ca/crt"), ("KubeAPIServerCAConfig", "/issuingCA/cert"), ("KubeAPIServerCAConfig", "/acceptedCAs/0")]),
-    ("certs.k8s.key", |it| Some(text(&it.kubernetes.key)), &[(MAIN, "/cluster/ca/key"), ("KubeAPIServerCAConfig", "/issuingCA/key")]),
-    ("certs.k8saggregator.crt", |it| Some(text(&it.aggregator.crt)), &[(MAIN, "/cluster/aggregatorCA/crt"), ("KubeAggregatorCAConfig", "/issuingCA/cert")]),
-    ("certs.k8saggregator.key", |it| Some(text(&it.aggregator.key)), &[(MAIN, "/cluster/aggregatorCA/key"), ("KubeAggregatorCAConfig", "/issuingCA/key")]),
-    ("certs.etcd.crt", |it| Some(text(&it.etcd.crt)), &[(MAIN, "/cluster/etcd/ca/crt"), ("EtcdCAConfig", "/issuingCA/cert")]),
-    ("certs.etcd.key", |it| Some(text(&it.etcd.key)), &[(MAIN, "/cluster/etcd/ca/key"), ("EtcdCAConfig", "/issuingCA/key")]),
-    ("certs.k8sserviceaccount.key", |it| Some(text(&it.service_account)), &[(MAIN, "/cluster/serviceAccount/key"), ("KubeServiceAccountConfig", "/issuer/privateKey")]),
+    Row {
+        field: "cluster.id",
+        in_bundle: |secrets| Some(&secrets.cluster_id),
+        places: &[
+            (MAIN, "/cluster/id"),
+            ("DiscoveryIdentityConfig", "/clusterID"),
+        ],
+    },
+    Row {
+        field: "cluster.secret",
+        in_bundle: |secrets| Some(&secrets.cluster_secret),
+        places: &[
+            (MAIN, "/cluster/secret"),
+            ("DiscoveryIdentityConfig", "/clusterSecret"),
+        ],
+    },
+    Row {
+        field: "trustdinfo.token",
+        in_bundle: |secrets| Some(&secrets.machine_token),
+        places: &[(MAIN, "/machine/token")],
+    },
+    Row {
+        field: "secrets.bootstraptoken",
+        in_bundle: |secrets| Some(&secrets.bootstrap_token),
+        places: &[(MAIN, "/cluster/token")],
+    },
+    Row {
+        field: SECRETBOX,
+        in_bundle: |secrets| secrets.secretbox.as_deref(),
+        places: &[],
+    },
+    Row {
+        field: AESCBC,
+        in_bundle: |secrets| secrets.aescbc.as_deref(),
+        places: &[],
+    },
+    Row {
+        field: "certs.os.crt",
+        in_bundle: |secrets| Some(text(&secrets.talos.crt)),
+        places: &[(MAIN, "/machine/ca/crt")],
+    },
+    Row {
+        field: "certs.os.key",
+        in_bundle: |secrets| Some(text(&secrets.talos.key)),
+        places: &[(MAIN, "/machine/ca/key")],
+    },
+    Row {
+        field: "certs.k8s.crt",
+        in_bundle: |secrets| Some(text(&secrets.kubernetes.crt)),
+        places: &[
+            (MAIN, "/cluster/ca/crt"),
+            ("KubeAPIServerCAConfig", "/issuingCA/cert"),
+            ("KubeAPIServerCAConfig", "/acceptedCAs/0"),
+        ],
+    },
+    Row {
+        field: "certs.k8s.key",
+        in_bundle: |secrets| Some(text(&secrets.kubernetes.key)),
+        places: &[
+            (MAIN, "/cluster/ca/key"),
+            ("KubeAPIServerCAConfig", "/issuingCA/key"),
+        ],
+    },
+    Row {
+        field: "certs.k8saggregator.crt",
+        in_bundle: |secrets| Some(text(&secrets.aggregator.crt)),
+        places: &[
+            (MAIN, "/cluster/aggregatorCA/crt"),
+            ("KubeAggregatorCAConfig", "/issuingCA/cert"),
+        ],
+    },
+    Row {
+        field: "certs.k8saggregator.key",
+        in_bundle: |secrets| Some(text(&secrets.aggregator.key)),
+        places: &[
+            (MAIN, "/cluster/aggregatorCA/key"),
+            ("KubeAggregatorCAConfig", "/issuingCA/key"),
+        ],
+    },
+    Row {
+        field: "certs.etcd.crt",
+        in_bundle: |secrets| Some(text(&secrets.etcd.crt)),
+        places: &[
+            (MAIN, "/cluster/etcd/ca/crt"),
+            ("EtcdCAConfig", "/issuingCA/cert"),
+        ],
+    },
+    Row {
+        field: "certs.etcd.key",
+        in_bundle: |secrets| Some(text(&secrets.etcd.key)),
+        places: &[
+            (MAIN, "/cluster/etcd/ca/key"),
+            ("EtcdCAConfig", "/issuingCA/key"),
+        ],
+    },
+    Row {
+        field: "certs.k8sserviceaccount.key",
+        in_bundle: |secrets| Some(text(&secrets.service_account)),
+        places: &[
+            (MAIN, "/cluster/serviceAccount/key"),
+            ("KubeServiceAccountConfig", "/issuer/privateKey"),
+        ],
+    },
 ];
 
 fn text(pem: &Pem) -> &str {
     &pem.text
 }
 
-/// The keys and tokens of a cluster, by their fields in the secrets bundle. A worker has only some. `Debug` shows none.
+/// The keys and tokens of a cluster, by their fields in the secrets bundle. The configuration of a
+/// worker has only some of them. `Debug` shows no values.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Keys {
     values: BTreeMap<&'static str, String>,
-    /// With the provider `identity`, which is no key. `None` for a worker.
+    /// The encryption of etcd, or `None` for a worker. The provider `identity` is always added,
+    /// because it is not a key and must not affect comparisons.
     encryption: Option<Encryption>,
 }
 
 impl Keys {
     /// Returns the keys in a secrets bundle.
     pub fn of_bundle(secrets: &Secrets) -> Self {
-        Self::of(values_of(secrets), Some(secrets.encryption()))
+        Self::of(bundle_values(secrets), Some(secrets.encryption()))
     }
 
     /// Returns the keys in a configuration.
     pub fn of_config(config: &Config) -> Self {
         Self::of(
-            values_in(config),
+            config_values(config),
             (!config.is_worker()).then(|| Encryption::of(config)),
         )
     }
 
-    /// Returns the secrets bundle in the configuration of a control plane, in the format of `talosctl gen secrets`, with the entries that
-    /// the control plane needs. The error is a field that it lacks.
+    /// Extracts the secrets bundle from the configuration of a control plane, in the format of
+    /// `talosctl gen secrets`, with the optional entries that this control plane needs. The error
+    /// names a field whose value the configuration lacks.
     pub fn bundle_in(config: &Config) -> Result<String, &'static str> {
-        let values = values_in(config);
+        let values = config_values(config);
         let is_encrypted = !Encryption::of(config).keys().is_empty();
         let is_missing = |field: &&str| {
             if Self::is_encryption(field) {
@@ -78,9 +173,9 @@ impl Keys {
                 !values.contains_key(field)
             }
         };
-        match TABLE.iter().map(|row| row.0).find(is_missing) {
+        match TABLE.iter().map(|row| row.field).find(is_missing) {
             Some(field) => Err(field),
-            None => Ok(bundle(values, &Entries::of(config))),
+            None => Ok(bundle_yaml(values, &Entries::of(config))),
         }
     }
 
@@ -94,8 +189,11 @@ impl Keys {
         }
     }
 
-    /// Returns the fields that have another value in `new`. On a control plane that encrypts its Secrets in etcd, no key for them may come, go,
-    /// move or get another name. A worker does not use these keys.
+    /// Returns the fields of the bundle that have another value in `new`.
+    ///
+    /// If a control plane encrypts its Secrets in etcd, adding, removing, reordering or renaming an
+    /// encryption key counts, too. Encryption keys are ignored on a worker, which does not use
+    /// them.
     pub fn replaced_in(&self, new: &Self) -> Vec<&'static str> {
         let both = self.encryption.as_ref().zip(new.encryption.as_ref());
         let changes_encryption = both.is_some_and(|(old, new)| !old.is_empty() && old != new);
@@ -104,7 +202,11 @@ impl Keys {
             (Some(old), Some(new)) => old != new,
             (None, _) | (_, None) => false,
         };
-        let mut fields: Vec<_> = TABLE.iter().map(|row| row.0).filter(is_replaced).collect();
+        let mut fields: Vec<_> = TABLE
+            .iter()
+            .map(|row| row.field)
+            .filter(is_replaced)
+            .collect();
         if changes_encryption && !fields.iter().any(|field| Self::is_encryption(field)) {
             fields.push(ENCRYPTION);
         }
@@ -116,7 +218,8 @@ impl Keys {
         [SECRETBOX, AESCBC, ENCRYPTION].contains(&field)
     }
 
-    /// Whether Kubernetes may have written Secrets or issued tokens that depend on this field of the bundle.
+    /// Whether Kubernetes may have written Secrets or issued tokens that depend on this field of
+    /// the bundle.
     pub fn protects_data(field: &str) -> bool {
         Self::is_encryption(field) || [ISSUER, ACCEPTED].contains(&field)
     }
@@ -134,8 +237,9 @@ impl Keys {
         Some(format!("{:x}", Sha256::digest(key)))
     }
 
-    /// Returns a hash of all keys. It is the same for a bundle and for the configuration of a control plane that has its keys. Statuses store it,
-    /// so it leaves out the optional entries.
+    /// Returns a hash of all keys. A bundle has the same hash as the configuration of a control
+    /// plane that uses the bundle. The optional entries are left out, so that the hashes in
+    /// existing statuses stay valid.
     pub fn hash(&self) -> String {
         let lines = self
             .values
@@ -154,73 +258,78 @@ impl fmt::Debug for Keys {
 impl Secrets {
     /// Returns the bundle in the format of `talosctl gen secrets`, with its optional entries.
     pub fn to_yaml(&self) -> String {
-        bundle(values_of(self), &self.entries)
+        bundle_yaml(bundle_values(self), &self.entries)
     }
 
-    /// Returns the secrets that a machine runs, and placeholders for the others. They serve for a comparison without the bundle.
+    /// Returns the secrets in a machine's configuration, with placeholders for the missing secrets.
+    /// This allows a comparison of configurations when the bundle is not available.
     pub fn assumed_for(config: &Config) -> Self {
         let placeholders = Self::placeholders("unknown");
-        let mut values = values_of(&placeholders);
+        let mut values = bundle_values(&placeholders);
         if !Encryption::of(config).is_empty() {
             values.retain(|field, _| !Keys::is_encryption(field));
         }
-        values.extend(values_in(config));
-        Self::parse(&bundle(values, &Entries::of(config))).unwrap_or(placeholders)
+        values.extend(config_values(config));
+        Self::parse(&bundle_yaml(values, &Entries::of(config))).unwrap_or(placeholders)
     }
 }
 
-fn bundle(values: BTreeMap<&'static str, String>, entries: &Entries) -> String {
-    let values = values.into_iter().map(|(field, value)| {
+/// Writes values and optional entries as a secrets bundle, which has PEM in base64.
+fn bundle_yaml(values: BTreeMap<&'static str, String>, entries: &Entries) -> String {
+    let encoded_values = values.into_iter().map(|(field, value)| {
         let is_pem = value.contains("-----BEGIN ");
-        (
-            field,
-            Value::from(if is_pem {
-                BASE64_STANDARD.encode(value)
-            } else {
-                value
-            }),
-        )
+        let text = if is_pem {
+            BASE64_STANDARD.encode(value)
+        } else {
+            value
+        };
+        (field, Value::from(text))
     });
     let mut bundle = Value::Null;
-    for (field, value) in values.chain(entries.written()) {
-        *field
+    for (field, value) in encoded_values.chain(entries.to_fields()) {
+        let slot = field
             .split('.')
-            .fold(&mut bundle, |parent, name| &mut parent[name]) = value;
+            .fold(&mut bundle, |parent, name| &mut parent[name]);
+        *slot = value;
     }
     let mut text = String::new();
     crate::yaml::write(&mut text, &bundle);
     text
 }
 
-fn values_of(secrets: &Secrets) -> BTreeMap<&'static str, String> {
+fn bundle_values(secrets: &Secrets) -> BTreeMap<&'static str, String> {
     TABLE
         .iter()
-        .filter_map(|(field, value, _)| Some((*field, value(secrets)?.to_owned())))
+        .filter_map(|row| Some((row.field, (row.in_bundle)(secrets)?.to_owned())))
         .collect()
 }
 
 /// Returns the fields of a bundle that a configuration has, with their values.
-fn values_in(config: &Config) -> BTreeMap<&'static str, String> {
+fn config_values(config: &Config) -> BTreeMap<&'static str, String> {
     let encryption = Encryption::of(config);
-    let found = TABLE.iter().map(|(field, _, places)| {
-        (
-            *field,
-            places
-                .iter()
-                .find_map(|(kind, pointer)| config.text(kind, pointer)),
-        )
+    let found = TABLE.iter().map(|row| {
+        let value = row
+            .places
+            .iter()
+            .find_map(|(kind, pointer)| config.text(kind, pointer));
+        (row.field, value)
     });
-    let all = found.chain([SECRETBOX, AESCBC].into_iter().zip(encryption.first_keys()));
-    all.filter_map(|(field, value)| Some((field, value?.to_owned())))
+    let encryption_keys = [SECRETBOX, AESCBC].into_iter().zip(encryption.first_keys());
+    found
+        .chain(encryption_keys)
+        .filter_map(|(field, value)| Some((field, value?.to_owned())))
         .collect()
 }
 
+/// Returns a value in a comparable form: without white space, and decoded if it is PEM in base64.
 /// Configurations contain PEM as text or in base64, with any line breaks.
 fn canonical(value: &str) -> String {
     let compact = |text: &str| text.split_ascii_whitespace().collect::<String>();
     let value = compact(value);
-    let decoded = BASE64_STANDARD.decode(&value).ok();
-    let decoded = decoded.and_then(|bytes| String::from_utf8(bytes).ok());
-    let pem = decoded.filter(|text| text.contains("-----BEGIN "));
+    let pem = BASE64_STANDARD
+        .decode(&value)
+        .ok()
+        .and_then(|bytes| String::from_utf8(bytes).ok())
+        .filter(|text| text.contains("-----BEGIN "));
     pem.map_or(value, |pem| compact(&pem))
 }

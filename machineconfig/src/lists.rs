@@ -1,5 +1,8 @@
-//! The lists whose items have names, and whose order means nothing to a machine [compare-by-meaning]. Talos loads kernel modules sorted by
-//! name, and writes each file by itself. Only items with the same name depend on their order.
+//! Matches and reorders kernel modules and files, whose order in a configuration does not matter to
+//! a machine [compare-by-meaning].
+//!
+//! Talos loads kernel modules sorted by name, and writes each file independently. The order matters
+//! only between items with the same name. The name of a file is its path.
 
 use crate::config::Config;
 use crate::network::items;
@@ -7,15 +10,17 @@ use crate::schema::MAIN;
 use serde_json::Value;
 use std::collections::{HashMap, VecDeque};
 
-/// The path and the JSON pointer of each list in the main document, and the field that names an item.
+/// The lists in the main document whose items have names. Each row has the path of the list, its
+/// JSON pointer, and the field that names an item.
 const NAMED: [(&str, &str, &str); 2] = [
     ("machine.files", "/machine/files", "path"),
     ("machine.kernel.modules", "/machine/kernel/modules", "name"),
 ];
 
 impl Config {
-    /// Puts the kernel modules and files that a machine already has into the order in which it has them. Talos would require a reboot for
-    /// another order of files. New items keep their positions, and items with the same name keep their order.
+    /// Puts the kernel modules and files that `current` already has into the order of `current`,
+    /// because Talos requires a reboot if the order of files changes. New items keep their
+    /// positions, and items with the same name keep their relative order.
     #[must_use]
     pub fn in_order_of(mut self, current: &Self) -> Self {
         for (_, pointer, field) in NAMED {
@@ -29,12 +34,13 @@ impl Config {
         self
     }
 
-    /// Sorts the kernel modules and files by name, so that two orders of them are equal.
+    /// Sorts the kernel modules and files by name, so that configurations are equal if they differ
+    /// only in that order.
     #[must_use]
     pub fn with_sorted_lists(mut self) -> Self {
         for (_, pointer, field) in NAMED {
             if let Some(Value::Array(mut sorted)) = self.find(MAIN, pointer).cloned() {
-                sorted.sort_by(|one, other| name(one, field).cmp(name(other, field)));
+                sorted.sort_by(|left, right| name(left, field).cmp(name(right, field)));
                 self.set_field(pointer, sorted.into());
             }
         }
@@ -44,50 +50,57 @@ impl Config {
 
 /// Returns the field that names the items of a list, if they have names.
 pub(crate) fn naming_field(kind: &str, path: &str) -> Option<&'static str> {
-    let mut lists = NAMED.into_iter();
-    let (.., field) = lists.find(|(list, ..)| kind == MAIN && *list == path)?;
+    let (.., field) = NAMED
+        .into_iter()
+        .find(|(list, ..)| kind == MAIN && *list == path)?;
     Some(field)
 }
 
-/// Returns for each item of `new` its position in `old`. Items with the same name are paired in their order.
+/// Returns the position in `old` of each item of `new`. Items with the same name are paired in the
+/// order in which they appear.
 pub(crate) fn positions(old: &[Value], new: &[Value], field: &str) -> Vec<Option<usize>> {
-    let mut unpaired = by_name(old, field);
+    let mut unpaired = positions_by_name(old, field);
     new.iter()
-        .map(|item| unpaired.get_mut(name(item, field))?.pop_front())
+        .map(|entry| unpaired.get_mut(name(entry, field))?.pop_front())
         .collect()
 }
 
-/// Only the names move, and each takes its next declared item. Otherwise, an item could pass a new one with the same name.
+/// Returns the items of `new`, with those that `old` also has in the order of `old`.
+///
+/// This first picks the name for each position, and then takes the next item of `new` with that
+/// name. Moving the items directly could swap an item with a new item of the same name.
 fn reordered(old: &[Value], new: &[Value], field: &str) -> Value {
     let positions = positions(old, new, field);
-    let mut running: Vec<usize> = positions.iter().flatten().copied().collect();
-    running.sort_unstable();
-    let mut running = running.into_iter();
-    let mut declared = by_name(new, field);
-    let ordered = new.iter().zip(positions).filter_map(|(item, position)| {
-        let model = match position {
-            Some(_) => old.get(running.next()?)?,
-            None => item,
+    let mut old_order: Vec<usize> = positions.iter().flatten().copied().collect();
+    old_order.sort_unstable();
+    let mut old_order = old_order.into_iter();
+    let mut unused_by_name = positions_by_name(new, field);
+    let ordered = new.iter().zip(positions).filter_map(|(entry, position)| {
+        let name_source = match position {
+            Some(_) => old.get(old_order.next()?)?,
+            None => entry,
         };
-        let next = declared.get_mut(name(model, field))?.pop_front()?;
+        let next = unused_by_name
+            .get_mut(name(name_source, field))?
+            .pop_front()?;
         new.get(next).cloned()
     });
     ordered.collect()
 }
 
-fn by_name<'a>(list: &'a [Value], field: &str) -> HashMap<&'a str, VecDeque<usize>> {
+fn positions_by_name<'a>(list: &'a [Value], field: &str) -> HashMap<&'a str, VecDeque<usize>> {
     let mut found: HashMap<&str, VecDeque<usize>> = HashMap::new();
-    for (position, item) in list.iter().enumerate() {
+    for (position, entry) in list.iter().enumerate() {
         found
-            .entry(name(item, field))
+            .entry(name(entry, field))
             .or_default()
             .push_back(position);
     }
     found
 }
 
-fn name<'a>(item: &'a Value, field: &str) -> &'a str {
-    item[field].as_str().unwrap_or_default()
+fn name<'a>(entry: &'a Value, field: &str) -> &'a str {
+    entry[field].as_str().unwrap_or_default()
 }
 
 #[cfg(test)]

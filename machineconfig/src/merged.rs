@@ -1,12 +1,15 @@
-//! The fields that Talos's patcher replaces, and that Ichor merges [patch-like-talos].
+//! Lists the fields that Talos's patcher replaces, but that Ichor merges [patch-like-talos].
 //!
-//! Stored patches rely on the merge: one with only `jwt` keeps `anonymous`, without which Kubernetes would allow anonymous requests on every
-//! path. So the difference can end only with a new contract [same-input-same-bytes].
+//! Stored patches rely on the merge. For example, an authentication patch with only `jwt` keeps the
+//! default for `anonymous`. Without that default, Kubernetes would allow anonymous requests on
+//! every path. So Ichor can adopt Talos's behavior only with a new contract
+//! [same-input-same-bytes].
 
 use crate::config::{Config, Document};
 use serde_json::Value;
 
-/// The kinds and their fields, which have the tag `merge:"replace"` in `pkg/machinery/config/types` of v1.14.0-rc.1.
+/// The merged fields, each with the kind of its document. They have the tag `merge:"replace"` in
+/// `pkg/machinery/config/types` of Talos v1.14.0-rc.1.
 const FIELDS: [(&str, &str); 7] = [
     ("BGPInstanceConfig", "advertise"),
     ("BGPInstanceConfig", "importRoutes"),
@@ -21,7 +24,7 @@ const FIELDS: [(&str, &str); 7] = [
 #[derive(Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct MergedField<'a> {
-    /// The kind of its document, and the name if it has one.
+    /// The kind of the field's document, followed by the document's name if it has one.
     pub document: String,
     /// The name of the field.
     pub name: &'static str,
@@ -35,12 +38,13 @@ impl Config {
     }
 }
 
-/// Returns those of one document. An empty value replaces nothing in Talos.
+/// Returns the merged fields of one document. Empty fields are left out, because Talos replaces
+/// nothing with an empty value.
 pub(crate) fn of_document(document: &Document) -> impl Iterator<Item = MergedField<'_>> {
-    let own = FIELDS
+    let fields_of_kind = FIELDS
         .into_iter()
         .filter(|(kind, _)| *kind == document.kind());
-    own.filter_map(|(_, name)| {
+    fields_of_kind.filter_map(|(_, name)| {
         let value = document.value().get(name)?;
         let is_empty = value.is_null() || value.as_object().is_some_and(serde_json::Map::is_empty);
         (!is_empty).then(|| MergedField {

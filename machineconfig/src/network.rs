@@ -1,5 +1,7 @@
-//! The network of a configuration. The view is the same for the main document and for the documents of Talos 1.12 and
-//! later. It leaves out values that cannot be parsed.
+//! Reads the network settings of a configuration.
+//!
+//! The result is the same whether the settings are in the main document or in the separate
+//! documents of Talos 1.12 and later. Values that cannot be parsed are left out.
 
 use crate::config::{Config, Document};
 use crate::schema::MAIN;
@@ -7,10 +9,11 @@ use ipnet::IpNet;
 use serde_json::Value;
 use std::net::IpAddr;
 
-/// The alias of the link of `spec.network`, since Talos 1.12. Patches can refer to it.
+/// The alias that Ichor gives the link in `spec.network` of a TalosMachine, since Talos 1.12.
+/// Patches can refer to the link by this alias.
 pub(crate) const ALIAS: &str = "ichor0";
 
-/// The kinds of documents that configure the link with their name.
+/// The kinds of documents that configure a link. The name of the document is the name of the link.
 pub(crate) const LINKS: [&str; 10] = [
     "BondConfig",
     "BridgeConfig",
@@ -30,13 +33,14 @@ pub(crate) const VIRTUAL: [&str; 2] = ["HCloudVIPConfig", "Layer2VIPConfig"];
 /// A link that a configuration sets up: a physical one, a VLAN, a bond, a bridge or a tunnel.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Link {
-    /// Its name or alias, or its selector such as `driver=igb`. A VLAN of the main document is `PARENT.ID`.
+    /// The name or alias of the link, or its selector such as `driver=igb`. A VLAN in the main
+    /// document is named `PARENT.ID`.
     pub name: String,
-    /// Its static addresses.
+    /// The static addresses of the link.
     pub addresses: Vec<IpNet>,
-    /// Its static routes.
+    /// The static routes of the link.
     pub routes: Vec<Route>,
-    /// Whether the configuration enables DHCP on it, for IPv4 or IPv6.
+    /// Whether the configuration enables DHCP on the link, for IPv4 or IPv6.
     pub dhcp: bool,
     dummy: bool,
     from_spec: bool,
@@ -45,29 +49,29 @@ pub struct Link {
 /// A static route of a link.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Route {
-    /// `None` for the default route.
+    /// The destination network, or `None` for the default route.
     pub destination: Option<IpNet>,
-    /// `None` if the destination is on the link itself.
+    /// The gateway, or `None` if the destination is directly on the link.
     pub gateway: Option<IpAddr>,
 }
 
 impl Link {
-    /// Whether it is `lo` or a dummy link, whose addresses no other machine sees.
+    /// Whether this is `lo` or a dummy link, whose addresses no other machine sees.
     pub fn is_local(&self) -> bool {
         self.dummy || self.name == "lo"
     }
 
-    /// Whether it is the link of `spec.network` of the TalosMachine.
+    /// Whether this link comes from `spec.network` of the TalosMachine.
     pub fn is_from_spec(&self) -> bool {
         self.from_spec
     }
 }
 
-/// Returns the links that a configuration sets up, each name once.
+/// Returns the links that a configuration sets up. Settings with the same link name are merged.
 pub fn links(config: &Config) -> Vec<Link> {
     let mut links: Vec<Link> = Vec::new();
     for link in config.documents().iter().flat_map(links_of) {
-        match links.iter_mut().find(|it| it.name == link.name) {
+        match links.iter_mut().find(|known| known.name == link.name) {
             Some(known) => {
                 known.addresses.extend(link.addresses);
                 known.routes.extend(link.routes);
@@ -82,7 +86,10 @@ pub fn links(config: &Config) -> Vec<Link> {
 
 /// Returns the virtual IP addresses in a configuration. Talos moves them between control planes.
 pub fn virtual_addresses(config: &Config) -> Vec<IpAddr> {
-    virtual_links(config).into_iter().map(|it| it.0).collect()
+    virtual_links(config)
+        .into_iter()
+        .map(|(ip, _)| ip)
+        .collect()
 }
 
 /// Returns the virtual IP addresses with the names of their links.
@@ -102,13 +109,14 @@ pub fn virtual_links(config: &Config) -> Vec<(IpAddr, String)> {
             found.push((interface["vip"]["ip"].as_str(), name));
         }
     }
-    let parsed = found.into_iter();
-    let parsed = parsed.filter_map(|(text, link)| Some((text?.parse().ok()?, link)));
-    parsed.collect()
+    found
+        .into_iter()
+        .filter_map(|(text, link)| Some((text?.parse().ok()?, link)))
+        .collect()
 }
 
-/// The port of KubePrism, the proxy for the Kubernetes API on each machine; `None` if it is off (`K8sKubePrismConfig` in
-/// `pkg/machinery/config/types/v1alpha1`).
+/// Returns the port of KubePrism, the proxy for the Kubernetes API on each machine, or `None` if it
+/// is off. This follows `K8sKubePrismConfig` in Talos's `pkg/machinery/config/types/v1alpha1`.
 pub fn kube_prism_port(config: &Config) -> Option<u64> {
     config.documents().iter().find_map(|document| {
         if document.kind() == "KubePrismConfig" {
@@ -122,8 +130,9 @@ pub fn kube_prism_port(config: &Config) -> Option<u64> {
 
 /// Returns the URL of the Kubernetes API.
 pub fn endpoint(config: &Config) -> Option<&str> {
-    setting(config, "KubeClusterConfig", "/endpoint")
-        .or_else(|| setting(config, MAIN, "/cluster/controlPlane/endpoint"))
+    config
+        .text("KubeClusterConfig", "/endpoint")
+        .or_else(|| config.text(MAIN, "/cluster/controlPlane/endpoint"))
 }
 
 /// Returns the port at which the API server of a control plane listens.
@@ -136,8 +145,7 @@ pub fn api_server_port(config: &Config) -> u16 {
         (MAIN, "/cluster/controlPlane/localAPIServerPort"),
     ];
     let port_at = |(kind, pointer): (&str, &str)| {
-        let document = config.documents().iter().find(|it| it.kind() == kind)?;
-        let port = crate::argument_number(document.value().pointer(pointer)?)?;
+        let port = crate::argument_number(config.find(kind, pointer)?)?;
         let port = u16::try_from(port).ok()?;
         (port != 0).then_some(port)
     };
@@ -146,8 +154,9 @@ pub fn api_server_port(config: &Config) -> u16 {
 
 /// Returns the static host name.
 pub fn hostname(config: &Config) -> Option<&str> {
-    setting(config, "HostnameConfig", "/hostname")
-        .or_else(|| setting(config, MAIN, "/machine/network/hostname"))
+    config
+        .text("HostnameConfig", "/hostname")
+        .or_else(|| config.text(MAIN, "/machine/network/hostname"))
 }
 
 /// Whether an address is valid only on its link, such as `169.254.0.1` or `fe80::1`.
@@ -158,50 +167,49 @@ pub fn is_link_local(address: IpAddr) -> bool {
     }
 }
 
-fn setting<'a>(config: &'a Config, kind: &str, pointer: &str) -> Option<&'a str> {
-    let document = config.documents().iter().find(|it| it.kind() == kind)?;
-    let text = document.value().pointer(pointer)?.as_str();
-    text.filter(|it| !it.is_empty())
-}
-
 fn links_of(document: &Document) -> Vec<Link> {
-    let (kind, value) = (document.kind(), document.value());
+    let kind = document.kind();
+    let value = document.value();
     if LINKS.contains(&kind) {
-        let mut link = documented(value);
+        let mut link = link_in_document(value);
         link.dummy = kind == "DummyLinkConfig";
         let peer = value["peer"]
             .is_object()
-            .then(|| documented(&value["peer"]));
+            .then(|| link_in_document(&value["peer"]));
         return [link].into_iter().chain(peer).collect();
     }
     if matches!(kind, "DHCPv4Config" | "DHCPv6Config") {
-        let mut link = documented(value);
+        let mut link = link_in_document(value);
         link.dhcp = true;
         return vec![link];
     }
     let mut links = Vec::new();
-    for (at, interface) in interfaces(document).iter().enumerate() {
+    for (index, interface) in interfaces(document).iter().enumerate() {
         if interface["ignore"] == true {
             continue;
         }
         let name = interface_name(interface);
         for vlan in items(&interface["vlans"]) {
-            links.push(in_main(format!("{name}.{}", vlan["vlanId"]), vlan));
+            links.push(link_in_main(format!("{name}.{}", vlan["vlanId"]), vlan));
         }
-        let mut link = in_main(name, interface);
-        // A render starts with this one, and patches add theirs after it.
+        let mut link = link_in_main(name, interface);
+        // Ichor renders the link of `spec.network` as the first interface, selected by its MAC
+        // address. Patches add their interfaces after it.
         let selector = &interface["deviceSelector"];
-        let is_current = selector["hardwareAddr"].is_string() && selector["physical"] == true;
-        link.from_spec = at == 0 && (selector["permanentAddr"].is_string() || is_current);
+        let selects_current_mac =
+            selector["hardwareAddr"].is_string() && selector["physical"] == true;
+        let selects_permanent_mac = selector["permanentAddr"].is_string();
+        link.from_spec = index == 0 && (selects_permanent_mac || selects_current_mac);
         links.push(link);
     }
     links
 }
 
-fn documented(value: &Value) -> Link {
+fn link_in_document(value: &Value) -> Link {
     let name = value["name"].as_str().unwrap_or_default();
-    let addresses = items(&value["addresses"]).iter();
-    let addresses = addresses.filter_map(|it| address(it["address"].as_str()?));
+    let addresses = items(&value["addresses"])
+        .iter()
+        .filter_map(|entry| address(entry["address"].as_str()?));
     Link {
         name: name.to_owned(),
         addresses: addresses.collect(),
@@ -211,11 +219,13 @@ fn documented(value: &Value) -> Link {
     }
 }
 
-fn in_main(name: String, value: &Value) -> Link {
+fn link_in_main(name: String, value: &Value) -> Link {
     let addresses = items(&value["addresses"]).iter().chain([&value["cidr"]]);
     Link {
         name,
-        addresses: addresses.filter_map(|it| address(it.as_str()?)).collect(),
+        addresses: addresses
+            .filter_map(|entry| address(entry.as_str()?))
+            .collect(),
         routes: routes(value, "network"),
         dhcp: value["dhcp"] == true,
         dummy: value["dummy"] == true,
@@ -225,29 +235,35 @@ fn in_main(name: String, value: &Value) -> Link {
 
 /// The name of an interface of the main document, or else its selector.
 pub(crate) fn interface_name(interface: &Value) -> String {
-    if let Some(name) = interface["interface"].as_str().filter(|it| !it.is_empty()) {
+    if let Some(name) = interface["interface"]
+        .as_str()
+        .filter(|name| !name.is_empty())
+    {
         return name.to_owned();
     }
-    let fields = interface["deviceSelector"]
-        .as_object()
+    let selector = interface["deviceSelector"].as_object();
+    let fields = selector
         .into_iter()
-        .flatten();
-    let fields = fields.map(|(key, value)| match value.as_str() {
-        Some(text) => format!("{key}={text}"),
-        None => format!("{key}={value}"),
-    });
+        .flatten()
+        .map(|(key, value)| match value.as_str() {
+            Some(text) => format!("{key}={text}"),
+            None => format!("{key}={value}"),
+        });
     fields.collect::<Vec<_>>().join(",")
 }
 
-fn routes(link: &Value, destination: &str) -> Vec<Route> {
+fn routes(link: &Value, destination_field: &str) -> Vec<Route> {
     let routes = items(&link["routes"]).iter().map(|route| Route {
-        destination: route[destination].as_str().and_then(|it| it.parse().ok()),
-        gateway: route["gateway"].as_str().and_then(|it| it.parse().ok()),
+        destination: route[destination_field]
+            .as_str()
+            .and_then(|text| text.parse().ok()),
+        gateway: route["gateway"].as_str().and_then(|text| text.parse().ok()),
     });
     routes.collect()
 }
 
-/// Parses an address of a link. As in the main document, one without a prefix length is a single address.
+/// Parses an address of a link. Without a prefix length it stands for a single host (/32 or /128),
+/// as it does in Talos's main document.
 pub(crate) fn address(text: &str) -> Option<IpNet> {
     let single = || text.parse::<IpAddr>().ok().map(IpNet::from);
     text.parse().ok().or_else(single)

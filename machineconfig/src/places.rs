@@ -1,5 +1,8 @@
-//! The keys, the identity and the networks of a cluster have two places: fields of the main document, and a document of their own. This module
-//! reads what they mean in either place, and moves them [protect-values].
+//! Reads and moves the settings that Talos accepts in two places [protect-values].
+//!
+//! The keys, the identity and the networks of a cluster can be in fields of the main document, or
+//! in separate documents. The *meaning* of such a group of settings is its value in the form of the
+//! separate document, with all defaults. It is the same in both places.
 
 mod forms;
 
@@ -14,7 +17,7 @@ use forms::Form::{self, Authority, Certificates, Key, Plain};
 use serde_json::{Value, json};
 use std::borrow::Cow;
 
-/// Settings that move together.
+/// A group of settings that move together between the main document and a separate document.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Group {
     Cluster,
@@ -35,7 +38,8 @@ pub(crate) enum Place {
     Document,
 }
 
-/// A field of the main document, its name in the other document, and how its value differs. An empty name is the whole document.
+/// A setting of a group: its JSON pointer in the main document, its field name in the separate
+/// document, and how its value is converted. An empty name stands for the whole separate document.
 type Field = (&'static str, &'static str, Form);
 
 impl Group {
@@ -51,23 +55,53 @@ impl Group {
         Self::Encryption,
     ];
 
-    /// Returns its documents and its fields (`v1alpha1_k8s_bridge.go`).
-    #[rustfmt::skip]
-    fn table(self) -> (&'static [&'static str], &'static [Field]) {
+    /// Returns the kinds of the separate documents that may have the group. The first kind has the
+    /// group's own settings.
+    fn kinds(self) -> &'static [&'static str] {
         match self {
-            Self::Cluster => (&["KubeClusterConfig"], &[("/cluster/clusterName", "clusterName", Plain), ("/cluster/controlPlane/endpoint", "endpoint", Plain)]),
-            Self::Network => (&["KubeNetworkConfig", forms::FLANNEL], &[("/cluster/network", "", Plain)]),
-            Self::Identity => (&["DiscoveryIdentityConfig"], &[("/cluster/id", "clusterID", Plain), ("/cluster/secret", "clusterSecret", Plain)]),
-            Self::TalosCa => (&[], &[("/machine/ca", "issuingCA", Authority), ("/machine/acceptedCAs", "acceptedCAs", Certificates)]),
-            Self::KubernetesCa => (&["KubeAPIServerCAConfig"], &[("/cluster/ca", "issuingCA", Authority), ("/cluster/acceptedCAs", "acceptedCAs", Certificates)]),
-            Self::AggregatorCa => (&["KubeAggregatorCAConfig"], &[("/cluster/aggregatorCA", "issuingCA", Authority)]),
-            Self::EtcdCa => (&["EtcdCAConfig"], &[("/cluster/etcd/ca", "issuingCA", Authority)]),
-            Self::Accounts => (&["KubeServiceAccountConfig"], &[("/cluster/serviceAccount", "issuer", Key)]),
-            Self::Encryption => (&[encryption::DOCUMENT], &[("/cluster/secretboxEncryptionSecret", "secretbox", Plain), ("/cluster/aescbcEncryptionSecret", "aescbc", Plain)]),
+            Self::Cluster => &["KubeClusterConfig"],
+            Self::Network => &["KubeNetworkConfig", forms::FLANNEL],
+            Self::Identity => &["DiscoveryIdentityConfig"],
+            Self::TalosCa => &[],
+            Self::KubernetesCa => &["KubeAPIServerCAConfig"],
+            Self::AggregatorCa => &["KubeAggregatorCAConfig"],
+            Self::EtcdCa => &["EtcdCAConfig"],
+            Self::Accounts => &["KubeServiceAccountConfig"],
+            Self::Encryption => &[encryption::DOCUMENT],
         }
     }
 
-    /// Returns where a configuration has the group; `None` if it lacks it.
+    /// Returns the group's fields in the main document (Talos's `v1alpha1_k8s_bridge.go`).
+    fn fields(self) -> &'static [Field] {
+        match self {
+            Self::Cluster => &[
+                ("/cluster/clusterName", "clusterName", Plain),
+                ("/cluster/controlPlane/endpoint", "endpoint", Plain),
+            ],
+            Self::Network => &[("/cluster/network", "", Plain)],
+            Self::Identity => &[
+                ("/cluster/id", "clusterID", Plain),
+                ("/cluster/secret", "clusterSecret", Plain),
+            ],
+            Self::TalosCa => &[
+                ("/machine/ca", "issuingCA", Authority),
+                ("/machine/acceptedCAs", "acceptedCAs", Certificates),
+            ],
+            Self::KubernetesCa => &[
+                ("/cluster/ca", "issuingCA", Authority),
+                ("/cluster/acceptedCAs", "acceptedCAs", Certificates),
+            ],
+            Self::AggregatorCa => &[("/cluster/aggregatorCA", "issuingCA", Authority)],
+            Self::EtcdCa => &[("/cluster/etcd/ca", "issuingCA", Authority)],
+            Self::Accounts => &[("/cluster/serviceAccount", "issuer", Key)],
+            Self::Encryption => &[
+                ("/cluster/secretboxEncryptionSecret", "secretbox", Plain),
+                ("/cluster/aescbcEncryptionSecret", "aescbc", Plain),
+            ],
+        }
+    }
+
+    /// Returns where a configuration has the group, or `None` if the group is absent.
     pub fn place(self, config: &Config) -> Option<Place> {
         if self.document(config).is_some() {
             Some(Place::Document)
@@ -77,16 +111,17 @@ impl Group {
     }
 
     fn has_fields(self, config: &Config) -> bool {
-        let mut values = self
-            .table()
-            .1
+        self.fields()
             .iter()
-            .filter_map(|field| config.find(MAIN, field.0));
-        values.any(|value| !value.is_null() && value != "" && *value != json!([]))
+            .filter_map(|(pointer, ..)| config.find(MAIN, pointer))
+            .any(|value| !value.is_null() && value != "" && *value != json!([]))
     }
 
-    /// Returns what the group means, in the form of its document and with its defaults. One that is in both places has no meaning, and stays as it
-    /// is, so that the conflict is reported.
+    /// Returns the meaning of the group: its settings in the form of the separate document, with
+    /// defaults filled in.
+    ///
+    /// Returns `None` if the group is absent, or is in both places. Such a group is never moved, so
+    /// that validation still reports the conflict.
     pub fn read(self, config: &Config) -> Option<Value> {
         let place = self.place(config)?;
         if place == Place::Document && self.has_fields(config) {
@@ -102,13 +137,16 @@ impl Group {
                 forms::complete_authority(&mut meaning);
             }
             Self::Accounts => forms::complete_accounts(&mut meaning, network::endpoint(config)),
-            Self::Encryption => meaning = json!({"config": Encryption::of(config).written()}),
+            Self::Encryption => {
+                meaning = json!({"config": Encryption::of(config).to_config_field()});
+            }
         }
         Some(meaning)
     }
 
-    /// Returns a configuration with this meaning in this place; `None` if the place cannot express it.
-    pub fn written(self, config: &Config, place: Place, meaning: &Value) -> Option<Config> {
+    /// Returns a copy of `config` in which the group has `meaning`, and is written in `place`.
+    /// Returns `None` if that place cannot express the meaning.
+    pub fn with_meaning(self, config: &Config, place: Place, meaning: &Value) -> Option<Config> {
         let mut changed = config.clone();
         self.remove(&mut changed);
         match place {
@@ -117,12 +155,15 @@ impl Group {
                 .documents
                 .extend(self.to_documents(config, meaning)?),
         }
-        self.is_same(&changed, meaning).then_some(changed)
+        self.has_meaning(&changed, meaning).then_some(changed)
     }
 
-    /// Writes the group as `model` does if both mean the same. Otherwise it keeps its meaning, and moves to the place that `model` has.
+    /// Makes the group in `config` resemble the group in `model`, without changing its meaning.
+    ///
+    /// If the meaning is the same in both, the group is copied as `model` writes it. Otherwise it
+    /// only moves to the place that `model` uses.
     pub fn follow(self, config: &mut Config, model: &Config) {
-        if self.spelling(config).eq(self.spelling(model)) {
+        if self.raw_values(config).eq(self.raw_values(model)) {
             return;
         }
         let Some((meaning, place)) = self.read(config).zip(self.place(model)) else {
@@ -130,10 +171,11 @@ impl Group {
         };
         let mut copied = config.clone();
         self.copy(&mut copied, model);
-        if !self.is_same(&copied, &meaning) {
+        if !self.has_meaning(&copied, &meaning) {
             self.move_to(config, place);
         } else if !copied.same_meaning(config) {
-            // Empty fields alone are not copied, because stored hashes depend on the bytes [same-input-same-bytes].
+            // The copy is skipped if it differs only in empty fields, because stored hashes depend
+            // on the exact bytes [same-input-same-bytes].
             *config = copied;
         }
     }
@@ -142,17 +184,16 @@ impl Group {
     pub fn move_to(self, config: &mut Config, place: Place) {
         if self.place(config) != Some(place)
             && let Some(meaning) = self.read(config)
-            && let Some(moved) = self.written(config, place, &meaning)
+            && let Some(moved) = self.with_meaning(config, place, &meaning)
         {
             *config = moved;
         }
     }
 
-    /// Replaces the group with that of `source`, as it is written there.
+    /// Replaces the group in `config` with the group in `source`, exactly as `source` writes it.
     pub fn copy(self, config: &mut Config, source: &Config) {
-        let (kinds, fields) = self.table();
         self.remove(config);
-        for (pointer, ..) in fields {
+        for (pointer, ..) in self.fields() {
             if let Some(value) = source.find(MAIN, pointer) {
                 config.set_field(pointer, value.clone());
             }
@@ -160,50 +201,53 @@ impl Group {
         let documents = source
             .documents
             .iter()
-            .filter(|document| kinds.contains(&document.kind()));
+            .filter(|document| self.kinds().contains(&document.kind()));
         config.documents.extend(documents.cloned());
     }
 
-    fn is_same(self, config: &Config, meaning: &Value) -> bool {
+    fn has_meaning(self, config: &Config, meaning: &Value) -> bool {
         if self == Self::Encryption {
             return Encryption::of(config).has_same_keys(&Encryption::read(&meaning["config"]));
         }
         let mut wanted = meaning.clone();
-        let own = self.read(config).unwrap_or_default();
+        let actual = self.read(config).unwrap_or_default();
         // Only control planes install a CNI, and the documents of a worker name none.
-        if self == Self::Network && (own["cni"].is_null() || wanted["cni"].is_null()) {
-            wanted["cni"] = own["cni"].clone();
+        if self == Self::Network && (actual["cni"].is_null() || wanted["cni"].is_null()) {
+            wanted["cni"] = actual["cni"].clone();
         }
-        forms::comparable(&own) == forms::comparable(&wanted)
+        forms::comparable(&actual) == forms::comparable(&wanted)
     }
 
     fn document(self, config: &Config) -> Option<&Document> {
-        let kind = self.table().0.first()?;
+        let kind = self.kinds().first()?;
         config
             .documents
             .iter()
             .find(|document| document.kind() == *kind)
     }
 
-    fn spelling(self, config: &Config) -> impl Iterator<Item = Option<&Value>> {
-        let (kinds, fields) = self.table();
-        let documents = kinds.iter().map(|kind| config.find(kind, ""));
-        documents.chain(fields.iter().map(|field| config.find(MAIN, field.0)))
+    /// Returns the group's documents and fields exactly as a configuration writes them.
+    fn raw_values(self, config: &Config) -> impl Iterator<Item = Option<&Value>> {
+        let documents = self.kinds().iter().map(|kind| config.find(kind, ""));
+        let fields = self
+            .fields()
+            .iter()
+            .map(|(pointer, ..)| config.find(MAIN, pointer));
+        documents.chain(fields)
     }
 
     fn remove(self, config: &mut Config) {
-        let (kinds, fields) = self.table();
         config
             .documents
-            .retain(|document| !kinds.contains(&document.kind()));
-        for (pointer, ..) in fields {
+            .retain(|document| !self.kinds().contains(&document.kind()));
+        for (pointer, ..) in self.fields() {
             config.remove_field(pointer);
         }
     }
 
     fn read_fields(self, config: &Config) -> Value {
         let mut meaning = json!({});
-        for (pointer, name, form) in self.table().1 {
+        for (pointer, name, form) in self.fields() {
             match config.find(MAIN, pointer) {
                 Some(whole) if name.is_empty() => meaning = whole.clone(),
                 Some(value) => meaning[name] = form.for_document(value),
@@ -223,7 +267,7 @@ impl Group {
         } else {
             meaning.clone()
         };
-        for (pointer, name, form) in self.table().1 {
+        for (pointer, name, form) in self.fields() {
             if !values[name].is_null() {
                 config.set_field(pointer, form.for_fields(&values[name]));
             }
@@ -232,7 +276,7 @@ impl Group {
 
     fn to_documents(self, config: &Config, meaning: &Value) -> Option<Vec<Document>> {
         let bodies = match self {
-            // Only the old fields of a worker may lack the name.
+            // The document requires a cluster name, which the main document of a worker may lack.
             Self::Cluster if meaning["clusterName"].is_null() => return None,
             Self::Network => forms::network_documents(meaning, config),
             Self::KubernetesCa => vec![forms::authority_document(meaning)],
@@ -244,7 +288,7 @@ impl Group {
             | Self::Accounts
             | Self::Encryption => vec![meaning.clone()],
         };
-        let documents = self.table().0.iter().zip(bodies).map(|(kind, mut body)| {
+        let documents = self.kinds().iter().zip(bodies).map(|(kind, mut body)| {
             body["apiVersion"] = "v1alpha1".into();
             body["kind"] = (*kind).into();
             Document::read_known(&Node::from_value(&body)).ok()
@@ -253,7 +297,7 @@ impl Group {
     }
 }
 
-/// Returns the fields of a document without those that identify it.
+/// Returns the settings of a document, without `apiVersion`, `kind` and empty fields.
 fn settings(document: &Document) -> Value {
     let mut settings = normalize::of(document);
     settings["apiVersion"].take();
@@ -262,12 +306,13 @@ fn settings(document: &Document) -> Value {
 }
 
 impl Config {
-    /// Returns the configuration with its endpoint and its networks where a generated one of its format has them. A change of them is then the
-    /// same on an adopted machine and on a new one [one-gate].
+    /// Returns the configuration with its endpoint and its networks in the places that a generated
+    /// configuration of the same format uses. A change of these settings then looks the same on an
+    /// adopted machine and on a new machine [one-gate].
     pub(crate) fn in_usual_places(&self) -> Cow<'_, Self> {
-        let is_new =
+        let has_new_format =
             self.has_split_format() || Group::Identity.place(self) == Some(Place::Document);
-        let usual = if is_new {
+        let usual = if has_new_format {
             Place::Document
         } else {
             Place::Fields
@@ -281,11 +326,13 @@ impl Config {
         config
     }
 
-    /// Returns the same configuration with its keys, its identity and its networks in the places that `model` has for them. Where both mean
-    /// the same, it also gets the spelling of `model`, such as an omitted default or a last provider `identity`.
+    /// Returns an equivalent configuration that has its keys, its identity and its networks in the
+    /// same places as `model`. Settings that mean the same in both also get the spelling of
+    /// `model`, such as an omitted default or a trailing provider `identity`.
     #[must_use]
     pub fn placed_like(mut self, model: &Self) -> Self {
-        // Beside another CNI, an omitted default would stay omitted, and look like a deletion.
+        // Write out the default networks first. If `model` has another CNI, its spelling is not
+        // copied, and a default that only `model` writes out would look like a deletion.
         for document in &mut self.documents {
             let pointer = if document.kind() == "KubeNetworkConfig" {
                 ""

@@ -1,44 +1,50 @@
-//! Suggests the kind or the field of Talos that a misspelt name stands for.
+//! Suggests the correct name for a misspelled kind or field of Talos.
 
 use crate::schema::{self, MAIN, Type};
 
-/// Maximum number of wrong letters.
+/// Maximum edit distance between a misspelled name and its suggestion.
 const DISTANCE_MAX: usize = 2;
 
-/// Returns the remark for an unknown kind; empty if no kind is similar.
+/// Returns a remark such as ` (did you mean "LinkConfig"?)` for an unknown kind. The remark is
+/// empty if no known kind is similar.
 pub(crate) fn of_kind(kind: &str) -> String {
     remark(closest(kind, schema::kinds()))
 }
 
-/// Returns the remark for the path of an unknown field; empty if its parent has no similar one.
+/// Returns a "did you mean" remark for the path of an unknown field. The remark is empty if the
+/// field's parent has no similar field.
 pub(crate) fn of_field(path: &str) -> String {
     let (document, field) = path.split_once(": ").unwrap_or((MAIN, path));
     let kind = document.split(' ').next().and_then(schema::kind);
-    remark(kind.and_then(|kind| below(&kind.ty, field)))
+    remark(kind.and_then(|kind| closest_field(&kind.ty, field)))
 }
 
-/// Returns the remark for an unknown key of the struct with this name.
+/// Returns a "did you mean" remark for an unknown key of the struct named `parent`.
 pub(crate) fn of_key(parent: &str, key: &str) -> String {
     remark(closest(key, schema::fields(parent).keys()))
 }
 
-fn below(ty: &'static Type, path: &str) -> Option<&'static String> {
+/// Follows a path through the schema, and returns the known field that is most similar to the last
+/// part of the path.
+fn closest_field(ty: &'static Type, path: &str) -> Option<&'static String> {
     let path = path.trim_start_matches('.');
     match ty {
-        Type::Pointer(inner) => below(inner, path),
-        Type::List(_) | Type::Keyed(_) => below(ty.item(), path.split_once(']')?.1),
+        Type::Pointer(inner) => closest_field(inner, path),
+        Type::List(_) | Type::Keyed(_) => closest_field(ty.item(), path.split_once(']')?.1),
         // The key of a map may have dots.
         Type::Map(of) => path
             .match_indices(['.', '['])
-            .find_map(|(end, _)| below(of, &path[end..])),
+            .find_map(|(end, _)| closest_field(of, &path[end..])),
         Type::Struct(name) => match path.find(['.', '[']) {
-            Some(end) => below(ty.field(&path[..end])?, &path[end..]),
+            Some(end) => closest_field(ty.field(&path[..end])?, &path[end..]),
             None => closest(path, schema::fields(name).keys()),
         },
         _ => None,
     }
 }
 
+/// Returns the known name that is most similar to `wrong`, ignoring case. Short names must match
+/// more closely: at most one edit is allowed for every three letters.
 fn closest(wrong: &str, known: impl Iterator<Item = &'static String>) -> Option<&'static String> {
     let lower = wrong.to_lowercase();
     let similar = known.filter(|name| name.len().abs_diff(wrong.len()) <= DISTANCE_MAX);

@@ -1,4 +1,4 @@
-//! The CAs from which a machine issues certificates, and those that it accepts, wherever a contract has them.
+//! Reads and replaces the issuing CA and the accepted CAs in a configuration of any contract.
 
 use crate::limits::MAX_NODES;
 use crate::schema::MAIN;
@@ -8,10 +8,11 @@ use base64::prelude::BASE64_STANDARD;
 use ichor_crds::ClusterCa;
 use serde_json::{Value, json};
 
-/// The document with the Kubernetes CA since contract v1.14. It has PEM, and the main document has PEM in base64.
+/// The document that has the Kubernetes CA since contract v1.14. It has PEM as text, while the main
+/// document has PEM in base64.
 const DOCUMENT: &str = "KubeAPIServerCAConfig";
 
-/// The certificates of one API on a machine, as PEM.
+/// The CA certificates that a machine has for the Talos API or the Kubernetes API, as PEM.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Trust {
     /// The CA that issues certificates.
@@ -21,65 +22,79 @@ pub struct Trust {
 }
 
 impl Trust {
-    /// Reads only the certificates of an API from a configuration, even if [`Config::parse`] refuses its other settings. `None` if the text is
-    /// not YAML, or has no such certificate.
+    /// Reads the CA certificates of an API from the text of a configuration, even if
+    /// [`Config::parse`] rejects other settings in it. Returns `None` if the text is not YAML, or
+    /// has no such certificate.
     pub fn read(configuration: &str, ca: ClusterCa) -> Option<Self> {
         let nodes = yaml::parse(configuration, MAX_NODES).ok()?;
         let documents: Vec<Value> = nodes.iter().map(yaml::Node::to_value).collect();
-        let is_own =
+        let is_separate =
             |document: &&Value| ca == ClusterCa::Kubernetes && document["kind"] == DOCUMENT;
         let is_main = |document: &&Value| document.is_object() && document["kind"].is_null();
-        let own = documents.iter().find(is_own);
-        Self::in_document(own.or_else(|| documents.iter().find(is_main))?, ca)
+        let separate = documents.iter().find(is_separate);
+        Self::in_document(separate.or_else(|| documents.iter().find(is_main))?, ca)
     }
 
     fn in_document(document: &Value, ca: ClusterCa) -> Option<Self> {
-        let mut all: Vec<String> = if document["kind"] == DOCUMENT {
-            let all = std::iter::once(&document["issuingCA"]["cert"])
-                .chain(list(&document["acceptedCAs"]));
-            all.filter_map(|it| it.as_str().map(str::to_owned))
+        let mut certificates: Vec<String> = if document["kind"] == DOCUMENT {
+            std::iter::once(&document["issuingCA"]["cert"])
+                .chain(list(&document["acceptedCAs"]))
+                .filter_map(|pem| pem.as_str().map(str::to_owned))
                 .collect()
         } else {
             let fields = &document[section(ca)];
-            let all = std::iter::once(&fields["ca"]).chain(list(&fields["acceptedCAs"]));
-            all.filter_map(|it| decoded(&it["crt"])).collect()
+            std::iter::once(&fields["ca"])
+                .chain(list(&fields["acceptedCAs"]))
+                .filter_map(|authority| decoded(&authority["crt"]))
+                .collect()
         };
-        // In the document of a worker, the first accepted CA stands for the issuing one.
-        let issuing = (!all.is_empty()).then(|| all.remove(0))?;
+        if certificates.is_empty() {
+            return None;
+        }
+        // The document of a worker has no issuing CA, so its first accepted CA takes that role.
+        let issuing = certificates.remove(0);
         Some(Self {
             issuing,
-            accepted: all,
+            accepted: certificates,
         })
     }
 
-    /// Whether a CA is the issuing one, or an accepted one.
+    /// Whether a certificate belongs to the issuing CA or to an accepted CA.
     pub fn has(&self, certificate: &str) -> bool {
-        let mut all = std::iter::once(&self.issuing).chain(&self.accepted);
-        all.any(|it| is_same_pem(it, certificate))
+        std::iter::once(&self.issuing)
+            .chain(&self.accepted)
+            .any(|trusted| is_same_pem(trusted, certificate))
     }
 }
 
 /// Whether two PEM texts differ only in their line breaks.
 pub fn is_same_pem(one: &str, other: &str) -> bool {
-    let [one, other] = [one, other].map(|it| it.bytes().filter(|it| !it.is_ascii_whitespace()));
+    let [one, other] =
+        [one, other].map(|pem| pem.bytes().filter(|byte| !byte.is_ascii_whitespace()));
     one.eq(other)
 }
 
 impl Config {
     /// Whether the settings of Kubernetes are in documents of their own, as from contract v1.14 on.
     pub fn has_split_format(&self) -> bool {
-        self.documents().iter().any(|it| it.kind() == DOCUMENT)
+        self.documents()
+            .iter()
+            .any(|document| document.kind() == DOCUMENT)
     }
 
-    /// Returns the certificates of an API; `None` if it has none.
+    /// Returns the CA certificates of an API, or `None` if the configuration has none.
     pub fn trust(&self, ca: ClusterCa) -> Option<Trust> {
-        let document = self.documents.get(self.place(ca)?)?;
+        let document = self.documents.get(self.ca_document_index(ca)?)?;
         Trust::in_document(&document.value, ca)
     }
 
-    /// Replaces the certificates of an API. `key` is that of the issuing CA, and only replaces a key: a worker gets none.
+    /// Replaces the CA certificates of an API. `key` is the private key of the issuing CA. It is
+    /// written only where the configuration already has a key, so a worker never gets it.
     pub fn set_trust(&mut self, ca: ClusterCa, trust: &Trust, key: &str) {
-        let Some(document) = self.place(ca).and_then(|it| self.documents.get_mut(it)) else {
+        let Some(document) = self
+            .ca_document_index(ca)
+            .and_then(|index| self.documents.get_mut(index))
+        else {
             return;
         };
         let mut accepted: Vec<Value> = Vec::new();
@@ -90,7 +105,7 @@ impl Config {
             } else {
                 accepted.push(json!(trust.issuing));
             }
-            accepted.extend(trust.accepted.iter().map(|it| json!(it)));
+            accepted.extend(trust.accepted.iter().map(|pem| json!(pem)));
             fields
         } else {
             let fields = &mut document.value[section(ca)];
@@ -98,7 +113,12 @@ impl Config {
             if decoded(&fields["ca"]["key"]).is_some() {
                 fields["ca"]["key"] = encoded(key);
             }
-            accepted.extend(trust.accepted.iter().map(|it| json!({"crt": encoded(it)})));
+            accepted.extend(
+                trust
+                    .accepted
+                    .iter()
+                    .map(|pem| json!({"crt": encoded(pem)})),
+            );
             fields
         };
         if !accepted.is_empty() {
@@ -108,14 +128,21 @@ impl Config {
         }
     }
 
-    /// Takes the CAs of an API from another configuration, if that has the same format.
+    /// Copies the CAs of an API from another configuration. Does nothing unless both configurations
+    /// have these CAs in the same kind of document.
     pub fn copy_trust(&mut self, ca: ClusterCa, other: &Self) {
-        let source = other.place(ca).and_then(|it| other.documents.get(it));
-        let target = self.place(ca).and_then(|it| self.documents.get_mut(it));
-        let Some((source, target)) = source.zip(target).filter(|it| it.0.kind() == it.1.kind())
-        else {
+        let source = other
+            .ca_document_index(ca)
+            .and_then(|index| other.documents.get(index));
+        let target = self
+            .ca_document_index(ca)
+            .and_then(|index| self.documents.get_mut(index));
+        let (Some(source), Some(target)) = (source, target) else {
             return;
         };
+        if source.kind() != target.kind() {
+            return;
+        }
         let (source, target) = if source.kind() == DOCUMENT {
             (&source.value, &mut target.value)
         } else {
@@ -132,14 +159,21 @@ impl Config {
         }
     }
 
-    /// Returns the index of the document with a CA.
-    fn place(&self, ca: ClusterCa) -> Option<usize> {
-        let find = |kind: &str| self.documents.iter().position(|it| it.kind() == kind);
-        let own = find(DOCUMENT).filter(|_| ca == ClusterCa::Kubernetes);
-        own.or_else(|| find(MAIN))
+    /// Returns the index of the document that has the CAs of an API.
+    fn ca_document_index(&self, ca: ClusterCa) -> Option<usize> {
+        let find = |kind: &str| {
+            self.documents
+                .iter()
+                .position(|document| document.kind() == kind)
+        };
+        match ca {
+            ClusterCa::Kubernetes => find(DOCUMENT).or_else(|| find(MAIN)),
+            ClusterCa::Talos => find(MAIN),
+        }
     }
 }
 
+/// Returns the section of the main document that has the CAs of an API.
 fn section(ca: ClusterCa) -> &'static str {
     match ca {
         ClusterCa::Talos => "machine",
@@ -151,10 +185,12 @@ fn list(value: &Value) -> impl Iterator<Item = &Value> {
     value.as_array().into_iter().flatten()
 }
 
+/// Encodes a text in base64, as the main document has PEM.
 pub(crate) fn encoded(pem: &str) -> Value {
     BASE64_STANDARD.encode(pem).into()
 }
 
+/// Decodes a text from base64, ignoring white space. Returns `None` if it is invalid or empty.
 pub(crate) fn decoded(value: &Value) -> Option<String> {
     let compact: String = value.as_str()?.split_ascii_whitespace().collect();
     let text = String::from_utf8(BASE64_STANDARD.decode(compact).ok()?).ok()?;
@@ -208,12 +244,12 @@ mod tests {
         for contract in CONTRACTS {
             for (is_control_plane, ca) in [false, true]
                 .into_iter()
-                .flat_map(|it| ClusterCa::ALL.map(|ca| (it, ca)))
+                .flat_map(|is_control_plane| ClusterCa::ALL.map(|ca| (is_control_plane, ca)))
             {
                 let mut config = sample(contract, is_control_plane).expect("a sample");
                 let other = ClusterCa::ALL
                     .into_iter()
-                    .find(|it| *it != ca)
+                    .find(|other| *other != ca)
                     .expect("a CA");
                 let untouched = config.trust(other);
                 for trust in [&both, &only_new] {

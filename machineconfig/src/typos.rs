@@ -1,12 +1,14 @@
-//! Finds typing mistakes that leave a text valid YAML, but change its structure. Talos and Helm accept them without a
-//! warning, and so do stored objects. Admission and the command line refuse them in new texts [refuse-likely-typos].
+//! Finds typos that leave a text valid YAML, but change its structure.
+//!
+//! Talos and Helm accept such typos without a warning, and Ichor tolerates them in stored objects.
+//! Admission and the command line reject them in new texts [refuse-likely-typos].
 
 use crate::Error;
 use crate::yaml;
 use granit_parser::{Event, ScalarStyle, StructureStyle};
 use std::collections::HashSet;
 
-/// The typing mistakes of a text. There is no `Debug`, because they may be parts of passwords.
+/// The typos in a text. There is no `Debug`, because a typo may contain part of a password.
 #[derive(Default)]
 pub struct Typos(Vec<Typo>);
 
@@ -21,52 +23,64 @@ struct Typo {
 enum Cause {
     /// `{password: green,tiger}` has the password `green`, and the key `tiger`.
     KeyWithoutValue,
-    /// YAML reads a no-break space as a letter, so it neither indents a line nor ends a key.
+    /// YAML treats a no-break space like a letter, so it neither indents a line nor ends a key.
     NoBreakSpace,
 }
 
 /// A list or map that is not closed yet.
 #[derive(Default)]
-struct Open {
+struct OpenCollection {
     is_flow_map: bool,
     /// The key whose value follows, with its line.
     key: Option<(usize, String)>,
 }
 
 impl Typos {
-    /// Reads all documents of a text. One that is not valid YAML has no typos, because its parser rejects it.
+    /// Finds the typos in all documents of a text. Invalid YAML has no typos, because parsing
+    /// reports its error anyway.
     pub fn of(text: &str) -> Self {
-        // Most texts have neither, and this is much faster than parsing.
+        // A typo needs a flow map or an unusual space. Most texts have neither, and checking for
+        // them is much faster than parsing.
         if !text.contains(|letter| letter == '{' || is_odd_space(letter)) {
             return Self::default();
         }
         Self(find(text).unwrap_or_default())
     }
 
-    /// Describes the first mistake by its line, without any part of the text.
+    /// Returns an error for the first typo. The error names the line, but quotes nothing from the
+    /// text.
     pub fn first(&self) -> Option<Error> {
         self.0.first().map(Typo::error)
     }
 
-    /// Like [`Self::first`], without the mistakes that an earlier version of the text has in any line.
+    /// Like [`Self::first`], but skips typos that an earlier version of the text already had, even
+    /// if they have moved to another line.
     pub fn first_added(&self, earlier: &Self) -> Option<Error> {
-        let known: HashSet<&str> = earlier.0.iter().map(|it| it.text.as_str()).collect();
-        let added = self.0.iter().find(|it| !known.contains(it.text.as_str()));
+        let known: HashSet<&str> = earlier.0.iter().map(|typo| typo.text.as_str()).collect();
+        let added = self
+            .0
+            .iter()
+            .find(|typo| !known.contains(typo.text.as_str()));
         added.map(Typo::error)
     }
 
-    /// Returns the line of the first list item without a value, such as one whose variable Flux has replaced with nothing. Talos drops it, or
-    /// reads it as an empty value. Some people mean that, so it is none of the mistakes above.
+    /// Returns the line of the first list item without a value. This happens, for example, when
+    /// Flux replaces a variable with nothing.
+    ///
+    /// Talos drops such an item, or reads it as an empty value. Some users intend that, so an empty
+    /// item does not count as a typo.
     pub fn empty_item(text: &str) -> Option<usize> {
-        // Most texts have no such line, and this is much faster than parsing.
-        let is_dash = |line: &str| {
+        // An empty item needs a line that ends with a dash. Most texts have none, and checking for
+        // it is much faster than parsing.
+        let ends_with_dash = |line: &str| {
             line.split('#')
                 .next()
                 .is_some_and(|code| code.trim_end().ends_with('-') && !code.contains("---"))
         };
-        if !text.lines().any(is_dash) {
+        if !text.lines().any(ends_with_dash) {
             return None;
         }
+        // For each collection that is still open: whether it is a list.
         let mut are_lists = Vec::new();
         for next in yaml::events(text) {
             let (event, span) = next.ok()?;
@@ -90,9 +104,10 @@ impl Typos {
 
     /// The keys that are probably parts of values.
     pub(crate) fn stray_keys(self) -> impl Iterator<Item = String> {
-        let typos = self.0.into_iter();
-        let keys = typos.filter(|it| it.cause == Cause::KeyWithoutValue);
-        keys.map(|it| it.text)
+        self.0
+            .into_iter()
+            .filter(|typo| typo.cause == Cause::KeyWithoutValue)
+            .map(|typo| typo.text)
     }
 }
 
@@ -106,10 +121,10 @@ impl Typo {
     }
 }
 
-/// Returns `None` if the text is not valid YAML.
+/// Returns the typos in a text, or `None` if the text is not valid YAML.
 fn find(text: &str) -> Option<Vec<Typo>> {
     let mut found = Vec::new();
-    let mut open: Vec<Open> = Vec::new();
+    let mut open: Vec<OpenCollection> = Vec::new();
     for next in yaml::events(text) {
         let (event, span) = next.ok()?;
         let line = span.start.line();
@@ -117,12 +132,12 @@ fn find(text: &str) -> Option<Vec<Typo>> {
         let mut is_omitted = false;
         match &event {
             Event::SequenceStart(..) => {
-                open.push(Open::default());
+                open.push(OpenCollection::default());
                 continue;
             }
             Event::MappingStart(style, ..) => {
                 let is_flow_map = *style == StructureStyle::Flow;
-                open.push(Open {
+                open.push(OpenCollection {
                     is_flow_map,
                     key: None,
                 });
@@ -146,7 +161,7 @@ fn find(text: &str) -> Option<Vec<Typo>> {
             _ => continue,
         }
         // The event has completed a key, a value or an item.
-        let Some(map) = open.last_mut().filter(|it| it.is_flow_map) else {
+        let Some(map) = open.last_mut().filter(|parent| parent.is_flow_map) else {
             continue;
         };
         match map.key.take() {
@@ -162,7 +177,7 @@ fn find(text: &str) -> Option<Vec<Typo>> {
     Some(found)
 }
 
-/// Whether a character looks like a space, but is none for YAML.
+/// Whether a character looks like a space, but YAML does not treat it as white space.
 fn is_odd_space(letter: char) -> bool {
     letter.is_whitespace() && !letter.is_ascii()
 }

@@ -1,5 +1,8 @@
-//! Settings that this version of Ichor does not know: documents of unknown kinds, and unknown fields. Machines keep them
-//! [keep-unknown-documents], and a patch may have them only if it names them [name-unknown-settings].
+//! Finds, keeps and hides the settings that this version of Ichor does not know: documents of
+//! unknown kinds, and unknown fields.
+//!
+//! Machines keep such settings [keep-unknown-documents]. A patch may contain them only if it
+//! explicitly allows them by name [name-unknown-settings].
 
 use crate::allowed::{Allowed, without_indices};
 use crate::conceal::HIDDEN;
@@ -13,7 +16,7 @@ use std::collections::HashSet;
 use std::fmt;
 
 impl Allowed {
-    /// Also allows the unknown settings that a document has.
+    /// Returns a copy that also allows the unknown settings that a document already has.
     pub(crate) fn beside(&self, document: &Document) -> Self {
         let mut allowed = self.clone();
         visit(document, &mut |path, since, _| {
@@ -25,8 +28,8 @@ impl Allowed {
     }
 }
 
-/// Whether the path of a [`Difference`](crate::Difference) is that of a setting from [`Config::unknown_settings`] or
-/// [`Config::newer_settings`], or is below it.
+/// Whether the path of a [`Difference`](crate::Difference) is at or below the path of a setting
+/// from [`Config::unknown_settings`] or [`Config::newer_settings`].
 pub fn is_in_setting(difference: &str, setting: &str) -> bool {
     let path = without_indices(difference);
     let rest = path.strip_prefix(setting);
@@ -36,9 +39,9 @@ pub fn is_in_setting(difference: &str, setting: &str) -> bool {
 /// A document of an unknown kind, or an unknown field. `Debug` does not show its value.
 #[derive(Clone, PartialEq, Eq)]
 pub struct UnknownSetting<'a> {
-    /// Its path, as in a difference, but without the positions of list items.
+    /// The path of the setting, as in a difference, but without the indices of list items.
     pub path: String,
-    /// Its value, which may be secret.
+    /// The value of the setting, which may be secret.
     pub value: &'a Value,
 }
 
@@ -54,13 +57,16 @@ impl Config {
         let mut found = Vec::new();
         for document in &self.documents {
             visit(document, &mut |path, since, value| {
-                found.extend(since.is_none().then_some(UnknownSetting { path, value }));
+                if since.is_none() {
+                    found.push(UnknownSetting { path, value });
+                }
             });
         }
         found
     }
 
-    /// The paths of the known settings that the oldest supported Talos lacks, each with the minor version that has introduced it.
+    /// Returns the known settings that the oldest supported Talos lacks. Each has the minor version
+    /// that introduced the setting, and its path.
     pub fn newer_settings(&self) -> Vec<(usize, String)> {
         let mut found = Vec::new();
         for document in &self.documents {
@@ -71,9 +77,11 @@ impl Config {
         found
     }
 
-    /// Adds the unknown settings of the current configuration of a machine, unless this one has values for them.
+    /// Copies the unknown settings from a machine's current configuration, unless this
+    /// configuration sets them itself.
     ///
-    /// A field is not added if its document, list item or map entry is gone, or if it is in a protected field. It is then a difference.
+    /// An unknown field is not copied if its document, list item or map entry was removed, or if it
+    /// is inside a protected field. Its loss then shows up as a difference.
     #[must_use]
     pub fn keep_unknown(mut self, current: &Self) -> Self {
         for old in &current.documents {
@@ -93,7 +101,7 @@ impl Config {
         self
     }
 
-    /// Replaces the value of each unknown setting with a text that says so.
+    /// Replaces the value of each unknown setting with `(hidden)`.
     #[must_use]
     pub fn hide_unknown(mut self) -> Self {
         for document in &mut self.documents {
@@ -111,7 +119,8 @@ impl Config {
     }
 }
 
-/// Receives the path of a setting, the minor version that has introduced it (`None` if it is unknown), and its value.
+/// A callback that receives the path of a setting, the minor version of Talos that introduced the
+/// setting (`None` for an unknown setting), and its value.
 type Visitor<'a, 'v> = &'v mut dyn FnMut(String, Option<usize>, &'a Value);
 
 /// Visits the settings that are unknown, or newer than the oldest supported Talos.
@@ -134,8 +143,8 @@ fn visit_value<'a>(
     path: &mut Vec<&'a str>,
     visitor: Visitor<'a, '_>,
 ) {
-    for item in value.as_array().into_iter().flatten() {
-        visit_value(id, ty.item(), item, path, visitor);
+    for element in value.as_array().into_iter().flatten() {
+        visit_value(id, ty.item(), element, path, visitor);
     }
     for (key, inner) in value.as_object().into_iter().flatten() {
         path.push(key);
@@ -151,7 +160,7 @@ fn visit_value<'a>(
     }
 }
 
-/// Copies the unknown fields of one document.
+/// Copies the unknown fields from the old version of a document into the new version.
 struct Keeper<'a> {
     kind: &'a str,
     path: Vec<&'a str>,
@@ -163,14 +172,14 @@ impl<'a> Keeper<'a> {
             return;
         }
         match (old, new) {
-            (Value::Object(old), Value::Object(new)) => self.fields(ty, old, new),
-            (Value::Array(old), Value::Array(new)) => self.items(ty, old, new),
+            (Value::Object(old), Value::Object(new)) => self.keep_in_fields(ty, old, new),
+            (Value::Array(old), Value::Array(new)) => self.keep_in_items(ty, old, new),
             // A scalar has no fields.
             _ => {}
         }
     }
 
-    fn fields(
+    fn keep_in_fields(
         &mut self,
         ty: &'static Type,
         old: &'a Map<String, Value>,
@@ -196,8 +205,10 @@ impl<'a> Keeper<'a> {
         }
     }
 
-    /// An item is the same if its known fields are, or else if its merge key or its name is.
-    fn items(&mut self, list: &'static Type, old: &'a [Value], new: &mut [Value]) {
+    /// Copies the unknown fields of each old list item into the matching new item. Two items match
+    /// if all their known fields are equal. Failing that, they match by their merge key or their
+    /// name.
+    fn keep_in_items(&mut self, list: &'static Type, old: &'a [Value], new: &mut [Value]) {
         let ty = list.item();
         let keys: Vec<&str> = match list {
             Type::Keyed(name) => schema::keyed(name).map_or_else(Vec::new, |keyed| {
@@ -205,27 +216,31 @@ impl<'a> Keeper<'a> {
             }),
             _ => vec!["name"],
         };
+        // The known fields of each new item. Most lists never need them, so compute them lazily.
         let mut known: Option<Vec<Value>> = None;
         let mut taken: HashSet<usize> = HashSet::new();
-        for item in old.iter().filter(|item| has_unknown(ty, item)) {
+        for old_item in old.iter().filter(|old_item| has_unknown(ty, old_item)) {
             let known =
                 known.get_or_insert_with(|| new.iter().map(|new| known_part(ty, new)).collect());
-            let own = known_part(ty, item);
-            let has_key = |other: &Value| {
-                let mut keys = keys.iter();
-                keys.any(|key| !own[key].is_null() && own[key] == other[key])
+            let wanted = known_part(ty, old_item);
+            let has_same_key = |other: &Value| {
+                keys.iter()
+                    .any(|key| !wanted[key].is_null() && wanted[key] == other[key])
             };
-            let free = || {
+            let unmatched = || {
                 known
                     .iter()
                     .enumerate()
-                    .filter(|(at, _)| !taken.contains(at))
+                    .filter(|(index, _)| !taken.contains(index))
             };
-            let same = free().find(|(_, other)| **other == own);
-            let found = same.or_else(|| free().find(|(_, other)| has_key(other)));
-            if let Some((at, new)) = found.and_then(|(at, _)| Some((at, new.get_mut(at)?))) {
-                taken.insert(at);
-                self.keep(ty, item, new);
+            let matching = unmatched()
+                .find(|(_, other)| **other == wanted)
+                .or_else(|| unmatched().find(|(_, other)| has_same_key(other)));
+            if let Some((index, _)) = matching
+                && let Some(new_item) = new.get_mut(index)
+            {
+                taken.insert(index);
+                self.keep(ty, old_item, new_item);
             }
         }
     }
@@ -234,7 +249,7 @@ impl<'a> Keeper<'a> {
 fn has_unknown(ty: &'static Type, value: &Value) -> bool {
     let mut items = value.as_array().into_iter().flatten();
     let mut fields = value.as_object().into_iter().flatten();
-    items.any(|item| has_unknown(ty.item(), item))
+    items.any(|element| has_unknown(ty.item(), element))
         || fields.any(|(key, inner)| ty.field(key).is_none_or(|ty| has_unknown(ty, inner)))
 }
 

@@ -1,5 +1,7 @@
-//! Derives the patch that turns one configuration into another. It consists of settings that are independent of each other, so that
-//! they can be distributed over several patches.
+//! Derives the patch that turns one configuration into another.
+//!
+//! The result is a list of independent settings, so that the caller can distribute them over
+//! several patches.
 
 pub(crate) mod secret;
 
@@ -16,8 +18,8 @@ use std::fmt;
 /// Depth of the sections of the main document, such as `machine.kubelet`.
 const SECTION: usize = 2;
 
-/// One change of a configuration: a value or a document that is deleted, set, or deleted and then set. `Debug` and `Display` show only
-/// its path.
+/// One change to a configuration: a value or a document is deleted, set, or deleted and then set.
+/// `Debug` and `Display` show only the path, because the value may be secret.
 #[derive(Clone, PartialEq, Eq, Hash)]
 pub struct Setting {
     document: Id,
@@ -26,16 +28,20 @@ pub struct Setting {
     value: Option<Value>,
 }
 
-/// Returns the settings with which `base` gets the meaning of `target`. Unknown settings are left out, because machines keep them
-/// without a patch.
+/// Returns the settings that a patch needs to make `base` equivalent to `target`. Settings that
+/// Ichor does not know are left out, because machines keep them without a patch.
 pub fn derive(base: &Config, target: &Config) -> Vec<Setting> {
-    let find = |config: &Config, id: &Id| {
-        let mut documents = config.documents.iter();
-        let document = documents.find(|it| it.id == *id)?;
+    let known_settings = |config: &Config, id: &Id| {
+        let document = config
+            .documents
+            .iter()
+            .find(|document| document.id == *id)?;
         Some(normalize::known_part(&id.kind_entry()?.ty, &document.value))
     };
-    let removed = base.documents.iter();
-    let removed = removed.filter(|it| target.documents.iter().all(|other| other.id != it.id));
+    let removed = base
+        .documents
+        .iter()
+        .filter(|old| target.documents.iter().all(|new| new.id != old.id));
     let mut found = Vec::new();
     for Document { id, .. } in target.documents.iter().chain(removed) {
         let Some(kind) = id.kind_entry() else {
@@ -46,25 +52,28 @@ pub fn derive(base: &Config, target: &Config) -> Vec<Setting> {
             path: Vec::new(),
             found: &mut found,
         };
-        let (old, new) = (find(base, id), find(target, id));
-        walk.value(&kind.ty, false, old.as_ref(), new.as_ref());
+        let old = known_settings(base, id);
+        let new = known_settings(target, id);
+        walk.compare(&kind.ty, false, old.as_ref(), new.as_ref());
     }
     found
 }
 
-/// Writes settings as a strategic merge patch. Values that are replaced are deleted in documents of their own, which come first.
+/// Writes settings as a strategic merge patch. If a value must be deleted before it is set, the
+/// deletion goes into a separate document at the start of the patch.
 pub fn patch_text<'a>(settings: impl IntoIterator<Item = &'a Setting>) -> String {
-    let (mut before, mut documents) = (Vec::new(), Vec::new());
+    let mut early_deletions = Vec::new();
+    let mut documents = Vec::new();
     let deletion = || json!({"$patch": "delete"});
     for setting in settings {
         if setting.deletes && setting.value.is_some() {
-            setting.put(&mut before, deletion());
+            setting.put(&mut early_deletions, deletion());
         }
         let value = setting.value.clone();
         setting.put(&mut documents, value.unwrap_or_else(deletion));
     }
     let mut text = String::new();
-    for (id, document) in before.iter().chain(&documents) {
+    for (id, document) in early_deletions.iter().chain(&documents) {
         if !text.is_empty() {
             text.push_str("---\n");
         }
@@ -72,7 +81,7 @@ pub fn patch_text<'a>(settings: impl IntoIterator<Item = &'a Setting>) -> String
             yaml::write(&mut text, document);
             continue;
         }
-        // A reader looks for the kind at the top.
+        // Write the fields that identify the document first, where a reader expects them.
         let fields = document.as_object().cloned().unwrap_or_default();
         let (header, rest): (Map<_, _>, Map<_, _>) = fields
             .into_iter()
@@ -85,7 +94,7 @@ pub fn patch_text<'a>(settings: impl IntoIterator<Item = &'a Setting>) -> String
 }
 
 impl Setting {
-    /// The kind of its document; `v1alpha1` for the main one.
+    /// The kind of the setting's document, which is `v1alpha1` for the main document.
     pub fn kind(&self) -> &str {
         &self.document.kind
     }
@@ -95,34 +104,43 @@ impl Setting {
         &self.path
     }
 
-    /// Whether it only deletes.
+    /// Whether the setting deletes a value without setting a new one.
     pub fn is_deletion(&self) -> bool {
         self.value.is_none()
     }
 
-    /// Whether one of the two is in a document, and the other in an old field that Talos rejects beside that document.
+    /// Whether two settings are the old and the new form of each other: one is in a separate
+    /// document, and the other is in a field of the main document that this document replaces.
     pub fn is_other_form_of(&self, other: &Self) -> bool {
-        [(self, other), (other, self)]
-            .into_iter()
-            .any(|(old, new)| {
-                let touches =
-                    |field: &str| field.split('.').zip(&old.path).all(|(one, own)| one == own);
-                old.document.is_main() && reject::fields_replaced_by(new.kind()).any(touches)
-            })
+        self.is_old_form_of(other) || other.is_old_form_of(self)
     }
 
-    /// The value that it sets, which may be secret.
+    /// Whether this setting touches a field of the main document that Talos rejects beside the
+    /// document of `new`.
+    fn is_old_form_of(&self, new: &Self) -> bool {
+        let touches = |field: &str| {
+            field
+                .split('.')
+                .zip(&self.path)
+                .all(|(name, own_name)| name == own_name)
+        };
+        self.document.is_main() && reject::fields_replaced_by(new.kind()).any(touches)
+    }
+
+    /// The value that the setting sets, which may be secret.
     pub fn value(&self) -> Option<&Value> {
         self.value.as_ref()
     }
 
-    /// Whether its value may contain a secret. Free texts, such as files and manifests, always may.
+    /// Whether the value may contain a secret. This is always true for free text, such as files and
+    /// manifests.
     pub fn may_be_secret(&self) -> bool {
         self.secrecy().is_some()
     }
 
-    /// Like [`Self::may_be_secret`], for a setting that a person keeps in a plain file. The text of a well-known file for settings is secret only
-    /// if it looks like a credential.
+    /// A more lenient [`Self::may_be_secret`], for a setting that a user keeps in an unencrypted
+    /// file. The content of a well-known configuration file, such as `nfsmount.conf`, counts as
+    /// secret only if it looks like a credential.
     pub fn looks_secret(&self) -> bool {
         self.secrecy_in_file().is_some()
     }
@@ -142,7 +160,8 @@ impl Setting {
         rest.secrecy()
     }
 
-    /// Puts a value at its path, in its document of a patch.
+    /// Puts `value` at this setting's path in the documents of a patch. Adds the setting's document
+    /// if the patch lacks it.
     fn put<'a>(&'a self, documents: &mut Vec<(&'a Id, Value)>, value: Value) {
         let id = &self.document;
         if documents.iter().all(|(other, _)| *other != id) {
@@ -150,7 +169,11 @@ impl Setting {
             if !id.is_main() {
                 fields.insert("apiVersion".to_owned(), id.version.as_str().into());
                 fields.insert("kind".to_owned(), id.kind.as_str().into());
-                fields.extend(id.name.as_deref().map(|it| ("name".to_owned(), it.into())));
+                fields.extend(
+                    id.name
+                        .as_deref()
+                        .map(|name| ("name".to_owned(), name.into())),
+                );
             }
             documents.push((id, fields.into()));
         }
@@ -184,7 +207,7 @@ impl fmt::Debug for Setting {
     }
 }
 
-/// Compares the values of one document.
+/// Compares the old and the new version of one document, and collects the settings that differ.
 struct Walk<'a> {
     document: &'a Id,
     path: Vec<String>,
@@ -192,13 +215,14 @@ struct Walk<'a> {
 }
 
 impl Walk<'_> {
-    /// With `whole`, a patch replaces the value instead of merging into it.
-    fn value(&mut self, ty: &Type, whole: bool, old: Option<&Value>, new: Option<&Value>) {
+    /// Adds the settings that turn `old` into `new` at the current path. `replaces` is true if a
+    /// patch replaces the value there, instead of merging into it.
+    fn compare(&mut self, ty: &Type, replaces: bool, old: Option<&Value>, new: Option<&Value>) {
         if old == new {
             return;
         }
-        if whole || !self.has_parts(ty, old, new) {
-            let (deletes, value) = change(ty, whole, old, new);
+        if replaces || !self.has_parts(ty, old, new) {
+            let Change { deletes, value } = change(ty, replaces, old, new);
             self.found.push(Setting {
                 document: self.document.clone(),
                 path: self.path.clone(),
@@ -207,29 +231,32 @@ impl Walk<'_> {
             });
             return;
         }
-        let fields = [old, new].into_iter().filter_map(|it| it?.as_object());
+        let fields = [old, new]
+            .into_iter()
+            .filter_map(|value| value?.as_object());
         for name in fields.flat_map(Map::keys).collect::<BTreeSet<_>>() {
-            let (ty, whole) = match pointee(ty) {
+            let (ty, replaces) = match pointee(ty) {
                 Type::Struct(of) => schema::fields(of)
                     .get(name)
-                    .map_or((&Type::Any, false), |it| (&it.ty, it.replace)),
+                    .map_or((&Type::Any, false), |field| (&field.ty, field.replace)),
                 Type::Map(of) => (&**of, false),
                 other => (&Type::Any, *other == Type::Args),
             };
-            let [old, new] = [old, new].map(|it| it?.get(name));
+            let old = old.and_then(|parent| parent.get(name));
+            let new = new.and_then(|parent| parent.get(name));
             self.path.push(name.clone());
-            self.value(ty, whole, old, new);
+            self.compare(ty, replaces, old, new);
             self.path.pop();
         }
     }
 
-    /// Whether the fields of a value are settings of their own. Those of a new struct stay together, because it may be invalid without
-    /// one of them.
+    /// Whether each field of a value becomes a separate setting. The fields of a new struct stay
+    /// together, because the struct may be invalid if one of them is missing.
     fn has_parts(&self, ty: &Type, old: Option<&Value>, new: Option<&Value>) -> bool {
         let is_section = self.document.is_main() && self.path.len() <= SECTION;
         let is_filled = new
             .and_then(Value::as_object)
-            .is_some_and(|it| !it.is_empty());
+            .is_some_and(|fields| !fields.is_empty());
         match (ty, pointee(ty)) {
             (Type::Map(_) | Type::Args | Type::Object, _) => true,
             (_, inner @ Type::Struct(_)) if !is_lost_in_merges(inner) => match old {
@@ -241,24 +268,38 @@ impl Walk<'_> {
     }
 }
 
-/// Returns whether the old value must be deleted, and the value that the patch sets.
-fn change(
-    ty: &Type,
-    whole: bool,
-    old: Option<&Value>,
-    new: Option<&Value>,
-) -> (bool, Option<Value>) {
+/// What a patch does at one path.
+struct Change {
+    /// Whether the old value is deleted.
+    deletes: bool,
+    /// The value that is set, after any deletion.
+    value: Option<Value>,
+}
+
+/// Returns how a patch turns `old` into `new`.
+///
+/// The first choice is to append the new items to a list, and the second is to merge the whole new
+/// value. If neither merge results in `new`, the old value must be deleted first.
+fn change(ty: &Type, replaces: bool, old: Option<&Value>, new: Option<&Value>) -> Change {
     let (Some(old), Some(new)) = (old, new) else {
-        return (new.is_none(), new.cloned());
+        return Change {
+            deletes: new.is_none(),
+            value: new.cloned(),
+        };
     };
-    let lists = old.as_array().zip(new.as_array());
-    let appended = lists.and_then(|(old, new)| new.strip_prefix(old.as_slice()));
+    let appended = old
+        .as_array()
+        .zip(new.as_array())
+        .and_then(|(old, new)| new.strip_prefix(old.as_slice()));
     let mut candidates = appended.map(Value::from).into_iter().chain([new.clone()]);
-    let merging = candidates.find(|value| {
-        let merged = merge(ty, Some(old.clone()), Some(value.clone()), whole, "");
+    let mergeable = candidates.find(|value| {
+        let merged = merge(ty, Some(old.clone()), Some(value.clone()), replaces, "");
         merged.is_ok_and(|merged| merged.as_ref() == Some(new))
     });
-    (merging.is_none(), merging.or_else(|| Some(new.clone())))
+    Change {
+        deletes: mergeable.is_none(),
+        value: mergeable.or_else(|| Some(new.clone())),
+    }
 }
 
 fn pointee(ty: &Type) -> &Type {
@@ -268,7 +309,8 @@ fn pointee(ty: &Type) -> &Type {
     }
 }
 
-/// Whether Talos resets or refuses a value of this type, or one of its fields, when a patch of its parent does not contain it.
+/// Whether a value of this type, or one of its fields, cannot be omitted from a patch of its
+/// parent. Talos would reset the value, or reject the patch.
 fn is_lost_in_merges(ty: &Type) -> bool {
     match ty {
         Type::Bool

@@ -1,4 +1,5 @@
-//! Recognizes values that may be secret [never-show-secrets]. In doubt, a value is one.
+//! Recognizes values that may be secret [never-show-secrets]. In case of doubt, a value counts as
+//! secret.
 
 use crate::schema::MAIN;
 use serde_json::Value;
@@ -8,9 +9,9 @@ use std::fmt;
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Secrecy {
-    /// It has a value in the field with this name, which is for credentials or free text.
+    /// The setting has a value in the named field, which is meant for credentials or free text.
     Field(String),
-    /// One of its texts looks like a credential.
+    /// A string in the setting looks like a credential.
     Text,
 }
 
@@ -23,7 +24,8 @@ impl fmt::Display for Secrecy {
     }
 }
 
-/// Parts of the names of fields and arguments whose values are secret, in lower case and without punctuation.
+/// Words that mark a field or an argument as secret if its name contains them. They are in lower
+/// case and without punctuation.
 const WORDS: [&str; 14] = [
     "accesskey",
     "apikey",
@@ -61,13 +63,14 @@ const FIELDS: [&str; 15] = [
 ];
 
 /// Whether every text below a field with this name may be secret.
-fn is_field(name: &str) -> bool {
-    FIELDS.contains(&name) || has_word(name)
+fn is_secret_field(name: &str) -> bool {
+    FIELDS.contains(&name) || has_secret_word(name)
 }
 
-/// Whether a preview hides the texts below a field, even from their author. Unlike [`is_field`], it includes short and misspelled names.
+/// Whether a preview hides the values below a field, even from their author. Unlike
+/// [`is_secret_field`], this also matches short and misspelled names, such as `pw`.
 pub(crate) fn is_credential(name: &str) -> bool {
-    is_field(name) || names_credential(name)
+    is_secret_field(name) || names_credential(name)
 }
 
 /// Whether a word is the name of a credential, or of a header that carries one.
@@ -83,44 +86,69 @@ pub(crate) fn names_credential(word: &str) -> bool {
         "pw",
         "pwd",
     ];
-    has_word(word) || lower.contains("pass") || endings.iter().any(|ending| lower.ends_with(ending))
+    has_secret_word(word)
+        || lower.contains("pass")
+        || endings.iter().any(|ending| lower.ends_with(ending))
 }
 
-/// Whether a preview hides a text, in any field. A preview may become a public comment, and nothing tells a token from another part of a path.
+/// Whether a preview hides a text, whatever field it is in.
+///
+/// This is stricter than [`looks_like_credential`], because a preview may be posted as a public
+/// comment. It even hides most URLs with a path, because a token looks like any other part of a
+/// path.
 pub(crate) fn is_private(text: &str) -> bool {
-    let mut paths = text
-        .split("://")
-        .skip(1)
-        .filter_map(|rest| Some(rest.split_once('/')?.1));
-    let mut names = text
-        .split_inclusive('=')
-        .filter_map(|part| part.strip_suffix('='));
-    is_text(text)
+    looks_like_credential(text)
         || text.to_ascii_lowercase().starts_with("basic ")
-        || text
-            .split_once('@')
-            .is_some_and(|(user, host)| user.contains(':') && !host.starts_with("sha256:"))
-        || names.any(|name| names_credential(name.trim_end()))
-        || text
-            .rsplit_once(": ")
-            .is_some_and(|(before, _)| before.split([':', '"']).any(names_credential))
-        || paths.any(|path| !["", "v2", "v2/"].contains(&path))
+        || has_user_and_password(text)
+        || has_credential_argument(text)
+        || has_credential_key(text)
+        || has_url_with_path(text)
 }
 
-/// Finds a text that may be secret. `field` is the outermost secret field around the value.
+/// Matches `user:password@host`, but not an image such as `name:tag@sha256:…`.
+fn has_user_and_password(text: &str) -> bool {
+    text.split_once('@')
+        .is_some_and(|(user, host)| user.contains(':') && !host.starts_with("sha256:"))
+}
+
+/// Matches `NAME=value` if the name suggests a credential.
+fn has_credential_argument(text: &str) -> bool {
+    text.split_inclusive('=')
+        .filter_map(|part| part.strip_suffix('='))
+        .any(|name| names_credential(name.trim_end()))
+}
+
+/// Matches `NAME: value`, as in a header or in JSON, if the name suggests a credential.
+fn has_credential_key(text: &str) -> bool {
+    text.rsplit_once(": ")
+        .is_some_and(|(before, _)| before.split([':', '"']).any(names_credential))
+}
+
+/// Matches a URL with a path, except for the path `/v2` of a container registry.
+fn has_url_with_path(text: &str) -> bool {
+    text.split("://")
+        .skip(1)
+        .filter_map(|rest| Some(rest.split_once('/')?.1))
+        .any(|path| !["", "v2", "v2/"].contains(&path))
+}
+
+/// Returns why a value may be secret, or `None` if nothing in it is. `field` is the name of the
+/// outermost secret field that contains the value.
 pub(super) fn find(value: &Value, field: Option<&str>) -> Option<Secrecy> {
     match (value, field) {
         (Value::String(_) | Value::Number(_), Some(name)) => Some(Secrecy::Field(name.to_owned())),
-        (Value::String(text), None) => is_text(text).then_some(Secrecy::Text),
-        (Value::Array(items), _) => items.iter().find_map(|item| find(item, field)),
+        (Value::String(text), None) => looks_like_credential(text).then_some(Secrecy::Text),
+        (Value::Array(elements), _) => elements.iter().find_map(|element| find(element, field)),
         (Value::Object(fields), _) => fields
             .iter()
-            .find_map(|(name, inner)| find(inner, field.or(is_field(name).then_some(name)))),
+            .find_map(|(name, inner)| find(inner, field.or(is_secret_field(name).then_some(name)))),
         (Value::Number(_), None) | (Value::Null | Value::Bool(_), _) => None,
     }
 }
 
-/// Removes the `args` of the scheduler's plugins from a document, unless they look like credentials. All other `args` are command lines.
+/// Removes the `args` of the scheduler's plugins from a document, so that they do not count as
+/// secret. They are kept if they look like credentials. All other fields named `args` are command
+/// lines, which always count as secret.
 pub(super) fn remove_plain_arguments(kind: &str, document: &mut Value) {
     let pointer = match kind {
         MAIN => "/cluster/scheduler/config/profiles",
@@ -137,7 +165,8 @@ pub(super) fn remove_plain_arguments(kind: &str, document: &mut Value) {
     }
 }
 
-/// Whether no name and no text in a value suggests a credential. The keys of labels are no credentials.
+/// Whether no key and no string in a value suggests a credential. Fields that refer to label keys,
+/// such as `topologyKey`, are harmless although their names end in "key".
 fn is_plain(value: &Value) -> bool {
     match value {
         Value::String(text) => is_plain_text(text),
@@ -152,11 +181,13 @@ fn is_plain(value: &Value) -> bool {
 }
 
 fn is_plain_text(text: &str) -> bool {
-    let mut words = text.split(|sign: char| !sign.is_alphanumeric());
+    let mut words = text.split(|letter: char| !letter.is_alphanumeric());
     !text.lines().any(is_private) && !words.any(names_credential)
 }
 
-/// Removes the texts of the files that configure NFS or containerd, unless they look like credentials. Any other file may be a bare password.
+/// Removes the content of files that configure NFS or containerd, so that it does not count as
+/// secret. Content that looks like a credential is kept. So is the content of any other file, which
+/// could be a bare password.
 pub(super) fn remove_plain_files(value: &mut Value) {
     let name = value["path"]
         .as_str()
@@ -178,17 +209,18 @@ pub(super) fn remove_plain_files(value: &mut Value) {
         .for_each(remove_plain_files);
 }
 
-/// A key, an argument such as `token=…`, a bearer token, or a URL with a user or a query.
-fn is_text(text: &str) -> bool {
+/// Whether a text has a private key, an argument such as `token=…`, a bearer token, or a URL with a
+/// user or a query.
+fn looks_like_credential(text: &str) -> bool {
     let lower = text.to_ascii_lowercase();
     text.contains("PRIVATE KEY")
         || ["bearer ", "psk="].iter().any(|mark| lower.contains(mark))
-        || (text.contains('=') && has_word(text))
+        || (text.contains('=') && has_secret_word(text))
         || (text.contains("://") && text.contains(['@', '?']))
 }
 
-fn has_word(text: &str) -> bool {
+fn has_secret_word(text: &str) -> bool {
     let mut letters = text.to_ascii_lowercase();
-    letters.retain(|it| it.is_ascii_alphanumeric());
+    letters.retain(|letter| letter.is_ascii_alphanumeric());
     WORDS.iter().any(|word| letters.contains(word))
 }

@@ -6,32 +6,36 @@ use serde_json::Value;
 use std::collections::HashSet;
 
 impl Comparison<'_> {
-    /// Compares two lists whose items have their name in `field`. The removed items come first.
+    /// Compares two lists whose items are identified by the value of `field`. Removed items are
+    /// reported first.
     pub(super) fn named_items(&mut self, old: &[Value], new: &[Value], field: &str, place: &Place) {
-        let names: HashSet<Option<&str>> = new.iter().map(|item| item[field].as_str()).collect();
-        let later = lists::positions(new, old, field);
-        for (index, (item, position)) in old.iter().zip(later).enumerate() {
-            if position.is_none() {
-                let start = self.found.len();
-                self.named_item(Some(item), None, field, place.item(index));
-                if names.contains(&item[field].as_str()) {
-                    for detail in self.found.iter_mut().skip(start) {
-                        detail.note = Some(format!(
-                            "only a duplicate; another entry with this {field} stays"
-                        ));
-                    }
+        let new_names: HashSet<Option<&str>> =
+            new.iter().map(|entry| entry[field].as_str()).collect();
+        let positions_in_new = lists::positions(new, old, field);
+        for (index, (entry, position)) in old.iter().zip(positions_in_new).enumerate() {
+            if position.is_some() {
+                continue;
+            }
+            let start = self.found.len();
+            self.named_item(Some(entry), None, field, place.item(index));
+            if new_names.contains(&entry[field].as_str()) {
+                for detail in self.found.iter_mut().skip(start) {
+                    detail.note = Some(format!(
+                        "only a duplicate; another entry with this {field} stays"
+                    ));
                 }
             }
         }
-        let earlier = lists::positions(old, new, field);
-        for (index, (item, position)) in new.iter().zip(earlier).enumerate() {
+        let positions_in_old = lists::positions(old, new, field);
+        for (index, (entry, position)) in new.iter().zip(positions_in_old).enumerate() {
             let before = position.and_then(|position| old.get(position));
-            self.named_item(before, Some(item), field, place.item(index));
+            self.named_item(before, Some(entry), field, place.item(index));
         }
     }
 
     fn named_item(&mut self, old: Option<&Value>, new: Option<&Value>, field: &str, place: Place) {
-        // An item that comes or goes has its name among its differences.
+        // Only a changed item needs its name in a note. For an added or removed item, the name is
+        // already one of the differences.
         let mut notes = Vec::new();
         if let Some((old, new)) = old.zip(new) {
             notes.extend(self.shown(&new[field], &place.field(field)));
@@ -52,7 +56,7 @@ fn differs_only_in_space(old: &Value, new: &Value) -> bool {
     let compact = |file: &Value| {
         let mut file = file.clone();
         if let Some(Value::String(content)) = file.get_mut("content") {
-            content.retain(|sign| !sign.is_whitespace());
+            content.retain(|letter| !letter.is_whitespace());
         }
         file
     };

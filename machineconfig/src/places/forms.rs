@@ -1,4 +1,5 @@
-//! How the old fields and the new documents write the same values, and what they imply.
+//! Converts values between the old fields of the main document and the separate documents, and
+//! fills in the defaults that each form implies.
 
 use super::{Place, settings};
 use crate::config::Config;
@@ -7,39 +8,48 @@ use serde_json::{Value, json};
 
 pub(super) const FLANNEL: &str = "KubeFlannelCNIConfig";
 
-/// What a field has. The main document has PEM in base64, and the others have it as text.
+/// The type of a field's value, which decides how it is converted. The main document has PEM in
+/// base64, and separate documents have PEM as text.
 #[derive(Clone, Copy)]
 pub(super) enum Form {
+    /// A value that is the same in both places.
     Plain,
     /// A certificate, and on control planes its key.
     Authority,
+    /// A list of certificates.
     Certificates,
+    /// A private key.
     Key,
 }
 
 impl Form {
+    /// Converts a value of the main document for a separate document.
     pub fn for_document(self, value: &Value) -> Value {
         match self {
             Self::Plain => value.clone(),
-            Self::Authority => renamed(value, &[("crt", "cert"), ("key", "key")]),
-            Self::Certificates => items(value).map(|item| decoded(&item["crt"])).collect(),
-            Self::Key => renamed(value, &[("key", "privateKey")]),
+            Self::Authority => decode_and_rename(value, &[("crt", "cert"), ("key", "key")]),
+            Self::Certificates => items(value).map(|entry| decoded(&entry["crt"])).collect(),
+            Self::Key => decode_and_rename(value, &[("key", "privateKey")]),
         }
     }
 
+    /// Converts a value of a separate document for the main document.
     pub fn for_fields(self, value: &Value) -> Value {
         let pem = |text: &Value| encoded(text.as_str().unwrap_or_default());
         match self {
             Self::Plain => value.clone(),
             Self::Authority => json!({"crt": pem(&value["cert"]), "key": pem(&value["key"])}),
-            Self::Certificates => items(value).map(|item| json!({"crt": pem(item)})).collect(),
+            Self::Certificates => items(value)
+                .map(|entry| json!({"crt": pem(entry)}))
+                .collect(),
             Self::Key => json!({"key": pem(&value["privateKey"])}),
         }
     }
 }
 
-/// Decodes and renames these fields. Unknown ones stay, so that they are never taken for the same.
-fn renamed(value: &Value, names: &[(&str, &str)]) -> Value {
+/// Decodes the named fields from base64, and renames them. Other fields are kept, so that two
+/// values that differ in an unknown field never compare as equal.
+fn decode_and_rename(value: &Value, names: &[(&str, &str)]) -> Value {
     let mut fields = value.as_object().cloned().unwrap_or_default();
     for (old, new) in names {
         if let Some(pem) = fields.remove(*old) {
@@ -49,7 +59,9 @@ fn renamed(value: &Value, names: &[(&str, &str)]) -> Value {
     fields.into()
 }
 
-/// The issuing CA is always accepted. In the document of a worker, the first accepted CA stands for it.
+/// Normalizes the meaning of a CA. The document of a worker has no `issuingCA`, so the first
+/// accepted CA takes that role. The issuing CA is removed from `acceptedCAs`, because it is always
+/// accepted.
 pub(super) fn complete_authority(meaning: &mut Value) {
     let mut accepted: Vec<Value> = items(&meaning["acceptedCAs"]).cloned().collect();
     if meaning["issuingCA"].is_null() {
@@ -65,6 +77,8 @@ pub(super) fn complete_authority(meaning: &mut Value) {
     *meaning = without_empty(meaning.take());
 }
 
+/// Returns the document for a CA. Without a key, as on a worker, the issuing CA is written as the
+/// first accepted CA.
 pub(super) fn authority_document(meaning: &Value) -> Value {
     let issuing = &meaning["issuingCA"];
     if !issuing["key"].is_null() {
@@ -74,7 +88,8 @@ pub(super) fn authority_document(meaning: &Value) -> Value {
     json!({"acceptedCAs": all.collect::<Vec<_>>()})
 }
 
-/// With the old field, the issuer is the endpoint. The audience is the issuer by default.
+/// Normalizes the meaning of the service account settings. The issuer defaults to the endpoint, as
+/// it does in the main document. An audience that equals the issuer is the default, and is removed.
 pub(crate) fn complete_accounts(meaning: &mut Value, endpoint: Option<&str>) {
     if meaning["issuer"]["issuerURL"].is_null() {
         meaning["issuer"]["issuerURL"] = endpoint.into();
@@ -97,7 +112,10 @@ pub(super) fn add_default_networks(meaning: &mut Value) {
     }
 }
 
-/// Adds the defaults, and the CNI: the old field installs Flannel unless it names another one, and the new format only with Flannel's document.
+/// Adds the default networks and the CNI to the meaning of the network settings.
+///
+/// With `cluster.network`, Talos installs Flannel unless that field names another CNI. With a
+/// `KubeNetworkConfig`, Talos installs Flannel only if there is also a document for Flannel.
 pub(super) fn complete_network(meaning: &mut Value, config: &Config, place: Place) {
     add_default_networks(meaning);
     let flannel = config
@@ -110,14 +128,16 @@ pub(super) fn complete_network(meaning: &mut Value, config: &Config, place: Plac
         (Place::Document, None) if config.is_worker() => Value::Null,
         (Place::Document, None) => json!({"name": "none"}),
         (Place::Document, Some(flannel)) if flannel == default_flannel() => default_cni(),
-        // No other place can express it.
+        // Only a document can express these settings of Flannel. Keeping them in the meaning
+        // prevents a move that would lose them.
         (Place::Fields | Place::Document, Some(flannel)) => {
             json!({"field": meaning["cni"], FLANNEL: flannel})
         }
     };
 }
 
-/// Returns `cluster.network`, without what only the documents have.
+/// Returns the value for `cluster.network`. Settings that exist only in the separate documents are
+/// left out.
 pub(super) fn network_fields(meaning: &Value) -> Value {
     let mut fields = json!({});
     for field in ["dnsDomain", "podSubnets", "serviceSubnets"] {
@@ -129,6 +149,8 @@ pub(super) fn network_fields(meaning: &Value) -> Value {
     fields
 }
 
+/// Returns the body of the `KubeNetworkConfig`, followed by the body of Flannel's document if a
+/// control plane uses the default CNI.
 pub(super) fn network_documents(meaning: &Value, config: &Config) -> Vec<Value> {
     let mut network = meaning.clone();
     let has_flannel = network["cni"].take() == default_cni() && !config.is_worker();
@@ -156,7 +178,7 @@ pub(super) fn without_empty(mut value: Value) -> Value {
     value
 }
 
-/// Removes the line breaks of PEM.
+/// Returns a copy without white space in PEM texts, so that line breaks do not affect a comparison.
 pub(super) fn comparable(value: &Value) -> Value {
     match value {
         Value::String(text) if text.contains("-----BEGIN ") => {

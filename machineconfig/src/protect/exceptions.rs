@@ -1,19 +1,21 @@
-//! The protected fields that a patch may set in certain circumstances [patches-keep-specs] [patches-keep-trust].
+//! Decides when a patch may set a protected field after all [patches-keep-specs]
+//! [patches-keep-trust].
 
 use super::{HOSTNAME, NETWORK, Protected, Trial};
 use ichor_crds::text::quoted;
 use ichor_crds::{TalosClusterSpec, TalosConfigPatchSpec};
 
-/// What decides whether a patch may set a protected field.
+/// The facts that decide whether a patch may set a protected field.
 #[derive(Clone, Copy, Debug)]
 pub struct Circumstances<'a> {
     /// The patch.
     pub patch: &'a TalosConfigPatchSpec,
-    /// Its cluster; `None` if that does not exist yet.
+    /// The cluster of the patch, or `None` if the cluster does not exist yet.
     pub cluster: Option<&'a TalosClusterSpec>,
     /// Whether the target machine has a `spec.hostname`.
     pub has_hostname: bool,
-    /// Whether the author may read the secrets bundle, and so has every access to the Talos API.
+    /// Whether the author may read the secrets bundle, and so already has full access to the Talos
+    /// API.
     pub may_read_bundle: bool,
 }
 
@@ -27,7 +29,7 @@ pub struct Forbidden {
 }
 
 impl Protected {
-    /// Whether the field has values of the secrets bundle.
+    /// Whether the field's value comes from the secrets bundle.
     pub fn is_from_bundle(&self) -> bool {
         self.spec.is_none()
             && !self.is_api_access()
@@ -43,18 +45,19 @@ impl Protected {
 }
 
 impl Trial {
-    /// The changes of protected fields that are not allowed in these circumstances.
+    /// Returns the changes to protected fields that are not allowed in these circumstances.
     pub fn forbidden(&self, circumstances: &Circumstances<'_>) -> Vec<Forbidden> {
         let forbidden = self.protected.iter().filter_map(|&field| {
-            let assigned = self.assigned.iter().find(|(it, _)| *it == field);
+            let assigned = self.assigned.iter().find(|(other, _)| *other == field);
             let value = assigned.map_or(&[][..], |(_, value)| value);
+            // Each `?` skips a field that the patch may set.
             let remedy = match field.spec {
-                Some(NETWORK) => Some(network(field, value, circumstances)?),
+                Some(NETWORK) => Some(network_remedy(field, value, circumstances)?),
                 Some(HOSTNAME) if field.name() == "hostname" && !value.is_empty() => {
-                    Some(hostname(circumstances)?)
+                    Some(hostname_remedy(circumstances)?)
                 }
                 Some(spec) => Some(format!("set {spec} instead")),
-                None if field.is_api_access() => Some(api_access(circumstances)?.to_owned()),
+                None if field.is_api_access() => Some(api_access_remedy(circumstances)?.to_owned()),
                 None => None,
             };
             Some(Forbidden { field, remedy })
@@ -63,8 +66,9 @@ impl Trial {
     }
 }
 
-/// A patch may repeat the networks of its cluster. Returns the remedy if it does something else.
-fn network(
+/// Returns the remedy for a patch that sets a network or the DNS domain. Returns `None` if the
+/// patch only repeats the value of its cluster, or if the cluster does not exist yet.
+fn network_remedy(
     field: &Protected,
     value: &[String],
     circumstances: &Circumstances<'_>,
@@ -89,7 +93,11 @@ fn network(
     if circumstances.patch.secret_ref.is_some() {
         return Some(remedy);
     }
-    let items: Vec<_> = value.iter().take(4).map(|it| quoted(it, 64)).collect();
+    let items: Vec<_> = value
+        .iter()
+        .take(4)
+        .map(|entry| quoted(entry, 64))
+        .collect();
     let line = match items.join(", ") {
         domain if name == "dnsDomain" => format!("{name}: {domain}"),
         networks => format!("{name}: [{networks}]"),
@@ -99,9 +107,11 @@ fn network(
     ))
 }
 
-/// A patch may name one machine that has no name in its spec. The name must be compared with those of other machines, so
-/// it cannot be secret.
-fn hostname(circumstances: &Circumstances<'_>) -> Option<String> {
+/// Returns the remedy for a patch that sets a host name, or `None` if the patch may do so.
+///
+/// The patch must target exactly one machine, which has no `spec.hostname`. It must not come from a
+/// Secret, because the name has to be compared with the names of other machines.
+fn hostname_remedy(circumstances: &Circumstances<'_>) -> Option<String> {
     let patch = circumstances.patch;
     let alternative = if patch.secret_ref.is_some() {
         "move the host name from the Secret to a spec.patch"
@@ -115,8 +125,10 @@ fn hostname(circumstances: &Circumstances<'_>) -> Option<String> {
     Some(format!("set {HOSTNAME} instead, or {alternative}"))
 }
 
-/// A Secret can be edited without admission, so its author is not known.
-fn api_access(circumstances: &Circumstances<'_>) -> Option<&'static str> {
+/// Returns the remedy for a patch that gives Pods access to the Talos API, or `None` if its author
+/// may read the secrets bundle. A patch from a Secret may never grant this access: a Secret is
+/// edited without admission, so its author is unknown.
+fn api_access_remedy(circumstances: &Circumstances<'_>) -> Option<&'static str> {
     if circumstances.patch.secret_ref.is_some() {
         Some(
             "move it from the Secret to a spec.patch, where admission checks who grants the access",

@@ -1,5 +1,8 @@
-//! Addresses and routes as they are written, which Talos's validator rejects (`network/link.go`, `network/layer2_vip.go`
-//! and `v1alpha1_validation.go` in `pkg/machinery/config/types`). An invalid text is not repeated: it may be anything.
+//! Finds addresses and routes that Talos's validator rejects.
+//!
+//! The rules come from `network/link.go`, `network/layer2_vip.go` and `v1alpha1_validation.go` in
+//! `pkg/machinery/config/types`. Findings never quote an invalid value, because it could contain
+//! anything.
 
 use super::{Finding, shown};
 use crate::config::Document;
@@ -12,86 +15,95 @@ const ADDRESSES: &str = "addresses must be IP addresses with a prefix length, su
 const GATEWAY: &str = "routes: gateway must be an IP address such as 10.5.0.1, or be left out";
 
 pub(super) fn check(document: &Document, is_worker: bool, found: &mut Vec<Finding>) {
-    let mut report = |place: &str, problems: &[(bool, &str)]| {
-        let problems = problems.iter().filter(|(is_there, _)| *is_there);
-        found.extend(problems.map(|(_, problem)| Finding::invalid(format!("{place}{problem}"))));
+    let mut report = |place: &str, problems: &[&str]| {
+        for problem in problems {
+            found.push(Finding::invalid(format!("{place}{problem}")));
+        }
     };
     if LINKS.contains(&document.kind()) {
-        report(&document.id.prefix(), &of_document(document.value()));
-    } else if VIRTUAL.contains(&document.kind()) {
-        let problem = (
-            !document.name().is_some_and(is_ip),
-            "name must be the virtual IP address, without a prefix length",
-        );
+        report(&document.id.prefix(), &document_problems(document.value()));
+    } else if VIRTUAL.contains(&document.kind()) && !document.name().is_some_and(is_ip) {
+        let problem = "name must be the virtual IP address, without a prefix length";
         report(&document.id.prefix(), &[problem]);
     }
     for interface in interfaces(document) {
         let name = shown(&interface_name(interface));
         let place = format!("machine.network.interfaces {name}: ");
         for link in items(&interface["vlans"]).iter().chain([interface]) {
-            report(&place, &of_interface(link, is_worker));
+            report(&place, &interface_problems(link, is_worker));
         }
     }
 }
 
-/// Decoding has checked the syntax of these fields.
-fn of_document(link: &Value) -> [(bool, &'static str); 3] {
-    let is_zero = |value| {
-        text(value)
-            .and_then(address)
-            .is_some_and(|it| it.addr().is_unspecified())
-    };
-    let mut addresses = items(&link["addresses"]).iter().map(|it| &it["address"]);
+/// Returns the problems of a link in a separate document. The decoder has already checked the
+/// syntax of its fields, so only missing and unspecified addresses remain.
+fn document_problems(link: &Value) -> Vec<&'static str> {
+    let mut problems = Vec::new();
+    let mut addresses = items(&link["addresses"])
+        .iter()
+        .map(|entry| &entry["address"]);
+    if addresses.any(|value| text(value).is_none() || is_unspecified(value)) {
+        problems.push(ADDRESSES);
+    }
     let routes = items(&link["routes"]);
-    [
-        (
-            addresses.any(|it| text(it).is_none() || is_zero(it)),
-            ADDRESSES,
-        ),
-        (routes.iter().any(|it| is_zero(&it["gateway"])), GATEWAY),
-        (
-            routes.iter().any(|it| is_zero(&it["destination"])),
+    if routes.iter().any(|route| is_unspecified(&route["gateway"])) {
+        problems.push(GATEWAY);
+    }
+    if routes
+        .iter()
+        .any(|route| is_unspecified(&route["destination"]))
+    {
+        problems.push(
             "routes: destination may not start with 0.0.0.0 or ::; leave it out for the default route",
-        ),
-    ]
+        );
+    }
+    problems
 }
 
-fn of_interface(link: &Value, is_worker: bool) -> [(bool, &'static str); 6] {
-    let addresses = items(&link["addresses"])
+/// Returns the problems of an interface or a VLAN in the main document.
+fn interface_problems(link: &Value, is_worker: bool) -> Vec<&'static str> {
+    let mut problems = Vec::new();
+    let mut addresses = items(&link["addresses"])
         .iter()
-        .map(|it| it.as_str().unwrap_or_default());
-    let mut addresses = addresses.chain(text(&link["cidr"]));
-    let routes = || {
-        let routes = items(&link["routes"]).iter();
-        routes.map(|route| (text(&route["network"]), text(&route["gateway"])))
-    };
+        .map(|entry| entry.as_str().unwrap_or_default())
+        .chain(text(&link["cidr"]));
+    if addresses.any(|written| address(written).is_none()) {
+        problems.push(ADDRESSES);
+    }
+    let routes = items(&link["routes"]);
+    let mut gateways = routes.iter().filter_map(|route| text(&route["gateway"]));
+    if gateways.any(|gateway| !is_ip(gateway)) {
+        problems.push(GATEWAY);
+    }
+    let mut networks = routes.iter().filter_map(|route| text(&route["network"]));
+    if networks.any(|network| network.parse::<IpNet>().is_err()) {
+        problems.push("routes: network must be a network such as 10.6.0.0/16");
+    }
+    if routes
+        .iter()
+        .any(|route| text(&route["network"]).is_none() && text(&route["gateway"]).is_none())
+    {
+        problems.push("routes: a route requires network, gateway or both");
+    }
     let has_vip = link["vip"].is_object();
-    [
-        (addresses.any(|it| address(it).is_none()), ADDRESSES),
-        (routes().filter_map(|it| it.1).any(|it| !is_ip(it)), GATEWAY),
-        (
-            routes()
-                .filter_map(|it| it.0)
-                .any(|it| it.parse::<IpNet>().is_err()),
-            "routes: network must be a network such as 10.6.0.0/16",
-        ),
-        (
-            routes().any(|it| it == (None, None)),
-            "routes: a route requires network, gateway or both",
-        ),
-        (
-            has_vip && !text(&link["vip"]["ip"]).is_some_and(is_ip),
-            "vip.ip must be an IP address without a prefix length",
-        ),
-        (
-            has_vip && is_worker,
-            "Talos rejects vip on a worker; set spec.target.role to controlplane",
-        ),
-    ]
+    if has_vip && !text(&link["vip"]["ip"]).is_some_and(is_ip) {
+        problems.push("vip.ip must be an IP address without a prefix length");
+    }
+    if has_vip && is_worker {
+        problems.push("Talos rejects vip on a worker; set spec.target.role to controlplane");
+    }
+    problems
+}
+
+/// Whether a value is `0.0.0.0` or `::`, with or without a prefix length.
+fn is_unspecified(value: &Value) -> bool {
+    text(value)
+        .and_then(address)
+        .is_some_and(|network| network.addr().is_unspecified())
 }
 
 fn text(value: &Value) -> Option<&str> {
-    value.as_str().filter(|it| !it.is_empty())
+    value.as_str().filter(|text| !text.is_empty())
 }
 
 fn is_ip(text: &str) -> bool {

@@ -1,10 +1,12 @@
-//! Authentication settings that Talos accepts, although kube-apiserver then exits (`validateAnonymous` in k8s.io/apiserver).
+//! Finds authentication settings that Talos accepts, but with which kube-apiserver exits
+//! (`validateAnonymous` in k8s.io/apiserver).
 
 use super::Finding;
 use crate::config::Document;
 use crate::network::items;
 
-/// A patch that only switches anonymous requests off keeps the default conditions, because Ichor merges this field.
+/// Reports conditions for anonymous requests while those requests are disabled. This happens if a
+/// patch only sets `enabled: false`: Ichor merges the field, so the default conditions remain.
 pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     let anonymous = &document.value()["configuration"]["anonymous"];
     if document.kind() == "KubeAuthenticationConfig"

@@ -1,5 +1,8 @@
-//! Settings of containerd that Talos accepts, and cannot use (`controllers/files` in `internal/app/machined/pkg`). The texts are the same in
-//! both formats, so that a migration does not see a new problem.
+//! Finds settings of containerd that Talos accepts, but cannot use (`controllers/files` in
+//! `internal/app/machined/pkg`).
+//!
+//! A finding has the same text for the main document and for a separate document, so that moving a
+//! setting does not look like a new problem.
 
 use super::{Finding, VARIABLE, Weight};
 use crate::config::Document;
@@ -21,20 +24,24 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     }
 }
 
+/// Returns the entries of `machine.files` that customize containerd.
 pub(super) fn customizations(main: &Document) -> Vec<&Value> {
     let files = items(&main.value()["machine"]["files"]).iter();
     files.filter(|file| file["path"] == CRI_FILE).collect()
 }
 
-/// Talos 1.9 to 1.13 fail each boot with a second file (`injectCRIConfigPatch`), and 1.14 ignores it.
+/// Reports a second customization file. With two such files, every boot of Talos 1.9 to 1.13 fails
+/// (`injectCRIConfigPatch`), and Talos 1.14 ignores the second file.
 pub(super) fn repeated_file(files: &[&Value]) -> Option<Finding> {
     let [first, others @ ..] = files else {
         return None;
     };
-    let (weight, remedy) = if others.is_empty() {
+    if others.is_empty() {
         return None;
-    } else if others.iter().all(|other| other == first) {
-        // While a patch is renamed, it exists twice. Admission only warns of this weight, and the controller waits [whole-commits].
+    }
+    let (weight, remedy) = if others.iter().all(|other| other == first) {
+        // While a patch is being renamed, the old and the new patch both exist. So admission only
+        // warns, and the controller waits until one patch is gone [whole-commits].
         (
             Weight::Dependent,
             "the machine gets no change until one is gone; if you have renamed a patch, delete the old one",
@@ -49,10 +56,13 @@ pub(super) fn repeated_file(files: &[&Value]) -> Option<Finding> {
     Some(Finding { text, weight })
 }
 
-/// The parser's own message is left out, because it quotes the text. In other messages, a "line" is one of the patch.
+/// Reports a customization that is not valid TOML. The parser's message is left out, because it
+/// quotes the content. The finding says "row", because "line" means a line of the patch in other
+/// messages.
 fn invalid_toml(file: &Value) -> Option<Finding> {
-    let content = file["content"].as_str();
-    let content = content.filter(|content| !content.contains(VARIABLE))?;
+    let content = file["content"]
+        .as_str()
+        .filter(|content| !content.contains(VARIABLE))?;
     let error = toml::de::DeTable::parse(content).err()?;
     let start = error.span().unwrap_or_default().start;
     let before = content.bytes().take(start);

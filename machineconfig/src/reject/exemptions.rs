@@ -1,5 +1,5 @@
-//! Exemptions of Pod security. Talos accepts a repeated one, but kube-apiserver then exits
-//! (`admission/api/validation` in k8s.io/pod-security-admission).
+//! Finds repeated exemptions from Pod Security admission. Talos accepts them, but kube-apiserver
+//! then exits (`admission/api/validation` in k8s.io/pod-security-admission).
 
 use super::{Finding, Weight, shown};
 use crate::config::Document;
@@ -22,21 +22,21 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     };
     for list in ["namespaces", "runtimeClasses", "usernames"] {
         for name in repeated(&plugin["configuration"]["exemptions"][list]) {
-            // While a patch is renamed, it exists twice. Admission must allow that, and the controller waits [whole-commits].
+            // While a patch is being renamed, the old and the new patch both exist. So admission
+            // must allow most repeats, and the controller waits until one patch is gone
+            // [whole-commits].
             let (weight, reason) = if list == "namespaces" && name == "kube-system" {
                 (Weight::Invalid, "Talos exempts it by default")
             } else {
                 (Weight::Dependent, "each patch appends to the list")
             };
-            // The text is the same in both formats, so that a migration does not see a new problem.
+            // The text is the same for the main document and for a separate document, so that
+            // moving the setting does not look like a new problem.
             let text = format!(
                 "PodSecurity: exemptions.{list} repeats {}, so the API server would not start; remove it from the patch, because {reason}",
                 shown(name)
             );
-            found.push(Finding {
-                weight,
-                ..Finding::invalid(text)
-            });
+            found.push(Finding { text, weight });
         }
     }
 }

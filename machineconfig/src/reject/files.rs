@@ -1,5 +1,8 @@
-//! Files that Talos's validator accepts, although the machine then fails every boot (`WriteUserFiles` in
-//! `internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_sequencer_tasks.go`).
+//! Finds entries of `machine.files` that Talos's validator accepts, but with which every boot
+//! fails.
+//!
+//! The rules come from `WriteUserFiles` in
+//! `internal/app/machined/pkg/runtime/v1alpha1/v1alpha1_sequencer_tasks.go`.
 
 use super::{Finding, Weight, shown};
 use crate::config::Document;
@@ -34,7 +37,9 @@ fn is_manifest(path: &str) -> bool {
         .is_some_and(|(directory, _)| directory == MANIFESTS)
 }
 
-/// These releases write the files before `/etc/kubernetes` is writable. A configuration does not say which release runs it.
+/// Reports a file in the directory of static Pods. Talos 1.10 to 1.13 write the files before
+/// `/etc/kubernetes` is writable. The finding is only advice, because a configuration does not say
+/// which release of Talos will run it.
 fn early_manifest(path: &str) -> Finding {
     let text = format!(
         "machine.files: Talos 1.10 to 1.13 would not boot with {}; declare a static Pod in machine.pods",

@@ -1,5 +1,9 @@
-//! Settings of the kubelet that Talos's validator accepts, and that its controller cannot decode (`prepareExtraConfig` in
-//! `internal/app/machined/pkg/controllers/k8s/kubelet_spec.go`). They are only advice, because a newer Talos knows more fields.
+//! Finds settings of the kubelet that Talos's validator accepts, but that Talos cannot decode when
+//! it starts the kubelet.
+//!
+//! The rules come from `prepareExtraConfig` in
+//! `internal/app/machined/pkg/controllers/k8s/kubelet_spec.go`. The findings are only advice,
+//! because a newer Talos may know more fields than Ichor.
 
 use super::{Finding, VARIABLE, Weight};
 use crate::config::Document;
@@ -9,7 +13,8 @@ use crate::yaml::Node;
 use crate::{Allowed, leaf, spelling};
 use serde_json::Value;
 
-/// Maximum number of findings in one document. Each suggestion compares a name with all fields.
+/// Maximum number of findings in one document. The limit bounds the work, because each spelling
+/// suggestion compares a name with all fields.
 const PROBLEMS_MAX: usize = 16;
 
 pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Finding>) {
@@ -35,7 +40,8 @@ pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Find
     }));
 }
 
-/// Unlike the decoder, it goes on after a problem, so that an old one hides no new one.
+/// Checks the kubelet's settings against their schema. Unlike the decoder, the search continues
+/// after a problem, so that an existing problem cannot hide a new problem.
 struct Search<'a> {
     allowed: &'a Allowed,
     problems: Vec<String>,
@@ -64,9 +70,9 @@ impl Search<'_> {
                     self.visit(inner, of, &below(path, printable(key)));
                 }
             }
-            (Type::List(of), Value::Array(items)) => {
-                for (index, item) in items.iter().enumerate() {
-                    self.visit(item, of, &format!("{path}[{index}]"));
+            (Type::List(of), Value::Array(elements)) => {
+                for (index, element) in elements.iter().enumerate() {
+                    self.visit(element, of, &format!("{path}[{index}]"));
                 }
             }
             (Type::Text, Value::Number(_) | Value::Bool(_)) => {
@@ -92,14 +98,16 @@ impl Search<'_> {
     }
 }
 
-/// Kubernetes converts nothing from or to a text, unlike Talos's own decoder.
+/// Whether a value is a valid scalar of a type. Unlike Talos's decoder, Kubernetes never converts
+/// between strings and other types.
 fn is_scalar_of(value: &Value, ty: &Type) -> bool {
     !(value.is_array() || value.is_object())
         && value.is_string() == matches!(ty, Type::Text | Type::Leaf(_))
         && decode(&Node::from_value(value), ty, "", &Allowed::default()).is_ok()
 }
 
-/// After a typing error, such as a missing space, a key may contain a password.
+/// Returns a key for use in a finding, or `(hidden)` if the key looks unusual. After a typo such as
+/// a missing space, a key may contain a password.
 fn printable(key: &str) -> &str {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_./".contains(&byte);
     if key.len() <= 64 && key.bytes().all(is_plain) {

@@ -1,11 +1,12 @@
-//! Labels, annotations and taints of the Kubernetes Node (`pkg/machinery/labels/validate.go`).
+//! Finds labels, annotations and taints for the Kubernetes Node that Talos rejects
+//! (`pkg/machinery/labels/validate.go`).
 
 use super::{Finding, shown};
 use crate::config::Document;
 use crate::schema::MAIN;
 use ichor_crds::is_object_name;
 
-/// A test of a value, and what it requires.
+/// A function that validates a value, and a description of the valid values.
 type Rule = (fn(&str) -> bool, &'static str);
 
 const LABEL: Rule = (
@@ -18,6 +19,7 @@ const TAINT: Rule = (
 );
 const ANNOTATION: Rule = (|_| true, "");
 
+/// The maps to check: the kind of the document, the path of the map, and the rule for its values.
 const FIELDS: [(&str, &str, Rule); 6] = [
     (MAIN, "machine.nodeLabels", LABEL),
     (MAIN, "machine.nodeAnnotations", ANNOTATION),
@@ -30,7 +32,7 @@ const FIELDS: [(&str, &str, Rule); 6] = [
 pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
     let fields = FIELDS.iter().filter(|(kind, ..)| *kind == document.kind());
     for (_, field, (is_valid, expected)) in fields {
-        let entries = super::at(document.value(), field).and_then(|it| it.as_object());
+        let entries = super::at(document.value(), field).and_then(|map| map.as_object());
         for (key, value) in entries.into_iter().flatten() {
             let problem = if !is_label_key(key) {
                 "is not a valid key; use at most 63 letters, digits, \"-\", \"_\" and \".\", optionally after a DNS name and \"/\"".to_owned()
@@ -39,7 +41,8 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
             } else {
                 continue;
             };
-            let (place, key) = (document.id.prefix(), shown(key));
+            let place = document.id.prefix();
+            let key = shown(key);
             found.push(Finding::invalid(format!("{place}{field}: {key} {problem}")));
         }
     }
@@ -64,7 +67,10 @@ fn is_taint(text: &str) -> bool {
 }
 
 fn is_word(word: &str) -> bool {
-    let inner = |sign: char| sign.is_ascii_alphanumeric() || "-_.".contains(sign);
-    let ends = |sign: char| sign.is_ascii_alphanumeric();
-    word.len() <= 63 && word.starts_with(ends) && word.ends_with(ends) && word.chars().all(inner)
+    let is_inner = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
+    let is_edge = |letter: char| letter.is_ascii_alphanumeric();
+    word.len() <= 63
+        && word.starts_with(is_edge)
+        && word.ends_with(is_edge)
+        && word.chars().all(is_inner)
 }

@@ -1,26 +1,35 @@
-//! Host names and access to the Talos API that Talos's validator rejects (`network/hostname.go` and
-//! `v1alpha1/v1alpha1_validation.go` in `pkg/machinery/config/types`).
+//! Finds invalid host names, Talos API access on workers, and arguments that must be numbers.
+//!
+//! The rules for host names and API access come from `network/hostname.go` and
+//! `v1alpha1/v1alpha1_validation.go` in `pkg/machinery/config/types`.
 
 use super::{Finding, Weight, at};
 use crate::arguments::argument_number;
 use crate::config::Document;
 use crate::schema::MAIN;
+use serde_json::Value;
 
 const API_ACCESS: &str = "machine.features.kubernetesTalosAPIAccess";
 
 pub(super) fn check(document: &Document, is_worker: bool, found: &mut Vec<Finding>) {
-    let value = document.value();
     found.extend(unreadable_numbers(document));
-    if document.kind() == MAIN {
-        let is_enabled = at(value, API_ACCESS).is_some_and(|it| it["enabled"] == true);
-        found.extend((is_worker && is_enabled).then(|| {
-            Finding::invalid(format!(
-                "Talos rejects {API_ACCESS} on a worker; set spec.target.role to controlplane"
-            ))
-        }));
+    match document.kind() {
+        MAIN if is_worker => check_worker_api_access(document.value(), found),
+        "HostnameConfig" => check_hostname(document.value(), found),
+        _ => {}
     }
-    let hostname = value["hostname"].as_str().filter(|it| !it.is_empty());
-    let Some(hostname) = hostname.filter(|_| document.kind() == "HostnameConfig") else {
+}
+
+fn check_worker_api_access(main: &Value, found: &mut Vec<Finding>) {
+    if at(main, API_ACCESS).is_some_and(|access| access["enabled"] == true) {
+        found.push(Finding::invalid(format!(
+            "Talos rejects {API_ACCESS} on a worker; set spec.target.role to controlplane"
+        )));
+    }
+}
+
+fn check_hostname(value: &Value, found: &mut Vec<Finding>) {
+    let Some(hostname) = value["hostname"].as_str().filter(|name| !name.is_empty()) else {
         return;
     };
     if value["auto"].as_str().is_some_and(|auto| auto != "off") {
@@ -38,7 +47,8 @@ pub(super) fn check(document: &Document, is_worker: bool, found: &mut Vec<Findin
 
 const BYTES: &str = "a number of bytes, such as \"8589934592\" for 8 GiB";
 
-/// The arguments that Ichor reads as numbers, and whose programs do not start with anything else.
+/// The arguments that Ichor reads as numbers, and whose programs do not start with any other value.
+/// Each row has the kind of the document, the path, and a description of the valid values.
 const NUMBERS: [(&str, &str, &str); 4] = [
     (MAIN, "cluster.etcd.extraArgs.quota-backend-bytes", BYTES),
     ("EtcdMemberConfig", "extraArgs.quota-backend-bytes", BYTES),
@@ -47,22 +57,24 @@ const NUMBERS: [(&str, &str, &str); 4] = [
 ];
 
 fn unreadable_numbers(document: &Document) -> Vec<Finding> {
-    let own = NUMBERS.iter().filter(|(kind, ..)| *kind == document.kind());
-    let wrong = own.filter(|(_, path, _)| {
+    let mut found = Vec::new();
+    for (kind, path, wanted) in NUMBERS {
+        if kind != document.kind() {
+            continue;
+        }
+        let Some(value) = at(document.value(), path) else {
+            continue;
+        };
         let range = if path.ends_with("port") {
             1..=65_535
         } else {
             i64::MIN..=i64::MAX
         };
-        at(document.value(), path).is_some_and(|value| {
-            !argument_number(value).is_some_and(|number| range.contains(&number))
-        })
-    });
-    wrong
-        .map(|(_, path, wanted)| {
-            Finding::invalid(format!(
+        if !argument_number(value).is_some_and(|number| range.contains(&number)) {
+            found.push(Finding::invalid(format!(
                 "{path} must be {wanted}; the program does not start with another value"
-            ))
-        })
-        .collect()
+            )));
+        }
+    }
+    found
 }

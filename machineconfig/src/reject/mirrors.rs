@@ -1,5 +1,8 @@
-//! Mirrors that Talos cannot use (`cri/containerd/hosts.go` and `image/resolver.go` in `internal/pkg/containers`). The texts are the same in
-//! both formats, so that a migration does not see a new problem. They have no URL, because it may have a password.
+//! Finds registry mirrors that Talos cannot use (`cri/containerd/hosts.go` and `image/resolver.go`
+//! in `internal/pkg/containers`).
+//!
+//! A finding has the same text for the main document and for a separate document, so that moving a
+//! mirror does not look like a new problem. It never quotes a URL, which may contain a password.
 
 use super::{Finding, VARIABLE, Weight, shown};
 use crate::config::{Config, Document};
@@ -26,8 +29,9 @@ pub(super) fn check(config: &Config, found: &mut Vec<Finding>) {
     let tls_hosts: BTreeSet<&str> = documents().flat_map(hosts_with_tls).collect();
     for document in documents() {
         for (registry, urls) in mirrors(document) {
-            let urls = urls.into_iter().filter_map(Value::as_str);
             let problems: BTreeSet<_> = urls
+                .into_iter()
+                .filter_map(Value::as_str)
                 .filter_map(|url| problem(document, url, &tls_hosts))
                 .collect();
             found.extend(
@@ -94,7 +98,8 @@ fn problem(document: &Document, url: &str, tls_hosts: &BTreeSet<&str>) -> Option
     }
 }
 
-/// Go reads `mirror.example:5000` as a URL, but not `192.0.2.9:5000`, with which Talos's controller fails.
+/// Whether an endpoint is a host without a scheme that Go still parses as a URL. Go parses
+/// `mirror.example:5000`, but not `192.0.2.9:5000`, which makes Talos's controller fail.
 fn is_bare_host(url: &str) -> bool {
     let authority = url.split('/').next().unwrap_or_default();
     let (host, port) = authority.split_once(':').unwrap_or((authority, "443"));

@@ -1,4 +1,5 @@
-//! Networks that Talos accepts, but in which a machine cannot be reached or cannot reach others.
+//! Finds network settings that Talos accepts, but with which a machine cannot be reached or cannot
+//! reach others.
 
 use super::{Finding, Weight, shown};
 use crate::config::Config;
@@ -10,12 +11,12 @@ use std::net::IpAddr;
 
 pub(super) fn check(config: &Config, is_worker: bool, found: &mut Vec<Finding>) {
     let links = network::links(config);
-    addresses(config, &links, is_worker, found);
-    gateways(&links, found);
-    firewall(config, found);
+    check_addresses(config, &links, is_worker, found);
+    check_gateways(&links, found);
+    check_firewall(config, found);
 }
 
-fn addresses(config: &Config, links: &[Link], is_worker: bool, found: &mut Vec<Finding>) {
+fn check_addresses(config: &Config, links: &[Link], is_worker: bool, found: &mut Vec<Finding>) {
     let virtual_addresses = network::virtual_addresses(config);
     let endpoint = network::endpoint(config).and_then(|url| host(url).parse().ok());
     for link in links.iter().filter(|link| !link.is_local()) {
@@ -35,25 +36,30 @@ fn addresses(config: &Config, links: &[Link], is_worker: bool, found: &mut Vec<F
             };
             found.push(Finding::invalid(format!(
                 "{}: address {address} is {what}; use another address",
-                called(link)
+                link_label(link)
             )));
         }
     }
 }
 
-/// Talos does not mark a route as on-link, so Linux rejects it unless the gateway is in a directly connected network
-/// (`route_config.go` in `internal/app/machined/pkg/controllers/network`). The networks of all links count, because two
-/// names may mean the same link.
-fn gateways(links: &[Link], found: &mut Vec<Finding>) {
-    let routes = links.iter().flat_map(|link| &link.routes);
-    let direct = routes.filter(|route| route.gateway.is_none_or(|it| it.is_unspecified()));
-    let direct = direct.filter_map(|route| route.destination.filter(|it| it.prefix_len() > 0));
+/// Reports gateways that are not in a directly connected network.
+///
+/// Linux rejects a route through such a gateway, because Talos does not mark routes as on-link
+/// (`route_config.go` in `internal/app/machined/pkg/controllers/network`). The networks of all
+/// links count as connected, because two names may refer to the same link.
+fn check_gateways(links: &[Link], found: &mut Vec<Finding>) {
+    let direct = links
+        .iter()
+        .flat_map(|link| &link.routes)
+        .filter(|route| route.gateway.is_none_or(|gateway| gateway.is_unspecified()))
+        .filter_map(|route| route.destination)
+        .filter(|destination| destination.prefix_len() > 0);
     let addresses = links.iter().flat_map(|link| &link.addresses).copied();
     let connected: Vec<IpNet> = addresses.chain(direct).collect();
     let is_reached = |gateway: &IpAddr| {
         gateway.is_unspecified()
             || is_link_local(*gateway)
-            || connected.iter().any(|it| it.contains(gateway))
+            || connected.iter().any(|network| network.contains(gateway))
     };
     let any_dhcp = links.iter().any(|link| link.dhcp);
     for link in links {
@@ -64,29 +70,33 @@ fn gateways(links: &[Link], found: &mut Vec<Finding>) {
             _ => Weight::Invalid,
         };
         let gateways = link.routes.iter().filter_map(|route| route.gateway);
-        found.extend(gateways.filter(|it| !is_reached(it)).map(|gateway| {
+        for gateway in gateways.filter(|gateway| !is_reached(gateway)) {
             let text = format!(
                 "{}: no address or route reaches gateway {gateway}; correct it, or add a route to {} without a gateway",
-                called(link),
+                link_label(link),
                 IpNet::from(gateway)
             );
-            Finding { text, weight }
-        }));
+            found.push(Finding { text, weight });
+        }
     }
 }
 
-/// Whether a rule admits the address of Ichor is not known here. Only a port that is closed for everybody is found.
-fn firewall(config: &Config, found: &mut Vec<Finding>) {
-    found.extend(admits_nobody(config).then(|| Finding {
-        text: format!(
-            "the firewall closes port {API_PORT}, at which Ichor dials the machine; add a NetworkRuleConfig that opens this TCP port for Ichor and the other machines"
-        ),
-        weight: Weight::Advice,
-    }));
+/// Reports a firewall that closes the Talos API to all sources. A firewall that only blocks Ichor
+/// is not found, because Ichor's address is not known here.
+fn check_firewall(config: &Config, found: &mut Vec<Finding>) {
+    if admits_nobody(config) {
+        found.push(Finding {
+            text: format!(
+                "the firewall closes port {API_PORT}, at which Ichor dials the machine; add a NetworkRuleConfig that opens this TCP port for Ichor and the other machines"
+            ),
+            weight: Weight::Advice,
+        });
+    }
 }
 
-/// The link of the spec has the same name in every contract, so a machine keeps its findings if the contract changes.
-fn called(link: &Link) -> String {
+/// Returns how a finding names a link. The link of `spec.network` gets the same label in every
+/// contract, so that a change of the contract does not look like a new problem.
+fn link_label(link: &Link) -> String {
     if link.is_from_spec() {
         "the link of spec.network".to_owned()
     } else {

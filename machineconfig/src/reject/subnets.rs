@@ -1,5 +1,5 @@
-//! Pod and service networks that a `KubeNetworkConfig` may not have, although the main document may (`k8s/network.go` in
-//! `pkg/machinery/config/types`).
+//! Finds pod and service networks that Talos rejects in a `KubeNetworkConfig`, although it accepts
+//! them in the main document (`k8s/network.go` in `pkg/machinery/config/types`).
 
 use super::{Finding, Weight};
 use crate::config::Document;
@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use serde_json::Value;
 
 const SERVICE_HOST_BITS_MAX: u8 = 20;
-/// A pod network has at most 2^16 networks of Nodes.
+/// A pod network may be split into at most 2^16 subnets for Nodes.
 const NODE_BITS_MAX: u64 = 16;
 const HOST_BITS_MIN: u8 = 4;
 
@@ -22,14 +22,15 @@ pub(super) fn check(document: &Document, found: &mut Vec<Finding>) {
         texts.map(str::to_owned).collect::<Vec<String>>()
     });
     let mut problems = subnet_problems(&pods, &services);
-    problems.extend(pods.iter().filter_map(|text| pod_size(text, value)));
+    problems.extend(pods.iter().filter_map(|text| pod_size_problem(text, value)));
     found.extend(problems.into_iter().map(|problem| Finding {
         text: format!("KubeNetworkConfig: Talos rejects {problem}"),
         weight: Weight::Incomplete,
     }));
 }
 
-/// Says what Talos rejects about these networks under contract v1.14, with the remedy. Each text can follow "Talos rejects".
+/// Returns the problems of these networks under contract v1.14, each with its remedy. Each text
+/// completes a sentence that starts with "Talos rejects".
 pub fn subnet_problems(pods: &[String], services: &[String]) -> Vec<String> {
     let mut problems: Vec<String> = Vec::new();
     if pods.is_empty() || pods.len() != services.len() {
@@ -58,14 +59,18 @@ pub fn subnet_problems(pods: &[String], services: &[String]) -> Vec<String> {
     problems
 }
 
-fn pod_size(text: &str, document: &Value) -> Option<String> {
+/// Returns the problem of a pod network that is smaller than the subnet of one Node, or has room
+/// for too many such subnets.
+fn pod_size_problem(text: &str, document: &Value) -> Option<String> {
     let network: IpNet = text.parse().ok()?;
     let (field, default) = match network {
         IpNet::V4(_) => ("nodeCIDRMaskSizeIPv4", 24),
         IpNet::V6(_) => ("nodeCIDRMaskSizeIPv6", 64),
     };
-    let node = document[field].as_u64().filter(|size| *size != 0);
-    let node = node.unwrap_or(default);
+    let node = document[field]
+        .as_u64()
+        .filter(|size| *size != 0)
+        .unwrap_or(default);
     let widest = node.saturating_sub(NODE_BITS_MAX);
     let fits = (widest..=node).contains(&network.prefix_len().into());
     (!fits).then(|| {

@@ -1,5 +1,7 @@
-//! Names, sizes and encryption of volumes (the methods `Validate` in `pkg/machinery/config/types/block`, and
-//! `v1alpha1_validation.go`).
+//! Finds names, sizes and encryption settings of volumes that Talos rejects.
+//!
+//! The rules come from the methods `Validate` in `pkg/machinery/config/types/block`, and from
+//! `v1alpha1_validation.go`.
 
 use super::{Finding, Weight, at};
 use crate::Allowed;
@@ -10,7 +12,7 @@ use crate::schema::MAIN;
 use serde_json::Value;
 use std::collections::HashMap;
 
-/// The names of a VolumeConfig in any supported version.
+/// The names that a VolumeConfig may have in at least one supported version of Talos.
 const SYSTEM_VOLUMES: [&str; 7] = [
     "STATE",
     "EPHEMERAL",
@@ -21,7 +23,8 @@ const SYSTEM_VOLUMES: [&str; 7] = [
     "LOG",
 ];
 
-/// The label of a partition has 36 characters, and two are a prefix.
+/// Maximum length of a volume's name. A partition label has at most 36 characters, and Talos uses
+/// two of them for a prefix.
 const NAME_MAX: usize = 34;
 
 const MIN_SIZE: &str = "provisioning.minSize";
@@ -37,21 +40,25 @@ pub(super) fn check(document: &Document, allowed: &Allowed, found: &mut Vec<Find
     let mut volume = Volume { document, found };
     match document.kind() {
         MAIN => {
-            volume.keys("machine.systemDiskEncryption.state");
-            volume.keys("machine.systemDiskEncryption.ephemeral");
+            volume.check_keys("machine.systemDiskEncryption.state");
+            volume.check_keys("machine.systemDiskEncryption.ephemeral");
         }
-        "VolumeConfig" => volume.system(),
-        "UserVolumeConfig" | "RawVolumeConfig" | "SwapVolumeConfig" => volume.named(allowed),
+        "VolumeConfig" => volume.check_system_volume(),
+        "UserVolumeConfig" | "RawVolumeConfig" | "SwapVolumeConfig" => {
+            volume.check_named_volume(allowed);
+        }
         _ => {}
     }
 }
 
-/// The number of bytes in a size such as `10GiB`; `None` for a size that depends on the disk, such as `80%`.
+/// Returns the number of bytes in a size such as `10GiB`, or `None` for a size that depends on the
+/// disk, such as `80%`.
 pub fn size_in_bytes(size: &str) -> Option<u64> {
     bytes(size)
 }
 
-/// Why Talos rejects the sizes of a volume: the field, and its problem. An empty size is not set.
+/// Returns the field and the problem if Talos rejects the sizes of a volume. An empty string stands
+/// for a size that is not set.
 pub fn size_problem(min: &str, max: &str) -> Option<(&'static str, String)> {
     if min.starts_with('-') {
         return Some(("minSize", "must not be negative".to_owned()));
@@ -70,7 +77,7 @@ struct Volume<'a> {
 }
 
 impl<'a> Volume<'a> {
-    fn system(&mut self) {
+    fn check_system_volume(&mut self) {
         let name = self.text("name");
         if !SYSTEM_VOLUMES.contains(&name) {
             let names = SYSTEM_VOLUMES.join(", ");
@@ -84,13 +91,13 @@ impl<'a> Volume<'a> {
                 self.invalid("encryption.keys", "may not use lockToState; remove it");
             }
         }
-        self.sizes();
-        self.encryption();
+        self.check_sizes();
+        self.check_encryption();
     }
 
-    fn named(&mut self, allowed: &Allowed) {
+    fn check_named_volume(&mut self, allowed: &Allowed) {
         let name = self.text("name");
-        let is_allowed = |sign: char| sign.is_ascii_alphanumeric() || sign == '-';
+        let is_allowed = |letter: char| letter.is_ascii_alphanumeric() || letter == '-';
         if !(1..=NAME_MAX).contains(&name.len()) || !name.chars().all(is_allowed) {
             let problem = format!("must be 1 to {NAME_MAX} letters, digits and dashes");
             self.invalid("name", &problem);
@@ -102,15 +109,15 @@ impl<'a> Volume<'a> {
                 self.forbid(&["encryption.provider"], "for a directory");
                 return;
             }
-            "tmpfs" => return self.newer("volumeType", "to be tmpfs", allowed),
+            "tmpfs" => return self.forbid_unless_allowed("volumeType", "to be tmpfs", allowed),
             "disk" => {
                 self.forbid(&limits, "for a whole disk");
-                self.newer(grow, "for a whole disk", allowed);
+                self.forbid_unless_allowed(grow, "for a whole disk", allowed);
             }
             _ if !self.has(MIN_SIZE) && !self.has(MAX_SIZE) => {
                 self.missing("provisioning", "requires minSize, maxSize or both");
             }
-            _ => self.sizes(),
+            _ => self.check_sizes(),
         }
         if !self.has(selector) {
             self.missing(
@@ -118,11 +125,12 @@ impl<'a> Volume<'a> {
                 "is required, and each patch of the volume must repeat it",
             );
         }
-        self.encryption();
+        self.check_encryption();
     }
 
-    /// Refuses what only a newer Talos may accept, unless the patch asks for it [name-unknown-settings].
-    fn newer(&mut self, field: &str, case: &str, allowed: &Allowed) {
+    /// Reports a field that only Talos 1.15 or later may accept, unless the patch explicitly allows
+    /// the field [name-unknown-settings].
+    fn forbid_unless_allowed(&mut self, field: &str, case: &str, allowed: &Allowed) {
         let name = format!("{}.{field}", self.document.kind());
         if self.has(field) && !allowed.has(&name) {
             let problem = format!(
@@ -133,22 +141,22 @@ impl<'a> Volume<'a> {
         }
     }
 
-    fn sizes(&mut self) {
+    fn check_sizes(&mut self) {
         if let Some((field, problem)) = size_problem(self.text(MIN_SIZE), self.text(MAX_SIZE)) {
             self.invalid(&format!("provisioning.{field}"), &problem);
         }
     }
 
-    fn encryption(&mut self) {
+    fn check_encryption(&mut self) {
         if self.text("encryption.provider") == "luks2" {
-            self.keys("encryption");
+            self.check_keys("encryption");
         } else if !self.list("encryption.keys").is_empty() {
             self.missing("encryption.provider", "is required with keys; set luks2");
         }
     }
 
-    /// Checks the keys of the encryption at a path, if there is one.
-    fn keys(&mut self, encryption: &str) {
+    /// Checks the encryption keys below the path `encryption`, if that path is set.
+    fn check_keys(&mut self, encryption: &str) {
         if !self.has(encryption) {
             return;
         }
@@ -162,7 +170,9 @@ impl<'a> Volume<'a> {
             let slot = key["slot"].as_i64().unwrap_or_default();
             let earlier = slots.insert(slot, key);
             if earlier == Some(key) {
-                // While a patch is renamed, it exists twice. Admission only warns of this weight, and the controller waits [whole-commits].
+                // While a patch is being renamed, the old and the new patch both exist. So
+                // admission only warns, and the controller waits until one patch is gone
+                // [whole-commits].
                 let problem = format!(
                     "has the same key twice in slot {slot}, so the machine gets no change until one is gone; if you have renamed a patch, delete the old one"
                 );
@@ -190,7 +200,7 @@ impl<'a> Volume<'a> {
     }
 
     fn has(&self, field: &str) -> bool {
-        at(self.document.value(), field).is_some_and(|it| it != "")
+        at(self.document.value(), field).is_some_and(|value| value != "")
     }
 
     fn text(&self, field: &str) -> &'a str {

@@ -121,7 +121,7 @@ fn encryption(draft: &mut Draft, secrets: &Secrets) {
         "KubeEtcdEncryptionConfig",
         "",
         "config",
-        Encryption::generated(keys).written(),
+        Encryption::generated(keys).to_config_field(),
     );
 }
 

@@ -1,11 +1,14 @@
-//! Keeps what sets nothing as an adopted machine has it, such as `kernel: {}`, or no `debug: false`. That needs no patch, but Talos may ask for a
-//! reboot to change it [adopt-what-runs].
+//! Preserves how an adopted machine writes settings that have no effect [adopt-what-runs].
+//!
+//! Examples are an empty section such as `kernel: {}`, or an omitted `debug: false`. Such a
+//! difference should need no patch, but Talos may require a reboot to change it.
 
 use crate::schema::MAIN;
 use crate::{Config, reject};
 use serde_json::{Value, json};
 
-/// The sections whose presence alone means nothing. An empty `machine.network` tells the contracts apart.
+/// The sections that have no effect while they are empty. `machine.network` is not listed, because
+/// an empty `machine.network` distinguishes one contract from another.
 const SECTIONS: [&str; 9] = [
     "cluster.adminKubeconfig",
     "cluster.coreDNS",
@@ -18,6 +21,7 @@ const SECTIONS: [&str; 9] = [
     "machine.udev",
 ];
 
+/// Removes the defaults that `running` omits, and adds the empty sections that `running` has.
 pub(super) fn keep(config: &mut Config, running: &Config) {
     for (pointer, default) in [("/debug", false), ("/persist", true)] {
         if config.find(MAIN, pointer) == Some(&default.into())
@@ -42,9 +46,12 @@ fn is_empty(section: &Value) -> bool {
     fields.is_some_and(|fields| fields.values().all(|value| *value == json!([])))
 }
 
-/// Whether Talos rejects the section beside a document.
+/// Whether the configuration has a document that replaces the section, so that Talos would reject
+/// the two together.
 fn is_replaced(section: &str, config: &Config) -> bool {
-    let documents = config.documents().iter();
-    let mut fields = documents.flat_map(|document| reject::fields_replaced_by(document.kind()));
-    fields.any(|field| field == section)
+    config
+        .documents()
+        .iter()
+        .flat_map(|document| reject::fields_replaced_by(document.kind()))
+        .any(|field| field == section)
 }

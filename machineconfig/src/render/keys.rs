@@ -1,4 +1,8 @@
-//! The last step of a render. What the keys mean comes from the bundle, and where they sit follows the machine [protect-values].
+//! Completes the keys, the identity and the networks of a configuration, as the last step of a
+//! render [protect-values].
+//!
+//! The secrets bundle decides what the keys mean. The running configuration of the machine decides
+//! whether they are written in the main document or in separate documents.
 
 use crate::config::Id;
 use crate::places::{Group, Place};
@@ -15,7 +19,8 @@ const MIGRATED: [(&str, &str); 5] = [
     ("UnattendedInstallConfig", "/machine/install"),
 ];
 
-/// Completes a patched configuration. `contract` is the default one of its contract and role.
+/// Completes a patched configuration. `contract` is the default configuration for the same contract
+/// and role.
 pub(super) fn finish(
     config: &mut Config,
     contract: &Config,
@@ -31,17 +36,20 @@ pub(super) fn finish(
         add_entries(config, secrets);
     }
     if let Some(running) = running {
-        follow(config, contract, running, secrets);
+        follow_running(config, contract, running, secrets);
     }
-    // Talos takes the issuer for the old field from the old endpoint, and crashes without one (`K8sServiceAccountConfig`).
+    // If the service account key is in the main document, Talos takes the issuer from the endpoint
+    // in the main document, and crashes without that endpoint (`K8sServiceAccountConfig`). So the
+    // key has to move when the endpoint moves.
     if Group::Cluster.place(config) == Some(Place::Document) && !config.is_worker() {
         Group::Accounts.move_to(config, Place::Document);
     }
-    // Talos 1.15 rejects the document of the member without that of the CA.
+    // Talos 1.15 rejects an `EtcdMemberConfig` without an `EtcdCAConfig`.
     if config.find("EtcdMemberConfig", "").is_some() {
         Group::EtcdCa.move_to(config, Place::Document);
     }
-    // A rewritten document keeps its position, so that the render has the same bytes before and after the machine runs it.
+    // Restore the original order of the documents, so that the render has the same bytes before and
+    // after the machine runs it.
     config.documents.sort_by_cached_key(|document| {
         order
             .iter()
@@ -50,40 +58,44 @@ pub(super) fn finish(
     });
 }
 
-/// Adds the optional entries of the bundle. This follows the patches, because a JSON patch applies only to a single document.
+/// Adds the optional entries of the bundle. They may need separate documents, so they are added
+/// after the patches: a JSON patch works only on a configuration with a single document.
 fn add_entries(config: &mut Config, secrets: &Secrets) {
     if let Some(encryption) = &secrets.entries.encryption {
-        set(
+        set_meaning(
             Group::Encryption,
             config,
-            &json!({"config": encryption.written()}),
+            &json!({"config": encryption.to_config_field()}),
         );
     }
     if secrets.needs_identity {
         let encryption = Encryption::of(config).with_identity();
-        set(
+        set_meaning(
             Group::Encryption,
             config,
-            &json!({"config": encryption.written()}),
+            &json!({"config": encryption.to_config_field()}),
         );
     }
     if secrets.entries.has_issuers()
         && let Some(mut accounts) = Group::Accounts.read(config)
     {
         secrets.entries.add_issuers(&mut accounts);
-        set(Group::Accounts, config, &accounts);
+        set_meaning(Group::Accounts, config, &accounts);
     }
 }
 
-/// Gives a group another meaning. Its document can express more than its fields.
-fn set(group: Group, config: &mut Config, meaning: &Value) {
+/// Sets the meaning of a group, in its current place if possible. Otherwise the group moves to its
+/// separate document, which can express more than the main document.
+fn set_meaning(group: Group, config: &mut Config, meaning: &Value) {
     let mut places = group.place(config).into_iter().chain([Place::Document]);
-    if let Some(changed) = places.find_map(|place| group.written(config, place, meaning)) {
+    if let Some(changed) = places.find_map(|place| group.with_meaning(config, place, meaning)) {
         *config = changed;
     }
 }
 
-fn follow(config: &mut Config, contract: &Config, running: &Config, secrets: &Secrets) {
+/// Writes each group where the running configuration has it. During a migration between the main
+/// document and separate documents, the groups stay where the render has put them.
+fn follow_running(config: &mut Config, contract: &Config, running: &Config, secrets: &Secrets) {
     let is_migration = if contract.has_split_format() {
         moves_to_documents(running, config)
     } else {
@@ -94,20 +106,24 @@ fn follow(config: &mut Config, contract: &Config, running: &Config, secrets: &Se
             keep_spare_keys(group, config, running, secrets);
             continue;
         };
-        // No contract has the document of etcd's CA. The name and the endpoint stay where a patch has moved them.
+        // The CA of etcd follows the machine even during a migration, because no contract generates
+        // its document. The cluster's name and endpoint stay where they are if a patch has moved
+        // them.
         let is_fixed = (is_migration && group != Group::EtcdCa)
             || (group == Group::Cluster && group.place(contract) != Some(place));
         if !is_fixed {
             group.follow(config, running);
         } else if group == Group::Encryption {
-            // The provider `identity` of the old fields moves with the keys.
+            // Copy the running encryption before moving it, so that it keeps the provider
+            // `identity` that the main document implies.
             group.follow(config, running);
             group.move_to(config, place);
         }
     }
 }
 
-/// Whether several settings are fields in one configuration, and documents in the other. A patch for one of them is no migration.
+/// Whether several settings are in the main document of `old`, and in separate documents of `new`.
+/// A single moved setting is the work of a patch, and does not count as a migration.
 fn moves_to_documents(old: &Config, new: &Config) -> bool {
     let moved = MIGRATED.iter().filter(|(kind, field)| {
         old.find(MAIN, field).is_some()
@@ -117,7 +133,8 @@ fn moves_to_documents(old: &Config, new: &Config) -> bool {
     moved.count() > 1
 }
 
-/// A worker keeps the keys of control planes that it runs, if they are those of the bundle. Talos ignores them there.
+/// Keeps control plane keys in the configuration of a worker, if the worker already has them and
+/// they match the bundle. Talos ignores these keys on a worker.
 fn keep_spare_keys(group: Group, config: &mut Config, running: &Config, secrets: &Secrets) {
     let is_for_control_planes = matches!(
         group,
