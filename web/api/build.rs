@@ -1,4 +1,6 @@
-//! Generates the messages and services from `proto/`, without `protoc`. A release is also built again when the page has changed.
+//! Generates the messages and services of the web UI's API from `proto/`, without `protoc`.
+//!
+//! A release build embeds the files of the web UI, so it is also rebuilt when they change.
 
 use std::path::PathBuf;
 use std::{env, fs};
@@ -19,7 +21,8 @@ fn main() -> anyhow::Result<()> {
     compiler.include_source_info(true).open_files(&files)?;
     let descriptors = PathBuf::from(env::var("OUT_DIR")?).join("descriptors.bin");
     fs::write(&descriptors, compiler.encode_file_descriptor_set())?;
-    // Otherwise a misspelled "machine" would ask for the reboot of a whole cluster.
+    // Reject unknown fields in JSON. If they were ignored, a request to reboot one machine with a
+    // misspelled field "machine" would reboot the whole cluster.
     let mut config = connectrpc_build::CodeGenConfig::default();
     config.generate_json = true;
     config.message_attributes = vec![(".".to_owned(), "#[serde(deny_unknown_fields)]".to_owned())];

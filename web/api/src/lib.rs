@@ -1,5 +1,6 @@
-//! The API of `ichor ui`, generated from `proto/`, and the files of its page. It is the inside of the program: other programs use
-//! the `.proto` files.
+//! The API of `ichor ui`, generated from `proto/`, and the static files of the web UI.
+//!
+//! This crate is internal to Ichor. Other programs should use the `.proto` files.
 
 #[allow(
     missing_docs,
@@ -15,7 +16,8 @@ mod generated {
 
 pub use generated::ichor::v1alpha1::*;
 
-/// The files that `make page` builds. A release contains them, and a debug build reads them from `web/dist` while it runs.
+/// The static files of the web UI, which `make page` builds. A release build embeds them, and a
+/// debug build reads them from `web/dist` at run time.
 #[derive(rust_embed::Embed)]
 #[folder = "../dist/page"]
 #[allow_missing = true]
