@@ -39,7 +39,7 @@ pub struct LastChange {
     pub trial: Option<Box<TrialRecord>>,
     /// The ID of the last change after which the machine rebooted by itself.
     pub rebooted_by: Option<String>,
-    /// Whether the status shows the boot on which the change was staged.
+    /// Whether the change was staged, and the machine has not been seen to reboot since.
     is_on_staging_boot: bool,
 }
 

@@ -43,7 +43,7 @@ pub enum Release {
 }
 
 impl LastChange {
-    /// Returns the state. A verdict takes precedence, even while the machine tries a correction.
+    /// Returns the state. A failure or its release takes precedence over an open try.
     pub fn state(&self) -> ChangeState {
         match self.record.verdict() {
             Some(Verdict::Failed { failure, .. }) => ChangeState::Failed(*failure),
@@ -62,7 +62,8 @@ impl LastChange {
         let Some(change) = self.unproven() else {
             return ChangeState::Settled;
         };
-        // A try that is no longer open has failed, so Talos has reverted its change.
+        // A confirmation removes `status.networkTry`. So a try that is still stored, but not open,
+        // has missed its deadline, and Talos has reverted the change.
         if change.is_undone || self.tried.is_some() {
             ChangeState::Failed(Failure::Undone)
         } else if change.replaces.is_some() {

@@ -124,7 +124,7 @@ fn choose(
         )
     };
     let stays = match state {
-        // Only its confirmation or its deadline ends a try.
+        // A try is judged only after its confirmation or its deadline.
         ChangeState::Trying | ChangeState::Released(Release::Accepted) => true,
         // The hold returns when the failed change returns to the objects.
         ChangeState::Released(Release::Corrected) => is_declared() != Some(true),
@@ -205,8 +205,8 @@ fn has_recovered(
         && has_stayed_healthy(seen, trial, settle)
 }
 
-/// Returns how the change has failed, if it has. An earlier failure stays until the change is
-/// proven, even while the machine works.
+/// Returns how the change has failed, if it has. An earlier failure stays even while the machine
+/// works, unless the reading shows that the change has never arrived.
 fn failure(
     last: &LastChange,
     change: &Unproven,

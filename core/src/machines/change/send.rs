@@ -204,7 +204,7 @@ impl Sending<'_> {
         let content = self.earlier.followed_by(self.update);
         // `judge` normally releases a change whose parts are all reverted, so some part remains.
         if content.is_empty() {
-            return self.revert(SendTransition::Revert, None);
+            return self.revert(SendTransition::InRecovery, None);
         }
         let change = self.unproven(content);
         Sent {
