@@ -1,4 +1,4 @@
-//! `ichor access list`, `approve` and `deny`.
+//! `ichor access list`, `approve` and `deny`: show and decide requests for access to the Talos API.
 
 use crate::actions::credentials::access;
 use crate::actions::text::rows::Row;
@@ -50,23 +50,27 @@ pub async fn run(command: &AccessCommand) -> anyhow::Result<Outcome> {
     }
 }
 
+/// Shows a request and stores the decision, unless the request already has this decision. With
+/// `asks_for_role`, the user must first type the requested role.
 async fn decide(
     args: &RequestArgs,
     approval: AccessApproval,
-    asks: bool,
+    asks_for_role: bool,
 ) -> anyhow::Result<Outcome> {
-    let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+    let client = args.kube.client().await?;
+    let namespace = args.kube.namespace();
     let request = access::find(&client, namespace, &args.name).await?;
     let is_approval = approval == AccessApproval::Approved;
     access::check(&request, approval)?;
     let mut screen = Screen::new(false);
     if request.spec.approval != approval {
-        // Nobody is asked for a decision that admission would reject.
+        // Try the decision as a dry run, so that the user is not asked to confirm a decision that
+        // admission would reject.
         access::decide(&client, &request, approval, true).await?;
         let rows = access::rows(&request, is_approval);
         let lines = rows.iter().flat_map(Row::lines).chain([String::new()]);
         screen.print(&lines.map(Line::Plain).collect::<Vec<_>>())?;
-        if asks {
+        if asks_for_role {
             let role = request.spec.role.as_str();
             let question = format!("Type {role} to approve the request: ");
             let mut answers = Answers::new();

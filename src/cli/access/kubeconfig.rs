@@ -1,4 +1,5 @@
-//! `ichor kubeconfig`.
+//! `ichor kubeconfig`: issues an administrator's kubeconfig, signed with the cluster's Kubernetes
+//! CA.
 
 use super::IssueArgs;
 use crate::actions::api::cluster::find_cluster;
@@ -29,34 +30,31 @@ pub struct KubeconfigArgs {
     kube: KubeArgs,
 }
 
-/// Makes the kubeconfig of an administrator.
+/// Issues the kubeconfig. The CA comes from the secrets bundle or, with `--talosconfig`, from a
+/// control plane.
 pub async fn kubeconfig(args: &KubeconfigArgs) -> anyhow::Result<Outcome> {
-    let (issue, namespace) = (&args.issue, args.kube.namespace());
+    let issue = &args.issue;
+    let namespace = args.kube.namespace();
     let client = args.kube.client().await?;
     let cluster = find_cluster(&client, namespace, issue.cluster.as_deref()).await?;
     let name = cluster.name_any();
     let sign = |ca: &CertificateAuthority| {
-        let (url, now) = (&cluster.spec.endpoint, clock::now());
+        let now = clock::now();
         let end = ca.not_after();
         ensure!(now < end, "the Kubernetes CA expired at {end}");
-        anyhow::Ok(ClientConfig::kubernetes(
-            ca,
-            &name,
-            url,
-            issue.life()?,
-            now,
-        )?)
+        let url = &cluster.spec.endpoint;
+        let config = ClientConfig::kubernetes(ca, &name, url, issue.validity()?, now)?;
+        anyhow::Ok(config)
     };
     let config = if let Some(path) = &args.talosconfig {
         let text = file::input(path, "talosconfig")?;
         let credential = Talosconfig::parse(&text)
-            .and_then(|it| it.context(args.talos_context.as_deref()))
+            .and_then(|talosconfig| talosconfig.context(args.talos_context.as_deref()))
             .with_context(|| format!("{} cannot be used", file::name(path)))?;
         let machines = credentials::control_planes(&client, &cluster).await?;
         sign(&credentials::kubernetes_ca(&machines, &credential, &dialer()).await?)?
     } else {
-        let bundle = credentials::bundle(&client, &cluster).await?;
-        let bundle = bundle.with_context(|| {
+        let bundle = credentials::bundle(&client, &cluster).await?.with_context(|| {
             let request = format!("talosconfig --cluster {name} --role os:admin --reason TEXT");
             format!(
                 "you may not read the secrets bundle of cluster {name}. Use --talosconfig with a talosconfig that has the role os:admin. \
@@ -66,6 +64,6 @@ pub async fn kubeconfig(args: &KubeconfigArgs) -> anyhow::Result<Outcome> {
         })?;
         sign(bundle.kubernetes_ca(clock::now())?)?
     };
-    let mut screen = Screen::new(issue.prints());
+    let mut screen = Screen::new(issue.prints_file());
     issue.deliver(&config, args.kube.kubeconfig(), &mut screen)
 }

@@ -1,4 +1,5 @@
-//! `ichor talosconfig`, `ichor kubeconfig` and `ichor access`.
+//! The commands that give a user credentials for a cluster: `ichor talosconfig`,
+//! `ichor kubeconfig` and `ichor access`.
 
 mod decide;
 mod kubeconfig;
@@ -24,30 +25,36 @@ struct IssueArgs {
     #[arg(long, value_name = "NAME", value_parser = names::object)]
     cluster: Option<String>,
     /// Validity of the certificate, from 10m to 365d; at most 7d in a request. It cannot be revoked.
-    #[arg(long, value_name = "DURATION", default_value = "8h", value_parser = validity)]
+    #[arg(long, value_name = "DURATION", default_value = "8h", value_parser = parse_validity)]
     duration: Duration,
     /// File to which the context is added, instead of the default one; "-" prints a file with only this context.
     #[arg(long, value_name = "FILE")]
     file: Option<PathBuf>,
 }
 
-fn validity(text: &str) -> Result<Duration, String> {
-    let life = duration::parse_seconds(text)?;
+fn parse_validity(text: &str) -> Result<Duration, String> {
+    let validity = duration::parse_seconds(text)?;
     let allowed = Duration::from_mins(10)..=Duration::from_hours(365 * 24);
-    let why = || "must be from 10m to 365d".to_owned();
-    allowed.contains(&life).then_some(life).ok_or_else(why)
+    if !allowed.contains(&validity) {
+        return Err("must be from 10m to 365d".to_owned());
+    }
+    Ok(validity)
 }
 
 impl IssueArgs {
-    fn life(&self) -> anyhow::Result<SignedDuration> {
+    fn validity(&self) -> anyhow::Result<SignedDuration> {
         Ok(self.duration.try_into()?)
     }
 
-    fn prints(&self) -> bool {
+    /// Whether `--file -` asks for the file on standard output.
+    fn prints_file(&self) -> bool {
         self.file.as_deref().is_some_and(file::is_standard_input)
     }
 
-    /// Prints the file, or adds its context to `--file`, to `default`, or to the file that talosctl or kubectl uses.
+    /// Adds the new context to the user's file, or prints a file with only that context.
+    ///
+    /// The user's file is `--file`, or else `default`, or else the file that talosctl or kubectl
+    /// uses.
     fn deliver(
         &self,
         config: &ClientConfig,
@@ -55,11 +62,12 @@ impl IssueArgs {
         screen: &mut Screen,
     ) -> anyhow::Result<Outcome> {
         let mut lines = Vec::new();
-        if self.prints() {
+        if self.prints_file() {
             output::write(&config.text()?)?;
         } else {
             let merged = config.merge_into(self.file.as_deref().or(default), clock::now())?;
-            let (name, path) = (merged.context, merged.path.display());
+            let name = merged.context;
+            let path = merged.path.display();
             let text = if merged.is_current {
                 format!("{name} is now the current context in {path}")
             } else {
@@ -83,7 +91,7 @@ impl IssueArgs {
         let end = config.signed.not_after;
         let text = format!("the certificate is valid until {end}; {issuer} cannot revoke it");
         lines.push(Line::step(Label::Warning, text));
-        // The file is written, whether or not the terminal is still there.
+        // The credentials are already delivered, so a closed terminal must not fail the command.
         screen.print(&lines).ok();
         Ok(Outcome::Done)
     }

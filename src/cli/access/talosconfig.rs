@@ -1,4 +1,7 @@
-//! `ichor talosconfig`: signs with the secrets bundle if the user may read it, and otherwise asks for an approval.
+//! `ichor talosconfig`: issues a talosconfig for a cluster.
+//!
+//! A user who may read the secrets bundle signs the certificate locally. Any other user creates a
+//! TalosAccessRequest, and waits until another person approves it.
 
 use super::IssueArgs;
 use crate::actions::api::cluster::find_cluster;
@@ -29,7 +32,7 @@ pub struct TalosconfigArgs {
     #[command(flatten)]
     issue: IssueArgs,
     /// Role in the Talos API: os:reader, os:operator or os:admin [default: os:admin with the secrets bundle, os:reader in a request].
-    #[arg(long, value_name = "ROLE", value_parser = role)]
+    #[arg(long, value_name = "ROLE", value_parser = parse_role)]
     role: Option<TalosRole>,
     /// Why you need access, for the approver. Required if you may not read the secrets bundle.
     #[arg(long, value_name = "TEXT", conflicts_with = OFFLINE)]
@@ -51,31 +54,34 @@ pub struct TalosconfigArgs {
     kube: KubeArgs,
 }
 
-fn role(text: &str) -> Result<TalosRole, String> {
+fn parse_role(text: &str) -> Result<TalosRole, String> {
     let name = format!("os:{}", text.strip_prefix("os:").unwrap_or(text));
-    let role = serde_json::from_value(name.into());
-    role.map_err(|_| "must be os:reader, os:operator or os:admin".to_owned())
+    serde_json::from_value(name.into())
+        .map_err(|_| "must be os:reader, os:operator or os:admin".to_owned())
 }
 
-/// Makes a talosconfig.
+/// Issues the talosconfig, with the secrets bundle if possible, and otherwise through a request.
 pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
-    let (issue, namespace) = (&args.issue, args.kube.namespace());
-    let mut screen = Screen::new(issue.prints());
+    let issue = &args.issue;
+    let namespace = args.kube.namespace();
+    let mut screen = Screen::new(issue.prints_file());
     if let Some(offline) = Box::pin(args.offline.read(issue.cluster.as_deref(), namespace)).await? {
         return Box::pin(from_files(args, offline, &mut screen)).await;
     }
     let client = args.kube.client().await?;
     if let Some(name) = &args.request {
         let request = access::find(&client, namespace, name).await?;
-        return collect(args, &client, request, &mut screen).await;
+        return await_certificate(args, &client, request, &mut screen).await;
     }
     let cluster = find_cluster(&client, namespace, issue.cluster.as_deref()).await?;
     let name = cluster.name_any();
     if let Some(bundle) = credentials::bundle(&client, &cluster).await? {
         let machines = credentials::control_planes(&client, &cluster).await?;
-        let (role, now) = (args.role.unwrap_or(TalosRole::Admin), clock::now());
-        let (ca, endpoints) = (bundle.os_ca(now)?, endpoints(machines.iter()));
-        let config = ClientConfig::talos(ca, &name, endpoints, role, issue.life()?, now)?;
+        let role = args.role.unwrap_or(TalosRole::Admin);
+        let now = clock::now();
+        let ca = bundle.os_ca(now)?;
+        let endpoints = endpoints(machines.iter());
+        let config = ClientConfig::talos(ca, &name, endpoints, role, issue.validity()?, now)?;
         if args.reason.is_some() {
             let role = role.as_str();
             let text = format!(
@@ -94,17 +100,18 @@ pub async fn talosconfig(args: &TalosconfigArgs) -> anyhow::Result<Outcome> {
     })?;
     let role = args.role.unwrap_or(TalosRole::Reader);
     let request = access::create(&client, &cluster, role, issue.duration, reason).await?;
-    let (object, role, life) = (
+    let text = format!(
+        "{}: {} in cluster {name} for {}",
         resource_name(&request),
         role.as_str(),
-        &request.spec.duration,
+        request.spec.duration
     );
-    let text = format!("{object}: {role} in cluster {name} for {life}");
     screen.print(&[Line::step(Label::Request, text)])?;
-    collect(args, &client, request, &mut screen).await
+    await_certificate(args, &client, request, &mut screen).await
 }
 
-/// Signs with the keys from files, unless a machine has others.
+/// Signs the certificate with a secrets bundle from files or a backup. Fails if a machine of the
+/// cluster turns out to have other keys than the bundle.
 async fn from_files(
     args: &TalosconfigArgs,
     mut offline: Offline,
@@ -114,43 +121,51 @@ async fn from_files(
     let warnings: Vec<_> = offline
         .warnings
         .iter()
-        .map(|it| Line::step(Label::Warning, visible(it)))
+        .map(|warning| Line::step(Label::Warning, visible(warning)))
         .collect();
     screen.print(&warnings)?;
-    let (role, now) = (args.role.unwrap_or(TalosRole::Admin), clock::now());
-    let (name, endpoints) = (
-        offline.objects.cluster.name_any(),
-        endpoints(offline.objects.machines.iter()),
-    );
+    let role = args.role.unwrap_or(TalosRole::Admin);
+    let now = clock::now();
+    let name = offline.objects.cluster.name_any();
+    let endpoints = endpoints(offline.objects.machines.iter());
     let config = ClientConfig::talos(
         offline.bundle.os_ca(now)?,
         &name,
         endpoints,
         role,
-        args.issue.life()?,
+        args.issue.validity()?,
         now,
     )?;
     args.issue.deliver(&config, None, screen)
 }
 
-/// Waits for the certificate of a request, and writes the talosconfig. A signal needs no handler, because the key is saved.
-async fn collect(
+/// Waits for the certificate of a request, and writes the talosconfig.
+///
+/// The wait needs no signal handler: the private key is already saved in a file, so the user can
+/// stop the command and continue later with `--request`.
+async fn await_certificate(
     args: &TalosconfigArgs,
     client: &Client,
     mut request: TalosAccessRequest,
     screen: &mut Screen,
 ) -> anyhow::Result<Outcome> {
     let key = access::read_key(&request)?;
-    let (name, namespace) = (request.name_any(), args.kube.namespace());
-    let file = args.issue.file.as_ref().map_or("", |_| " --file FILE");
+    let name = request.name_any();
+    let namespace = args.kube.namespace();
+    let file = if args.issue.file.is_some() {
+        " --file FILE"
+    } else {
+        ""
+    };
     let resume = ichor_command(&format!("talosconfig --request {name}{file}"), namespace);
     let deadline = Instant::now() + args.timeout;
     let mut follower = Follower::new(client, &request);
-    let mut shown = None;
+    let mut last_line = None;
     let refusal = loop {
         let is_pending = request.spec.approval == AccessApproval::Pending;
-        let ready = ready(request.status.as_ref());
-        let line = match ready.map(|it| (it.reason.as_str(), it.message.clone())) {
+        let state = ready(request.status.as_ref())
+            .map(|condition| (condition.reason.as_str(), condition.message.clone()));
+        let line = match state {
             Some((reason::ISSUED, _)) => {
                 let config = access::talosconfig(&request, key)?;
                 let written = args.issue.deliver(&config, None, screen);
@@ -177,10 +192,12 @@ async fn collect(
             }
             Some((_, why)) => Line::step(Label::Wait, why),
         };
-        if shown.as_ref() != Some(&line) {
+        if last_line.as_ref() != Some(&line) {
             screen.print(std::slice::from_ref(&line))?;
         }
-        if shown.replace(line).is_none() {
+        let is_first_line = last_line.is_none();
+        last_line = Some(line);
+        if is_first_line {
             let text = format!("You can stop this command, and continue later: {resume}");
             screen.print(&[Line::step(Label::Wait, text)])?;
         }
