@@ -87,7 +87,7 @@ pub struct AdoptArgs {
     pub connect: ConnectArgs,
 }
 
-/// Labels contain the name.
+/// Parses the name of the cluster. The name is used as a label value, which limits its length.
 fn cluster_name(text: &str) -> Result<String, String> {
     const MAX: usize = 63;
     if text.len() > MAX {

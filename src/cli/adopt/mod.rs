@@ -1,4 +1,6 @@
-//! `ichor adopt`: shows the plan, asks, and writes it.
+//! `ichor adopt`: puts a running cluster under Ichor's management.
+//!
+//! The command reads the machines, shows a plan, asks for a confirmation, and creates the objects.
 
 mod args;
 mod report;
@@ -26,16 +28,27 @@ use ichor_talos::{Credential, PORT, Talosconfig};
 use kube::{Api, Client};
 use std::net::{IpAddr, SocketAddr};
 
+/// The API server in which Ichor stores its objects.
+struct ApiServer {
+    client: Client,
+    /// The root CAs of the API server, in DER.
+    roots: Vec<Vec<u8>>,
+}
+
 /// Runs the command.
 pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
     // A blocked `--add-machine` prints a patch on standard output.
     let mut screen = Screen::new(args.add_machine.is_some());
-    let connected = connect(args, &mut screen).await?;
-    let kubernetes = connected.as_ref();
-    let kubernetes = kubernetes.map(|(client, roots)| Kubernetes { client, roots });
-    let client = kubernetes.map(|it| it.client);
-    let files = args.patches.as_deref().map(adopt::read_patches);
-    let (files, unread) = files.transpose()?.unwrap_or_default();
+    let server = connect(args, &mut screen).await?;
+    let kubernetes = server.as_ref().map(|server| Kubernetes {
+        client: &server.client,
+        roots: &server.roots,
+    });
+    let client = server.as_ref().map(|server| &server.client);
+    let (files, unread) = match &args.patches {
+        Some(folder) => adopt::read_patches(folder)?,
+        None => (Vec::new(), Vec::new()),
+    };
     let request = request(args, client, files).await?;
     screen.show_spinner("reading the machines");
     let adoption = Box::pin(adopt::plan(kubernetes, &dialer(), &request)).await;
@@ -46,7 +59,7 @@ pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
         observe(&mut adoption.plan)?;
     }
     if adoption.plan.machines.is_empty() {
-        return unchanged(args, &adoption.plan, &mut screen);
+        return report_unchanged(args, &adoption.plan, &mut screen);
     }
     screen.print(&report::plan(&adoption))?;
     if let Some(folder) = &args.output_dir {
@@ -60,7 +73,9 @@ pub async fn run(args: &AdoptArgs) -> anyhow::Result<Outcome> {
         );
         return Ok(outcome(&adoption.plan));
     }
-    if let Some(client) = client.filter(|_| !args.dry_run) {
+    if let Some(client) = client
+        && !args.dry_run
+    {
         return Box::pin(write(args, client, adoption, &mut screen)).await;
     }
     let text = "this was a dry run; nothing was written";
@@ -80,6 +95,8 @@ fn observe(plan: &mut Plan) -> anyhow::Result<()> {
     Ok(())
 }
 
+/// Asks for a confirmation, creates the objects, and waits until the controller has compared the
+/// machines with them.
 async fn write(
     args: &AdoptArgs,
     client: &Client,
@@ -94,7 +111,8 @@ async fn write(
         None,
     )
     .await?;
-    // The address of a single machine was typed, and nothing was derived for it.
+    // `--add-machine` needs no confirmation: the user has typed the address of the machine, and no
+    // patches were derived for it.
     if !args.yes && args.add_machine.is_none() {
         let question = format!("Type {name} to let Ichor manage these machines: ");
         let wrong = "this is not the name of the cluster";
@@ -133,10 +151,12 @@ async fn write(
     Ok(outcome(&plan))
 }
 
-/// Reports that there is no machine to write.
-fn unchanged(args: &AdoptArgs, plan: &Plan, screen: &mut Screen) -> anyhow::Result<Outcome> {
+/// Reports a plan that adopts no machine, because each machine is already known or is blocked.
+fn report_unchanged(args: &AdoptArgs, plan: &Plan, screen: &mut Screen) -> anyhow::Result<Outcome> {
     screen.print(&report::unchanged(plan, args.add_machine.is_some()))?;
-    if let Some(folder) = args.output_dir.as_ref().filter(|_| !plan.known.is_empty()) {
+    if let Some(folder) = &args.output_dir
+        && !plan.known.is_empty()
+    {
         let arguments = format!(
             "cluster export {} --for-git --out {}",
             args.cluster,
@@ -170,17 +190,19 @@ fn outcome(plan: &Plan) -> Outcome {
     }
 }
 
-/// Returns a client and the root CAs of its API server. A plan that is not written there needs neither.
-async fn connect(
-    args: &AdoptArgs,
-    screen: &mut Screen,
-) -> anyhow::Result<Option<(Client, Vec<Vec<u8>>)>> {
-    let (flags, context) = (&args.connect, args.kube_context.as_deref());
+/// Connects to the API server, and checks that Ichor is installed.
+///
+/// `--dry-run` and `--output-dir` also work without an API server, except with `--add-machine`. In
+/// that case a failure is only a warning, and the result is `None`.
+async fn connect(args: &AdoptArgs, screen: &mut Screen) -> anyhow::Result<Option<ApiServer>> {
+    let flags = &args.connect;
+    let context = args.kube_context.as_deref();
     let connected = async {
         let config = api_server::config(flags.kubeconfig.as_deref(), context).await?;
         let client = flags.client(context).await?;
         adopt::check_installed(&client, &flags.namespace).await?;
-        anyhow::Ok((client, config.root_cert.unwrap_or_default()))
+        let roots = config.root_cert.unwrap_or_default();
+        anyhow::Ok(ApiServer { client, roots })
     };
     let is_optional = args.add_machine.is_none() && (args.dry_run || args.output_dir.is_some());
     match connected.await {
@@ -194,18 +216,23 @@ async fn connect(
     }
 }
 
+/// Builds the request from the flags, which decide where the credential and the addresses of the
+/// machines come from.
 async fn request(
     args: &AdoptArgs,
     client: Option<&Client>,
     files: Vec<OwnFile>,
 ) -> anyhow::Result<Request> {
-    let bundle = args.bundle.as_deref();
-    let bundle = bundle.map(|path| file::input(path, "secrets bundle"));
-    let bundle = bundle.transpose()?;
+    let bundle = args
+        .bundle
+        .as_deref()
+        .map(|path| file::input(path, "secrets bundle"))
+        .transpose()?;
     let (credential, members) = match (args.add_machine, client, bundle.as_deref()) {
-        (Some(address), Some(client), _) if args.talosconfig.is_none() => {
-            (own_credential(args, client).await?, Members::Add(address))
-        }
+        (Some(address), Some(client), _) if args.talosconfig.is_none() => (
+            stored_credential(args, client).await?,
+            Members::Add(address),
+        ),
         (None, _, Some(bundle)) if !uses_talosconfig(args) => from_bundle(args, bundle)?,
         (_, _, bundle) => from_talosconfig(args, bundle).await?,
     };
@@ -221,15 +248,18 @@ async fn request(
     })
 }
 
-async fn own_credential(args: &AdoptArgs, client: &Client) -> anyhow::Result<Credential> {
+/// Returns a credential from the stored secrets bundle of a cluster that Ichor already has.
+async fn stored_credential(args: &AdoptArgs, client: &Client) -> anyhow::Result<Credential> {
     let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), &args.connect.namespace);
-    let cluster = bounded("reading the cluster", clusters.get_opt(&args.cluster)).await?;
-    let cluster = cluster.ok_or_else(|| AdoptError::NoCluster(args.cluster.clone()))?;
+    let cluster = bounded("reading the cluster", clusters.get_opt(&args.cluster))
+        .await?
+        .ok_or_else(|| AdoptError::NoCluster(args.cluster.clone()))?;
     let access = Access::with_bundle(client, &cluster, clock::now()).await?;
     Ok(access.credential)
 }
 
-/// With a bundle, the default talosconfig is needed only for its addresses.
+/// Whether a talosconfig is read although `--bundle` is set. A talosconfig that the user has named
+/// is always read. The default talosconfig is only read for its addresses, if `--nodes` is missing.
 fn uses_talosconfig(args: &AdoptArgs) -> bool {
     let is_named = args.talosconfig.is_some() || args.context.is_some();
     is_named || (args.nodes.is_empty() && default_talosconfig().is_ok_and(|path| path.exists()))
@@ -252,11 +282,14 @@ async fn from_talosconfig(
     args: &AdoptArgs,
     bundle: Option<&str>,
 ) -> anyhow::Result<(Credential, Members)> {
-    let path = args.talosconfig.clone();
-    let path = path.map_or_else(default_talosconfig, Ok)?;
+    let path = match &args.talosconfig {
+        Some(path) => path.clone(),
+        None => default_talosconfig()?,
+    };
     let unusable = || format!("{} cannot be used", file::name(&path));
-    let talosconfig = Talosconfig::parse(&file::input(&path, "talosconfig")?);
-    let (talosconfig, context) = (talosconfig.with_context(unusable)?, args.context.as_deref());
+    let talosconfig =
+        Talosconfig::parse(&file::input(&path, "talosconfig")?).with_context(unusable)?;
+    let context = args.context.as_deref();
     let credential = talosconfig.context(context).with_context(unusable)?;
     let credential = adopt::unexpired(credential, bundle, clock::now()).with_context(unusable)?;
     if let Some(address) = args.add_machine {
@@ -273,16 +306,18 @@ async fn from_talosconfig(
     Ok((credential, Members::Find { endpoints, nodes }))
 }
 
-/// Returns the addresses of a host in a talosconfig. Its port is ignored [dial-only-port-50000].
+/// Returns the addresses of a host in a talosconfig. A port in `host` is ignored
+/// [dial-only-port-50000].
 async fn resolve(host: &str) -> anyhow::Result<Vec<IpAddr>> {
-    let address = host.parse::<SocketAddr>().map(|it| it.ip());
+    let address = host.parse::<SocketAddr>().map(|socket| socket.ip());
     if let Ok(address) = address.or_else(|_| host.parse()) {
         return Ok(vec![address]);
     }
     let name = host.split(':').next().unwrap_or(host);
-    let found = tokio::net::lookup_host((name, PORT)).await;
-    let found = found.with_context(|| {
-        format!("{host} in the talosconfig has no address; name a control plane with --nodes")
-    })?;
-    Ok(found.map(|it| it.ip()).collect())
+    let found = tokio::net::lookup_host((name, PORT))
+        .await
+        .with_context(|| {
+            format!("{host} in the talosconfig has no address; name a control plane with --nodes")
+        })?;
+    Ok(found.map(|socket| socket.ip()).collect())
 }

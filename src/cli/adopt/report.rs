@@ -1,4 +1,5 @@
-//! The texts of `ichor adopt`. They name settings, and never show their values [never-show-secrets].
+//! The texts that `ichor adopt` prints. They name settings, but never show the values of settings
+//! [never-show-secrets].
 
 use crate::actions::cluster::adopt::Adoption;
 use crate::actions::text::ichor_command;
@@ -11,26 +12,41 @@ use kube::ResourceExt as _;
 use std::collections::HashMap;
 use std::path::{Path, PathBuf};
 
-/// What `--observe` leaves to Ichor.
+/// The note that explains what Ichor still does for a cluster that is adopted with `--observe`.
 pub(super) const OBSERVING: &str = "with driftPolicy: warnOnly, Ichor changes the configuration of no running machine, also not for a patch. It still \
     stores the keys, reads the machines, and sets declared labels and taints on Nodes. It also carries out what you request or switch on: operations, \
     backups, policies and the installation of approved machines. To let it manage configurations, remove spec.driftPolicy";
 
-/// Describes what would be written.
+/// Describes the cluster, the machines and the patches that the adoption would create.
 pub(super) fn plan(adoption: &Adoption) -> Vec<Line> {
     let plan = &adoption.plan;
     let mut lines = vec![String::new()];
-    lines.extend(cluster(adoption).iter().flat_map(Row::lines));
+    lines.extend(cluster_rows(adoption).iter().flat_map(Row::lines));
     lines.push("\nMachines, whose rendered configuration equals the one that they run:".to_owned());
-    let width = plan.machines.iter().map(|it| it.name.len()).max();
-    let machines = plan.machines.iter();
-    lines.extend(machines.map(|it| machine(it, width.unwrap_or_default())));
+    let width = plan
+        .machines
+        .iter()
+        .map(|machine| machine.name.len())
+        .max()
+        .unwrap_or_default();
+    lines.extend(
+        plan.machines
+            .iter()
+            .map(|machine| machine_line(machine, width)),
+    );
     if !plan.patches.is_empty() {
         lines.push("\nPatches, for the settings that the specs do not have:".to_owned());
     }
-    let names = plan.machines.iter();
-    let names: HashMap<_, _> = names.map(|it| (it.object.name_any(), &it.name)).collect();
-    lines.extend(plan.patches.iter().flat_map(|it| patch(it, &names)));
+    let names: HashMap<_, _> = plan
+        .machines
+        .iter()
+        .map(|machine| (machine.object.name_any(), &machine.name))
+        .collect();
+    lines.extend(
+        plan.patches
+            .iter()
+            .flat_map(|patch| patch_lines(patch, &names)),
+    );
     if !plan.stale.is_empty() {
         let stale: Vec<_> = plan.stale.iter().map(kube::ResourceExt::name_any).collect();
         let stale = listed(&stale);
@@ -44,7 +60,7 @@ pub(super) fn plan(adoption: &Adoption) -> Vec<Line> {
     lines
 }
 
-/// Describes the result.
+/// Describes the result after the objects were created.
 pub(super) fn written(plan: &Plan) -> Vec<Line> {
     let name = plan.cluster.name_any();
     let namespace = plan.cluster.namespace().unwrap_or_default();
@@ -53,12 +69,12 @@ pub(super) fn written(plan: &Plan) -> Vec<Line> {
     } else {
         "watches"
     };
-    let count = machines(plan.machines.len() + plan.known.len());
+    let count = machine_count(plan.machines.len() + plan.known.len());
     let text = format!("Ichor {verb} {count} of cluster {name}; no machine was changed");
     let mut lines: Vec<_> = blocked(plan).collect();
     lines.push(Line::step(Label::Done, text));
     if !plan.blocked.is_empty() {
-        let count = machines(plan.blocked.len());
+        let count = machine_count(plan.blocked.len());
         let text = format!("{count} not adopted. After fixing the cause, run the command again");
         lines.push(Line::step(Label::Waiting, text));
     }
@@ -67,14 +83,19 @@ pub(super) fn written(plan: &Plan) -> Vec<Line> {
     lines
 }
 
-/// Describes a plan without machines to write. The remedies are not wrapped, because they contain commands.
+/// Describes a plan that adopts no machine. The remedies for blocked machines are not wrapped,
+/// because they contain commands.
 pub(super) fn unchanged(plan: &Plan, with_remedies: bool) -> Vec<Line> {
     let name = plan.cluster.name_any();
     let namespace = plan.cluster.namespace().unwrap_or_default();
     let mut lines: Vec<_> = notes(plan).chain(blocked(plan)).collect();
-    let remedies = plan.blocked.iter().filter(|_| with_remedies);
-    let remedies = remedies.flat_map(|it| it.remedies(&name, &namespace));
-    lines.extend(remedies.map(|it| Line::Plain(format!("          {}", visible(&it)))));
+    if with_remedies {
+        let remedies = plan
+            .blocked
+            .iter()
+            .flat_map(|machine| machine.remedies(&name, &namespace));
+        lines.extend(remedies.map(|remedy| Line::Plain(format!("          {}", visible(&remedy)))));
+    }
     if !plan.known.is_empty() {
         let known = listed(&plan.known);
         let text = format!("cluster {name} already has {known}; nothing was written");
@@ -83,10 +104,13 @@ pub(super) fn unchanged(plan: &Plan, with_remedies: bool) -> Vec<Line> {
     lines
 }
 
-/// Lists the files, and says how to use them.
+/// Lists the files that `--output-dir` has written, and says how to use them.
 pub(super) fn files(folder: &Path, files: &[PathBuf]) -> Vec<Line> {
-    let files = files.iter().map(|it| format!("  {}", it.display()));
-    let files = files.collect::<Vec<_>>().join("\n");
+    let files = files
+        .iter()
+        .map(|path| format!("  {}", path.display()))
+        .collect::<Vec<_>>()
+        .join("\n");
     let folder = folder.display();
     vec![
         Line::step(Label::Done, "no object was created. These files have them:"),
@@ -96,8 +120,9 @@ pub(super) fn files(folder: &Path, files: &[PathBuf]) -> Vec<Line> {
     ]
 }
 
-fn cluster(adoption: &Adoption) -> Vec<Row> {
-    let (cluster, spec) = (&adoption.plan.cluster, &adoption.plan.cluster.spec);
+fn cluster_rows(adoption: &Adoption) -> Vec<Row> {
+    let cluster = &adoption.plan.cluster;
+    let spec = &cluster.spec;
     let place = format!("{} at {}", cluster.name_any(), visible(&spec.endpoint));
     let mut all = vec![rows::row("cluster", place)];
     if !adoption.plan.takes_over {
@@ -118,55 +143,70 @@ fn cluster(adoption: &Adoption) -> Vec<Row> {
         AccessMode::OwnCluster => "self: Ichor runs in this cluster",
         AccessMode::Bundle => "bundle: Ichor uses the endpoint",
     };
-    let image = spec.install_image.as_deref().map(visible);
     all.push(rows::row("versions", visible(&versions)));
-    all.extend(image.map(|it| rows::row("installer", format!("{it}, for new machines"))));
+    if let Some(image) = &spec.install_image {
+        let text = format!("{}, for new machines", visible(image));
+        all.push(rows::row("installer", text));
+    }
     all.push(rows::row("secrets", secret));
     all.push(rows::row("access", access.to_owned()));
     all
 }
 
-fn machine(machine: &Adopted, width: usize) -> String {
+fn machine_line(machine: &Adopted, width: usize) -> String {
     let role = match machine.object.spec.role {
         Some(MachineRole::ControlPlane) => "controlplane",
         _ => "worker",
     };
-    let (name, version) = (&machine.name, &machine.talos_version);
-    let (address, uuid) = (machine.address, machine.object.name_any());
+    let name = &machine.name;
+    let address = machine.address;
+    let version = &machine.talos_version;
+    let uuid = machine.object.name_any();
     format!("  {name:width$}  {role:12}  {address:15}  {version:8}  {uuid}")
 }
 
-fn patch(patch: &Derived, names: &HashMap<String, &String>) -> Vec<String> {
+/// Describes a patch: its name, the machines that it targets, and the paths that it sets. `names`
+/// maps the UUID of each machine to the name that the plan shows.
+fn patch_lines(patch: &Derived, names: &HashMap<String, &String>) -> Vec<String> {
     let target = patch.object.spec.target.as_ref();
-    let whom = match target.map(|it| it.role) {
+    let targets = match target.map(|target| target.role) {
         None => "all machines".to_owned(),
         Some(Some(MachineRole::ControlPlane)) => "control planes".to_owned(),
         Some(Some(MachineRole::Worker)) => "workers".to_owned(),
         Some(None) => {
-            let known = patch.machines.iter().filter_map(|it| names.get(it));
-            listed(&known.map(|it| (*it).clone()).collect::<Vec<_>>())
+            let known: Vec<_> = patch
+                .machines
+                .iter()
+                .filter_map(|uuid| names.get(uuid))
+                .map(|name| (*name).clone())
+                .collect();
+            listed(&known)
         }
     };
     let stored = patch.secret.as_ref().map_or_else(String::new, |secret| {
         visible(&format!(", in a Secret because {}", secret.reason))
     });
-    let head = format!("  {}: for {whom}{stored}", patch.object.name_any());
-    let paths = rows::list("", patch.paths.iter().map(|it| visible(it))).values;
-    let paths = paths.into_iter().map(|it| format!("      {it}"));
+    let head = format!("  {}: for {targets}{stored}", patch.object.name_any());
+    let paths = rows::list("", patch.paths.iter().map(|path| visible(path)))
+        .values
+        .into_iter()
+        .map(|line| format!("      {line}"));
     std::iter::once(head).chain(paths).collect()
 }
 
 fn notes(plan: &Plan) -> impl Iterator<Item = Line> {
-    let notes = plan.notes.iter();
-    notes.map(|it| Line::step(Label::Warning, visible(it)))
+    plan.notes
+        .iter()
+        .map(|note| Line::step(Label::Warning, visible(note)))
 }
 
 fn blocked(plan: &Plan) -> impl Iterator<Item = Line> {
-    let blocked = plan.blocked.iter();
-    blocked.map(|it| Line::step(Label::Blocked, visible(&it.to_string())))
+    plan.blocked
+        .iter()
+        .map(|machine| Line::step(Label::Blocked, visible(&machine.to_string())))
 }
 
-fn machines(count: usize) -> String {
+fn machine_count(count: usize) -> String {
     let plural = if count == 1 { "" } else { "s" };
     format!("{count} machine{plural}")
 }
