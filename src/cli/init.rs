@@ -1,4 +1,7 @@
-//! `ichor init`: parses the flags, asks for fingerprints and disks, and prints the progress.
+//! `ichor init`: creates a cluster that runs Ichor and manages itself.
+//!
+//! This module parses the flags, asks for fingerprints and disks, and prints the progress. The work
+//! is done in `actions::cluster::init`.
 
 use super::answers::Answers;
 use super::cluster::SettingsArgs;
@@ -34,10 +37,10 @@ Steps:
 
 Nothing is changed before step 2. If the command stops, run it again with the same flags, and it continues.";
 
-/// The image of the release to which this program belongs. Other builds have none.
+/// The container image of this release of Ichor. `None` in a build that is not a release.
 const OWN_IMAGE: Option<&str> = option_env!("ICHOR_RELEASE_IMAGE");
 
-/// A value for the machine at an address.
+/// The argument of a flag of the form `ADDRESS=VALUE`, which sets a value for one machine.
 pub type Assigned = (NodeAddress, String);
 
 /// Arguments of `ichor init`.
@@ -106,14 +109,19 @@ pub struct InitArgs {
     allow_local_addresses: bool,
 }
 
+/// Parses `ADDRESS=VALUE`.
 pub fn assigned(text: &str) -> Result<Assigned, String> {
-    let parts = text.split_once('=').filter(|(_, value)| !value.is_empty());
-    let (address, value) = parts.ok_or("must be the address of a machine, \"=\" and the value")?;
-    let address = address.parse::<NodeAddress>();
-    let address = address.map_err(|error| error.to_string())?;
+    let (address, value) = text
+        .split_once('=')
+        .filter(|(_, value)| !value.is_empty())
+        .ok_or("must be the address of a machine, \"=\" and the value")?;
+    let address = address
+        .parse::<NodeAddress>()
+        .map_err(|error| error.to_string())?;
     Ok((address, value.to_owned()))
 }
 
+/// Parses `ADDRESS=FINGERPRINT`.
 pub fn assigned_fingerprint(text: &str) -> Result<Assigned, String> {
     let (address, value) = assigned(text)?;
     Ok((address, fingerprint(&value)?))
@@ -144,9 +152,11 @@ pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
     dialogue.screen.show_spinner("reading the machines");
     let planned = async {
         let mut init = Init::open(request)?;
-        Box::pin(init.plan()).await.map(|found| (init, found))
-    };
-    let planned = planned.await;
+        Box::pin(init.plan())
+            .await
+            .map(|candidates| (init, candidates))
+    }
+    .await;
     dialogue.screen.clear_spinner();
     let (mut init, candidates) = planned?;
     if init.is_finished() {
@@ -157,7 +167,7 @@ pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
     dialogue.show(&summary)?;
     for candidate in &candidates {
         if let Some(outcome) =
-            confirm((&args.fingerprint, &args.disk), candidate, &mut dialogue).await?
+            confirm(&args.fingerprint, &args.disk, candidate, &mut dialogue).await?
         {
             return Ok(outcome);
         }
@@ -189,7 +199,8 @@ pub async fn init(args: &InitArgs) -> anyhow::Result<Outcome> {
     Ok(outcome)
 }
 
-/// Returns what prints the progress of a command without an API server.
+/// Returns a callback that prints each progress event with the time since the start. It is for
+/// commands that do their work on this computer, and so have no operation to follow.
 pub fn reporter(screen: &mut Screen) -> impl FnMut(Event) {
     let begun = clock::monotonic();
     move |event| {
@@ -197,32 +208,41 @@ pub fn reporter(screen: &mut Screen) -> impl FnMut(Event) {
             Event::Done(text) => (Label::Done, text),
             Event::Waiting(text) => (Label::Wait, text),
         };
-        // The work continues if the output is closed.
+        // Ignore write errors, so that a closed output does not interrupt the work.
         screen
             .print(&[Line::Step(label, text, Some(clock::monotonic() - begun))])
             .ok();
     }
 }
 
-/// Shows a machine, and asks as `ichor machine approve` does [compare-at-the-console].
+/// Shows a new machine, and asks for its fingerprint and its disk, as `ichor machine approve` does
+/// [compare-at-the-console]. Returns `None` if the user has confirmed the machine, and otherwise
+/// the outcome with which the command ends.
 pub async fn confirm(
-    (fingerprints, disks): (&[Assigned], &[Assigned]),
+    fingerprints: &[Assigned],
+    disks: &[Assigned],
     candidate: &Candidate,
     dialogue: &mut Dialogue,
 ) -> anyhow::Result<Option<Outcome>> {
-    let (approval, installation) = (&candidate.approval, &candidate.installation);
+    let approval = &candidate.approval;
+    let installation = &candidate.installation;
     dialogue.screen.print(&[Line::Plain(String::new())])?;
     let hardware = hardware_rows(&candidate.machine);
     dialogue.show(&[hardware, approval.rows_with(installation)].concat())?;
-    let given = value(fingerprints, candidate.address);
-    let disk = value(disks, candidate.address).map(String::as_str);
-    let disks = installation.describe(&approval.disk);
-    dialogue.confirm(given, disk, approval, &disks).await
+    let given_fingerprint = value_for(fingerprints, candidate.address);
+    let given_disk = value_for(disks, candidate.address).map(String::as_str);
+    let description = installation.describe(&approval.disk);
+    dialogue
+        .confirm(given_fingerprint, given_disk, approval, &description)
+        .await
 }
 
-fn value(values: &[Assigned], address: NodeAddress) -> Option<&String> {
-    let found = values.iter().find(|(of, _)| *of == address);
-    found.map(|(_, value)| value)
+/// Returns the first value that is assigned to the machine at `address`.
+fn value_for(values: &[Assigned], address: NodeAddress) -> Option<&String> {
+    values
+        .iter()
+        .find(|(machine, _)| *machine == address)
+        .map(|(_, value)| value)
 }
 
 impl InitArgs {
@@ -267,8 +287,8 @@ impl InitArgs {
                     self.control_planes.contains(address) || self.workers.contains(address),
                     "{flag} names {address}, which is neither in --control-planes nor in --workers"
                 );
-                let is_only = value(values, *address) == Some(given);
-                ensure!(is_only, "{flag} has two values for {address}");
+                let equals_first = value_for(values, *address) == Some(given);
+                ensure!(equals_first, "{flag} has two values for {address}");
             }
         }
         let roles = [
@@ -279,8 +299,8 @@ impl InitArgs {
             addresses.iter().map(move |&address| MachineRequest {
                 address,
                 role,
-                hostname: value(&self.hostname, address).cloned(),
-                disk: value(&self.disk, address).cloned(),
+                hostname: value_for(&self.hostname, address).cloned(),
+                disk: value_for(&self.disk, address).cloned(),
             })
         });
         Ok(machines.collect())
@@ -289,7 +309,8 @@ impl InitArgs {
     fn patches(&self) -> anyhow::Result<Vec<TalosConfigPatch>> {
         let mut patches = Vec::new();
         for (number, path) in (1..).zip(&self.patch) {
-            // Plain patches are applied in the order of their names.
+            // Plain patches are applied in the order of their names, so the number keeps the order
+            // of the flags.
             let name = format!("{number:02}-{}", file::name(path));
             let parsed = parse_patches(file::input(path, "patch")?, &name, &self.name, &[], &[]);
             patches.extend(parsed.with_context(|| format!("{} cannot be used", file::name(path)))?);

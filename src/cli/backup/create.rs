@@ -1,4 +1,5 @@
-//! `ichor backup create` and `ichor backup now`.
+//! `ichor backup create` and `ichor backup now`: schedule snapshots of etcd, or request a snapshot
+//! at once.
 
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::object;
@@ -104,6 +105,7 @@ struct WaitArgs {
 }
 
 impl CreateArgs {
+    /// Builds the TalosEtcdBackup that the flags describe.
     fn backup(&self, cluster: &str) -> Result<TalosEtcdBackup> {
         let ca_bundle = self
             .ca_file
@@ -130,20 +132,22 @@ impl CreateArgs {
                 max_age: self.max_age.map(format_duration),
             },
         };
-        let backup = wanted.build(&self.name, self.wait.kube.namespace());
-        backup.map_err(|why| anyhow::anyhow!("--recipient {why}"))
+        wanted
+            .build(&self.name, self.wait.kube.namespace())
+            .map_err(|why| anyhow::anyhow!("--recipient {why}"))
     }
 }
 
-/// Creates a backup, and takes its first snapshot, which shows whether it works.
+/// Creates a TalosEtcdBackup, and takes its first snapshot to show whether the backup works.
 pub async fn create(args: &CreateArgs) -> Result<Outcome> {
-    let (kube, mut screen) = (&args.wait.kube, Screen::new(args.output.is_some()));
+    let kube = &args.wait.kube;
+    let mut screen = Screen::new(args.output.is_some());
     let mut report = |backup: &TalosEtcdBackup| match args.output {
         Some(format) => output::print(backup, format),
-        None => Ok(screen.print(&[Line::step(
-            Label::Request,
-            format!("{} created{}", resource_name(backup), args.dry_run.suffix()),
-        )])?),
+        None => {
+            let text = format!("{} created{}", resource_name(backup), args.dry_run.suffix());
+            Ok(screen.print(&[Line::step(Label::Request, text)])?)
+        }
     };
     if args.dry_run == DryRun::Client {
         let backup = args.backup(args.cluster.as_deref().unwrap_or_default())?;
@@ -168,18 +172,20 @@ pub async fn create(args: &CreateArgs) -> Result<Outcome> {
         args.name,
         kube.namespace()
     );
-    let taken = snapshot(&client, &backup, &args.wait, screen).await;
-    taken.with_context(|| format!("the backup was created, but does not work yet ({edit})"))
+    take_snapshot(&client, &backup, &args.wait, screen)
+        .await
+        .with_context(|| format!("the backup was created, but does not work yet ({edit})"))
 }
 
-/// Requests a snapshot.
+/// Takes a snapshot for an existing backup, outside its schedule.
 pub async fn now(args: &NowArgs) -> Result<Outcome> {
     let client = args.wait.kube.client().await?;
     let backup = find_backup_or_only(&client, args.wait.kube.namespace(), &args.name).await?;
-    snapshot(&client, &backup, &args.wait, Screen::new(false)).await
+    take_snapshot(&client, &backup, &args.wait, Screen::new(false)).await
 }
 
-async fn snapshot(
+/// Requests a snapshot from the controller, and waits for it until `--timeout` has passed.
+async fn take_snapshot(
     client: &Client,
     backup: &TalosEtcdBackup,
     args: &WaitArgs,
@@ -204,7 +210,7 @@ async fn snapshot(
     Ok(Outcome::Done)
 }
 
-/// Parses an age, and rounds it up to the whole seconds of a spec.
+/// Parses `--max-age`, and rounds it up, because the spec stores whole seconds.
 fn parse_max_age(text: &str) -> Result<Duration, String> {
     let age = duration::parse(text)?;
     if age < Duration::from_hours(1) {
@@ -242,7 +248,10 @@ mod tests {
             let backup = parse(&format!("--max-age {flag}"))
                 .backup("prod")
                 .expect("a backup");
-            let age = backup.spec.retention.and_then(|it| it.max_age);
+            let age = backup
+                .spec
+                .retention
+                .and_then(|retention| retention.max_age);
             assert_eq!(age.as_deref(), Some(want));
         }
     }

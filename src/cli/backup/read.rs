@@ -1,4 +1,5 @@
-//! `ichor backup list`, `download` and `verify`. They change nothing in a store or a cluster.
+//! `ichor backup list`, `download` and `verify`: the commands that read snapshots. They change
+//! nothing in a store or a cluster.
 
 use super::source::{SnapshotArgs, SourceArgs};
 use crate::actions::api::object;
@@ -53,105 +54,108 @@ pub struct DownloadArgs {
     verify: VerifyArgs,
 }
 
-/// Lists backups or snapshots.
+/// Lists the snapshots in `--from`, or the snapshots of the named backup, or else all backups.
 pub async fn list(args: &ListArgs) -> Result<Outcome> {
-    let (kube, format) = (&args.list.kube, args.list.output.object_format());
-    let (snapshots, backups): (Vec<Snapshot>, Vec<TalosEtcdBackup>) =
-        match (args.source.location()?, &args.source.name) {
-            (Some(location), _) => {
-                let unrecorded = |it: &File| Snapshot {
-                    name: it.name.clone(),
-                    taken_at: Some(Time(it.taken_at())),
-                    ..Snapshot::default()
-                };
-                let files = Source::at(&location)?.list().await?;
-                (
-                    files
-                        .iter()
-                        .map(|it| it.record.clone().unwrap_or_else(|| unrecorded(it)))
-                        .collect(),
-                    Vec::new(),
-                )
-            }
-            (None, Some(name)) => {
-                let backup = find_backup(&kube.client().await?, kube.namespace(), name).await?;
-                (
-                    backup.status.clone().unwrap_or_default().snapshots,
-                    vec![backup],
-                )
-            }
-            (None, None) => {
-                list_backups(&args.list, args.cluster.as_deref()).await?;
-                let all = object::list::<TalosEtcdBackup>(
-                    &kube.client().await?,
-                    kube.namespace(),
-                    &ListParams::default(),
-                )
-                .await?;
-                warn(
-                    &all.into_iter()
-                        .filter_map(|it| it.try_parse().ok())
-                        .filter(|backup: &TalosEtcdBackup| {
-                            args.cluster
-                                .iter()
-                                .all(|name| *name == backup.spec.cluster_ref.name)
-                        })
-                        .collect::<Vec<_>>(),
-                );
-                return Ok(Outcome::Done);
-            }
-        };
-    match format {
-        Some(OutputFormat::Name) => output::write(
-            &snapshots
-                .iter()
-                .map(|it| visible(&it.name) + "\n")
-                .collect::<String>(),
-        )?,
-        Some(format) => output::print(&snapshots, format)?,
-        None => {
-            let rows = snapshots.into_iter().map(|it| {
-                let time = it.taken_at.map(|it| format!("{:.0}", it.0));
-                let size = it.size.and_then(|it| it.try_into().ok()).map(in_units);
-                [
-                    Some(it.name),
-                    time,
-                    size,
-                    it.talos_version,
-                    it.kubernetes_version,
-                ]
-                .map(Option::unwrap_or_default)
-            });
-            output::write(
-                &(Table::new(["Snapshot", "Time", "Size", "Talos", "Kubernetes"], rows)
-                    .lines(false)
-                    .join("\n")
-                    + "\n"),
-            )?;
+    let kube = &args.list.kube;
+    let format = args.list.output.object_format();
+    let backups = match (args.source.location()?, &args.source.name) {
+        (Some(location), _) => {
+            let files = Source::at(&location)?.list().await?;
+            print_snapshots(files.iter().map(snapshot_of).collect(), format)?;
+            Vec::new()
         }
-    }
-    warn(&backups);
+        (None, Some(name)) => {
+            let backup = find_backup(&kube.client().await?, kube.namespace(), name).await?;
+            print_snapshots(backup.status.clone().unwrap_or_default().snapshots, format)?;
+            vec![backup]
+        }
+        (None, None) => {
+            list_backups(&args.list, args.cluster.as_deref()).await?;
+            read_backups(kube, args.cluster.as_deref()).await?
+        }
+    };
+    print_warnings(&backups);
     Ok(Outcome::Done)
 }
 
-fn warn(backups: &[TalosEtcdBackup]) {
+/// Returns the record of a snapshot in a store. For a file without a record, only the name and the
+/// time are known.
+fn snapshot_of(file: &File) -> Snapshot {
+    file.record.clone().unwrap_or_else(|| Snapshot {
+        name: file.name.clone(),
+        taken_at: Some(Time(file.taken_at())),
+        ..Snapshot::default()
+    })
+}
+
+/// Reads the backups of `cluster`, or of all clusters. Objects that cannot be parsed are skipped.
+async fn read_backups(kube: &KubeArgs, cluster: Option<&str>) -> Result<Vec<TalosEtcdBackup>> {
+    let client = kube.client().await?;
+    let all = ListParams::default();
+    let backups = object::list::<TalosEtcdBackup>(&client, kube.namespace(), &all)
+        .await?
+        .into_iter()
+        .filter_map(|stored| stored.try_parse::<TalosEtcdBackup>().ok())
+        .filter(|backup| cluster.is_none_or(|name| name == backup.spec.cluster_ref.name))
+        .collect();
+    Ok(backups)
+}
+
+/// Prints snapshots in `format`, or as a table if no format is given.
+fn print_snapshots(snapshots: Vec<Snapshot>, format: Option<OutputFormat>) -> Result<()> {
+    match format {
+        Some(OutputFormat::Name) => {
+            let names: String = snapshots
+                .iter()
+                .map(|snapshot| visible(&snapshot.name) + "\n")
+                .collect();
+            output::write(&names)
+        }
+        Some(format) => output::print(&snapshots, format),
+        None => {
+            let columns = ["Snapshot", "Time", "Size", "Talos", "Kubernetes"];
+            let table = Table::new(columns, snapshots.into_iter().map(snapshot_row));
+            output::write(&(table.lines(false).join("\n") + "\n"))
+        }
+    }
+}
+
+fn snapshot_row(snapshot: Snapshot) -> [String; 5] {
+    let time = snapshot.taken_at.map(|time| format!("{:.0}", time.0));
+    let size = snapshot
+        .size
+        .and_then(|bytes| bytes.try_into().ok())
+        .map(in_units);
+    [
+        snapshot.name,
+        time.unwrap_or_default(),
+        size.unwrap_or_default(),
+        snapshot.talos_version.unwrap_or_default(),
+        snapshot.kubernetes_version.unwrap_or_default(),
+    ]
+}
+
+/// Prints the problems of each backup on standard error.
+fn print_warnings(backups: &[TalosEtcdBackup]) {
     let lines = backups.iter().flat_map(|backup| {
         warnings(backup)
-            .map(|it| Line::step(Label::Warning, format!("{}: {it}", backup.name_any())))
+            .map(|warning| Line::step(Label::Warning, format!("{}: {warning}", backup.name_any())))
     });
     Screen::new(true).print_last(&lines.collect::<Vec<_>>());
 }
 
-/// Verifies a snapshot.
+/// Reads a whole snapshot to check that it is intact. If a secrets bundle is stored with the
+/// snapshot, the two must also match.
 pub async fn verify(args: &VerifyArgs) -> Result<Outcome> {
     let mut snapshot = args.snapshot.find(&args.kube).await?;
     let objects = Saved::text_of(&snapshot).await?;
-    let had_objects = snapshot
+    // Ichor stores the objects with every encrypted snapshot.
+    let expects_objects = snapshot
         .record
         .as_ref()
         .is_some_and(|record| record.snapshot.encrypted);
     ensure!(
-        objects.is_some() || !had_objects,
+        objects.is_some() || !expects_objects,
         "the file with the secrets bundle and the objects of {} is missing; take another snapshot",
         snapshot.name
     );
@@ -159,13 +163,13 @@ pub async fn verify(args: &VerifyArgs) -> Result<Outcome> {
         .map(|text| Saved::parse(&[text], None, None)?.owner())
         .transpose()?;
     let content = snapshot.read(std::io::sink()).await?;
-    let with = if snapshot.owner.is_some() {
+    let bundle_note = if snapshot.owner.is_some() {
         "It matches the secrets bundle that is stored with it"
     } else {
         "No secrets bundle is stored with it, so a restore with --from needs --bundle"
     };
     let text = format!(
-        "{} is whole: {}, SHA-256 {:.16}. {with}",
+        "{} is whole: {}, SHA-256 {:.16}. {bundle_note}",
         snapshot.name,
         in_units(content.size),
         content.hash
@@ -174,7 +178,7 @@ pub async fn verify(args: &VerifyArgs) -> Result<Outcome> {
     Ok(Outcome::Done)
 }
 
-/// Saves a snapshot. The file appears only if the snapshot is whole.
+/// Saves a snapshot, the objects that are stored with it, or both.
 pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
     for path in args.file.iter().chain(&args.objects) {
         ensure!(!path.exists(), "{} exists; name a new file", path.display());
@@ -187,24 +191,20 @@ pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
         args.file != args.objects,
         "--file and --objects need different files"
     );
-    let (snapshot, mut screen) = (
-        args.verify.snapshot.find(&args.verify.kube).await?,
-        Screen::new(false),
-    );
+    let snapshot = args.verify.snapshot.find(&args.verify.kube).await?;
+    let mut screen = Screen::new(false);
     let failed = |path: &Path| format!("writing {}", path.display());
     if let Some(path) = &args.objects {
-        let text = Saved::text_of(&snapshot).await?;
-        let text = text.with_context(|| {
+        let text = Saved::text_of(&snapshot).await?.with_context(|| {
             format!(
                 "no objects are stored with {}; only encrypted snapshots of Ichor have them",
                 snapshot.name
             )
         })?;
-        let pretty = serde_json::to_string_pretty(
-            &serde_json::from_str::<serde_json::Value>(&text)
-                .ok()
-                .context("the objects are not JSON")?,
-        )?;
+        let json = serde_json::from_str::<serde_json::Value>(&text)
+            .ok()
+            .context("the objects are not JSON")?;
+        let pretty = serde_json::to_string_pretty(&json)?;
         write_private(path, &pretty).with_context(|| failed(path))?;
         screen.print(&[Line::step(
             Label::Done,
@@ -214,8 +214,9 @@ pub async fn download(args: &DownloadArgs) -> Result<Outcome> {
     if let Some(path) = &args.file {
         let folder = path
             .parent()
-            .filter(|it| !it.as_os_str().is_empty())
+            .filter(|parent| !parent.as_os_str().is_empty())
             .unwrap_or(Path::new("."));
+        // Download into a temporary file, so that `path` only ever holds a verified snapshot.
         let file = tempfile::NamedTempFile::new_in(folder).with_context(|| failed(path))?;
         snapshot.read(file.reopen()?).await?;
         file.persist_noclobber(path).with_context(|| failed(path))?;

@@ -1,4 +1,7 @@
-//! `ichor backup restore`: starts an `etcdRestore`, or with `--from` does its work on this computer.
+//! `ichor backup restore`: replaces the etcd of a cluster with a snapshot.
+//!
+//! Usually the command starts an `etcdRestore` operation, which the controller carries out. With
+//! `--from`, the command does the work itself, and needs no API server.
 
 use super::source::SnapshotArgs;
 use crate::actions::api::object::random_name;
@@ -16,12 +19,14 @@ use crate::cli::outcome::Outcome;
 use crate::cli::screen::{Label, Line, Screen};
 use crate::runtime::{file, names};
 use anyhow::{Result, ensure};
+use ichor_core::MachineExt as _;
 use ichor_core::backup::KEYS_UNCHECKED;
-use ichor_crds::{AGE_IDENTITY_KEY, MachineRole, NodeAddress};
+use ichor_crds::{AGE_IDENTITY_KEY, NodeAddress, TalosMachine};
 use k8s_openapi::api::core::v1::Secret;
 use kube::ResourceExt as _;
 use std::path::PathBuf;
 
+/// The description of the command in its help text.
 pub const LONG_ABOUT: &str = "\
 Replace the etcd of a cluster with a snapshot. Every change of a Kubernetes object since the snapshot is lost.
 
@@ -31,6 +36,7 @@ With --from, this computer does it, without a controller or an API server. Use t
 runs, and when that cluster is lost. A machine in maintenance mode takes the place of a lost control plane. If the
 command stops, run it again with the same flags, and it continues.";
 
+/// The heading in the help text for the flags that only apply with `--from`.
 const DIRECT: &str = "With --from";
 
 /// Arguments of `ichor backup restore`.
@@ -79,36 +85,33 @@ pub struct RestoreArgs {
 /// Runs the command.
 pub async fn restore(args: &RestoreArgs) -> Result<Outcome> {
     match args.snapshot.source.location()? {
-        Some(location) => Box::pin(directly(args, location)).await,
-        None => Box::pin(by_operation(args)).await,
+        Some(location) => Box::pin(restore_directly(args, location)).await,
+        None => Box::pin(restore_by_operation(args)).await,
     }
 }
 
-async fn by_operation(args: &RestoreArgs) -> Result<Outcome> {
-    let (kube, (identity, identities)) = (&args.start.watch.end.kube, args.snapshot.identities()?);
-    let (client, namespace) = (kube.client().await?, kube.namespace());
-    let backup = find_backup(
-        &client,
-        namespace,
-        args.snapshot.source.name.as_deref().unwrap_or_default(),
-    )
-    .await?;
+/// Starts an `etcdRestore` operation. The key in `--identity` is stored in a Secret, so that the
+/// controller can decrypt the snapshot.
+async fn restore_by_operation(args: &RestoreArgs) -> Result<Outcome> {
+    let kube = &args.start.watch.end.kube;
+    let (identity, identities) = args.snapshot.identities()?;
+    let client = kube.client().await?;
+    let namespace = kube.namespace();
+    let backup_name = args.snapshot.source.name.as_deref().unwrap_or_default();
+    let backup = find_backup(&client, namespace, backup_name).await?;
     let secret_name = identity.as_ref().map(|_| random_name("restore-identity-"));
-    let plan = Plan::restore_from(
-        &backup,
-        args.snapshot.snapshot.as_deref(),
-        secret_name.as_deref(),
-    );
-    let mut plan = plan.map_err(anyhow::Error::msg)?.unless(args.yes);
-    // Admission wants the Secret, which is created only after the confirmation.
-    let mut wanted = plan.operation.clone();
-    plan.operation
-        .spec
-        .etcd_restore
-        .iter_mut()
-        .for_each(|it| it.identity_secret_ref = None);
-    let mut screen = Screen::new(args.start.watch.end.output.is_some());
     let named = args.snapshot.snapshot.as_deref();
+    let mut plan = Plan::restore_from(&backup, named, secret_name.as_deref())
+        .map_err(anyhow::Error::msg)?
+        .unless(args.yes);
+    // `confirm` tries the operation as a dry run, and admission rejects a reference to a Secret
+    // that does not exist. The Secret is only created after the confirmation, so the plan goes
+    // without the reference.
+    let mut with_identity = plan.operation.clone();
+    if let Some(restore) = &mut plan.operation.spec.etcd_restore {
+        restore.identity_secret_ref = None;
+    }
+    let mut screen = Screen::new(args.start.watch.end.output.is_some());
     if let Some(warning) = try_restore(&client, &backup, named, identities).await? {
         screen.print(&[Line::step(Label::Warning, warning)])?;
     }
@@ -122,7 +125,7 @@ async fn by_operation(args: &RestoreArgs) -> Result<Outcome> {
     {
         return Ok(outcome);
     }
-    wanted
+    with_identity
         .spec
         .confirm_data_loss
         .clone_from(&plan.operation.spec.confirm_data_loss);
@@ -134,7 +137,8 @@ async fn by_operation(args: &RestoreArgs) -> Result<Outcome> {
         string_data: Some([(AGE_IDENTITY_KEY.to_owned(), identity)].into()),
         ..Secret::default()
     };
-    (secret.metadata.name, secret.metadata.namespace) = (secret_name, Some(namespace.to_owned()));
+    secret.metadata.name = secret_name;
+    secret.metadata.namespace = Some(namespace.to_owned());
     let mut stored = StoredSecret::planned(&client, &secret, "identity");
     stored.create(&secret).await?;
     let removal = format!(
@@ -142,8 +146,9 @@ async fn by_operation(args: &RestoreArgs) -> Result<Outcome> {
         stored.name
     );
     screen.print(&[Line::step(Label::Warning, removal)])?;
-    let created = operation::create(&client, &wanted, &mut screen).await?;
-    // The printed command deletes it in any case.
+    let created = operation::create(&client, &with_identity, &mut screen).await?;
+    // The owner only adds automatic cleanup. A failure is ignored, because the user already has the
+    // command that deletes the Secret.
     stored.set_owner(&created).await.ok();
     let outcome = operation::go_on(&client, created, &args.start.watch, screen).await?;
     if outcome == Outcome::Done && args.start.watch.watch && stored.delete().await.is_ok() {
@@ -155,7 +160,7 @@ async fn by_operation(args: &RestoreArgs) -> Result<Outcome> {
     Ok(outcome)
 }
 
-fn request(args: &RestoreArgs, location: Location) -> Result<RecoveryRequest> {
+fn recovery_request(args: &RestoreArgs, location: Location) -> Result<RecoveryRequest> {
     Ok(RecoveryRequest {
         location,
         snapshot: args.snapshot.snapshot.clone(),
@@ -184,12 +189,13 @@ fn request(args: &RestoreArgs, location: Location) -> Result<RecoveryRequest> {
     })
 }
 
-async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
+/// Restores etcd from this computer, without a controller or an API server.
+async fn restore_directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
     ensure!(
         args.start.watch.end.output.is_none(),
         "--from creates no object, so -o cannot be used"
     );
-    let request = request(args, location)?;
+    let request = recovery_request(args, location)?;
     let mut dialogue = Dialogue {
         screen: Screen::new(false),
         answers: Answers::new(),
@@ -201,68 +207,24 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
     dialogue.screen.clear_spinner();
     let mut recovery = opened?;
 
-    let (operation, cluster, machines) = recovery.objects();
-    let (control_planes, workers): (Vec<_>, Vec<_>) = machines
-        .iter()
-        .partition(|it| it.spec.role == Some(MachineRole::ControlPlane));
-    let control_planes = control_planes.into_iter().map(|it| {
-        let is_new = recovery
-            .candidates
-            .iter()
-            .any(|new| new.machine.name_any() == it.name_any());
-        visible(&format!(
-            "{} at {}{}",
-            it.label(),
-            it.dial_endpoint().unwrap_or_default(),
-            if is_new { " (new)" } else { "" }
-        ))
-    });
-    let mut plan = Plan::restore(
-        operation.clone(),
-        recovery
-            .snapshot
-            .record
-            .as_ref()
-            .and_then(|it| Some(it.snapshot.taken_at.as_ref()?.0)),
-    )
-    .unless(args.yes && recovery.unchecked.is_empty());
-    plan.rows = vec![
-        row("endpoint", visible(&cluster.spec.endpoint)),
-        rows::list("wiped", control_planes),
-        row(
-            "workers",
-            match workers.len() {
-                0 => "none is known; list them in --workers, so that their kubelets are restarted"
-                    .to_owned(),
-                count => format!("{count}; their kubelets are restarted"),
-            },
-        ),
-    ];
-    plan.texts.extend(recovery.has_begun.then(|| {
-        "An earlier run has begun this restore, so etcd may be wiped. This one continues it."
-            .to_owned()
-    }));
+    let plan = direct_plan(&recovery, args.yes);
     dialogue.screen.print(&operation::about(&plan))?;
-    let loss = Box::pin(recovery.data_loss()).await;
-    let warnings: Vec<_> = loss
+    let mut warnings = Box::pin(recovery.data_loss()).await;
+    warnings.extend_from_slice(&recovery.unchecked);
+    if recovery.snapshot.keys().is_none() {
+        warnings.push(KEYS_UNCHECKED.to_owned());
+    }
+    let warning_lines: Vec<_> = warnings
         .into_iter()
-        .chain(recovery.unchecked.clone())
-        .chain(
-            recovery
-                .snapshot
-                .keys()
-                .is_none()
-                .then(|| KEYS_UNCHECKED.to_owned()),
-        )
-        .map(|it| Line::step(Label::Warning, it))
+        .map(|warning| Line::step(Label::Warning, warning))
         .collect();
-    dialogue.screen.print(&warnings)?;
+    dialogue.screen.print(&warning_lines)?;
     if args.start.dry_run {
         return Ok(Outcome::Done);
     }
     for candidate in &recovery.candidates {
         if let Some(outcome) =
-            init::confirm((&args.fingerprint, &args.disk), candidate, &mut dialogue).await?
+            init::confirm(&args.fingerprint, &args.disk, candidate, &mut dialogue).await?
         {
             return Ok(outcome);
         }
@@ -283,8 +245,8 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
             screen.print_last(&[Line::step(Label::Wait, text)]);
             return Ok(Outcome::Continues);
         }
-        Err(halt) => {
-            screen.print_last(&[Line::step(Label::Paused, halt.to_string())]);
+        Err(InitError::Ask(text)) => {
+            screen.print_last(&[Line::step(Label::Paused, text)]);
             return Ok(Outcome::Waiting);
         }
     };
@@ -296,9 +258,60 @@ async fn directly(args: &RestoreArgs, location: Location) -> Result<Outcome> {
         lines.extend(
             commands
                 .iter()
-                .map(|it| Line::Plain(format!("  {}", visible(it)))),
+                .map(|command| Line::Plain(format!("  {}", visible(command)))),
         );
     }
     screen.print(&lines)?;
     Ok(Outcome::Done)
+}
+
+/// Returns the plan that the user confirms before a restore with `--from`. `--yes` skips the
+/// questions only if every check had a result.
+fn direct_plan(recovery: &Recovery, yes: bool) -> Plan {
+    let (operation, cluster, machines) = recovery.objects();
+    let (control_planes, workers): (Vec<_>, Vec<_>) = machines
+        .iter()
+        .partition(|machine| machine.is_control_plane());
+    let wiped = control_planes
+        .into_iter()
+        .map(|machine| describe_control_plane(machine, recovery));
+    let about_workers = match workers.len() {
+        0 => {
+            "none is known; list them in --workers, so that their kubelets are restarted".to_owned()
+        }
+        count => format!("{count}; their kubelets are restarted"),
+    };
+    let taken_at = recovery
+        .snapshot
+        .record
+        .as_ref()
+        .and_then(|record| record.snapshot.taken_at.as_ref())
+        .map(|time| time.0);
+    let mut plan =
+        Plan::restore(operation.clone(), taken_at).unless(yes && recovery.unchecked.is_empty());
+    plan.rows = vec![
+        row("endpoint", visible(&cluster.spec.endpoint)),
+        rows::list("wiped", wiped),
+        row("workers", about_workers),
+    ];
+    if recovery.has_begun {
+        let text =
+            "An earlier run has begun this restore, so etcd may be wiped. This one continues it.";
+        plan.texts.push(text.to_owned());
+    }
+    plan
+}
+
+/// Returns the name and the address of a control plane, and marks a replacement for a lost machine.
+fn describe_control_plane(machine: &TalosMachine, recovery: &Recovery) -> String {
+    let is_new = recovery
+        .candidates
+        .iter()
+        .any(|candidate| candidate.machine.name_any() == machine.name_any());
+    visible(&format!(
+        "{} at {}{}",
+        machine.label(),
+        machine.dial_endpoint().unwrap_or_default(),
+        if is_new { " (new)" } else { "" }
+    ))
 }

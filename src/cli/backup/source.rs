@@ -1,4 +1,4 @@
-//! The flags that say where a snapshot is.
+//! The flags of `ichor backup` that select a store and a snapshot in it.
 
 use crate::access::store::{Identities, Packed};
 use crate::actions::etcd::backup::{Location, Source, find_backup};
@@ -46,14 +46,15 @@ pub struct SnapshotArgs {
 impl SourceArgs {
     /// Returns the location in `--from`.
     pub fn location(&self) -> Result<Option<Location>> {
-        let from = self.from.as_deref();
-        from.map(|it| location(it, self.region.as_deref(), self.ca_file.as_deref()))
+        self.from
+            .as_deref()
+            .map(|from| location(from, self.region.as_deref(), self.ca_file.as_deref()))
             .transpose()
     }
 }
 
 impl SnapshotArgs {
-    /// Reads the text in `--identity`, and its keys.
+    /// Reads the file in `--identity`, and returns its text and the age identities in it.
     pub fn identities(&self) -> Result<(Option<String>, Identities)> {
         identities(self.identity.as_deref())
     }
@@ -69,7 +70,7 @@ impl SnapshotArgs {
         let name = self.source.name.as_deref().unwrap_or_default();
         let backup = find_backup(&client, kube.namespace(), name).await?;
         let listed = select_snapshot(&backup, named).map_err(anyhow::Error::msg)?;
-        let snapshot = listed.map(|it| it.name.as_str()).or(named);
+        let snapshot = listed.map(|snapshot| snapshot.name.as_str()).or(named);
         let source = Source::of_backup(&client, &backup).await?;
         source.snapshot(snapshot, identities).await
     }
