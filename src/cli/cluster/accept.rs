@@ -1,4 +1,5 @@
-//! `ichor cluster accept` [accept-risky-changes].
+//! `ichor cluster accept`: lets Ichor apply changes that could cut off machines
+//! [accept-risky-changes].
 
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::permission;
@@ -35,7 +36,7 @@ pub struct AcceptArgs {
     kube: KubeArgs,
 }
 
-/// Shows the changes that wait, and accepts them.
+/// Shows the risky changes that machines are waiting for, and adds them to `spec.accept`.
 pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     let namespace = args.kube.namespace();
     let client = args.kube.client().await?;
@@ -43,7 +44,9 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
         .await?
         .name_any();
     let (cluster, mut pending) = acceptance::pending(&client, namespace, name).await?;
-    if let Some(setting) = args.only.as_ref().filter(|_| !pending.changes.is_empty()) {
+    if let Some(setting) = &args.only
+        && !pending.changes.is_empty()
+    {
         pending = pending.of_setting(&cluster, setting);
         anyhow::ensure!(
             !pending.changes.is_empty(),
@@ -51,7 +54,9 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
         );
     }
     let untested = args.untested_talos.as_ref();
-    let pending = untested.map_or(pending, |entry| Pending::only(&cluster, entry));
+    if let Some(entry) = untested {
+        pending = Pending::only(&cluster, entry);
+    }
     let mut screen = Screen::new(args.print);
     if pending.changes.is_empty() {
         let text = match untested {
@@ -64,7 +69,7 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
         }
         return Ok(Outcome::Done);
     }
-    screen.print(&diff(name, &pending))?;
+    screen.print(&describe_changes(name, &pending))?;
     for warning in acceptance::warnings(&client, &cluster, &pending).await {
         screen.print(&[Line::step(Label::Warning, visible(&warning))])?;
     }
@@ -74,9 +79,9 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     }
     permission::require::<TalosCluster>(&client, namespace, &["approve", "patch"], Some(name))
         .await?;
-    let question = format!("Type {name} to accept these changes: ");
-    let wrong = "this is not the name of the cluster";
     if !args.yes {
+        let question = format!("Type {name} to accept these changes: ");
+        let wrong = "this is not the name of the cluster";
         let mut answers = Answers::new();
         let asked = answers.ask(&mut screen, &question, wrong, |typed| typed == name);
         if let Some(outcome) = asked.await? {
@@ -89,8 +94,9 @@ pub async fn accept(args: &AcceptArgs) -> anyhow::Result<Outcome> {
     Ok(Outcome::Done)
 }
 
-/// Lists each change with its machines.
-fn diff(cluster: &str, pending: &Pending) -> Vec<Line> {
+/// Lists each change with the machines that wait for it, and then the entries of `spec.accept` that
+/// are no longer needed.
+fn describe_changes(cluster: &str, pending: &Pending) -> Vec<Line> {
     let mut lines = vec![format!(
         "These changes could cut off machines of cluster {cluster}:"
     )];
@@ -105,15 +111,17 @@ fn diff(cluster: &str, pending: &Pending) -> Vec<Line> {
         lines.push(
             "No machine waits for these entries of spec.accept, so they are removed:".to_owned(),
         );
-        let dropped = pending.dropped.iter();
-        lines.extend(dropped.map(|it| format!("  {}", visible(&it.to_string()))));
+        for entry in &pending.dropped {
+            lines.push(format!("  {}", visible(&entry.to_string())));
+        }
     }
     lines.push(String::new());
     lines.into_iter().map(Line::Plain).collect()
 }
 
+/// Returns the new `spec.accept` as YAML, for a TalosCluster that is kept in a file.
 fn manifest(pending: &Pending) -> Vec<Line> {
-    let entries = pending.accept.iter().map(|it| format!("  - {it}"));
-    let lines = ["spec:", "  accept:"].map(str::to_owned).into_iter();
-    lines.chain(entries).map(Line::Plain).collect()
+    let entries = pending.accept.iter().map(|entry| format!("  - {entry}"));
+    let head = ["spec:", "  accept:"].map(str::to_owned);
+    head.into_iter().chain(entries).map(Line::Plain).collect()
 }

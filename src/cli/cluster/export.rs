@@ -1,4 +1,5 @@
-//! `ichor cluster export` [a-way-out].
+//! `ichor cluster export`: writes the files that talosctl needs to manage a cluster without Ichor
+//! [a-way-out]. With `--for-git`, it writes Ichor's objects instead.
 
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::cluster::export::{Export, for_git};
@@ -36,6 +37,7 @@ pub struct ExportTarget {
 }
 
 impl ExportTarget {
+    /// Returns the folder in `--out`, or else the default folder for the cluster.
     pub(super) fn folder(&self, cluster: &str) -> PathBuf {
         self.out
             .clone()
@@ -51,18 +53,7 @@ pub async fn export(command: &ExportArgs) -> anyhow::Result<Outcome> {
     let folder = args.folder(&cluster.name_any());
     if command.for_git {
         let files = Box::pin(for_git(&client, &cluster)).await?.write(&folder)?;
-        let mut lines = vec![Line::step(Label::Done, "these files have the objects:")];
-        lines.extend(
-            files
-                .iter()
-                .map(|file| Line::Plain(format!("  {}", file.display()))),
-        );
-        lines.push(Line::step(Label::Warning, "the folder secrets is NOT ENCRYPTED, and Git ignores it. Encrypt its file, and delete the folder"));
-        lines.push(Line::Plain(format!(
-            "\nWithout Flux or Argo CD, apply the files once before you edit them, so that kubectl owns their fields:\n  kubectl apply --server-side -f {}\nIf you edit them first, add --force-conflicts.",
-            folder.display()
-        )));
-        Screen::new(false).print(&lines)?;
+        Screen::new(false).print(&written_for_git(&files, &folder))?;
         return Ok(Outcome::Done);
     }
     let export = Box::pin(Export::read(&client, &cluster, &dialer())).await?;
@@ -71,12 +62,27 @@ pub async fn export(command: &ExportArgs) -> anyhow::Result<Outcome> {
     Ok(Outcome::Done)
 }
 
-/// Describes an export that is in its folder.
+/// Lists the files that `--for-git` has written, and says how to use them.
+fn written_for_git(files: &[PathBuf], folder: &Path) -> Vec<Line> {
+    let mut lines = vec![Line::step(Label::Done, "these files have the objects:")];
+    for file in files {
+        lines.push(Line::Plain(format!("  {}", file.display())));
+    }
+    let warning = "the folder secrets is NOT ENCRYPTED, and Git ignores it. Encrypt its file, and delete the folder";
+    lines.push(Line::step(Label::Warning, warning));
+    lines.push(Line::Plain(format!(
+        "\nWithout Flux or Argo CD, apply the files once before you edit them, so that kubectl owns their fields:\n  kubectl apply --server-side -f {}\nIf you edit them first, add --force-conflicts.",
+        folder.display()
+    )));
+    lines
+}
+
+/// Reports the warnings of an export for talosctl, and the folder that the export was written to.
 pub(super) fn written(export: &Export, folder: &Path) -> Vec<Line> {
     let warnings = export
         .warnings
         .iter()
-        .map(|it| Line::step(Label::Warning, visible(it)));
+        .map(|warning| Line::step(Label::Warning, visible(warning)));
     let text = format!(
         "{} has the export, and its README.md has the commands of talosctl. It has the keys of the cluster, and is NOT ENCRYPTED",
         folder.display()

@@ -1,4 +1,5 @@
-//! `ichor cluster leave` [a-way-out].
+//! `ichor cluster leave`: ends Ichor's management of a cluster, without changing a machine
+//! [a-way-out].
 
 use super::export::{ExportTarget, written};
 use crate::actions::api::cluster::find_cluster;
@@ -35,14 +36,19 @@ pub struct LeaveArgs {
 
 /// Exports a cluster, and removes its objects.
 pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
-    let (kube, given) = (&args.export.kube, args.export.cluster.given());
-    let (client, namespace) = (kube.client().await?, kube.namespace());
-    let name = scope::or_only(&client, namespace, given).await?;
+    let kube = &args.export.kube;
+    let client = kube.client().await?;
+    let namespace = kube.namespace();
+    let name = scope::or_only(&client, namespace, args.export.cluster.given()).await?;
     permission::require::<TalosCluster>(&client, namespace, &["delete", "approve"], Some(&name))
         .await?;
     let folder = args.export.folder(&name);
     let objects = Declared::list(&client, namespace, &name).await?;
-    let exists = objects.iter().any(|it| it.resource.kind == "TalosCluster");
+    // The TalosCluster is deleted first. After an interrupted run, only the other objects and the
+    // export may be left.
+    let exists = objects
+        .iter()
+        .any(|object| object.resource.kind == "TalosCluster");
     ensure!(
         exists || folder.is_dir(),
         not_found("TalosCluster", &name, namespace)
@@ -53,16 +59,8 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
         screen.print(&[Line::step(Label::Done, text)])?;
         return Ok(Outcome::Done);
     }
-    if let Some((tool, object)) = objects
-        .iter()
-        .find_map(|it| Some((it.tool()?, it)))
-        .filter(|_| !args.detached)
-    {
-        bail!(
-            "{tool} manages {}, and would create it again. {}",
-            object.name(),
-            detach(tool)
-        );
+    if !args.detached {
+        require_not_in_git(&objects)?;
     }
     let mut shown = Vec::new();
     if exists {
@@ -94,18 +92,12 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
         }
     }
     if exists {
-        Box::pin(export(
-            &client,
-            namespace,
-            &name,
-            &folder,
-            &shown,
-            &mut screen,
-        ))
-        .await?;
+        let exported = export_and_verify(&client, namespace, &name, &folder, &shown, &mut screen);
+        Box::pin(exported).await?;
     }
     let objects = Declared::list(&client, namespace, &name).await?;
-    leave::remove(&client, &objects, &folder).await.inspect_err(|_| {
+    let removed = leave::remove(&client, &objects, &folder).await;
+    removed.inspect_err(|_| {
         let text = format!("Ichor has not left cluster {name} completely. No machine was changed; run the command again with this name");
         screen.print_last(&[Line::step(Label::Failed, text)]);
     })?;
@@ -124,8 +116,12 @@ pub async fn leave(args: &LeaveArgs) -> anyhow::Result<Outcome> {
     Ok(Outcome::Done)
 }
 
-/// Writes the export unless an earlier run has, and proves it. It is read again, because the question may have been open for long.
-async fn export(
+/// Writes the export, unless an earlier run has written it, and checks that its talosconfig reaches
+/// every machine. Warnings in `shown` are not printed again.
+///
+/// The export is read again here, because the cluster may have changed while the command waited for
+/// the user's confirmation.
+async fn export_and_verify(
     client: &Client,
     namespace: &str,
     name: &str,
@@ -142,17 +138,29 @@ async fn export(
         export.write(folder).context(failed)?;
     }
     screen.print(&written(&export, folder))?;
-    leave::require_access(
-        folder,
-        &leave::require_idle(client, &cluster).await?,
-        &dialer(),
-    )
-    .await?;
-    // Dialling may take a while.
+    let machines = leave::require_idle(client, &cluster).await?;
+    leave::require_access(folder, &machines, &dialer()).await?;
+    // Connecting to every machine can take a while, and Ichor may have started work meanwhile.
     leave::require_idle(client, &read().await?).await.map(drop)
 }
 
-fn detach(tool: &str) -> String {
+/// Fails if Flux or Argo CD manages one of the objects, because that tool would create the object
+/// again.
+fn require_not_in_git(objects: &[Declared]) -> anyhow::Result<()> {
+    for object in objects {
+        if let Some(tool) = object.tool() {
+            bail!(
+                "{tool} manages {}, and would create it again. {}",
+                object.name(),
+                how_to_detach(tool)
+            );
+        }
+    }
+    Ok(())
+}
+
+/// Explains how to stop a GitOps tool from applying the objects, without deleting them.
+fn how_to_detach(tool: &str) -> String {
     let how = match tool {
         "Flux" => {
             "set spec.prune of its Kustomization to false, wait until that is applied, and delete the Kustomization"

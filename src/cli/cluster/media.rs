@@ -1,4 +1,4 @@
-//! `ichor cluster media`.
+//! `ichor cluster media`: prints where to download the boot media for a new machine.
 
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::operation::images::{self, Hardware};
@@ -23,7 +23,7 @@ pub struct MediaArgs {
     kube: KubeArgs,
 }
 
-/// Prints the links of the media from which a new machine of a cluster boots.
+/// Prints the URLs of the ISO, the disk image and the PXE script that fit the cluster.
 pub async fn media(args: &MediaArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let cluster = find_cluster(&client, args.kube.namespace(), args.cluster.given()).await?;
@@ -32,7 +32,7 @@ pub async fn media(args: &MediaArgs) -> anyhow::Result<Outcome> {
         secure_boot: args.secure_boot,
     };
     let media = Box::pin(images::media(&client, &cluster, hardware)).await?;
-    let [iso, disk, pxe] = [media.iso, media.disk, media.pxe].map(|it| visible(&it));
+    let [iso, disk, pxe] = [media.iso, media.disk, media.pxe].map(|url| visible(&url));
     output::write(&format!("ISO   {iso}\ndisk  {disk}\nPXE   {pxe}\n"))?;
     Ok(Outcome::Done)
 }

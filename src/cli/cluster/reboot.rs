@@ -1,4 +1,4 @@
-//! `ichor cluster reboot`.
+//! `ichor cluster reboot`: starts a rolling reboot of the machines of a cluster.
 
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::operation::ClusterRequest;
@@ -33,12 +33,13 @@ pub async fn reboot(args: &RebootArgs) -> anyhow::Result<Outcome> {
     let client = kube.client().await?;
     let cluster = find_cluster(&client, kube.namespace(), args.cluster.given()).await?;
     let name = &cluster.name_any();
+    let rollout = args
+        .rollout
+        .request(&client, kube.namespace(), name)
+        .await?;
     let request = ClusterRequest {
         only_required: args.required,
-        ..args
-            .rollout
-            .request(&client, kube.namespace(), name)
-            .await?
+        ..rollout
     };
     let operation = request.build(OperationKind::Reboot, name, kube.namespace());
     let plan = Plan::of_cluster(operation, &cluster).unless(args.yes);

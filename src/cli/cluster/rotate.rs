@@ -1,4 +1,4 @@
-//! `ichor cluster rotate-ca`.
+//! `ichor cluster rotate-ca`: replaces the CA of the Talos API, of the Kubernetes API, or both.
 
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::operation::rotation::{Origin, Rotation, across_rotation};
@@ -52,13 +52,13 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
         (None, Some(name)) => Origin::Secret(name.clone()),
         (None, None) => Origin::New,
     };
-    let selected = ClusterCa::ALL
+    let cas: Vec<_> = ClusterCa::ALL
         .into_iter()
-        .zip([args.talos, args.kubernetes]);
-    let cas: Vec<_> = selected
+        .zip([args.talos, args.kubernetes])
         .filter_map(|(ca, is_set)| is_set.then_some(ca))
         .collect();
-    let (watch, kube) = (&args.start.watch, &args.start.watch.end.kube);
+    let watch = &args.start.watch;
+    let kube = &watch.end.kube;
     let mut client = kube.client().await?;
     let cluster = find_cluster(&client, kube.namespace(), args.cluster.given()).await?;
     let rotation = Box::pin(Rotation::prepare(
@@ -98,10 +98,10 @@ pub async fn rotate(args: &RotateArgs) -> anyhow::Result<Outcome> {
         screen.print(&[Line::step(Label::Warning, text)])?;
     }
     let created = create(&client, &plan.operation, &mut screen).await?;
-    if let Some(config) = rotation
-        .kubeconfig
-        .as_ref()
-        .filter(|_| runs_ichor(&cluster))
+    // If Ichor runs in the rotated cluster, the user's kubeconfig stops working while this command
+    // follows the operation. The client then switches to the new kubeconfig.
+    if let Some(config) = &rotation.kubeconfig
+        && runs_ichor(&cluster)
     {
         client = across_rotation(client, config.client().await?);
     }
