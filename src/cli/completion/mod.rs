@@ -1,4 +1,7 @@
-//! `ichor completion SHELL`.
+//! `ichor completion SHELL`: prints the completion script for a shell.
+//!
+//! clap generates the completion of subcommands and flags. For Bash, Zsh and fish, a snippet adds
+//! the names of objects, which it gets by calling this command with the hidden flag `--names`.
 
 mod names;
 
@@ -8,7 +11,7 @@ use clap_complete::Shell;
 use std::io::{ErrorKind, Write as _};
 use std::process::ExitCode;
 
-/// These ask the program for the names that fit the words before the cursor.
+/// Appended to the Bash script. It offers the names of objects, or else clap's completion.
 const BASH: &str = r#"
 _ichor_with_names() {
     local names=
@@ -17,11 +20,13 @@ _ichor_with_names() {
 }
 complete -F _ichor_with_names -o bashdefault -o default ichor
 "#;
+/// Replaces the first line of the function `_ichor` in the Zsh script, so that names come first.
 const ZSH: &str = r#"_ichor() {
     local -a names
     [[ $PREFIX == -* ]] || names=($(ichor completion zsh --names -- "${(@)words[2,CURRENT-1]}" 2>/dev/null </dev/null))
     if (( $#names )); then compadd -a names; return; fi
 "#;
+/// Appended to the fish script. It offers the names of objects besides clap's completion.
 const FISH: &str = "complete -c ichor -a '(ichor completion fish --names -- (commandline -opc)[2..] 2>/dev/null </dev/null)'\n";
 
 /// Arguments of `ichor completion`.
@@ -41,16 +46,16 @@ pub struct CompletionArgs {
     words: Vec<String>,
 }
 
-/// Prints the completion script.
+/// Prints the completion script or, with `--names`, the names that fit the command line.
 pub fn main(args: &CompletionArgs) -> ExitCode {
     let text = if args.names {
-        // An error would only disturb the person who types.
-        super::block_on(names::after(Cli::command(), &args.words)).unwrap_or_default()
+        // On an error, offer no names. A message would disturb the user, who is still typing.
+        super::block_on(names::complete(Cli::command(), &args.words)).unwrap_or_default()
     } else {
         script(args.shell)
     };
     match std::io::stdout().write_all(text.as_bytes()) {
-        // A closed pipe is no error: the reader may not need the rest, like head.
+        // A closed pipe is not an error, because a reader such as `head` may stop early.
         Err(error) if error.kind() != ErrorKind::BrokenPipe => {
             eprintln!("ichor completion: {error}");
             ExitCode::FAILURE

@@ -1,19 +1,20 @@
-//! Finds the names of clusters, machines, operations or backups that can follow the words of a command.
+//! Completes the names of clusters, machines, operations and backups on a command line.
 
 use crate::actions::api::object::{self, of_cluster};
 use crate::cli::connect::KubeArgs;
-use clap::{Args as _, Command, FromArgMatches as _};
+use clap::{Arg, Args as _, Command, FromArgMatches as _};
 use ichor_crds::{TalosCluster, TalosEtcdBackup, TalosMachine, TalosOperation};
 use kube::ResourceExt as _;
-use kube::api::ListParams;
+use kube::api::{DynamicObject, ListParams};
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-/// A shell is blocked while it waits.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// The flags that say where the objects are.
+/// Time limit for listing the objects. It is short, because the user's shell is blocked meanwhile.
+const TIMEOUT: Duration = Duration::from_secs(3);
+/// The flags that select the API server and the namespace in which the names are looked up.
 const CONNECTION: [&str; 3] = ["namespace", "kubeconfig", "context"];
 
+/// The kind of object whose name comes next on the command line.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Wanted {
     Cluster,
@@ -22,14 +23,14 @@ enum Wanted {
     Backup,
 }
 
-/// Returns a line for each name.
-pub(super) async fn after(program: Command, words: &[String]) -> anyhow::Result<String> {
-    let Some((wanted, flags)) = read(&program, words) else {
+/// Returns the names that can follow `words`, one name on each line.
+pub(super) async fn complete(program: Command, words: &[String]) -> anyhow::Result<String> {
+    let Some((wanted, flags)) = parse_words(&program, words) else {
         return Ok(String::new());
     };
     let given = CONNECTION
         .iter()
-        .filter_map(|it| Some(format!("--{it}={}", flags.get(it)?)));
+        .filter_map(|flag| Some(format!("--{flag}={}", flags.get(flag)?)));
     let parser = KubeArgs::augment_args(Command::new("ichor").no_binary_name(true));
     let kube = KubeArgs::from_arg_matches(&parser.try_get_matches_from(given)?)?;
     let all = ListParams::default();
@@ -37,7 +38,8 @@ pub(super) async fn after(program: Command, words: &[String]) -> anyhow::Result<
         .get("cluster")
         .map_or(all.clone(), |name| of_cluster(name));
     let list = async {
-        let (client, namespace) = (kube.silent_client(true).await?, kube.namespace());
+        let client = kube.silent_client(true).await?;
+        let namespace = kube.namespace();
         anyhow::Ok(match wanted {
             Wanted::Cluster => object::list::<TalosCluster>(&client, namespace, &all).await?,
             Wanted::Machine => object::list::<TalosMachine>(&client, namespace, &selector).await?,
@@ -45,28 +47,41 @@ pub(super) async fn after(program: Command, words: &[String]) -> anyhow::Result<
             Wanted::Backup => object::list::<TalosEtcdBackup>(&client, namespace, &all).await?,
         })
     };
-    let objects = tokio::time::timeout(PATIENCE, Box::pin(list)).await??;
-    let names = objects.iter().map(|it| {
-        let hostname = it.data["spec"]["hostname"].as_str();
-        let hostname = hostname.or(it.data["status"]["nodeName"].as_str());
-        hostname.map_or_else(|| it.name_any(), str::to_owned)
-    });
-    // The shell expands what it gets.
-    let is_plain = |name: &String| {
-        name.chars()
-            .all(|it| it.is_ascii_alphanumeric() || "-.".contains(it))
-    };
-    let lines: BTreeSet<_> = names.filter(is_plain).map(|name| name + "\n").collect();
+    let objects = tokio::time::timeout(TIMEOUT, Box::pin(list)).await??;
+    let lines: BTreeSet<_> = objects
+        .iter()
+        .map(display_name)
+        .filter(|name| is_safe_for_shell(name))
+        .map(|name| name + "\n")
+        .collect();
     Ok(lines.into_iter().collect())
 }
 
-/// Returns which kind of name comes next, and the values of the flags so far.
-fn read<'a>(
+/// Returns the host name or the Node name of a machine, and otherwise the name of the object.
+fn display_name(object: &DynamicObject) -> String {
+    object.data["spec"]["hostname"]
+        .as_str()
+        .or(object.data["status"]["nodeName"].as_str())
+        .map_or_else(|| object.name_any(), str::to_owned)
+}
+
+/// Whether a name has no special characters. The shell expands the names that it gets, so a name
+/// such as `$(command)` must never be offered.
+fn is_safe_for_shell(name: &str) -> bool {
+    name.chars()
+        .all(|character| character.is_ascii_alphanumeric() || "-.".contains(character))
+}
+
+/// Returns which kind of name comes next, and the values of the flags so far, by their long names.
+/// Returns `None` if the next word is not the name of an object.
+fn parse_words<'a>(
     program: &'a Command,
     words: &'a [String],
 ) -> Option<(Wanted, BTreeMap<&'a str, &'a str>)> {
-    let (mut command, mut path, mut flags) = (program, Vec::new(), BTreeMap::new());
-    // Bash makes three words of --flag=value.
+    let mut command = program;
+    let mut path = Vec::new();
+    let mut flags = BTreeMap::new();
+    // Bash splits `--flag=value` into three words, so skip the `=`.
     let mut words = words.iter().map(String::as_str).filter(|word| *word != "=");
     let mut has_name = false;
     while let Some(word) = words.next() {
@@ -79,18 +94,13 @@ fn read<'a>(
             has_name = true;
             continue;
         }
-        let (flag, value) = word
-            .split_once('=')
-            .map_or((word, None), |(flag, value)| (flag, Some(value)));
-        let argument = command.get_arguments().find(|it| {
-            let is_short = it
-                .get_short()
-                .is_some_and(|short| flag == format!("-{short}"));
-            is_short
-                || it
-                    .get_long()
-                    .is_some_and(|long| flag == format!("--{long}"))
-        })?;
+        let (flag, value) = match word.split_once('=') {
+            Some((flag, value)) => (flag, Some(value)),
+            None => (word, None),
+        };
+        let argument = command
+            .get_arguments()
+            .find(|argument| has_flag(argument, flag))?;
         if argument.get_action().takes_values() {
             let name = argument.get_long()?;
             match (value.or_else(|| words.next()), name) {
@@ -111,6 +121,16 @@ fn read<'a>(
         _ => return None,
     };
     Some((wanted, flags))
+}
+
+/// Whether `flag` is the short or the long form of an argument, such as `-n` or `--namespace`.
+fn has_flag(argument: &Arg, flag: &str) -> bool {
+    argument
+        .get_short()
+        .is_some_and(|short| flag == format!("-{short}"))
+        || argument
+            .get_long()
+            .is_some_and(|long| flag == format!("--{long}"))
 }
 
 #[cfg(test)]
@@ -136,7 +156,8 @@ mod tests {
             ("machine", None),
         ] {
             let words: Vec<_> = line.split(' ').map(str::to_owned).collect();
-            assert_eq!(read(&program, &words).map(|it| it.0), want, "{line}");
+            let found = parse_words(&program, &words).map(|(kind, _)| kind);
+            assert_eq!(found, want, "{line}");
         }
     }
 }
