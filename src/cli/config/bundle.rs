@@ -1,4 +1,5 @@
-//! `ichor config bundle` writes the complete secrets bundle of a control plane [protect-values].
+//! `ichor config bundle`: extracts the complete secrets bundle from the configuration of a control
+//! plane [protect-values].
 
 use super::args::BundleArgs;
 use crate::cli::objects::remark;
@@ -22,13 +23,13 @@ pub fn bundle(args: &BundleArgs) -> anyhow::Result<ExitCode> {
         out.display()
     );
     let name = file::name(&args.config);
-    let config =
-        Config::parse(&file::input(&args.config, "machine configuration")?).map_err(|error| {
-            anyhow!(
-                "{name} is not a machine configuration: {}. With talosctl get machineconfig, use -o jsonpath='{{.spec}}'",
-                error.without_names()
-            )
-        })?;
+    let input = file::input(&args.config, "machine configuration")?;
+    let config = Config::parse(&input).map_err(|error| {
+        anyhow!(
+            "{name} is not a machine configuration: {}. With talosctl get machineconfig, use -o jsonpath='{{.spec}}'",
+            error.without_names()
+        )
+    })?;
     ensure!(
         !config.is_worker(),
         "{name} is not the configuration of a control plane, and only those have all keys; check its machine.type"
@@ -49,7 +50,7 @@ pub fn bundle(args: &BundleArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// Only the owner can read the file.
+/// Writes a file that only its owner can read. Fails if `path` already exists.
 fn write_new(path: &Path, text: &str) -> anyhow::Result<()> {
     let mut file = tempfile::NamedTempFile::new_in(path.parent().unwrap_or(path))?;
     file.write_all(text.as_bytes())?;

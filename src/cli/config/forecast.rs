@@ -1,4 +1,4 @@
-//! `ichor config diff --objects`.
+//! `ichor config diff --objects`: predicts what applying a set of manifests would change.
 
 use super::args::{DiffArgs, ForecastFormat};
 use super::print;
@@ -10,7 +10,8 @@ use ichor_webhook::Settings;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-/// Prints what a commit would do, and returns the exit code for that.
+/// Compares the files in `--objects` with those in `--against`, or else with the stored objects.
+/// The exit code is 0 without differences, 1 with differences, and 2 if the report has errors.
 pub(super) async fn forecast(args: &DiffArgs) -> Result<ExitCode> {
     let connect = &args.common.connect;
     let paths = args.objects.iter().chain(&args.against);
@@ -21,14 +22,16 @@ pub(super) async fn forecast(args: &DiffArgs) -> Result<ExitCode> {
     let mut schemas = Schemas::default();
     let mut read = |paths: &[PathBuf]| State::of_paths(paths, &mut schemas, &connect.namespace);
     let new = read(&args.objects).context("the files in --objects cannot be used")?;
-    // A commit may empty a folder.
+    // With `--against`, files without any object are rejected. Folders are exempt, because a commit
+    // may delete everything in a folder.
     if !args.against.is_empty() && !args.objects.iter().all(|path| path.is_dir()) {
         new.require_objects()?;
     }
     let old = if args.against.is_empty() {
-        let client = connect.client(args.common.kube_context.as_deref()).await;
-        let client =
-            client.context("without --against, the files are compared with the stored objects")?;
+        let client = connect
+            .client(args.common.kube_context.as_deref())
+            .await
+            .context("without --against, the files are compared with the stored objects")?;
         State::of_cluster(&client, &connect.namespace, &new).await?
     } else {
         read(&args.against).context("the files in --against cannot be used")?
@@ -36,14 +39,16 @@ pub(super) async fn forecast(args: &DiffArgs) -> Result<ExitCode> {
     let mut settings = Settings::new(&connect.namespace);
     settings.allow_local_addresses = args.allow_local_addresses;
     let report = forecast::forecast(old, new, &mut schemas, &settings).await?;
-    print(&match args.output.unwrap_or_default() {
+    let text = match args.output.unwrap_or_default() {
         ForecastFormat::Text => forecast::text(&report),
         ForecastFormat::Markdown => forecast::markdown(&report),
         ForecastFormat::Json => encode::json(&report)? + "\n",
-    })?;
-    Ok(ExitCode::from(if report.has_errors() {
+    };
+    print(&text)?;
+    let code = if report.has_errors() {
         2
     } else {
         u8::from(report.differs())
-    }))
+    };
+    Ok(ExitCode::from(code))
 }

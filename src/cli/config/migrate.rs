@@ -1,4 +1,5 @@
-//! `ichor config migrate`.
+//! `ichor config migrate`: converts patches, in files or in a cluster, to the configuration format
+//! of Talos v1.14.
 
 use super::args::MigrateArgs;
 use super::{counted, print};
@@ -8,18 +9,19 @@ use ichor_core::migration::{Options, PARTS, Report};
 use ichor_crds::text::escape_lines;
 use std::process::ExitCode;
 
-/// Prints the changes, and writes them if that is asked for and nothing is refused.
+/// Prints the changes. With `--write`, it also writes them, unless something is refused.
 pub(super) async fn migrate(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
-    let is_kept = |name: &str| args.keep_old.iter().any(|it| it == name);
+    let is_kept = |name: &str| args.keep_old.iter().any(|kept| kept == name);
     let options = Options {
         from: args.from.clone(),
-        keep_old: PARTS.iter().filter(|it| is_kept(it.name)).collect(),
+        keep_old: PARTS.iter().filter(|part| is_kept(part.name)).collect(),
         role: args.role,
         kubernetes_version: args.kubernetes_version.clone(),
     };
     let mut report = Report::default();
     let written = if let Some(cluster) = &args.cluster {
-        let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+        let client = args.kube.client().await?;
+        let namespace = args.kube.namespace();
         let stored = migrate::Stored::plan(
             &client,
             namespace,
@@ -29,7 +31,7 @@ pub(super) async fn migrate(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
             &mut report,
         )
         .await?;
-        if !show(&report, args.write)? {
+        if !print_report(&report, args.write)? {
             return Ok(ExitCode::FAILURE);
         }
         if args.write {
@@ -39,25 +41,30 @@ pub(super) async fn migrate(args: &MigrateArgs) -> anyhow::Result<ExitCode> {
         }
     } else {
         let files = migrate::Files::plan(&args.paths, &options, &mut report)?;
-        if !show(&report, args.write)? {
+        if !print_report(&report, args.write)? {
             return Ok(ExitCode::FAILURE);
         }
-        let written = args.write.then(|| files.write()).transpose()?;
-        written.map(|count| counted(count, "file"))
+        if args.write {
+            Some(counted(files.write()?, "file"))
+        } else {
+            None
+        }
     };
-    print(&match written {
+    let summary = match written {
         _ if report.diff.is_empty() && !report.unread.is_empty() => {
             "Nothing to change in what was read.\n".to_owned()
         }
         _ if report.diff.is_empty() => "Nothing to change.\n".to_owned(),
         Some(written) => format!("Wrote {written}.\n"),
         None => "Nothing was changed; add --write.\n".to_owned(),
-    })?;
+    };
+    print(&summary)?;
     Ok(ExitCode::SUCCESS)
 }
 
-/// Prints the report. Returns whether the command may go on.
-fn show(report: &Report, writes: bool) -> anyhow::Result<bool> {
+/// Prints the report, and returns whether the command may continue. A refusal always stops the
+/// command. An obstacle only stops a command that `writes`.
+fn print_report(report: &Report, writes: bool) -> anyhow::Result<bool> {
     let mut text = report.diff.clone();
     let obstacle = if writes {
         "refused: "
@@ -71,7 +78,7 @@ fn show(report: &Report, writes: bool) -> anyhow::Result<bool> {
         ("refused: ", &report.refusals),
         (obstacle, &report.obstacles),
     ] {
-        text.extend(lines.iter().flat_map(|it| [label, it, "\n"]));
+        text.extend(lines.iter().flat_map(|line| [label, line, "\n"]));
     }
     let Report {
         converted,

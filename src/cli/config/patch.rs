@@ -1,4 +1,5 @@
-//! `ichor config patch` stores a plain Talos patch, after it has shown what this changes.
+//! `ichor config patch`: shows what a plain Talos patch would change, and then stores the patch as
+//! a TalosConfigPatch.
 
 use super::args::PatchArgs;
 use super::read_cluster;
@@ -15,7 +16,8 @@ use serde_saphyr::SerializerOptions;
 
 /// Runs the command.
 pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
-    let (name, namespace) = (&args.name, args.kube.namespace());
+    let name = &args.name;
+    let namespace = args.kube.namespace();
     let asks = !(args.yes || args.print);
     anyhow::ensure!(
         !(asks && file::is_standard_input(&args.file)),
@@ -26,8 +28,8 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     let patches: Api<TalosConfigPatch> = Api::namespaced(client.clone(), namespace);
     let stored = bounded("reading the patch", patches.get_opt(name)).await?;
-    let known = stored.as_ref().map(|it| &it.spec.cluster_ref.name);
-    let cluster = args.cluster.as_ref().or(known).map(String::as_str);
+    let stored_cluster = stored.as_ref().map(|stored| &stored.spec.cluster_ref.name);
+    let cluster = args.cluster.as_ref().or(stored_cluster).map(String::as_str);
     let objects = read_cluster(&client, namespace, cluster).await?;
     let wanted = Wanted {
         name: name.clone(),
@@ -41,7 +43,7 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
     config::test_patch(&client, &patch).await?;
 
     let mut screen = Screen::new(args.print);
-    if !show(&mut screen, &objects, &patch)? {
+    if !print_preview(&mut screen, &objects, &patch)? {
         let text = "some machines would get no configuration; nothing was changed";
         screen.print(&[Line::step(Label::Refused, text)])?;
         return Ok(Outcome::Failed);
@@ -56,14 +58,19 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
         _ => {
             if asks {
                 let question = format!("Type {name} to store the patch: ");
-                let (mut answers, wrong) = (Answers::new(), "this is not the name of the patch");
+                let wrong = "this is not the name of the patch";
+                let mut answers = Answers::new();
                 let asked = answers.ask(&mut screen, &question, wrong, |typed| typed == name);
                 if let Some(outcome) = asked.await? {
                     return Ok(outcome);
                 }
             }
             config::store_patch(&client, &patch, stored.as_ref()).await?;
-            stored.as_ref().map_or("created", |_| "configured")
+            if stored.is_some() {
+                "configured"
+            } else {
+                "created"
+            }
         }
     };
     let text = format!("talosconfigpatch/{name} {result}");
@@ -72,17 +79,18 @@ pub async fn patch(args: &PatchArgs) -> anyhow::Result<Outcome> {
 }
 
 /// Prints what the patch changes. Returns whether every machine still gets a configuration.
-fn show(
+fn print_preview(
     screen: &mut Screen,
     objects: &ClusterObjects,
     patch: &TalosConfigPatch,
 ) -> std::io::Result<bool> {
     let previews = objects.preview(&objects.machines, std::slice::from_ref(patch));
-    let mut text: String = previews.iter().map(ToString::to_string).collect();
-    if previews.is_empty() {
+    let text: String = if previews.is_empty() {
         let cluster = objects.cluster.name_any();
-        text = format!("The patch applies to no approved machine of cluster {cluster} yet.\n");
-    }
+        format!("The patch applies to no approved machine of cluster {cluster} yet.\n")
+    } else {
+        previews.iter().map(ToString::to_string).collect()
+    };
     screen.print(&[Line::Plain(text)])?;
     Ok(previews.iter().all(|preview| preview.result.is_ok()))
 }

@@ -1,4 +1,5 @@
-//! `ichor config render`, from the API server or from files.
+//! `ichor config render`: renders the configuration of a machine, from objects in the API server or
+//! in files.
 
 use super::args::{Format, RenderArgs};
 use super::{add_patches, print, read, read_current};
@@ -18,6 +19,7 @@ use ichor_machineconfig::{Config, Secrets};
 use std::path::Path;
 use std::process::ExitCode;
 
+/// Runs the command.
 pub(super) async fn render(args: &RenderArgs) -> Result<ExitCode> {
     let offline = args
         .offline
@@ -33,7 +35,8 @@ async fn from_api_server(args: &RenderArgs) -> Result<()> {
     let (objects, access, _) = read(&args.name, args.cluster.as_deref(), &args.common).await?;
     let secrets = access.secrets.as_ref();
     let current = match read_current(&objects, &access).await {
-        // Without the bundle, only the machine can tell whether the user may see its configuration.
+        // A user without the secrets bundle proves their access by reading the machine. If that
+        // read fails, the user must not see the configuration.
         Err(error) if secrets.is_none() => return Err(error.into()),
         read => read.map_err(|error| error.to_string()),
     };
@@ -42,20 +45,15 @@ async fn from_api_server(args: &RenderArgs) -> Result<()> {
             "Ichor installs no machine with these secrets: {defect}"
         ));
     }
-    deliver(
-        args,
-        &objects,
-        current.as_ref().map_err(String::clone),
-        secrets,
-    )
-    .map(drop)
+    let current = current.as_ref().map_err(String::clone);
+    render_and_output(args, &objects, current, secrets)?;
+    Ok(())
 }
 
 async fn from_files(args: &RenderArgs, mut offline: Offline) -> Result<()> {
     let selected = offline.objects.select(std::slice::from_ref(&args.name));
     let Ok([machine]) = selected.as_deref() else {
-        let machines = offline.objects.machines.iter();
-        let lines: Vec<_> = machines.map(describe).collect();
+        let lines: Vec<_> = offline.objects.machines.iter().map(describe).collect();
         anyhow::bail!(
             "{} does not name exactly one approved TalosMachine of the objects. Pass one of these names or addresses:\n{}",
             args.name,
@@ -72,14 +70,15 @@ async fn from_files(args: &RenderArgs, mut offline: Offline) -> Result<()> {
         add_patches(&mut objects, path)?;
     }
     offline.require_texts(&objects)?;
-    let rendered = deliver(args, &objects, answers.of(&machine), Some(&offline.secrets))?;
-    // The files may lack an object, and nothing else would show that before the apply.
+    let rendered = render_and_output(args, &objects, answers.of(&machine), Some(&offline.secrets))?;
+    // Compare the result with the running configuration. If the files lack a patch, this is the
+    // user's only chance to notice before applying the result.
     if let Ok(current) = answers.of(&machine) {
         let paths: Vec<_> = objects
             .concealed()
             .diff(current, &rendered)
             .into_iter()
-            .map(|it| it.path)
+            .map(|change| change.path)
             .collect();
         let note = if paths.is_empty() {
             "the machine runs this configuration".to_owned()
@@ -94,29 +93,32 @@ async fn from_files(args: &RenderArgs, mut offline: Offline) -> Result<()> {
     Ok(())
 }
 
-/// Without a host name in its spec, the name of a machine is a UUID, which nobody recognises.
+/// Describes a machine in a list to choose from. The role and the address help to recognise a
+/// machine that has no host name in its spec, and is therefore listed by its UUID.
 fn describe(machine: &TalosMachine) -> String {
     let role = machine.spec.role.map_or("no role", role_name);
     let address = machine.dial_endpoint().unwrap_or("no address");
     format!("  {} ({role}, {address})", machine.label())
 }
 
-/// Renders for a machine that runs `current`, or was not read for this reason. Prints or writes the result.
-fn deliver(
+/// Renders the configuration, and prints it or writes it to `--file`. `current` is the
+/// configuration that the machine runs, or the reason why it could not be read.
+fn render_and_output(
     args: &RenderArgs,
     objects: &Objects,
     current: Result<&Config, String>,
     secrets: Option<&Secrets>,
 ) -> Result<Config> {
-    let current = current.inspect_err(|why| {
+    if let Err(why) = &current {
         let note = format!(
             "no configuration was read from the machine, so the versions and the installer image come from its Kubernetes objects: {why}"
         );
         remark(&escape_lines(&note));
-    });
+    }
     let current = current.ok();
     let config = config::render(objects, current, secrets)?;
-    // Only a warning, because a machine that cannot be read may have its first configuration already.
+    // A first configuration has to pass more checks. A failure is only a warning here, because a
+    // machine that cannot be read may already be configured.
     if current.is_none()
         && let Some(Err(error)) = secrets.map(|secrets| objects.render_first(secrets))
     {
@@ -127,18 +129,15 @@ fn deliver(
         Format::Yaml if args.show_secrets => config.to_yaml(),
         Format::Yaml => config::redacted(&config, objects, current)?,
     };
-    match args
-        .file
-        .as_deref()
-        .filter(|it| !file::is_standard_input(it))
-    {
-        Some(path) => write(path, &text)?,
-        None => print(&text)?,
+    match args.file.as_deref() {
+        Some(path) if !file::is_standard_input(path) => write(path, &text)?,
+        _ => print(&text)?,
     }
     Ok(config)
 }
 
-/// Replaces only an earlier configuration. Any other file might be the last copy of the keys.
+/// Writes the configuration to a file. An existing file is only replaced if it is empty or a
+/// machine configuration, because any other file might be the last copy of the cluster's keys.
 fn write(path: &Path, text: &str) -> Result<()> {
     let failed = || format!("writing {}", path.display());
     let is_configuration = |old: &str| {
@@ -146,7 +145,7 @@ fn write(path: &Path, text: &str) -> Result<()> {
             config
                 .documents()
                 .iter()
-                .any(|it| it.value()["machine"]["type"].is_string())
+                .any(|document| document.value()["machine"]["type"].is_string())
         };
         old.is_empty() || Config::parse(old).is_ok_and(has_type)
     };

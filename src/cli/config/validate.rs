@@ -1,4 +1,4 @@
-//! `ichor config validate`.
+//! `ichor config validate`: checks files with Ichor's objects, without an API server.
 
 use super::args::ValidateArgs;
 use super::{counted, print, remark};
@@ -7,18 +7,19 @@ use ichor_crds::text::escape;
 use ichor_webhook::Settings;
 use std::process::ExitCode;
 
-/// Prints each finding as compilers do, so that editors and CI systems link it to its line.
+/// Prints the findings and a summary. The exit code is 1 if there are errors or, with `--strict`,
+/// warnings.
 pub(super) async fn validate(args: &ValidateArgs) -> anyhow::Result<ExitCode> {
     let mut settings = Settings::new(&args.namespace);
     settings.allow_local_addresses = args.allow_local_addresses;
     let mut sources = validate::read(&args.paths)?;
     sources.extend(validate::refused_by_tools(&args.paths));
     let report = validate::validate(&sources, settings).await?;
-    print(&report.findings.iter().map(line).collect::<String>())?;
-    report
-        .notes
-        .iter()
-        .for_each(|note| remark(line(note).trim_end()));
+    let findings: String = report.findings.iter().map(format_finding).collect();
+    print(&findings)?;
+    for note in &report.notes {
+        remark(format_finding(note).trim_end());
+    }
     let has_errors = report.count(Severity::Error) > 0;
     anyhow::ensure!(
         has_errors || report.objects > 0,
@@ -29,7 +30,8 @@ pub(super) async fn validate(args: &ValidateArgs) -> anyhow::Result<ExitCode> {
     Ok(ExitCode::from(u8::from(fails)))
 }
 
-fn line(finding: &Finding) -> String {
+/// Formats a finding as compilers do, so that editors and CI systems can link it to its line.
+fn format_finding(finding: &Finding) -> String {
     let Finding {
         file,
         line,
