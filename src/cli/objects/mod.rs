@@ -1,4 +1,7 @@
-//! The commands `list` and `show`. They read objects with the rights of the user, and add the states of the overview to what kubectl shows.
+//! The `list` and `show` commands for all kinds of objects.
+//!
+//! They read the objects with the user's permissions. Besides what kubectl shows, they print the
+//! state of each object as `ichor_core::overview` assesses it.
 
 mod people;
 mod states;
@@ -49,7 +52,7 @@ pub enum Format {
 }
 
 impl Format {
-    /// Returns the format of an object; `None` for tables.
+    /// Returns the format in which whole objects are printed, or `None` for a table.
     pub fn object_format(self) -> Option<OutputFormat> {
         match self {
             Self::Table | Self::Wide => None,
@@ -203,7 +206,8 @@ pub async fn show_cluster(args: &ShowClusterArgs) -> anyhow::Result<Outcome> {
     describe(&view, &inventory.controller())
 }
 
-/// Shows a machine.
+/// Shows a machine: first what Ichor has stored, and then what the machine itself reports. With a
+/// talosconfig instead of an API server, only the machine's own report is shown.
 pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     let mut talosconfig = args.talosconfig.clone();
     if talosconfig.is_none() && args.show.view.output.is_none() {
@@ -219,7 +223,8 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
         output::write(&(view.lines().join("\n") + "\n"))?;
         return Ok(Outcome::Done);
     }
-    let (cluster, args) = (args.cluster.as_deref(), &args.show);
+    let cluster = args.cluster.as_deref();
+    let args = &args.show;
     let client = args.view.kube.client().await?;
     let namespace = args.view.kube.namespace();
     let found = stored_machine(&client, namespace, cluster, &args.name).await?;
@@ -234,20 +239,21 @@ pub async fn show_machine(args: &ShowMachineArgs) -> anyhow::Result<Outcome> {
     if !machine.is_approved() || assessment.level == Level::PoweredOff {
         return describe(&view, &inventory.controller());
     }
-    // The machine may take seconds not to answer.
+    // Print the stored rows now, because an unreachable machine takes seconds to time out.
     let lines: Vec<_> = view.rows.iter().flat_map(Row::lines).collect();
     output::write(&(lines.join("\n") + "\n\n"))?;
     match Box::pin(read_vitals(&client, &machine)).await {
         Ok(vitals) => {
-            let named = cluster.map_or(args.name.clone(), |it| {
-                format!("{} --cluster {it}", args.name)
-            });
+            let machine_arguments = match cluster {
+                Some(cluster) => format!("{} --cluster {cluster}", args.name),
+                None => args.name.clone(),
+            };
             view.rows = vitals_rows(&vitals, clock::now());
             view.next = next_with_logs(
                 &machine,
                 &inventory,
                 clock::now(),
-                failing_service(&vitals, &named),
+                failing_service(&vitals, &machine_arguments),
             );
         }
         Err(error) => view.rows = vec![paragraph("not shown", &format!("{error:#}"))],
@@ -275,18 +281,22 @@ pub async fn show_operation(args: &ShowArgs) -> anyhow::Result<Outcome> {
     describe(&view, &installation.controller)
 }
 
-/// Lists objects, or only those of a cluster. If there are none, it prints the next step.
+/// Lists all objects of a kind, or only those of `cluster`. Instead of an empty table, it prints
+/// the hint in `next`.
 async fn list<K: Assessed + Namespaced>(
     args: &ListArgs,
     cluster: Option<&str>,
     next: &str,
 ) -> anyhow::Result<Outcome> {
-    let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
-    // The API server selects only these kinds by their cluster.
+    let client = args.kube.client().await?;
+    let namespace = args.kube.namespace();
+    // Only machines and operations have a field selector for their cluster. Other kinds are listed
+    // in full, and filtered afterwards.
     let is_selectable = [TalosMachine::KIND, TalosOperation::KIND].contains(&K::KIND);
-    let selector = cluster
-        .filter(|_| is_selectable)
-        .map_or_else(ListParams::default, of_cluster);
+    let selector = match cluster {
+        Some(name) if is_selectable => of_cluster(name),
+        _ => ListParams::default(),
+    };
     let Some(format) = args.output.object_format() else {
         if !print_table::<K>(&client, namespace, &selector, cluster, args.output).await? {
             check_cluster(&client, namespace, cluster).await?;
@@ -333,11 +343,12 @@ async fn print_table<K: Assessed + Namespaced>(
     }
     let lines = table.lines(format == Format::Wide);
     output::write(&(lines.join("\n") + "\n"))?;
-    warn_if_old(&inventory.controller());
+    warn_unless_running(&inventory.controller());
     Ok(true)
 }
 
-/// Prints the object if `-o` is set. Otherwise, returns it for its description.
+/// Returns the parsed object, so that the caller can describe it. If `-o` is set, prints the object
+/// in that format instead, and returns `None`.
 async fn describable<K: Assessed + Namespaced>(
     client: &Client,
     args: &ViewArgs,
@@ -346,6 +357,7 @@ async fn describable<K: Assessed + Namespaced>(
     let Some(format) = args.output else {
         let object = object::parsed::<K>(found);
         if let Some(incomplete) = object.as_ref().filter(|object| !object.is_complete()) {
+            // The note begins with a semicolon, because it is usually appended to a message.
             remark(&format!(
                 "Warning{}",
                 incomplete.note().replacen(';', ":", 1)
@@ -362,19 +374,19 @@ async fn describable<K: Assessed + Namespaced>(
     Ok(None)
 }
 
-/// Prints a text on standard error. If that is closed, the text is lost.
+/// Prints a line on standard error, and ignores write errors.
 pub(super) fn remark(text: &str) {
     writeln!(std::io::stderr(), "{text}").ok();
 }
 
 fn describe(view: &View, controller: &Assessment) -> anyhow::Result<Outcome> {
     output::write(&(view.lines().join("\n") + "\n"))?;
-    warn_if_old(controller);
+    warn_unless_running(controller);
     Ok(Outcome::Done)
 }
 
-/// Warns unless the controller is known to run.
-fn warn_if_old(controller: &Assessment) {
+/// Warns unless the controller is known to run, because the statuses may be stale without it.
+fn warn_unless_running(controller: &Assessment) {
     if controller.level != Level::Working {
         remark(&format!("Warning: {}", escape_lines(&controller.message)));
     }

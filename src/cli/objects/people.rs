@@ -1,31 +1,74 @@
-//! The tables for a terminal. Scripts get the released columns from `states`.
+//! Arranges the tables of the `list` commands for a person at a terminal.
+//!
+//! Scripts and `-o wide` get the tables of the module `states`, whose columns are stable.
 
 use super::Table;
+use super::table::RequesterFormat;
 use crate::actions::view::overview::Assessed;
 use ichor_core::overview::{Inventory, Standing};
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use jiff::Timestamp;
 
+/// The width above which a table loses its optional columns.
 const WIDTH: usize = 100;
 
-/// Turns a table of the API server into one that begins with the name that people use.
+/// The columns of the table for a kind.
+struct Columns {
+    /// All columns, from left to right.
+    shown: &'static [&'static str],
+    /// The columns that are removed, in this order, while the table is too wide.
+    optional: &'static [&'static str],
+}
+
+const MACHINE_COLUMNS: Columns = Columns {
+    shown: &[
+        "Name", "Cluster", "Role", "Address", "Talos", "Health", "State",
+    ],
+    optional: &["Role", "Talos", "Cluster", "Address"],
+};
+
+const CLUSTER_COLUMNS: Columns = Columns {
+    shown: &["Name", "Talos", "Kubernetes", "Health", "State"],
+    optional: &["Kubernetes", "Talos"],
+};
+
+/// The columns of all other kinds. Each kind has only some of them.
+const OTHER_COLUMNS: Columns = Columns {
+    shown: &[
+        "Name",
+        "Cluster",
+        "Operation",
+        "Schedule",
+        "Last Success",
+        "Role",
+        "State",
+        "Expires",
+        "Requester",
+        "Age",
+    ],
+    optional: &[
+        "Expires",
+        "Requester",
+        "Age",
+        "Schedule",
+        "Operation",
+        "Cluster",
+    ],
+};
+
+/// Rearranges a table from the API server: adds the state of each object in words, replaces the
+/// UUIDs of machines with their familiar names, and removes columns that do not fit.
 pub(super) fn arrange<K: Assessed>(table: &mut Table, inventory: &Inventory, now: Timestamp) {
-    // The second list has the columns that may go, in the order in which they do.
-    let (columns, optional): (&[&str], &[&str]) = if K::KIND == TalosMachine::KIND {
+    let columns = if K::KIND == TalosMachine::KIND {
         add_standing(table, |name| inventory.machine_standing(name, now));
         table.set("Talos", |name, _| {
-            inventory.machine_versions(name)[0]
-                .unwrap_or_default()
-                .to_owned()
+            let [talos, _] = inventory.machine_versions(name);
+            talos.unwrap_or_default().to_owned()
         });
+        // Replace the name last, because the other cells are looked up by the object's name.
         table.set("Name", |name, _| inventory.label(name).to_owned());
         table.sort_by(&["Cluster", "Role", "Name"]);
-        (
-            &[
-                "Name", "Cluster", "Role", "Address", "Talos", "Health", "State",
-            ],
-            &["Role", "Talos", "Cluster", "Address"],
-        )
+        MACHINE_COLUMNS
     } else if K::KIND == TalosCluster::KIND {
         add_standing(table, |name| inventory.cluster_standing(name, now));
         for (product, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
@@ -33,45 +76,21 @@ pub(super) fn arrange<K: Assessed>(table: &mut Table, inventory: &Inventory, now
                 inventory.versions(name)[product].join(",")
             });
         }
-        (
-            &["Name", "Talos", "Kubernetes", "Health", "State"],
-            &["Kubernetes", "Talos"],
-        )
+        CLUSTER_COLUMNS
     } else {
         table.set("State", |name, _| inventory.other(K::KIND, name).in_words());
         if K::KIND == TalosOperation::KIND {
             table.sort_by_creation();
-            table.add_requesters(true);
+            table.add_requesters(RequesterFormat::InWords);
             table.set("Operation", |name, _| {
                 inventory.subject(K::KIND, name).to_owned()
             });
         }
-        (
-            &[
-                "Name",
-                "Cluster",
-                "Operation",
-                "Schedule",
-                "Last Success",
-                "Role",
-                "State",
-                "Expires",
-                "Requester",
-                "Age",
-            ],
-            &[
-                "Expires",
-                "Requester",
-                "Age",
-                "Schedule",
-                "Operation",
-                "Cluster",
-            ],
-        )
+        OTHER_COLUMNS
     };
-    table.keep(columns);
+    table.keep(columns.shown);
     table.hide_if_equal("Cluster");
-    for column in optional {
+    for column in columns.optional {
         if table.width() > WIDTH {
             table.remove(column);
         }

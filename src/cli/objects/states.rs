@@ -1,15 +1,19 @@
-//! Puts the states of the overview into the tables of the API server, which has only the conditions and the spec of each object.
+//! Arranges the tables of the `list` commands for scripts and for `-o wide`.
+//!
+//! A table from the API server shows only the spec and the conditions of each object. This module
+//! adds the states that `ichor_core::overview` assesses.
 
 use super::Table;
+use super::table::RequesterFormat;
 use crate::actions::view::overview::Assessed;
 use crate::actions::view::versions_cell;
 use crate::runtime::clock;
 use ichor_core::overview::{Assessment, Inventory, Level};
 use ichor_crds::{TalosAccessRequest, TalosCluster, TalosMachine, TalosOperation};
 
-/// Gives a table of this kind its released columns.
+/// Sets the columns of a table and sorts its rows. Scripts rely on the positions of the columns.
 pub(super) fn arrange<K: Assessed>(table: &mut Table, inventory: &Inventory, is_wide: bool) {
-    add::<K>(table, inventory);
+    add_assessments::<K>(table, inventory);
     if K::KIND == TalosMachine::KIND {
         table.sort_by(&["Cluster", "Hostname", "Address"]);
         table.show_if_different("Cluster");
@@ -17,21 +21,26 @@ pub(super) fn arrange<K: Assessed>(table: &mut Table, inventory: &Inventory, is_
         add_health(table, inventory);
     } else if K::KIND == TalosOperation::KIND {
         table.sort_by_creation();
-        table.add_requesters(false);
+        table.add_requesters(RequesterFormat::UserName);
     }
 }
 
-fn add<K: Assessed>(table: &mut Table, inventory: &Inventory) {
+/// Fills in the cells that come from the inventory's assessment of each object.
+fn add_assessments<K: Assessed>(table: &mut Table, inventory: &Inventory) {
     let now = clock::now();
-    // The columns that kubectl shows after `Age` would move those that scripts know.
+    // kubectl shows `Healthy`, and for machines `Talos`, after `Age`. Scripts expect `State` in
+    // that position, so these columns are removed here and appended again later.
     table.remove("Healthy");
     if K::KIND == TalosMachine::KIND {
         table.remove("Talos");
         add_state(table, |name| inventory.machine(name, now));
-        // A host name from DHCP or the platform is in no spec.
-        table.set("Hostname", |name, own| {
-            let node = inventory.node(name).filter(|_| own.is_empty());
-            node.unwrap_or(own).to_owned()
+        // A host name from DHCP or the platform is not in the spec, so use the name of the Node.
+        table.set("Hostname", |name, declared| {
+            if declared.is_empty() {
+                inventory.node(name).unwrap_or_default().to_owned()
+            } else {
+                declared.to_owned()
+            }
         });
     } else if K::KIND == TalosCluster::KIND {
         for (product, column) in ["Talos", "Kubernetes"].into_iter().enumerate() {
@@ -49,20 +58,21 @@ fn add<K: Assessed>(table: &mut Table, inventory: &Inventory) {
         });
     }
     if K::KIND == TalosAccessRequest::KIND {
-        // An inspection needs no approval, and an expired request gets none.
-        table.set("Approval", |name, own| {
+        // Show `Pending` only while a request waits for an approver. An inspection needs no
+        // approval, and an expired request will never get one.
+        table.set("Approval", |name, approval| {
             let waits = inventory.other(K::KIND, name).level == Level::Waiting;
-            let cell = if own == "Pending" && !waits {
+            let cell = if approval == "Pending" && !waits {
                 "None"
             } else {
-                own
+                approval
             };
             cell.to_owned()
         });
     }
 }
 
-/// Adds the version of Talos that machines run. A wide table also gets that of Kubernetes.
+/// Adds the Talos version that each machine runs. A wide table also gets the Kubernetes version.
 fn add_versions(table: &mut Table, inventory: &Inventory, is_wide: bool) {
     let columns = std::iter::once("Talos").chain(is_wide.then_some("Kubernetes"));
     for (product, column) in columns.enumerate() {
@@ -73,7 +83,7 @@ fn add_versions(table: &mut Table, inventory: &Inventory, is_wide: bool) {
     }
 }
 
-/// Adds whether machines are healthy.
+/// Adds the column `Healthy` to a table of machines.
 fn add_health(table: &mut Table, inventory: &Inventory) {
     let now = clock::now();
     table.set("Healthy", |name, _| {

@@ -1,4 +1,7 @@
-//! Tables of objects. The API server makes them, so they have the columns and the ages that kubectl shows.
+//! The tables that commands print.
+//!
+//! A table of objects is read from the API server, so it starts with the same columns and ages that
+//! kubectl shows.
 
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::object::Namespaced;
@@ -47,23 +50,35 @@ struct RowObject {
     metadata: ObjectMeta,
 }
 
-impl Table {
-    /// Creates a table with these columns.
-    pub fn new<const N: usize>(names: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Self {
+/// How the column `Requester` names the creator of an object.
+#[derive(Clone, Copy, Debug)]
+pub enum RequesterFormat {
+    /// A description for people.
+    InWords,
+    /// The Kubernetes user name, for scripts.
+    UserName,
+}
+
+impl Column {
+    /// Creates a column that every table shows, wide or not.
+    fn new(name: &str) -> Self {
         Self {
-            column_definitions: names
-                .map(|name| Column {
-                    name: name.to_owned(),
-                    priority: 0,
-                })
-                .into(),
-            rows: Some(
-                rows.map(|cells| Row {
-                    cells: cells.map(Value::from).into(),
-                    object: RowObject::default(),
-                })
-                .collect(),
-            ),
+            name: name.to_owned(),
+            priority: 0,
+        }
+    }
+}
+
+impl Table {
+    /// Creates a table from the names of its columns and the cells of its rows.
+    pub fn new<const N: usize>(names: [&str; N], rows: impl Iterator<Item = [String; N]>) -> Self {
+        let rows = rows.map(|cells| Row {
+            cells: cells.map(Value::from).into(),
+            object: RowObject::default(),
+        });
+        Self {
+            column_definitions: names.map(Column::new).into(),
+            rows: Some(rows.collect()),
         }
     }
 
@@ -73,8 +88,9 @@ impl Table {
         namespace: &str,
         selector: &ListParams,
     ) -> Result<Self, ActionError> {
-        let request = Request::new(K::url_path(&(), Some(namespace))).list(selector);
-        let mut request = request.map_err(kube::Error::BuildRequest)?;
+        let mut request = Request::new(K::url_path(&(), Some(namespace)))
+            .list(selector)
+            .map_err(kube::Error::BuildRequest)?;
         let table = HeaderValue::from_static(TABLE);
         request.headers_mut().insert(ACCEPT, table);
         bounded("reading the objects", client.request(request)).await
@@ -85,13 +101,19 @@ impl Table {
         self.rows.as_ref().is_none_or(Vec::is_empty)
     }
 
-    /// Sorts the rows by these columns. Numbers are compared by their values, and empty cells come last.
+    /// Sorts the rows by the named columns. Numbers are compared by their values, and empty cells
+    /// come last.
     pub fn sort_by(&mut self, names: &[&str]) {
-        let columns: Vec<_> = names.iter().filter_map(|it| self.position(it)).collect();
+        let columns: Vec<_> = names
+            .iter()
+            .filter_map(|name| self.position(name))
+            .collect();
         let key = |row: &Row| {
-            let cells = columns.iter().map(|at| text(row.cells.get(*at)));
-            let keys = cells.map(|cell| (cell.is_empty(), padded(&cell)));
-            keys.collect::<Vec<_>>()
+            columns
+                .iter()
+                .map(|at| text(row.cells.get(*at)))
+                .map(|cell| (cell.is_empty(), padded(&cell)))
+                .collect::<Vec<_>>()
         };
         self.rows.get_or_insert_default().sort_by_cached_key(key);
     }
@@ -103,64 +125,53 @@ impl Table {
     }
 
     /// Adds a last column with the user who has created each object.
-    pub fn add_requesters(&mut self, in_words: bool) {
+    pub fn add_requesters(&mut self, format: RequesterFormat) {
         let position = self.column_definitions.len();
-        self.column_definitions.push(Column {
-            name: "Requester".to_owned(),
-            priority: 0,
-        });
+        self.column_definitions.push(Column::new("Requester"));
         for row in self.rows.iter_mut().flatten() {
-            let user = if in_words {
-                requester(&row.object.metadata)
-            } else {
-                user_name(&row.object.metadata)
+            let user = match format {
+                RequesterFormat::InWords => requester(&row.object.metadata),
+                RequesterFormat::UserName => user_name(&row.object.metadata),
             };
             row.cells.resize(position, Value::Null);
             row.cells.push(user.map_or(Value::Null, Value::String));
         }
     }
 
-    /// Shows a column of wide tables in every table, if the rows differ in it.
+    /// Shows a column even without `-o wide`, if its cells are not all equal.
     pub fn show_if_different(&mut self, name: &str) {
         let Some(at) = self.position(name) else {
             return;
         };
         let mut pairs = self.rows.as_deref().unwrap_or_default().windows(2);
-        if pairs.any(|two| two[0].cells.get(at) != two[1].cells.get(at)) {
+        if pairs.any(|pair| pair[0].cells.get(at) != pair[1].cells.get(at)) {
             self.column_definitions[at].priority = 0;
         }
     }
 
-    /// Sets the cells of a column from the name of each object and its present cell. A new column comes last.
+    /// Sets every cell of a column, and appends the column if it is new. `cell` gets the name of
+    /// the row's object and the current text of the cell, and returns the new text.
     pub fn set(&mut self, name: &str, cell: impl Fn(&str, &str) -> String) {
         let at = self.position(name).unwrap_or_else(|| {
-            self.column_definitions.push(Column {
-                name: name.to_owned(),
-                priority: 0,
-            });
+            self.column_definitions.push(Column::new(name));
             self.column_definitions.len() - 1
         });
         for row in self.rows.iter_mut().flatten() {
             row.cells.resize(self.column_definitions.len(), Value::Null);
-            let [name, present] = [0, at].map(|it| row.cells[it].as_str().unwrap_or_default());
-            let value = cell(name, present);
+            let object_name = row.cells[0].as_str().unwrap_or_default();
+            let current = row.cells[at].as_str().unwrap_or_default();
+            let value = cell(object_name, current);
             row.cells[at] = value.into();
         }
     }
 
-    /// Keeps those of these columns that the table has, in this order.
+    /// Keeps only the named columns, in the order of `names`. Unknown names are ignored.
     pub fn keep(&mut self, names: &[&str]) {
         let kept: Vec<_> = names
             .iter()
             .filter_map(|name| Some((*name, self.position(name)?)))
             .collect();
-        self.column_definitions = kept
-            .iter()
-            .map(|(name, _)| Column {
-                name: (*name).to_owned(),
-                priority: 0,
-            })
-            .collect();
+        self.column_definitions = kept.iter().map(|(name, _)| Column::new(name)).collect();
         for row in self.rows.iter_mut().flatten() {
             row.cells = kept
                 .iter()
@@ -169,7 +180,7 @@ impl Table {
         }
     }
 
-    /// Keeps the rows with this value in a column.
+    /// Keeps only the rows that have `value` in `column`.
     pub fn select(&mut self, column: &str, value: &str) {
         let at = self.position(column);
         self.rows
@@ -177,7 +188,7 @@ impl Table {
             .retain(|row| text(at.and_then(|at| row.cells.get(at))) == value);
     }
 
-    /// Leaves a column to wide tables, unless the rows differ in it.
+    /// Shows a column only with `-o wide`, if its cells are all equal.
     pub fn hide_if_equal(&mut self, name: &str) {
         if let Some(at) = self.position(name) {
             self.column_definitions[at].priority = 1;
@@ -185,7 +196,7 @@ impl Table {
         self.show_if_different(name);
     }
 
-    /// Returns the length of its longest line.
+    /// Returns the width of the longest line, without the columns that only `-o wide` shows.
     pub fn width(&self) -> usize {
         self.lines(false)
             .iter()
@@ -207,14 +218,17 @@ impl Table {
     }
 
     fn position(&self, name: &str) -> Option<usize> {
-        let mut columns = self.column_definitions.iter();
-        columns.position(|column| column.name == name)
+        self.column_definitions
+            .iter()
+            .position(|column| column.name == name)
     }
 
     /// Formats the table with its header.
     pub fn lines(&self, wide: bool) -> Vec<String> {
-        let all = self.column_definitions.iter().enumerate();
-        let shown: Vec<_> = all
+        let shown: Vec<_> = self
+            .column_definitions
+            .iter()
+            .enumerate()
             .filter(|(_, column)| wide || column.priority == 0)
             .collect();
         let header = shown.iter().map(|(_, column)| column.name.to_uppercase());
@@ -228,8 +242,9 @@ impl Table {
             .map(|at| width(at).unwrap_or_default())
             .collect();
         let aligned = lines.iter().map(|line| {
-            let cells = line.iter().zip(&widths);
-            let cells: Vec<_> = cells
+            let cells: Vec<_> = line
+                .iter()
+                .zip(&widths)
                 .map(|(cell, &width)| format!("{cell:width$}"))
                 .collect();
             cells.join("   ").trim_end().to_owned()
@@ -241,9 +256,9 @@ impl Table {
 /// Gives all numbers in a text the same width, so that `cp-2` sorts before `cp-10`.
 fn padded(text: &str) -> Vec<u8> {
     const WIDTH: usize = 20;
-    let is_same = |one: &u8, other: &u8| one.is_ascii_digit() && other.is_ascii_digit();
+    let both_digits = |left: &u8, right: &u8| left.is_ascii_digit() && right.is_ascii_digit();
     let mut padded = Vec::new();
-    for part in text.as_bytes().chunk_by(is_same) {
+    for part in text.as_bytes().chunk_by(both_digits) {
         if part[0].is_ascii_digit() {
             padded.resize(padded.len() + WIDTH.saturating_sub(part.len()), b'0');
         }
@@ -252,7 +267,7 @@ fn padded(text: &str) -> Vec<u8> {
     padded
 }
 
-/// The text of a cell. An object without the value has an empty cell.
+/// Returns the text of a cell, with hidden characters escaped. A missing value gives an empty text.
 fn text(cell: Option<&Value>) -> String {
     match cell {
         None | Some(Value::Null) => String::new(),
@@ -328,7 +343,7 @@ mod tests {
         });
         let mut table: Table = serde_json::from_value(table).expect("a table");
         table.sort_by_creation();
-        table.add_requesters(false);
+        table.add_requesters(RequesterFormat::UserName);
         let want = ["NAME      REQUESTER", "upgrade", "reboot    alice"];
         assert_eq!(table.lines(false), want);
     }
