@@ -6,8 +6,9 @@ use super::screen::{Label, Line, Screen};
 use super::secret;
 use crate::actions::api::creation::{Fate, NotCreated};
 
-/// Reports what is left, and returns the error unless a signal stopped the command. The error itself is printed like in kubectl, without
-/// additions. `unknown` returns the advice for an object with this name that may exist.
+/// Reports what is left, and returns the error unless a signal stopped the command. The error
+/// itself is printed like in kubectl, without additions. `unknown` gets the name of an object that
+/// may or may not exist, and returns the advice for that object.
 pub fn not_created(
     failure: NotCreated,
     unknown: impl FnOnce(&str) -> String,
@@ -15,13 +16,16 @@ pub fn not_created(
     interrupts: &Interrupts,
 ) -> anyhow::Result<Outcome> {
     let left = match (&failure.fate, failure.secret.map(secret::describe)) {
-        (Fate::Refused, None | Some((true, _))) => return Err(failure.error.into()),
-        (Fate::Unknown(name), Some((_, secret))) => format!("{}\n{secret}", unknown(name)),
+        (Fate::Refused, Some(cleanup)) if cleanup.needs_action => cleanup.text,
+        (Fate::Refused, _) => return Err(failure.error.into()),
+        (Fate::Unknown(name), Some(cleanup)) => format!("{}\n{}", unknown(name), cleanup.text),
         (Fate::Unknown(name), None) => unknown(name),
-        (_, Some((_, secret))) => secret,
+        (Fate::Abandoned, Some(cleanup)) => cleanup.text,
         (Fate::Abandoned, None) => "nothing was created".to_owned(),
     };
-    if let Some(stop) = interrupts.stop().filter(|_| failure.fate != Fate::Refused) {
+    if let Some(stop) = interrupts.stop()
+        && failure.fate != Fate::Refused
+    {
         let text = format!("{}; {left}", stop.word());
         screen.print_last(&[Line::step(Label::Failed, text)]);
         return Ok(Outcome::Stopped(stop));

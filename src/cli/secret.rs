@@ -1,24 +1,53 @@
-//! Explains what became of the Secrets that commands store. They hold keys, so the user gets the command that deletes a Secret that is left.
+//! Explains what became of the Secrets that commands store. These Secrets hold keys, so if one is
+//! left behind, the user gets the command that deletes it.
 
 use super::errors;
 use crate::actions::api::creation::Cleanup;
 use crate::actions::api::error::ActionError;
 use crate::actions::api::stored_secret::{Deletion, StoredSecret};
 
-/// Returns whether the user does not have to do anything after the deletion of a Secret, and a text for the user.
-pub fn describe(Cleanup(secret, deletion): Cleanup) -> (bool, String) {
+/// What became of a Secret that a command has tried to delete.
+pub struct CleanupReport {
+    /// Whether the Secret may be left behind, so that the user has to delete it.
+    pub needs_action: bool,
+    /// The explanation for the user.
+    pub text: String,
+}
+
+impl CleanupReport {
+    fn settled(text: String) -> Self {
+        Self {
+            needs_action: false,
+            text,
+        }
+    }
+
+    fn left_behind(text: String) -> Self {
+        Self {
+            needs_action: true,
+            text,
+        }
+    }
+}
+
+/// Describes the result of deleting a Secret.
+pub fn describe(Cleanup(secret, deletion): Cleanup) -> CleanupReport {
     let what = format!("Secret {} with the {}", secret.name, secret.content);
     let why = match deletion {
-        Ok(Deletion::Deleted) => return (true, format!("{what} was deleted again")),
-        Ok(Deletion::Absent) => return (true, format!("{what} is gone")),
-        Ok(Deletion::OfAnother) => return (true, format!("{what} belongs to another object")),
+        Ok(Deletion::Deleted) => {
+            return CleanupReport::settled(format!("{what} was deleted again"));
+        }
+        Ok(Deletion::Absent) => return CleanupReport::settled(format!("{what} is gone")),
+        Ok(Deletion::OfAnother) => {
+            return CleanupReport::settled(format!("{what} belongs to another object"));
+        }
         Ok(Deletion::WithoutOwner) => {
             let text = format!(
                 "{what} has no owner, so nothing deletes it. It holds keys of a cluster. \
                  Unless another request uses it, delete it: {}",
                 removal(&secret)
             );
-            return (false, text);
+            return CleanupReport::left_behind(text);
         }
         Ok(Deletion::NotYetCreated) => {
             "does not exist yet, but the API server may still create it, because it did not respond"
@@ -38,7 +67,7 @@ pub fn describe(Cleanup(secret, deletion): Cleanup) -> (bool, String) {
         secret.namespace,
         removal(&secret)
     );
-    (false, text)
+    CleanupReport::left_behind(text)
 }
 
 /// Explains what to do with the Secret of a reclaim that has not ended.

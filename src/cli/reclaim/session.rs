@@ -90,9 +90,10 @@ impl Session {
         let Some(secret) = self.secret.take() else {
             return;
         };
-        let (done, text) = secret::describe(discard(secret, &mut self.interrupts).await);
-        if !done {
-            self.screen.print_last(&[Line::step(Label::Warning, text)]);
+        let cleanup = secret::describe(discard(secret, &mut self.interrupts).await);
+        if cleanup.needs_action {
+            self.screen
+                .print_last(&[Line::step(Label::Warning, cleanup.text)]);
         }
     }
 
