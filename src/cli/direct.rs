@@ -1,4 +1,5 @@
-//! Reads a machine with a talosconfig and its address, without an API server.
+//! Connects to a machine by its address and a talosconfig, for commands that can work without an
+//! API server.
 
 use super::connect::{KubeArgs, dialer};
 use crate::actions::config::{Access, ConfigError};
@@ -10,10 +11,12 @@ use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+/// Time in which the API server must respond, before a command falls back on `$TALOSCONFIG`.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(5);
+
 /// Connects to the machine at an address, with the current context of a talosconfig.
 pub async fn connect(address: &str, talosconfig: &Path) -> Result<Connection> {
-    let parsed = address.parse::<NodeAddress>().ok();
-    let address = parsed.with_context(|| {
+    let address = address.parse::<NodeAddress>().ok().with_context(|| {
         format!("with --talosconfig, name the machine by its IP address, and not as {address}")
     })?;
     let text = file::input(talosconfig, "talosconfig")?;
@@ -23,12 +26,15 @@ pub async fn connect(address: &str, talosconfig: &Path) -> Result<Connection> {
     Ok(connection.map_err(ConfigError::from)?)
 }
 
-/// Returns the file in `$TALOSCONFIG` if a machine is named by its address, and the API server cannot be used.
+/// Returns the talosconfig to fall back on when the API server cannot be used, and prints a
+/// warning. The fallback requires that `$TALOSCONFIG` is set, and that `name` is an address.
 pub async fn fallback(name: &str, kube: &KubeArgs) -> Option<PathBuf> {
-    let file = std::env::var_os("TALOSCONFIG")
-        .filter(|file| !file.is_empty() && name.parse::<NodeAddress>().is_ok())?;
+    let file = std::env::var_os("TALOSCONFIG")?;
+    if file.is_empty() || name.parse::<NodeAddress>().is_err() {
+        return None;
+    }
     let probe = async { anyhow::Ok(kube.silent_client(true).await?.apiserver_version().await?) };
-    if let Ok(Ok(_)) = tokio::time::timeout(Duration::from_secs(5), probe).await {
+    if let Ok(Ok(_)) = tokio::time::timeout(PROBE_TIMEOUT, probe).await {
         return None;
     }
     writeln!(

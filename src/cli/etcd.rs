@@ -1,4 +1,7 @@
-//! `ichor etcd defragment`: starts an `etcdDefragment`, or does its work on this computer if etcd is too full to store it.
+//! `ichor etcd`: the subcommands for etcd, and the implementation of `defragment`.
+//!
+//! `ichor etcd defragment` usually starts an `etcdDefragment` operation. If etcd is too full to
+//! store the operation, the command does the work itself.
 
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::etcd::defragment::Repair;
@@ -27,6 +30,7 @@ The command starts an operation, and the controller does the work.
 If the etcd of the cluster in which Ichor runs is full, it cannot store an operation. Then this computer saves a
 snapshot and does the work. That requires permission to read the secrets bundle, and a route to the control planes.";
 
+/// The heading in the help text for the flags that only apply without an operation.
 const DIRECT: &str = "If etcd is too full to store an operation";
 
 /// The subcommands for etcd.
@@ -77,20 +81,22 @@ async fn defragment(args: &DefragmentArgs) -> Result<Outcome> {
     if let Some(path) = &args.bundle {
         let bundle = file::input(path, "secrets bundle")?;
         let repair = Box::pin(Repair::at(&args.control_planes, &bundle, dialer())).await?;
-        return Box::pin(directly(args, repair, "etcd")).await;
+        return Box::pin(defragment_directly(args, repair, "etcd")).await;
     }
     let kube = &args.start.watch.end.kube;
     let client = kube.client().await?;
     let cluster = find_cluster(&client, kube.namespace(), args.cluster.as_deref()).await?;
     if let Some(repair) = Box::pin(Repair::of_cluster(&client, &cluster, dialer())).await? {
-        return Box::pin(directly(args, repair, &cluster.name_any())).await;
+        return Box::pin(defragment_directly(args, repair, &cluster.name_any())).await;
     }
     let plan = Plan::defragment(&cluster, args.now).unless(args.yes);
-    let started = Box::pin(start(&client, &plan, &args.start)).await;
-    started.map_err(explain_full_etcd)
+    Box::pin(start(&client, &plan, &args.start))
+        .await
+        .map_err(explain_full_etcd)
 }
 
-/// Adds the remedy to the error of an API server whose etcd is full.
+/// Replaces the API server's error about a full etcd with a message that names the remedy. Other
+/// errors are returned unchanged.
 fn explain_full_etcd(error: anyhow::Error) -> anyhow::Error {
     if !format!("{error:#}").contains("database space exceeded") {
         return error;
@@ -101,15 +107,22 @@ fn explain_full_etcd(error: anyhow::Error) -> anyhow::Error {
     )
 }
 
-/// Does the work on this computer, after the person has typed `name`.
-async fn directly(args: &DefragmentArgs, mut repair: Repair, name: &str) -> Result<Outcome> {
+/// Defragments etcd from this computer, without an operation. The user confirms by typing `name`.
+async fn defragment_directly(
+    args: &DefragmentArgs,
+    mut repair: Repair,
+    name: &str,
+) -> Result<Outcome> {
     ensure!(
         args.start.watch.end.output.is_none(),
         "etcd is full, so no object is created, and -o cannot be used"
     );
     repair.check()?;
-    let members = repair.members.answers.iter();
-    let members = members.map(|it| visible(&format!("{}: {}", it.name, describe(&it.database))));
+    let members = repair
+        .members
+        .answers
+        .iter()
+        .map(|member| visible(&format!("{}: {}", member.name, describe(&member.database))));
     let text = format!(
         "etcd has the alarm NOSPACE, and cannot store an operation. So this command saves a snapshot below {}, defragments the members in this \
          order, and disarms the alarm. The snapshot is NOT ENCRYPTED.",
@@ -124,10 +137,8 @@ async fn directly(args: &DefragmentArgs, mut repair: Repair, name: &str) -> Resu
         return Ok(Outcome::Done);
     }
     if !args.yes {
-        let (question, wrong) = (
-            format!("Type {name} to defragment it: "),
-            format!("that is not {name}"),
-        );
+        let question = format!("Type {name} to defragment it: ");
+        let wrong = format!("that is not {name}");
         let mut answers = Answers::new();
         let asked = answers.ask(&mut screen, &question, &wrong, |typed: &str| typed == name);
         if let Some(outcome) = asked.await? {

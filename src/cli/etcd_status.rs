@@ -17,6 +17,7 @@ const COLUMNS: [&str; 8] = [
     "member", "id", "role", "healthy", "size", "in-use", "quota", "alarms",
 ];
 const UNKNOWN: &str = "unknown";
+/// The note below a table in which a row comes from a TalosMachine's status, and not from etcd.
 const STORED: &str = "A row with ~ is what Ichor has last stored. Its sizes are rounded to 1/64 of the quota, and are at least that large.";
 
 /// Arguments of `ichor etcd status`.
@@ -41,6 +42,8 @@ pub async fn run(args: &EtcdStatusArgs) -> anyhow::Result<Outcome> {
     Ok(Outcome::Done)
 }
 
+/// Returns the table of the control planes and of all other members, followed by notes about what
+/// could not be read.
 fn lines(report: &EtcdReport) -> Vec<String> {
     let known = &report.control_planes;
     let is_shown = |member: &EtcdMember| {
@@ -110,7 +113,8 @@ fn stored_row(name: &str, stored: &EtcdDatabase) -> [String; 8] {
     ]
 }
 
-/// Returns the row of a member that belongs to no approved control plane. It has no host name while it joins.
+/// Returns the row of a member that belongs to no approved control plane. A member that is still
+/// joining has no host name yet.
 fn other_row(member: &EtcdMember) -> [String; 8] {
     let name = if member.hostname.is_empty() {
         UNKNOWN
@@ -127,19 +131,24 @@ fn unknown_row(name: &str, id: &str) -> [String; 8] {
     row.map(str::to_owned)
 }
 
-/// The quota is in the configuration, which `os:reader` may not read. So it always comes from the status.
+/// Formats the quota from the TalosMachine's status. The quota is never read from the machine: it
+/// is part of the configuration, which the role `os:reader` may not read.
 fn quota(stored: &EtcdDatabase) -> String {
-    let bytes = stored.quota_bytes;
-    bytes.map_or_else(|| "none".to_owned(), format_bytes)
+    stored
+        .quota_bytes
+        .map_or_else(|| "none".to_owned(), format_bytes)
 }
 
 fn alarms(raised: &[EtcdAlarm]) -> String {
     if raised.is_empty() {
         return "none".to_owned();
     }
-    let all = EtcdAlarm::ALL.into_iter();
-    let raised = all.filter(|alarm| raised.contains(alarm));
-    raised.map(EtcdAlarm::name).collect::<Vec<_>>().join(",")
+    EtcdAlarm::ALL
+        .into_iter()
+        .filter(|alarm| raised.contains(alarm))
+        .map(EtcdAlarm::name)
+        .collect::<Vec<_>>()
+        .join(",")
 }
 
 #[cfg(test)]

@@ -40,7 +40,8 @@ pub struct OfflineArgs {
 }
 
 impl OfflineArgs {
-    /// Reads the named cluster, or the only one; `None` without these flags.
+    /// Reads the objects of the named cluster, or of the only cluster. Returns `None` if neither
+    /// `--objects` nor `--from` is set, so that the command uses the API server.
     pub async fn read(&self, cluster: Option<&str>, namespace: &str) -> Result<Option<Offline>> {
         let files = self
             .objects
@@ -48,7 +49,7 @@ impl OfflineArgs {
             .chain(&self.bundle)
             .chain(&self.identity);
         ensure!(
-            files.filter(|it| file::is_standard_input(it)).count() < 2,
+            files.filter(|path| file::is_standard_input(path)).count() < 2,
             "only one flag can read standard input"
         );
         let bundle = self
@@ -57,17 +58,17 @@ impl OfflineArgs {
             .map(|path| file::input(path, "secrets bundle"))
             .transpose()?;
         if let Some(from) = &self.from {
-            let source = Source::at(&location(
-                from,
-                self.region.as_deref(),
-                self.ca_file.as_deref(),
-            )?)?;
+            let store = location(from, self.region.as_deref(), self.ca_file.as_deref())?;
+            let source = Source::at(&store)?;
             let (_, identities) = identities(self.identity.as_deref())?;
             let snapshot = source
                 .snapshot(self.snapshot.as_deref(), identities)
                 .await?;
             let text = Saved::text_of(&snapshot).await?.with_context(|| {
-                format!("no objects are stored with snapshot {}, because only an encrypted backup has them; use --objects", snapshot.name)
+                format!(
+                    "no objects are stored with snapshot {}, because only an encrypted backup has them; use --objects",
+                    snapshot.name
+                )
             })?;
             let mut offline =
                 Offline::of_saved(Saved::parse(&[text], bundle.as_deref(), cluster)?)?;

@@ -1,6 +1,10 @@
-//! Chooses the cluster of a command: the one on the command line, or else the one in `ICHOR_CLUSTER`, or else the only one.
+//! Chooses the cluster that a command acts on.
 //!
-//! The variable is not an `env` of clap, which would count as a typed flag in conflicts, and together with `--yes`.
+//! A name on the command line comes first, then the variable `ICHOR_CLUSTER`, and then the only
+//! cluster in the namespace.
+//!
+//! The variable does not use clap's `env`, because clap treats such a value like a typed flag. The
+//! value would conflict with other flags, and would count as the name that `--yes` requires.
 
 use crate::actions::api::cluster::find_cluster;
 use crate::runtime::names;
@@ -18,9 +22,11 @@ ICHOR_CLUSTER sets the default of --cluster. With --yes or --write, and in machi
 /// The ID of the group of [`ClusterName`]. `--yes` requires it.
 pub const NAMED: &str = "named_cluster";
 
-/// With these flags, a command changes something without a question. Only its command line may say what.
+/// The flags with which a command makes changes without asking. Such a command must not take its
+/// cluster from [`VARIABLE`].
 const UNASKED: [&str; 2] = ["yes", "write"];
-/// In these commands, an optional `--cluster` moves a machine to that cluster.
+/// The commands in which the optional `--cluster` moves a machine to that cluster. They do not take
+/// that flag from [`VARIABLE`].
 const JOINING: [&str; 2] = ["approve", "reclaim"];
 
 /// The cluster of a command below `ichor cluster`.
@@ -36,13 +42,13 @@ pub struct ClusterName {
 }
 
 impl ClusterName {
-    /// Returns the name, if there is one.
+    /// Returns the name from the argument or from `--cluster`.
     pub fn given(&self) -> Option<&str> {
         self.name.as_deref().or(self.cluster.as_deref())
     }
 }
 
-/// Returns the given name, or else that of the only cluster.
+/// Returns the given name, or else the name of the only cluster in the namespace.
 pub async fn or_only(
     client: &Client,
     namespace: &str,
@@ -54,7 +60,10 @@ pub async fn or_only(
     }
 }
 
-/// Parses a command line. `default` is the value of [`VARIABLE`]. It is added as `--cluster` if the command line can take that flag.
+/// Parses a command line, and adds a hint to the errors for common mistakes.
+///
+/// `default` is the value of [`VARIABLE`]. It is added as `--cluster` if the command line can take
+/// that flag.
 pub fn parse(
     program: Command,
     mut args: Vec<OsString>,
@@ -70,18 +79,18 @@ pub fn parse(
     {
         return Ok(matches);
     }
-    let meant = args
+    let hint = args
         .get(position)
         .and_then(|word| near_miss(command.get_name(), word.to_str()?))
         .map(str::to_owned)
         .or_else(|| machine_as_flag(&program, &args));
-    if let Some(meant) = meant {
+    if let Some(hint) = hint {
         return program.try_get_matches_from(args).map_err(|mut error| {
             error.remove(ContextKind::SuggestedSubcommand);
             error.remove(ContextKind::SuggestedArg);
             error.insert(
                 ContextKind::Suggested,
-                ContextValue::StyledStrs(vec![meant.into()]),
+                ContextValue::StyledStrs(vec![hint.into()]),
             );
             error
         });
@@ -90,7 +99,8 @@ pub fn parse(
         return program.try_get_matches_from(args);
     };
     let typed = program.clone().try_get_matches_from(&args);
-    // Released versions have ignored the variable in these lists, and scripts rely on their rows.
+    // `backup list` and `access list` ignore the variable. Released versions list all clusters
+    // there, and scripts rely on those rows.
     let lists_all = command.get_name() == "list" && (args[1] == "backup" || args[1] == "access");
     if typed.is_ok() && (lists_all || JOINING.contains(&command.get_name())) {
         return typed;
@@ -100,12 +110,14 @@ pub fn parse(
         return typed.and(Err(clap::Error::raw(ErrorKind::ValueValidation, text)));
     }
     args.insert(position, format!("--cluster={default}").into());
-    // This fails if the command line names a cluster, or has a flag that excludes one.
+    // Parsing fails if the command line already names a cluster, or has a flag that conflicts with
+    // `--cluster`. The variable does not apply then.
     let Ok(completed) = program.try_get_matches_from(args) else {
         return typed;
     };
     if is_unasked(&completed) {
-        // Without the variable, the command might act on another cluster than it names.
+        // A command that does not ask must not use the variable. Ignoring the variable is not safe
+        // either, because the command might act on another cluster than the variable names.
         let text =
             format!("{VARIABLE} is set, but this command asks no question; add --cluster NAME\n");
         return typed.and(Err(clap::Error::raw(
@@ -116,7 +128,8 @@ pub fn parse(
     Ok(completed)
 }
 
-/// Parses a command line with one word too many, which is the name of the cluster.
+/// Parses a command line such as `ichor status prod`, by turning the one word that clap does not
+/// expect into `--cluster=prod`. Returns `None` if there is no such word, or parsing still fails.
 fn with_name_as_flag(program: &Command, args: &[OsString], position: usize) -> Option<ArgMatches> {
     let error = program
         .clone()
@@ -124,7 +137,7 @@ fn with_name_as_flag(program: &Command, args: &[OsString], position: usize) -> O
         .err()
         .filter(|error| error.kind() == ErrorKind::UnknownArgument)?;
     let name = error.get(ContextKind::InvalidArg)?.to_string();
-    // The same word may also be the value of a flag.
+    // The word may occur twice, as in `ichor status -n lab lab`, so try each position.
     (position..args.len())
         .filter(|at| args[*at] == *name)
         .find_map(|at| {
@@ -134,7 +147,8 @@ fn with_name_as_flag(program: &Command, args: &[OsString], position: usize) -> O
         })
 }
 
-/// Returns the advice for a word that another group of commands has.
+/// Returns a hint if `word` is not a subcommand of `group`, but is a likely guess for another
+/// command.
 fn near_miss(group: &str, word: &str) -> Option<&'static str> {
     match (group, word) {
         ("machine" | "node", "shutdown" | "stop") => {
@@ -156,7 +170,8 @@ fn near_miss(group: &str, word: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns the advice for a command line that names its machine with a flag of talosctl, and would be right without that flag.
+/// Returns a hint if the command line names its machine with talosctl's `-n` or `--nodes`, and
+/// would be valid without that flag.
 fn machine_as_flag(program: &Command, args: &[OsString]) -> Option<String> {
     let (command, position) = subcommand(program, args);
     let group = args.get(1)?;
@@ -191,6 +206,7 @@ fn subcommand<'a>(program: &'a Command, args: &[OsString]) -> (&'a Command, usiz
     (command, position)
 }
 
+/// Whether the innermost subcommand has one of the flags in [`UNASKED`].
 fn is_unasked(matches: &ArgMatches) -> bool {
     if let Some((_, inner)) = matches.subcommand() {
         return is_unasked(inner);
@@ -209,8 +225,8 @@ mod tests {
     /// Returns the value of `--cluster`, which is empty if there is none.
     fn cluster(line: &str, default: Option<&str>) -> Result<String, ErrorKind> {
         let words = std::iter::once("ichor").chain(line.split(' '));
-        let parsed = parse(Cli::command(), words.map(OsString::from).collect(), default);
-        let parsed = parsed.map_err(|error| error.kind())?;
+        let parsed = parse(Cli::command(), words.map(OsString::from).collect(), default)
+            .map_err(|error| error.kind())?;
         let mut matches = &parsed;
         while let Some((_, inner)) = matches.subcommand() {
             matches = inner;

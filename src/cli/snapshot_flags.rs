@@ -1,4 +1,4 @@
-//! Reads the flags that say where snapshots are, and which key opens them.
+//! Reads the flags and environment variables that locate snapshots and decrypt them.
 
 use crate::access::store::Identities;
 use crate::actions::etcd::backup::Location;
@@ -6,11 +6,12 @@ use crate::runtime::file;
 use anyhow::{Context as _, Result};
 use std::path::Path;
 
+/// Reads an environment variable. An empty value counts as not set.
 fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|value| !value.is_empty())
 }
 
-/// Returns the region from its flag, or else from the variables of Amazon's tools.
+/// Returns the region from `--region`, or else from the environment variables that AWS tools use.
 pub fn region(flag: Option<&str>) -> Option<String> {
     flag.map(str::to_owned).or_else(|| {
         ["AWS_REGION", "AWS_DEFAULT_REGION"]
@@ -19,7 +20,7 @@ pub fn region(flag: Option<&str>) -> Option<String> {
     })
 }
 
-/// Returns the location that flags and the environment describe.
+/// Returns the store in `--from`, with the S3 credentials from the environment.
 pub fn location(from: &str, region: Option<&str>, ca_file: Option<&Path>) -> Result<Location> {
     Ok(Location {
         from: from.to_owned(),
@@ -30,7 +31,8 @@ pub fn location(from: &str, region: Option<&str>, ca_file: Option<&Path>) -> Res
     })
 }
 
-/// Reads the text in `--identity`, and its keys.
+/// Reads the file in `--identity`, and returns its text and the age identities in it. Without the
+/// flag, there is no text and there are no identities.
 pub fn identities(path: Option<&Path>) -> Result<(Option<String>, Identities)> {
     let Some(path) = path else {
         return Ok((None, Identities::default()));

@@ -1,4 +1,4 @@
-//! `ichor status`: what is broken, what waits for a person, and what is in progress, in all clusters.
+//! `ichor status`: shows what is broken, what needs manual action, and what is in progress.
 
 use super::connect::KubeArgs;
 use super::outcome::Outcome;
@@ -11,7 +11,7 @@ use crate::actions::view::agenda_lines;
 use crate::actions::view::overview;
 use crate::runtime::{clock, names};
 use ichor_core::common::text::listed;
-use ichor_core::overview::{Inventory, Item, Level, SCHEDULED, briefs};
+use ichor_core::overview::{Brief, Inventory, Item, Level, SCHEDULED, briefs};
 use jiff::Timestamp;
 use serde_json::json;
 use std::collections::BTreeMap;
@@ -47,7 +47,7 @@ enum Format {
     Yaml,
 }
 
-/// Prints the list.
+/// Prints the status. The exit code follows the most urgent item.
 pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
     let client = args.kube.client().await?;
     check_cluster(&client, args.kube.namespace(), args.cluster.as_deref()).await?;
@@ -61,7 +61,7 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
     }
     let level = items
         .first()
-        .map_or(Level::Working, |it| it.assessment.level);
+        .map_or(Level::Working, |item| item.assessment.level);
     let upcoming: BTreeMap<_, _> = clusters
         .iter()
         .map(|(name, _)| (*name, inventory.agenda.of(name, now)))
@@ -70,12 +70,21 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
         let clusters: BTreeMap<_, _> = clusters.into_iter().collect();
         let with_steps = |item: &Item| {
             let mut entry = json!(item);
-            let steps = inventory.steps(item, now).into_iter();
-            entry["next"] = steps.map(|step| json!({"text": step.text, "command": step.command(args.kube.namespace())})).collect();
+            let steps = inventory.steps(item, now).into_iter().map(|step| {
+                let command = step.command(args.kube.namespace());
+                json!({"text": step.text, "command": command})
+            });
+            entry["next"] = steps.collect();
             entry
         };
         let items: Vec<_> = items.iter().map(with_steps).collect();
-        let all = json!({"state": level, "controller": inventory.controller(), "clusters": clusters, "items": items, "upcoming": upcoming});
+        let all = json!({
+            "state": level,
+            "controller": inventory.controller(),
+            "clusters": clusters,
+            "items": items,
+            "upcoming": upcoming
+        });
         let format = match format {
             Format::Json => OutputFormat::Json,
             Format::Yaml => OutputFormat::Yaml,
@@ -101,12 +110,13 @@ pub async fn run(args: &StatusArgs) -> anyhow::Result<Outcome> {
     })
 }
 
-/// Whether an item is about this cluster. Those without names are about the controller, or about objects that cannot be read.
+/// Whether an item belongs in the status of `cluster`. An item without names always does, because
+/// it is about the controller, or about objects that cannot be read.
 fn concerns(item: &Item, cluster: &str) -> bool {
     item.cluster == cluster || item.names.is_empty()
 }
 
-/// Returns the label that has the colour of a state.
+/// Returns the label whose colour is used for a level.
 fn label(level: Level) -> Label {
     match level {
         Level::Broken | Level::NotKnown => Label::Failed,
@@ -116,7 +126,8 @@ fn label(level: Level) -> Label {
     }
 }
 
-/// Returns the answer for each cluster, a section for each state, and the coming work.
+/// Returns the status as text: a headline for each cluster, a section for each state, and the
+/// upcoming work.
 pub(super) fn lines(
     inventory: &Inventory,
     clusters: &[&str],
@@ -125,22 +136,10 @@ pub(super) fn lines(
     now: Timestamp,
     colours: bool,
 ) -> Vec<String> {
-    let mut lines = Vec::new();
-    for name in clusters {
-        let facts = inventory.cluster_standing(name, now);
-        let first = items.iter().find(|item| item.cluster == *name);
-        let levels = first.iter().map(|item| item.assessment.level);
-        let level = levels.fold(inventory.cluster(name, now).level, Level::min);
-        let call = match (level, first) {
-            (Level::Broken | Level::Waiting, Some(item)) if level < facts.level => {
-                format!(". It needs you: {}", item.need())
-            }
-            (Level::Broken | Level::Waiting, _) => ". It needs you".to_owned(),
-            (_, _) => String::new(),
-        };
-        lines
-            .push(label(level).paint(&visible(&format!("Cluster {name}: {facts}{call}")), colours));
-    }
+    let mut lines: Vec<_> = clusters
+        .iter()
+        .map(|name| headline(inventory, name, items, now, colours))
+        .collect();
     if clusters.is_empty()
         && items
             .iter()
@@ -148,30 +147,20 @@ pub(super) fn lines(
     {
         lines.push(format!("No cluster was found in namespace {namespace}."));
     }
-    for section in briefs(items, inventory, now).chunk_by(|one, other| one.heading == other.heading)
-    {
-        lines.extend((!lines.is_empty()).then(String::new));
-        lines.push(label(section[0].level).paint(&section[0].heading.to_uppercase(), colours));
+    let briefs = briefs(items, inventory, now);
+    for section in briefs.chunk_by(|left, right| left.heading == right.heading) {
+        if !lines.is_empty() {
+            lines.push(String::new());
+        }
+        let first = &section[0];
+        lines.push(label(first.level).paint(&first.heading.to_uppercase(), colours));
         for brief in section {
-            lines.extend(
-                lay_out(&visible(&listed(&brief.subjects)), WIDTH - 2)
-                    .iter()
-                    .map(|line| format!("  {line}")),
-            );
-            let steps = brief
-                .steps
-                .iter()
-                .map(|step| visible(&step.sentence(namespace)));
-            let texts = std::iter::once(brief.cause.clone()).chain(steps);
-            lines.extend(
-                texts
-                    .flat_map(|text| lay_out(&text, WIDTH - 4))
-                    .map(|line| format!("    {line}")),
-            );
+            lines.extend(brief_lines(brief, namespace));
         }
     }
     for name in clusters {
         let mut agenda = inventory.agenda.of(name, now);
+        // An operation that a section above already shows is not repeated as upcoming work.
         let is_above = |operation: &String| {
             items.iter().any(|item| {
                 item.kind == "TalosOperation"
@@ -188,6 +177,51 @@ pub(super) fn lines(
             };
             lines.extend([String::new(), format!("UPCOMING{place}")]);
             lines.extend(agenda_lines(&agenda).iter().map(|line| format!("  {line}")));
+        }
+    }
+    lines
+}
+
+/// Returns the line that sums up a cluster, in the colour of the cluster or of its most urgent
+/// item, whichever is worse.
+fn headline(
+    inventory: &Inventory,
+    name: &str,
+    items: &[Item],
+    now: Timestamp,
+    colours: bool,
+) -> String {
+    let standing = inventory.cluster_standing(name, now);
+    let most_urgent = items.iter().find(|item| item.cluster == name);
+    let mut level = inventory.cluster(name, now).level;
+    if let Some(item) = most_urgent {
+        // A more urgent level compares as less.
+        level = level.min(item.assessment.level);
+    }
+    let call = match (level, most_urgent) {
+        (Level::Broken | Level::Waiting, Some(item)) if level < standing.level => {
+            format!(". It needs you: {}", item.need())
+        }
+        (Level::Broken | Level::Waiting, _) => ". It needs you".to_owned(),
+        (_, _) => String::new(),
+    };
+    let text = visible(&format!("Cluster {name}: {standing}{call}"));
+    label(level).paint(&text, colours)
+}
+
+/// Returns the subjects of a brief, and indented below them its cause and the next steps.
+fn brief_lines(brief: &Brief, namespace: &str) -> Vec<String> {
+    let mut lines = Vec::new();
+    for line in lay_out(&visible(&listed(&brief.subjects)), WIDTH - 2) {
+        lines.push(format!("  {line}"));
+    }
+    let steps = brief
+        .steps
+        .iter()
+        .map(|step| visible(&step.sentence(namespace)));
+    for text in std::iter::once(brief.cause.clone()).chain(steps) {
+        for line in lay_out(&text, WIDTH - 4) {
+            lines.push(format!("    {line}"));
         }
     }
     lines

@@ -1,4 +1,4 @@
-//! `ichor support`.
+//! `ichor support`: writes an archive with logs and objects for a bug report.
 
 use super::connect::KubeArgs;
 use super::objects::{find_machine, machine_name};
@@ -8,7 +8,7 @@ use crate::actions::view::support::{self, Archive, Scope, WARNING};
 use crate::runtime::{clock, names};
 use std::path::PathBuf;
 
-/// The long help.
+/// The description of the command in its help text.
 pub const LONG_ABOUT: &str = "\
 Write an archive for a bug report.
 
@@ -33,7 +33,8 @@ pub struct SupportArgs {
 
 /// Writes the archive.
 pub async fn run(args: &SupportArgs) -> anyhow::Result<Outcome> {
-    let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+    let client = args.kube.client().await?;
+    let namespace = args.kube.namespace();
     let cluster = args.cluster.as_deref();
     let mut machines = Vec::new();
     for name in &args.machines {
@@ -44,13 +45,7 @@ pub async fn run(args: &SupportArgs) -> anyhow::Result<Outcome> {
         );
         machines.push(machine);
     }
-    let usual = || {
-        clock::now()
-            .strftime("ichor-support-%Y%m%d-%H%M%S.tar.gz")
-            .to_string()
-            .into()
-    };
-    let path = args.file.clone().unwrap_or_else(usual);
+    let path = args.file.clone().unwrap_or_else(default_path);
     let mut archive = Archive::create(&path)?;
     let mut screen = Screen::new(false);
     screen.print(&[Line::step(Label::Wait, "reading objects and machines")])?;
@@ -61,9 +56,11 @@ pub async fn run(args: &SupportArgs) -> anyhow::Result<Outcome> {
     };
     let report = Box::pin(support::collect(&client, scope, &mut archive)).await?;
     archive.finish()?;
-    let lacks = report.unanswered.iter().chain(&report.problems);
-    let mut lines: Vec<_> = lacks
-        .map(|it| Line::step(Label::Warning, it.clone()))
+    let mut lines: Vec<_> = report
+        .unanswered
+        .iter()
+        .chain(&report.problems)
+        .map(|problem| Line::step(Label::Warning, problem.clone()))
         .collect();
     let done = format!(
         "wrote {}; machines in it: {}, unreachable: {}",
@@ -77,4 +74,11 @@ pub async fn run(args: &SupportArgs) -> anyhow::Result<Outcome> {
     ]);
     screen.print(&lines)?;
     Ok(Outcome::Done)
+}
+
+fn default_path() -> PathBuf {
+    clock::now()
+        .strftime("ichor-support-%Y%m%d-%H%M%S.tar.gz")
+        .to_string()
+        .into()
 }

@@ -1,4 +1,7 @@
-//! `ichor ui`.
+//! `ichor ui`: serves the web UI.
+//!
+//! By default, the web UI serves one user on a loopback address, and acts with that user's
+//! kubeconfig. With `--bearer-tokens`, it serves many users, each with their own Kubernetes token.
 
 use super::connect::KubeArgs;
 use super::outcome::Outcome;
@@ -37,23 +40,25 @@ fn address(text: &str) -> Result<SocketAddr, &'static str> {
 }
 
 fn host(text: &str) -> Result<String, String> {
-    let authority = text
+    let is_bare_host = text
         .parse::<http::uri::Authority>()
-        .ok()
-        .filter(|it| it.host() == text && !text.contains('*'));
-    authority.map(|_| text.to_ascii_lowercase()).ok_or_else(|| {
-        "must be a name such as ichor.example.com, without https:// and a port".to_owned()
-    })
+        .is_ok_and(|authority| authority.host() == text);
+    if !is_bare_host || text.contains('*') {
+        return Err(
+            "must be a name such as ichor.example.com, without https:// and a port".to_owned(),
+        );
+    }
+    Ok(text.to_ascii_lowercase())
 }
 
 /// Serves until a signal arrives.
 pub fn main(args: &UiArgs) -> anyhow::Result<Outcome> {
-    // Each thread keeps its own memory.
+    // Use few threads to save memory, because each thread keeps memory of its own.
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
-        .build();
-    let runtime = runtime.context("starting the runtime")?;
+        .build()
+        .context("starting the runtime")?;
     let ended = runtime.block_on(run(args));
     runtime.shutdown_background();
     ended
@@ -67,15 +72,16 @@ async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
     );
     let client = args.kube.silent_client(!args.bearer_tokens).await?;
     let files = args.tls_cert_file.clone().zip(args.tls_key_file.clone());
-    let tls = args
-        .bearer_tokens
-        .then(|| Tls::new(files, &args.host))
-        .transpose()?;
-    let listener = crate::runtime::listen::listen(address);
-    let listener = listener.with_context(|| {
+    let tls = if args.bearer_tokens {
+        Some(Tls::new(files, &args.host)?)
+    } else {
+        None
+    };
+    let listener = crate::runtime::listen::listen(address).with_context(|| {
         format!("listening on {address} failed; choose another port with --listen")
     })?;
-    let (address, stop) = (listener.local_addr()?, shutdown::requested()?);
+    let address = listener.local_addr()?;
+    let stop = shutdown::requested()?;
     if !ui::has_page() {
         say(ui::NO_PAGE);
     }
@@ -96,6 +102,7 @@ async fn run(args: &UiArgs) -> anyhow::Result<Outcome> {
     Ok(Outcome::Done)
 }
 
+/// Prints a line, and ignores write errors, so that a closed output does not stop the server.
 fn say(text: &str) {
     writeln!(std::io::stdout(), "{text}").ok();
 }

@@ -1,4 +1,4 @@
-//! `ichor upgrade`.
+//! `ichor upgrade`: starts an upgrade of Talos, Kubernetes, Cilium or the manifests of a cluster.
 
 use crate::actions::api::cluster::{approved_machines, find_cluster};
 use crate::actions::operation::ClusterRequest;
@@ -91,7 +91,7 @@ pub struct TalosArgs {
     common: CommonArgs,
 }
 
-/// Starts an upgrade.
+/// Starts an upgrade. For Talos or Kubernetes without a version, lists the versions that fit.
 pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
     let (kind, args) = match command {
         UpgradeCommand::Talos(args) => (OperationKind::TalosUpgrade, &args.common),
@@ -108,14 +108,15 @@ pub async fn run(command: &UpgradeCommand) -> anyhow::Result<Outcome> {
             let Some(version) = args.version.clone() else {
                 return Box::pin(list_versions(&client, &cluster, &args.common)).await;
             };
+            let rollout = args
+                .rollout
+                .request(&client, kube.namespace(), &name)
+                .await?;
             ClusterRequest {
                 version,
                 image: args.image.clone(),
                 downgrade: args.downgrade,
-                ..args
-                    .rollout
-                    .request(&client, kube.namespace(), &name)
-                    .await?
+                ..rollout
             }
         }
         UpgradeCommand::Kubernetes(args) => {
@@ -149,7 +150,8 @@ async fn list_versions(
     cluster: &TalosCluster,
     args: &CommonArgs,
 ) -> anyhow::Result<Outcome> {
-    // A script whose variable is empty must not succeed.
+    // In a script, `ichor upgrade talos $VERSION --yes` must fail if the variable is empty. Listing
+    // the versions would look like a successful upgrade.
     if args.yes {
         anyhow::bail!(
             "--yes requires a VERSION. Without both, the command lists the versions that fit"
@@ -175,9 +177,11 @@ async fn list_releases(
     let releases = kubernetes_releases(&approved_machines(client, cluster).await?)
         .context("no machine of the cluster reports a version of Kubernetes yet")?;
     if let Some(format @ (OutputFormat::Json | OutputFormat::Yaml)) = args.start.watch.end.output {
-        let all = releases.iter();
-        let fitting = all.filter(|release| release.refusals.is_empty());
-        let fitting: Vec<_> = fitting.map(|release| release.minor.to_string()).collect();
+        let fitting: Vec<_> = releases
+            .iter()
+            .filter(|release| release.refusals.is_empty())
+            .map(|release| release.minor.to_string())
+            .collect();
         output::print(&fitting, format)?;
     } else {
         output::write(&releases.iter().map(release_line).collect::<String>())?;
@@ -193,7 +197,8 @@ fn release_line(release: &Release) -> String {
     format!("{minor} does not fit: {}\n", release.refusals.join("; "))
 }
 
-/// Other commands take the name of their cluster in this place.
+/// Parses the version argument. Other commands take the name of a cluster in this position, so the
+/// error for a word that looks like a name suggests `--cluster`.
 fn target_version(text: &str) -> Result<String, String> {
     version(text).map_err(|why| match names::object(text) {
         Ok(name) if !name.contains('.') => {

@@ -1,4 +1,4 @@
-//! `ichor version`
+//! `ichor version`: prints the versions of this program and of the controller.
 
 use super::connect::KubeArgs;
 use super::outcome::Outcome;
@@ -11,23 +11,24 @@ use ichor_core::overview::LEADER_LEASE;
 use k8s_openapi::api::coordination::v1::Lease;
 use kube::Api;
 
-/// Prints both versions. It works without a cluster, too.
+/// Runs the command. If the controller's version cannot be read, the command prints the reason and
+/// still succeeds.
 pub async fn run(kube: &KubeArgs) -> anyhow::Result<Outcome> {
     output::write(concat!("ichor        ", env!("CARGO_PKG_VERSION"), "\n"))?;
-    let version = of_controller(kube)
+    let version = controller_version(kube)
         .await
         .unwrap_or_else(|error| format!("not known ({})", errors::render(&error)));
     output::write(&format!("controller   {version}\n"))?;
     Ok(Outcome::Done)
 }
 
-async fn of_controller(kube: &KubeArgs) -> anyhow::Result<String> {
+/// Reads the version that the leading controller has recorded in its Lease.
+async fn controller_version(kube: &KubeArgs) -> anyhow::Result<String> {
     let leases: Api<Lease> = Api::namespaced(kube.client().await?, kube.namespace());
     let lease = bounded("reading the Lease", leases.get_opt(LEADER_LEASE)).await?;
-    Ok(visible(
-        lease
-            .as_ref()
-            .and_then(version_of)
-            .context("no controller of 0.5.0 or later leads")?,
-    ))
+    let version = lease
+        .as_ref()
+        .and_then(version_of)
+        .context("no controller of 0.5.0 or later leads")?;
+    Ok(visible(version))
 }

@@ -1,4 +1,4 @@
-//! `ichor machine logs`.
+//! `ichor machine logs`: prints the log of a Talos service or of the kernel.
 
 use crate::actions::config::ConfigError;
 use crate::actions::machine::live::{self, KERNEL, Keyring, LogReader};
@@ -13,7 +13,8 @@ use std::io::{ErrorKind, Write as _};
 use std::path::PathBuf;
 use std::time::Duration;
 
-/// Minimum time between two certificates, whatever the clocks say.
+/// Minimum time before `--follow` renews its certificate. Without it, a local clock that runs ahead
+/// would make every certificate look expired, and the command would renew in a tight loop.
 const RENEWAL_MIN: Duration = Duration::from_mins(1);
 
 /// Arguments of `ichor machine logs`.
@@ -58,7 +59,8 @@ pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
         }
         return print(log).await.map(|_| Outcome::Done);
     }
-    let (client, namespace) = (args.kube.client().await?, args.kube.namespace());
+    let client = args.kube.client().await?;
+    let namespace = args.kube.namespace();
     let machine = find_machine(&client, namespace, args.cluster.as_deref(), &args.name).await?;
     let mut tail = args.tail;
     loop {
@@ -68,16 +70,21 @@ pub async fn logs(args: &LogsArgs) -> anyhow::Result<Outcome> {
         if !args.follow {
             return print(log).await.map(|_| Outcome::Done);
         }
-        // Talos keeps the connection open, so the rights of the caller are checked again here.
+        // Talos keeps a connection open after its certificate has expired. Reconnect at that time,
+        // so that the user's permissions are checked again.
         let left = clock::elapsed(clock::now(), access.expires_at).max(RENEWAL_MIN);
         if let Ok(ended) = tokio::time::timeout(left, follow(log, &connection)).await {
             return ended;
         }
+        // Do not print the earlier lines again.
         tail = Some(0);
     }
 }
 
-/// Prints a log until the machine ends it. A reboot ends the log, or closes its connection.
+/// Prints a log until the machine ends it.
+///
+/// A reboot either ends the log or closes the connection. So a read error counts as a normal end if
+/// another call on the same connection fails, too.
 async fn follow(log: LogReader, connection: &Connection) -> anyhow::Result<Outcome> {
     match print(log).await {
         Ok(ClosedBy::Reader) => return Ok(Outcome::Done),
@@ -98,6 +105,7 @@ async fn follow(log: LogReader, connection: &Connection) -> anyhow::Result<Outco
 /// The side that has ended a log.
 enum ClosedBy {
     Machine,
+    /// The program that reads this command's standard output.
     Reader,
 }
 
@@ -105,7 +113,7 @@ async fn print(mut log: LogReader) -> anyhow::Result<ClosedBy> {
     while let Some(lines) = log.lines().await? {
         let text: String = lines.iter().flat_map(|line| [line, "\n"]).collect();
         match std::io::stdout().write_all(text.as_bytes()) {
-            // The reader may not need the rest, like head.
+            // A closed pipe is not an error, because a reader such as `head` may stop early.
             Err(error) if error.kind() == ErrorKind::BrokenPipe => return Ok(ClosedBy::Reader),
             written => written.context("writing to standard output")?,
         }

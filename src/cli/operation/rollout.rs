@@ -30,7 +30,7 @@ pub struct RolloutArgs {
 }
 
 impl RolloutArgs {
-    /// Returns the request with these flags.
+    /// Returns a request that has the settings of these flags, and defaults for the rest.
     pub async fn request(
         &self,
         client: &Client,
@@ -46,7 +46,8 @@ impl RolloutArgs {
         })
     }
 
-    /// Returns the selected machines of a cluster; `None` for all.
+    /// Returns the target that `--machine`, `--role` and `--selector` describe. Without these
+    /// flags, returns `None`, which selects all machines.
     async fn target(
         &self,
         client: &Client,
@@ -71,6 +72,7 @@ impl RolloutArgs {
     }
 }
 
+/// Parses one term of `--selector`, in the syntax of kubectl.
 fn requirement(text: &str) -> Result<LabelRequirement, String> {
     let text = text.trim();
     let (key, operator, value) = match (text.split_once('='), text.strip_prefix('!')) {
@@ -84,7 +86,7 @@ fn requirement(text: &str) -> Result<LabelRequirement, String> {
     let is_plain = |text: &str| {
         text.trim()
             .chars()
-            .all(|it| it.is_ascii_alphanumeric() || "-_./".contains(it))
+            .all(|character| character.is_ascii_alphanumeric() || "-_./".contains(character))
     };
     if key.trim().is_empty() || !is_plain(key) || !value.is_none_or(is_plain) {
         return Err("must be KEY=VALUE, KEY!=VALUE, KEY or !KEY".to_owned());
@@ -92,7 +94,10 @@ fn requirement(text: &str) -> Result<LabelRequirement, String> {
     Ok(LabelRequirement {
         key: key.trim().to_owned(),
         operator,
-        values: value.map(|it| it.trim().to_owned()).into_iter().collect(),
+        values: value
+            .map(|value| value.trim().to_owned())
+            .into_iter()
+            .collect(),
     })
 }
 
@@ -116,8 +121,8 @@ mod tests {
             ("=7", None),
             ("", None),
         ] {
-            let found =
-                requirement(text).map(|it| format!("{} {:?} {:?}", it.key, it.operator, it.values));
+            let found = requirement(text)
+                .map(|term| format!("{} {:?} {:?}", term.key, term.operator, term.values));
             assert_eq!(found.ok().as_deref(), want, "{text}");
         }
     }

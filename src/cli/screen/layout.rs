@@ -7,7 +7,7 @@ use crate::actions::view::View;
 
 /// Width of the labels.
 const LABEL: usize = 12;
-/// Width of a value. A longer one continues on the next line.
+/// Width of the values. A longer value continues on the next line.
 const VALUE: usize = 76;
 
 impl View {
@@ -20,13 +20,13 @@ impl View {
 impl InspectionView {
     /// Returns the lines of the view on a terminal.
     pub fn lines(&self) -> Vec<String> {
-        let warnings = self.warnings.iter().map(|it| paragraph("warning", it));
-        let refusals = self.refusals.iter().map(|it| paragraph("refused", it));
+        let warnings = self.warnings.iter().map(|text| paragraph("warning", text));
+        let refusals = self.refusals.iter().map(|text| paragraph("refused", text));
         lines(&self.rows, warnings.chain(refusals))
     }
 }
 
-/// Returns the lines of the rows, and then of each note after an empty line.
+/// Returns the lines of the rows, followed by the notes. An empty line comes before each note.
 fn lines(rows: &[Row], notes: impl IntoIterator<Item = Row>) -> Vec<String> {
     let mut lines: Vec<_> = rows.iter().flat_map(Row::lines).collect();
     for note in notes {
@@ -37,7 +37,8 @@ fn lines(rows: &[Row], notes: impl IntoIterator<Item = Row>) -> Vec<String> {
 }
 
 impl Row {
-    /// `  label     value`, with further lines under the value.
+    /// Returns the lines of the row. The first line has the label, and further lines are aligned
+    /// under the value.
     pub fn lines(&self) -> Vec<String> {
         let labels = std::iter::once(self.label).chain(std::iter::repeat(""));
         labels
@@ -63,7 +64,7 @@ impl IntoIterator for Values {
     }
 }
 
-/// Puts a list in as few lines as possible.
+/// Joins the entries with commas, and starts a new line when the next entry does not fit.
 fn fill(entries: Vec<String>) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for entry in entries {
@@ -87,8 +88,11 @@ fn fill(entries: Vec<String>) -> Vec<String> {
 
 /// Puts names and their descriptions in two columns.
 fn align(pairs: &[(String, String)]) -> Vec<String> {
-    let width = pairs.iter().map(|(name, _)| columns(name)).max();
-    let width = width.unwrap_or(0);
+    let width = pairs
+        .iter()
+        .map(|(name, _)| columns(name))
+        .max()
+        .unwrap_or(0);
     let line = |(name, about): &(String, String)| format!("{name:width$}   {about}");
     pairs.iter().map(line).collect()
 }
