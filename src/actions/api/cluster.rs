@@ -1,4 +1,4 @@
-//! Finds and creates clusters.
+//! Finds and creates TalosClusters, and lists their approved machines.
 
 use crate::actions::api::bundle::CONTENT;
 use crate::actions::api::creation::{self, Caller, Fate, NotCreated};
@@ -12,7 +12,7 @@ use k8s_openapi::api::core::v1::Secret;
 use kube::api::ListParams;
 use kube::{Api, Client, ResourceExt};
 
-/// Returns the cluster with this name, or else the only one.
+/// Returns the cluster with this name. Without a name, returns the only cluster in the namespace.
 pub async fn find_cluster(
     client: &Client,
     namespace: &str,
@@ -24,8 +24,9 @@ pub async fn find_cluster(
         return found.with_context(|| not_found("TalosCluster", name, namespace));
     }
     let everything = ListParams::default();
-    let all = bounded("reading the clusters", clusters.list(&everything)).await?;
-    let mut all = all.items;
+    let mut all = bounded("reading the clusters", clusters.list(&everything))
+        .await?
+        .items;
     let names: Vec<_> = all.iter().map(ResourceExt::name_any).collect();
     ensure!(
         names.len() < 2,
@@ -49,8 +50,10 @@ pub async fn refuse_existing(client: &Client, namespace: &str, name: &str) -> an
     Ok(())
 }
 
-/// Creates a cluster with the Secret of its bundle. The Secret is created first, because admission reads it. It is deleted again if the
-/// cluster was certainly not created.
+/// Creates a cluster and the Secret with its secrets bundle.
+///
+/// The Secret is created first, because admission reads it. If the cluster was certainly not
+/// created, the Secret is deleted again.
 pub async fn create_cluster(
     client: &Client,
     secret: &Secret,
@@ -58,8 +61,9 @@ pub async fn create_cluster(
     caller: &mut impl Caller,
 ) -> Result<TalosCluster, Box<NotCreated>> {
     let stored = creation::store(client, secret, CONTENT, caller).await?;
-    // The name of the Secret is random, so a cluster that uses it is from this call.
-    let is_own = |it: &TalosCluster| it.spec.secrets_bundle_ref == cluster.spec.secrets_bundle_ref;
+    // The Secret has a random name, so a cluster that refers to it was created by this call.
+    let is_own =
+        |found: &TalosCluster| found.spec.secrets_bundle_ref == cluster.spec.secrets_bundle_ref;
     match creation::create(client, cluster, is_own, caller).await {
         Err(mut failure) if failure.fate == Fate::Refused => {
             failure.fate = Fate::Abandoned;
@@ -75,9 +79,13 @@ pub async fn approved_machines(
     client: &Client,
     cluster: &TalosCluster,
 ) -> anyhow::Result<Vec<TalosMachine>> {
-    let (namespace, name) = (cluster.namespace().unwrap_or_default(), cluster.name_any());
-    let stored = object::list::<TalosMachine>(client, &namespace, &of_cluster(&name)).await?;
-    let stored = stored.iter().filter_map(object::parsed::<TalosMachine>);
-    let approved = stored.filter(|it| it.is_approved());
-    Ok(approved.map(|it| TalosMachine::clone(&it)).collect())
+    let namespace = cluster.namespace().unwrap_or_default();
+    let selector = of_cluster(&cluster.name_any());
+    let stored = object::list::<TalosMachine>(client, &namespace, &selector).await?;
+    Ok(stored
+        .iter()
+        .filter_map(object::parsed::<TalosMachine>)
+        .filter(|machine| machine.is_approved())
+        .map(|machine| machine.object().clone())
+        .collect())
 }

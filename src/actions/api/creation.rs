@@ -1,5 +1,7 @@
-//! Creates an object and its Secret. Their names are random and chosen in advance, so that they can be found, deleted or reported whenever the
-//! caller stops.
+//! Creates an object and its Secret in a way that the user can interrupt.
+//!
+//! Both names are random and chosen before the request is sent. So even if no response arrives, the
+//! objects can still be looked up, deleted or reported.
 
 use crate::actions::api::error::ActionError;
 use crate::actions::api::object::{self, Namespaced};
@@ -9,39 +11,40 @@ use kube::Client;
 
 /// The caller of a workflow, which may stop at any time, for example because of a signal.
 pub trait Caller {
-    /// Whether it has stopped.
+    /// Whether the caller has stopped.
     fn is_stopped(&self) -> bool;
 
-    /// Waits for a request that only reads. The error is [`ActionError::Unanswered`] if the caller stops first.
+    /// Waits for a read. Fails with [`ActionError::Unanswered`] if the caller stops first.
     fn unless_stopped<T>(&mut self, request: impl Answer<T>) -> impl Answer<T>;
 
-    /// Waits for a request that changes something. A caller that stops should still wait a little, because the API server may carry it out.
+    /// Waits for a write. A caller that stops should still wait briefly for the response, because
+    /// the API server may carry out the write anyway.
     fn answer<T>(&mut self, request: impl Answer<T>) -> impl Answer<T>;
 }
 
-/// The future answer of the API server.
+/// A future that yields the response of the API server.
 pub trait Answer<T>: Future<Output = Result<T, ActionError>> {}
 
 impl<T, F: Future<Output = Result<T, ActionError>>> Answer<T> for F {}
 
-/// Why an object was not created, and what is left.
+/// Why an object was not created, and what the attempt has left behind.
 pub struct NotCreated {
-    /// The cause.
+    /// The error that ended the attempt.
     pub error: ActionError,
     /// What became of the object.
     pub fate: Fate,
-    /// The result of deleting its Secret, if that was tried.
+    /// The result of deleting the object's Secret, or `None` if no deletion was tried.
     pub secret: Option<Cleanup>,
 }
 
 /// What became of an object that was to be created.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fate {
-    /// It was not created, and will not be.
+    /// The object was not created, and will not appear later.
     Refused,
-    /// The workflow gave up without it.
+    /// The workflow gave up before the object was created.
     Abandoned,
-    /// There was no clear answer. The object with this name may exist, or may be created later.
+    /// There was no clear response. The object with this name may exist, or may appear later.
     Unknown(String),
 }
 
@@ -50,16 +53,15 @@ pub struct Cleanup(pub StoredSecret, pub Result<Deletion, ActionError>);
 
 impl NotCreated {
     fn new(error: ActionError, fate: Fate) -> Box<Self> {
-        let secret = None;
         Box::new(Self {
             error,
             fate,
-            secret,
+            secret: None,
         })
     }
 }
 
-/// The error of a step before anything is created.
+/// Converts the error of a step that has created nothing.
 impl From<ActionError> for Box<NotCreated> {
     fn from(error: ActionError) -> Self {
         match error {
@@ -69,7 +71,8 @@ impl From<ActionError> for Box<NotCreated> {
     }
 }
 
-/// Creates a Secret. It is deleted again if there is no clear answer, or if the caller has stopped.
+/// Creates a Secret. Deletes it again if the API server gave no clear response, or if the caller
+/// has stopped meanwhile. `content` describes the Secret in messages.
 pub async fn store(
     client: &Client,
     secret: &Secret,
@@ -88,7 +91,10 @@ pub async fn store(
     Err(failure)
 }
 
-/// Creates an object. If there is no clear answer, it is looked up once. `is_own` says whether an object with its name is this one.
+/// Creates an object.
+///
+/// If the API server gives no clear response, the name is looked up once. `is_own` then decides
+/// whether the object with that name was created by this call.
 pub async fn create<K: Namespaced>(
     client: &Client,
     wanted: &K,
@@ -110,7 +116,7 @@ pub async fn create<K: Namespaced>(
     Err(NotCreated::new(error, fate))
 }
 
-/// Deletes a Secret that nothing needs.
+/// Deletes a Secret that is no longer needed.
 pub async fn discard(secret: StoredSecret, caller: &mut impl Caller) -> Cleanup {
     let deletion = caller.answer(secret.delete()).await;
     Cleanup(secret, deletion)

@@ -1,4 +1,4 @@
-//! Finds objects by their names, with the rights of the user.
+//! Finds objects by name, with the permissions of the user.
 
 use crate::actions::api::error::ActionError;
 use crate::actions::api::object::{self, Namespaced, of_cluster};
@@ -28,8 +28,11 @@ pub async fn find_operation(
     Ok(found.try_parse()?)
 }
 
-/// Finds a machine by one of its names: "the TalosMachine name first; otherwise the machine whose `spec.hostname` is that name; otherwise the
-/// machine whose Kubernetes Node has that name (or the address match)" (record 0095). With a `cluster`, other machines are ignored.
+/// Finds a machine by any of its names (record 0095). If `cluster` is set, machines of other
+/// clusters are ignored.
+///
+/// The name of the TalosMachine is tried first, then `spec.hostname`, then the name of the
+/// Kubernetes Node, and finally the address.
 pub async fn find_machine(
     client: &Client,
     namespace: &str,
@@ -40,7 +43,8 @@ pub async fn find_machine(
     Ok(found.try_parse()?)
 }
 
-/// Finds a machine that is to join `cluster`. It may have been discovered by another one.
+/// Finds a machine that is to join `cluster`. If that cluster has no such machine, all machines are
+/// searched, because another cluster may have discovered the machine.
 pub async fn find_new_machine(
     client: &Client,
     namespace: &str,
@@ -71,24 +75,25 @@ pub async fn stored_machine(
             "{missing}. {name} is a cluster. Commands for all its machines take --cluster {name}, for example: {list}"
         )));
     }
-    let cause = check_cluster(client, namespace, cluster).await.err();
-    let list = || {
-        format!(
+    let detail = match check_cluster(client, namespace, cluster).await {
+        Ok(()) => format!(
             ". To list the machines: {}",
             ichor_command("machine list", namespace)
-        )
+        ),
+        Err(error) => format!(": {error}"),
     };
-    let cause = cause.map_or_else(list, |it| format!(": {it}"));
-    Err(ActionError::Unresolved(missing + &cause))
+    Err(ActionError::Unresolved(missing + &detail))
 }
 
+/// Searches the fields that name a machine, in the order that [`find_machine`] describes. Fails if
+/// several machines match in the same field.
 async fn machine_named(
     client: &Client,
     namespace: &str,
     cluster: Option<&str>,
     name: &str,
 ) -> Result<Option<DynamicObject>, ActionError> {
-    let cluster = cluster.map_or(String::new(), |name| {
+    let in_cluster = cluster.map_or(String::new(), |name| {
         format!(",spec.clusterRef.name={name}")
     });
     for field in [
@@ -98,10 +103,10 @@ async fn machine_named(
         "status.observedEndpoint",
         "spec.endpoint",
     ] {
-        let selector = ListParams::default().fields(&format!("{field}={name}{cluster}"));
+        let selector = ListParams::default().fields(&format!("{field}={name}{in_cluster}"));
         let mut found = object::list::<TalosMachine>(client, namespace, &selector).await?;
         if found.len() > 1 {
-            let text = format!("{name} is ambiguous; {}", choices(&found));
+            let text = format!("{name} is ambiguous; {}", describe_choices(&found));
             return Err(ActionError::Ambiguous(text));
         }
         if let Some(found) = found.pop() {
@@ -112,29 +117,28 @@ async fn machine_named(
 }
 
 /// Says how to select one of several machines.
-fn choices(machines: &[DynamicObject]) -> String {
+fn describe_choices(machines: &[DynamicObject]) -> String {
     let cluster = |machine: &DynamicObject| {
         let name = machine.data["spec"]["clusterRef"]["name"].as_str();
         name.map_or("no cluster".to_owned(), |name| format!("cluster {name}"))
     };
     let is_one_cluster = machines
         .windows(2)
-        .all(|two| cluster(&two[0]) == cluster(&two[1]));
+        .all(|pair| cluster(&pair[0]) == cluster(&pair[1]));
     let flag = if is_one_cluster {
         ""
     } else {
         "add --cluster, or "
     };
-    let names = machines
+    let names: Vec<_> = machines
         .iter()
-        .map(|it| format!("{} ({})", it.name_any(), cluster(it)));
-    format!(
-        "{flag}use one of these names: {}",
-        names.collect::<Vec<_>>().join(", ")
-    )
+        .map(|machine| format!("{} ({})", machine.name_any(), cluster(machine)))
+        .collect();
+    format!("{flag}use one of these names: {}", names.join(", "))
 }
 
-/// Fails if a cluster is known not to exist. The user may not be allowed to read clusters.
+/// Fails if the named cluster is known not to exist. A failed read is ignored, because the user may
+/// not be allowed to read clusters.
 pub async fn check_cluster(
     client: &Client,
     namespace: &str,

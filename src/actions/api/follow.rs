@@ -1,5 +1,8 @@
-//! Follows one object with a watch, and reads it every few seconds in case the watch fails or is not allowed. So the user sees each change
-//! even if the connection is lost for a while [recover-watches].
+//! Follows the changes of one object.
+//!
+//! A watch reports changes at once. The object is also read every few seconds, in case the watch
+//! fails or is forbidden. So the user gets updates even if the connection was lost for a while
+//! [recover-watches].
 
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::object::{Namespaced, siblings};
@@ -10,11 +13,12 @@ use kube::{Api, Client};
 use std::time::Duration;
 use tokio::time::{Interval, MissedTickBehavior};
 
-/// Time between two reads in addition to the watch.
+/// Interval of the reads that back up the watch.
 const READ_EVERY: Duration = Duration::from_secs(5);
 /// Number of consecutive failed reads after which the user is informed.
 const REPORTED_FAILURES: u32 = 2;
-/// Number of consecutive reads that the API server may refuse after an outage. When it starts, it does not know its users and roles yet.
+/// Number of consecutive refused reads that are tolerated after an outage. An API server that has
+/// just started does not know its users and roles yet, so it refuses valid requests.
 const REFUSALS_AFTER_OUTAGE: u32 = 24;
 
 /// An update of an object.
@@ -32,10 +36,13 @@ pub struct Follower<K> {
     objects: Api<K>,
     name: String,
     uid: Option<String>,
+    /// The newest `resourceVersion` seen so far.
     version: Option<u128>,
     watch: Fuse<BoxStream<'static, Result<Option<K>, watcher::Error>>>,
     reads: Interval,
+    /// Number of failed reads since the last successful read.
     failures: u32,
+    /// Number of consecutive reads that failed with an error that is not transient.
     refusals: u32,
 }
 
@@ -60,25 +67,28 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
         }
     }
 
-    /// Returns the next update. Only permanent errors are returned. If the future is dropped, no update is lost, because the object is
-    /// read again.
+    /// Returns the next update. Fails only on a permanent error.
+    ///
+    /// Dropping the future loses no update, because the next call reads the object again.
     pub async fn next(&mut self) -> Result<Update<K>, ActionError> {
         loop {
             let seen = tokio::select! {
                 // If the watch has ended, only the reads continue.
                 Some(seen) = self.watch.next() => seen,
-                // It is time for a read, like after an interrupted watch.
+                // `Ok(None)` leads to the read below.
                 _ = self.reads.tick() => Ok(None),
             };
             let object = match seen {
                 Ok(Some(object)) => Box::new(object),
-                // The object was deleted, or the watch was interrupted and continues. A read shows which.
+                // A read is due, or the watch has failed or reports no object. Only a read shows
+                // whether the object was really deleted.
                 _ => match self.read().await? {
                     Some(Update::Changed(object)) => object,
                     Some(update) => return Ok(update),
                     None => continue,
                 },
             };
+            // Another UID means that the object was deleted, and its name was reused.
             if object.meta().uid != self.uid {
                 return Ok(Update::Deleted);
             }
@@ -88,7 +98,8 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
         }
     }
 
-    /// Stores a version that the caller has. Returns whether it is newer than the last one.
+    /// Records the version of an object, so that [`Self::next`] returns only later versions.
+    /// Returns whether the object is newer than every version seen so far.
     pub fn note(&mut self, object: &K) -> bool {
         let version = version(object);
         let newer = version.is_none() || version > self.version;
@@ -98,8 +109,9 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
         newer
     }
 
-    /// Whether a later read may succeed after this error.
-    fn may_pass(&mut self, error: &ActionError) -> bool {
+    /// Counts a refusal, and returns whether to keep reading after this error. A transient error is
+    /// always retried. A refusal is retried only for a while after an outage.
+    fn should_retry(&mut self, error: &ActionError) -> bool {
         if error.is_transient() {
             self.refusals = 0;
             return true;
@@ -108,20 +120,21 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
         self.failures > 0 && self.refusals <= REFUSALS_AFTER_OUTAGE
     }
 
-    /// Reads the object; `None` after a failure that is not reported.
+    /// Reads the object. Returns `None` after a failure that the user need not hear about.
     async fn read(&mut self) -> Result<Option<Update<K>>, ActionError> {
         let error = match bounded("reading the object", self.objects.get_opt(&self.name)).await {
             Ok(object) => {
-                (self.failures, self.refusals) = (0, 0);
-                return Ok(Some(
-                    object
-                        .map(Box::new)
-                        .map_or(Update::Deleted, Update::Changed),
-                ));
+                self.failures = 0;
+                self.refusals = 0;
+                let update = match object {
+                    Some(object) => Update::Changed(Box::new(object)),
+                    None => Update::Deleted,
+                };
+                return Ok(Some(update));
             }
             Err(error) => error,
         };
-        if !self.may_pass(&error) {
+        if !self.should_retry(&error) {
             return Err(error);
         }
         self.failures += 1;
@@ -129,8 +142,8 @@ impl<K: Namespaced + Send + 'static> Follower<K> {
     }
 }
 
-/// Returns the resourceVersion as a number. Since Kubernetes 1.35, clients may compare these numbers. A read may be newer than the next
-/// event of the watch.
+/// Returns the `resourceVersion` as a number, which clients may compare since Kubernetes 1.35. The
+/// follower needs the order, because a read may be newer than the next event of the watch.
 fn version<K: Namespaced>(object: &K) -> Option<u128> {
     object.meta().resource_version.as_deref()?.parse().ok()
 }

@@ -1,4 +1,5 @@
-//! What a person who works from Git needs to know about an edit.
+//! Helps users who keep their objects in Git. Warns before an edit of an object that Flux or Argo
+//! CD manages, and formats objects as manifests for a repository.
 
 use ichor_core::git::tools::{TOOLS, Tool};
 use ichor_crds::{ALLOW_UNKNOWN, EXTERNAL_BACKUP, GROUP, VERSION};
@@ -6,8 +7,9 @@ use kube::Resource;
 use kube::api::ObjectMeta;
 use serde::Serialize;
 use serde_json::{Value, json};
+use std::collections::BTreeMap;
 
-/// Returns the tool that manages an object, if Flux or Argo CD does.
+/// Returns the name of the GitOps tool that manages an object: Flux or Argo CD.
 pub fn tool(meta: &ObjectMeta) -> Option<&'static str> {
     Some(Tool::of(meta)?.name)
 }
@@ -17,9 +19,10 @@ pub fn warning<K: Resource<DynamicType = ()>>(object: &K) -> Option<String> {
     Some(Tool::of(object.meta())?.warning(&K::kind(&())))
 }
 
-/// Whether a label or an annotation is written by a person, and not by kubectl, Helm, Flux or Argo CD.
-fn is_written(key: &str) -> bool {
-    const OF_PROGRAMS: [&str; 6] = [
+/// Whether a label or an annotation was written by a person, and not by kubectl, Helm, Flux or Argo
+/// CD.
+fn is_written_by_user(key: &str) -> bool {
+    const TOOL_PREFIXES: [&str; 6] = [
         "argocd.argoproj.io/instance",
         "argocd.argoproj.io/tracking-id",
         "helm.toolkit.fluxcd.io/name",
@@ -27,56 +30,71 @@ fn is_written(key: &str) -> bool {
         "kustomize.toolkit.fluxcd.io/name",
         "meta.helm.sh/",
     ];
-    !OF_PROGRAMS.iter().any(|start| key.starts_with(start))
+    !TOOL_PREFIXES.iter().any(|prefix| key.starts_with(prefix))
 }
 
-/// Returns the object as it would be in a repository.
+/// Returns the [`manifest`] of an object as YAML.
 pub fn yaml<K: Resource<DynamicType = ()> + Serialize>(object: &K) -> String {
     serde_saphyr::to_string(&manifest(object)).unwrap_or_default()
 }
 
-/// Does the same without formatting it.
+/// Returns an object as it belongs in a repository: without its status, and without the metadata
+/// that programs add.
 pub fn manifest<K: Resource<DynamicType = ()> + Serialize>(object: &K) -> Value {
     declaration(&K::kind(&()), object.meta(), &json!(object)["spec"])
 }
 
-/// Does the same for the parts of an object of Ichor.
+/// Builds the [`manifest`] of one of Ichor's objects from its kind, metadata and spec.
 pub fn declaration(kind: &str, meta: &ObjectMeta, spec: &Value) -> Value {
-    let is_kept = ["TalosCluster", "TalosMachine"].contains(&kind);
-    json!({"apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": metadata(meta, is_kept), "spec": spec})
+    let prevent_pruning = ["TalosCluster", "TalosMachine"].contains(&kind);
+    json!({"apiVersion": format!("{GROUP}/{VERSION}"), "kind": kind, "metadata": metadata(meta, prevent_pruning), "spec": spec})
 }
 
-/// Returns the metadata for a repository. Ichor refuses to delete what `is_kept`. If a tool tried that, its Kustomization or Application
-/// would never end, and would ignore the revert [pruning-changes-nothing].
-pub fn metadata(meta: &ObjectMeta, is_kept: bool) -> Value {
+/// Returns the metadata that belongs in a repository.
+///
+/// With `prevent_pruning`, annotations tell Flux and Argo CD never to delete the object. Set it for
+/// objects whose deletion Ichor refuses. If a tool tried to delete such an object, its
+/// Kustomization or Application would never finish, and would ignore a revert
+/// [pruning-changes-nothing].
+pub fn metadata(meta: &ObjectMeta, prevent_pruning: bool) -> Value {
     let mut metadata = json!({"name": meta.name, "namespace": meta.namespace});
     let mut labels = meta.labels.clone().unwrap_or_default();
-    labels.retain(|key, _| is_written(key));
-    // Ichor's other annotations are requests and records.
+    labels.retain(|key, _| is_written_by_user(key));
+    // Only two of Ichor's annotations are settings. The others are requests and records.
     let is_setting =
         |key: &str| !key.starts_with(GROUP) || [ALLOW_UNKNOWN, EXTERNAL_BACKUP].contains(&key);
     let mut annotations = meta.annotations.clone().unwrap_or_default();
-    annotations.retain(|key, _| is_written(key) && is_setting(key));
-    for (key, wanted) in TOOLS.iter().filter(|_| is_kept).map(|tool| tool.keep) {
-        // Argo CD has other options in the same list.
-        let options = annotations
-            .get(key)
-            .into_iter()
-            .flat_map(|options| options.split(','));
-        let others = options.filter(|option| {
-            option
-                .split_once('=')
-                .is_some_and(|(name, _)| !wanted.contains(name.trim()))
-        });
-        let value = others.chain([wanted]).collect::<Vec<_>>().join(",");
-        annotations.insert(key.to_owned(), value);
+    annotations.retain(|key, _| is_written_by_user(key) && is_setting(key));
+    if prevent_pruning {
+        disable_pruning(&mut annotations);
     }
-    for (name, all) in [("labels", labels), ("annotations", annotations)] {
-        if !all.is_empty() {
-            metadata[name] = json!(all);
+    for (field, entries) in [("labels", labels), ("annotations", annotations)] {
+        if !entries.is_empty() {
+            metadata[field] = json!(entries);
         }
     }
     metadata
+}
+
+/// Sets the annotations that keep Flux and Argo CD from deleting an object.
+fn disable_pruning(annotations: &mut BTreeMap<String, String>) {
+    for (key, wanted) in TOOLS.iter().map(|tool| tool.keep) {
+        // Argo CD's annotation is a list of options. Keep the options that `wanted` does not set.
+        let is_unrelated = |option: &&str| {
+            option
+                .split_once('=')
+                .is_some_and(|(name, _)| !wanted.contains(name.trim()))
+        };
+        let options: Vec<&str> = annotations
+            .get(key)
+            .into_iter()
+            .flat_map(|list| list.split(','))
+            .filter(is_unrelated)
+            .chain([wanted])
+            .collect();
+        let value = options.join(",");
+        annotations.insert(key.to_owned(), value);
+    }
 }
 
 #[cfg(test)]
@@ -127,7 +145,8 @@ mod tests {
             let patch: TalosConfigPatch = serde_json::from_value(patch).expect("a patch");
             let said = warning(&patch);
             assert_eq!(
-                said.as_deref().and_then(|it| it.split(" manages").next()),
+                said.as_deref()
+                    .and_then(|text| text.split(" manages").next()),
                 tool
             );
         }

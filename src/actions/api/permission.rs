@@ -1,11 +1,13 @@
-//! Checks the permissions of the user before a command asks anything, and names the role that has a missing one [permission-before-questions].
+//! Checks the user's permissions before a command asks any question [permission-before-questions].
+//! If a permission is missing, the error names the role that grants it.
 
 use crate::actions::api::error::{ActionError, bounded};
 use k8s_openapi::api::authorization::v1::{ResourceAttributes, SelfSubjectAccessReview};
 use kube::api::PostParams;
 use kube::{Api, Client, Resource};
 
-/// Whether the user may use a verb on the objects of a kind, or on the one with this name.
+/// Whether the user may use a verb on objects of kind `K`. With `name`, only that object is
+/// checked.
 pub async fn is_allowed<K: Resource<DynamicType = ()>>(
     client: &Client,
     namespace: &str,
@@ -21,12 +23,14 @@ pub async fn is_allowed<K: Resource<DynamicType = ()>>(
         name: name.map(str::to_owned),
         ..ResourceAttributes::default()
     });
-    let (reviews, params) = (Api::all(client.clone()), PostParams::default());
+    let reviews = Api::all(client.clone());
+    let params = PostParams::default();
     let review = bounded("reading your permissions", reviews.create(&params, &review)).await?;
     Ok(review.status.is_some_and(|status| status.allowed))
 }
 
-/// Fails if the user lacks one of these verbs. Without a response, the command goes on, because the API server checks its write anyway.
+/// Fails if the user lacks any of these verbs. If the check itself fails, the command continues,
+/// because the API server authorizes the actual request anyway.
 pub async fn require<K: Resource<DynamicType = ()>>(
     client: &Client,
     namespace: &str,
@@ -44,13 +48,14 @@ pub async fn require<K: Resource<DynamicType = ()>>(
     Ok(())
 }
 
-/// Returns the remedy for a refusal of RBAC, which the API server describes as `User "bob" cannot list resource "talosmachines" …`.
+/// Returns which role to ask for after an RBAC refusal, or `None` for any other message.
+///
+/// The API server words such a refusal as `User "bob" cannot list resource "talosmachines" …`.
 pub fn explain_forbidden(message: &str) -> Option<String> {
-    let (verb, rest) = message
-        .split_once("\" cannot ")?
-        .1
-        .split_once(" resource \"")?;
-    ask_for_role(verb, rest.split_once('"')?.0)
+    let (_, refused) = message.split_once("\" cannot ")?;
+    let (verb, rest) = refused.split_once(" resource \"")?;
+    let (resource, _) = rest.split_once('"')?;
+    ask_for_role(verb, resource)
 }
 
 fn ask_for_role(verb: &str, resource: &str) -> Option<String> {
@@ -60,7 +65,7 @@ fn ask_for_role(verb: &str, resource: &str) -> Option<String> {
     ))
 }
 
-/// Returns the usual role with a permission; `None` if no role of Ichor has it.
+/// Returns the role that usually grants a permission, or `None` if none of Ichor's roles grants it.
 fn role(verb: &str, resource: &str) -> Option<&'static str> {
     Some(match (verb, resource) {
         (_, "secrets") | ("wipe", "talosmachines") => "ichor-admin",
@@ -100,12 +105,12 @@ mod tests {
                 "get", "list", "watch", "create", "update", "patch", "delete", "approve",
                 "reclaim", "wipe",
             ] {
-                if roles.iter().any(|one| has(one, verb, resource)) {
-                    let mut named = roles
-                        .iter()
-                        .filter(|one| one.metadata.name.as_deref() == role(verb, resource));
+                if roles.iter().any(|candidate| has(candidate, verb, resource)) {
+                    let mut named = roles.iter().filter(|candidate| {
+                        candidate.metadata.name.as_deref() == role(verb, resource)
+                    });
                     assert!(
-                        named.any(|one| has(one, verb, resource)),
+                        named.any(|candidate| has(candidate, verb, resource)),
                         "{verb} {resource}"
                     );
                     checked += 1;

@@ -1,8 +1,10 @@
-//! Rewords the refusal of a field for a person who has filled in a form or typed a flag, and has never seen the spec.
+//! Rewords the API server's field errors for users of forms and flags, who have never seen the
+//! spec.
 
 use crate::actions::text::words;
 
-/// What the API server puts between a field and the reason. The reason says the same.
+/// The error types that the API server puts between the path of a field and the reason. They are
+/// left out, because the reason already says what is wrong.
 const CAUSES: [&str; 8] = [
     ": Invalid value: ",
     ": Required value: ",
@@ -14,19 +16,26 @@ const CAUSES: [&str; 8] = [
     ": Too many: ",
 ];
 
-/// Turns each `spec.talosUpgrade.version: Invalid value: "v2": …` into `version "v2": …`. Other text stays.
+/// Rewords each error about a field of the spec, and leaves other text unchanged.
+///
+/// For example, `spec.talosUpgrade.version: Invalid value: "v2": …` becomes `version "v2": …`.
 pub fn in_plain_words(text: &str) -> String {
-    let causes = CAUSES.iter();
-    let first = causes.filter_map(|it| Some((text.find(it)?, *it))).min();
+    let first = CAUSES
+        .iter()
+        .filter_map(|cause| Some((text.find(cause)?, *cause)))
+        .min();
     let Some((at, cause)) = first else {
         return text.to_owned();
     };
-    let (before, reason) = (&text[..at], in_plain_words(&text[at + cause.len()..]));
+    let before = &text[..at];
+    // The rest of the text may contain more field errors.
+    let reason = in_plain_words(&text[at + cause.len()..]);
+    // The path is the last word before the cause. A list of errors starts with a bracket.
     let word = before.rsplit([' ', '\n']).next().unwrap_or(before);
     let path = word.trim_start_matches('[');
     let head = &before[..at - path.len()];
     let field = match path.strip_prefix("spec.") {
-        Some(path) => field(path),
+        Some(path) => field_in_words(path),
         None if path == "spec" => return format!("{head}{reason}"),
         None => return format!("{before}{cause}{reason}"),
     };
@@ -39,12 +48,14 @@ pub fn in_plain_words(text: &str) -> String {
     format!("{head}{adjective}{field}{colon} {reason}")
 }
 
-/// Names the last field of a path, after the list that it is in. A reference is named after what it refers to.
-fn field(path: &str) -> String {
+/// Returns the last field of a path in words. A field inside a list keeps the name of the list and
+/// the index, as in `maintenance windows[0] time zone`. A reference is named after its target, so
+/// `clusterRef.name` becomes `cluster`.
+fn field_in_words(path: &str) -> String {
     let (outer, entry) = path.split_at(path.find('[').unwrap_or(path.len()));
     let outer = outer.strip_suffix("Ref.name").unwrap_or(outer);
     let name = words(outer.rsplit('.').next().unwrap_or(outer));
-    // The key of a map may contain dots.
+    // Split at the bracket and not at the last dot, because the key of a map may contain dots.
     match entry.rsplit_once("].") {
         Some((index, inner)) => format!("{name}{index}] {}", words(inner)),
         None => name + entry,
