@@ -1,5 +1,7 @@
-//! Creates and decides TalosAccessRequests. The private key of a request waits in a file of the requester, because the approval may take
-//! longer than the command runs [key-stays-with-requester].
+//! Creates, approves and denies TalosAccessRequests.
+//!
+//! The approval may come after the command has exited. So the private key of a request is kept in a
+//! file on the requester's computer until then [key-stays-with-requester].
 
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::object::{self, patch_params, random_name, siblings};
@@ -33,7 +35,7 @@ pub async fn find(
     found.with_context(|| not_found("TalosAccessRequest", name, namespace))
 }
 
-/// Creates a request with a new key.
+/// Creates a request with a new private key, and saves the key in a file.
 pub async fn create(
     client: &Client,
     cluster: &TalosCluster,
@@ -60,6 +62,8 @@ pub async fn create(
     write_private(&file, key.pem())
         .with_context(|| format!("saving the private key in {}", file.display()))?;
     let created = object::create(client, &request, false).await;
+    // Only a refusal proves that the request does not exist. After any other error, the key may
+    // still be needed.
     if created.as_ref().is_err_and(ActionError::is_refusal) {
         forget_key(&request);
     }
@@ -70,7 +74,7 @@ fn key_file(request: &str) -> anyhow::Result<PathBuf> {
     Ok(talos_folder()?.join("ichor").join(format!("{request}.key")))
 }
 
-/// Reads the key of a request.
+/// Reads the private key that [`create`] has saved for a request.
 pub fn read_key(request: &TalosAccessRequest) -> anyhow::Result<PrivateKey> {
     let name = request.name_any();
     let file = key_file(&name)?;
@@ -83,7 +87,8 @@ pub fn read_key(request: &TalosAccessRequest) -> anyhow::Result<PrivateKey> {
     })
 }
 
-/// Deletes the key of a request. A key that stays gives no more access than the talosconfig.
+/// Deletes the saved key of a request. Errors are ignored, because a leftover key gives no more
+/// access than the talosconfig does.
 pub fn forget_key(request: &TalosAccessRequest) {
     if let Ok(file) = key_file(&request.name_any()) {
         fs::remove_file(file).ok();
@@ -111,8 +116,9 @@ pub fn talosconfig(request: &TalosAccessRequest, key: PrivateKey) -> anyhow::Res
     })
 }
 
-/// Describes what a request asks for.
-pub fn rows(request: &TalosAccessRequest, warns: bool) -> Vec<Row> {
+/// Describes what a request asks for. With `warn`, a last row says that the certificate cannot be
+/// revoked.
+pub fn rows(request: &TalosAccessRequest, warn: bool) -> Vec<Row> {
     let spec = &request.spec;
     let allows = match spec.role {
         TalosRole::Reader => "read the machines, including the token with which a Node joins",
@@ -127,11 +133,14 @@ pub fn rows(request: &TalosAccessRequest, warns: bool) -> Vec<Row> {
         paragraph("reason", &visible(spec.reason.trim())),
     ];
     let warning = "Talos cannot revoke the certificate before it expires";
-    rows.extend(warns.then(|| paragraph("warning", warning)));
+    if warn {
+        rows.push(paragraph("warning", warning));
+    }
     rows
 }
 
-/// Fails if it is too late for this decision.
+/// Fails if the decision comes too late. A request that has ended cannot be approved, and an
+/// approved request cannot be denied.
 pub fn check(request: &TalosAccessRequest, approval: AccessApproval) -> anyhow::Result<()> {
     let is_approval = approval == AccessApproval::Approved;
     if is_approval && let State::Ended(_, why) = state(request, clock::now()) {
@@ -148,20 +157,23 @@ pub fn check(request: &TalosAccessRequest, approval: AccessApproval) -> anyhow::
     Ok(())
 }
 
-/// Approves or denies the request that the user has seen. With `dry_run`, only admission checks the decision.
+/// Approves or denies the request that the user has seen. With `dry_run`, admission checks the
+/// decision, but nothing is stored.
 pub async fn decide(
     client: &Client,
     request: &TalosAccessRequest,
     approval: AccessApproval,
     dry_run: bool,
 ) -> Result<(), ActionError> {
-    // The other fields are immutable, but another request may have taken the name.
+    // The rest of the spec is immutable, so the request cannot have changed since the user saw it.
+    // But another request may have taken its name, and the UID makes the patch fail in that case.
     let patch = json!({"metadata": {"uid": request.uid()}, "spec": {"approval": approval}});
     let params = PatchParams {
         dry_run,
         ..patch_params()
     };
-    let (requests, name) = (siblings(client, request), request.name_any());
+    let requests = siblings(client, request);
+    let name = request.name_any();
     let patch = Patch::Merge(patch);
     bounded(
         "writing the decision",

@@ -1,4 +1,5 @@
-//! Reads what a talosconfig or a kubeconfig is made from, with the rights of the user. The keys stay in memory.
+//! Reads the CAs and the control planes that a talosconfig or a kubeconfig needs. All reads use the
+//! user's permissions, and the keys stay in memory.
 
 use crate::actions::api::object::{self, of_cluster};
 use crate::actions::config::{ConfigError, read_bundle, read_current};
@@ -11,7 +12,8 @@ use ichor_machineconfig::Config;
 use ichor_talos::{Credential, Dialer};
 use kube::{Client, ResourceExt};
 
-/// Reads the secrets bundle of a cluster; `None` if the user may not read it.
+/// Reads the secrets bundle of a cluster. Returns `None` if the user may not read it. Fails if the
+/// bundle is invalid or belongs to another cluster.
 pub async fn bundle(
     client: &Client,
     cluster: &TalosCluster,
@@ -24,9 +26,12 @@ pub async fn bundle(
     let secret = format!("Secret {}", cluster.spec.secrets_bundle_ref.name);
     file::read(&text).context(secret.clone())?;
     let bundle = SecretsBundle::parse(&text).context(secret.clone())?;
-    let mut known = cluster.status.iter().flat_map(|it| &it.cluster_id);
+    let known_id = cluster
+        .status
+        .as_ref()
+        .and_then(|status| status.cluster_id.as_deref());
     ensure!(
-        known.all(|id| id == bundle.cluster_id()),
+        known_id.is_none_or(|id| id == bundle.cluster_id()),
         "{secret} contains the secrets of another cluster, which the machines do not accept; restore its previous content"
     );
     Ok(Some(bundle))
@@ -40,13 +45,19 @@ pub async fn control_planes(
     let namespace = cluster.namespace().unwrap_or_default();
     let selector = of_cluster(&cluster.name_any());
     let machines = object::list::<TalosMachine>(client, &namespace, &selector).await?;
-    let machines = machines.iter().filter_map(object::parsed);
-    let machines = machines.filter_map(Parsed::into_complete);
-    Ok(machines.filter(is_control_plane).collect())
+    Ok(machines
+        .iter()
+        .filter_map(object::parsed)
+        .filter_map(Parsed::into_complete)
+        .filter(is_control_plane)
+        .collect())
 }
 
-/// Reads the Kubernetes CA from the first control plane that answers, which requires the role `os:admin`. Talos's own call for a
-/// kubeconfig is not used, because its certificate is valid for a year.
+/// Reads the Kubernetes CA from the first control plane that responds. This requires the role
+/// `os:admin`.
+///
+/// Ichor signs kubeconfigs with this CA instead of asking Talos for a kubeconfig, because the
+/// certificate that Talos issues is valid for a year.
 pub async fn kubernetes_ca(
     control_planes: &[TalosMachine],
     credential: &Credential,
@@ -69,17 +80,21 @@ pub async fn kubernetes_ca(
     )
 }
 
-/// The Kubernetes CA in a configuration. It is PEM in its own document since contract v1.14, and was PEM in base64 before. The whole bundle
-/// is not read, because a cluster may lack secrets that a kubeconfig does not need.
+/// Extracts the Kubernetes CA from the configuration of a control plane.
+///
+/// Since contract v1.14, the CA is PEM in a document of its own. Older contracts have it in
+/// `cluster.ca`, as PEM in base64. Only the CA is extracted and not the whole secrets bundle,
+/// because a cluster may lack secrets that a kubeconfig does not need.
 fn authority(config: &Config) -> anyhow::Result<CertificateAuthority> {
     let pair = config.documents().iter().find_map(|document| {
         let value = document.value();
-        let (new, old) = (&value["issuingCA"], &value["cluster"]["ca"]);
         if document.kind() == "KubeAPIServerCAConfig" {
-            return Some([new["cert"].as_str()?, new["key"].as_str()?].map(Vec::from));
+            let ca = &value["issuingCA"];
+            return Some([ca["cert"].as_str()?, ca["key"].as_str()?].map(Vec::from));
         }
-        let is_there = old["key"].as_str().is_some_and(|key| !key.is_empty());
-        is_there.then(|| [&old["crt"], &old["key"]].map(super::decode))
+        let ca = &value["cluster"]["ca"];
+        let has_key = ca["key"].as_str().is_some_and(|key| !key.is_empty());
+        has_key.then(|| [&ca["crt"], &ca["key"]].map(super::decode))
     });
     let [certificate, key] = pair.context("the control plane has no key of the Kubernetes CA")?;
     CertificateAuthority::from_pem(&certificate, &key)
@@ -96,7 +111,8 @@ mod tests {
     #[test]
     fn the_kubernetes_ca_is_found_in_old_and_new_contracts() {
         let ca = ca();
-        let (certificate, key) = (ca.certificate_pem(), ca.key_pem().to_string());
+        let certificate = ca.certificate_pem();
+        let key = ca.key_pem().to_string();
         let main = |ca| json!({"version": "v1alpha1", "machine": {}, "cluster": {"ca": ca}});
         let old = main(json!({"crt": encode(&certificate), "key": encode(&key)}));
         let new = json!({
@@ -112,7 +128,7 @@ mod tests {
             (worker.to_string(), None),
         ] {
             let found = authority(&Config::parse(&text).expect("a configuration"));
-            assert_eq!(found.ok().map(|it| it.certificate_pem()).as_ref(), want);
+            assert_eq!(found.ok().map(|ca| ca.certificate_pem()).as_ref(), want);
         }
     }
 }

@@ -12,20 +12,23 @@ use std::io::{self, ErrorKind, Write as _};
 use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 
-/// Maximum number of symbolic links that lead to a file, as in Linux.
-const LINKS: usize = 40;
+/// Maximum number of symbolic links to follow. Linux has the same limit.
+const MAX_LINKS: usize = 40;
 
-/// Returns the folder of talosctl.
+/// Returns talosctl's folder: `TALOS_HOME` if that is an absolute path, otherwise `~/.talos`.
 pub fn talos_folder() -> anyhow::Result<PathBuf> {
-    let named = std::env::var_os("TALOS_HOME").map(PathBuf::from);
-    let named = named.filter(|folder| folder.is_absolute());
-    named.map_or_else(|| Ok(home()?.join(".talos")), Ok)
+    match std::env::var_os("TALOS_HOME").map(PathBuf::from) {
+        Some(folder) if folder.is_absolute() => Ok(folder),
+        _ => Ok(home()?.join(".talos")),
+    }
 }
 
-/// Returns the file in `TALOSCONFIG`, or else the one in the folder of talosctl.
+/// Returns the path in `TALOSCONFIG`, or else the file `config` in talosctl's folder.
 pub fn default_talosconfig() -> anyhow::Result<PathBuf> {
-    let named = std::env::var_os("TALOSCONFIG").filter(|it| !it.is_empty());
-    named.map_or_else(|| Ok(talos_folder()?.join("config")), |it| Ok(it.into()))
+    match std::env::var_os("TALOSCONFIG") {
+        Some(path) if !path.is_empty() => Ok(path.into()),
+        _ => Ok(talos_folder()?.join("config")),
+    }
 }
 
 /// Returns the file to which kubectl adds entries, and the other files that it reads.
@@ -43,20 +46,23 @@ fn home() -> anyhow::Result<PathBuf> {
     std::env::home_dir().context("your home folder is not known; set HOME")
 }
 
-/// Changes the document in a file, which is created if it is missing. After an error, the file is as it was.
+/// Edits the YAML document in a file, and creates the file if it is missing. After an error, the
+/// file is unchanged.
 pub(super) fn change<T>(
     path: &Path,
     server: &Server,
     edit: impl FnOnce(&mut Value) -> anyhow::Result<T>,
 ) -> anyhow::Result<T> {
     let changed = || {
-        let path = followed(path)?;
+        let path = follow_links(path)?;
         if let Ok(found) = path.metadata() {
             ensure!(found.is_file(), "it is not a regular file");
             ensure!(!found.permissions().readonly(), "it is read-only");
         }
-        // Commands that run at the same time would lose each other's contexts. Not every file system has locks.
-        let _lock = File::open(create_folder(&path)?).and_then(|it| it.lock().map(|()| it));
+        // Lock the folder, because concurrent commands would overwrite each other's contexts. A
+        // failure to lock is ignored, because some file systems have no locks.
+        let _lock =
+            File::open(create_folder(&path)?).and_then(|folder| folder.lock().map(|()| folder));
         let mut document = parse(&path, server)?;
         let result = edit(&mut document)?;
         write_private(&path, &format(&document)?)?;
@@ -65,12 +71,15 @@ pub(super) fn change<T>(
     changed().with_context(|| format!("the context cannot be added to {}", path.display()))
 }
 
-/// Reads a file that is not changed.
+/// Reads the YAML document in a file. A missing or empty file gives null.
 pub(super) fn read(path: &Path, server: &Server) -> anyhow::Result<Value> {
     parse(path, server).with_context(|| format!("reading {}", path.display()))
 }
 
-/// Returns a mapping, or null for a missing or empty file. The error is only the place, because the parser quotes lines with keys.
+/// Returns the mapping in a file, or null if the file is missing or empty.
+///
+/// A syntax error is reported only by its line number, because the parser's own message quotes
+/// lines that may contain private keys.
 fn parse(path: &Path, server: &Server) -> anyhow::Result<Value> {
     let text = match file::read(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Value::Null),
@@ -84,8 +93,8 @@ fn parse(path: &Path, server: &Server) -> anyhow::Result<Value> {
         leading_zero_numbers_as_strings: true,
         underscored_numbers_as_strings: true,
     };
-    let documents = serde_saphyr::from_multiple_with_options(&text, options);
-    let mut documents: Vec<Map<String, Value>> = documents.map_err(|error| {
+    let parsed = serde_saphyr::from_multiple_with_options(&text, options);
+    let mut documents: Vec<Map<String, Value>> = parsed.map_err(|error| {
         let place = error.location().map(|at| format!(" (line {})", at.line()));
         anyhow!(
             "it is not a valid YAML mapping{}",
@@ -105,15 +114,17 @@ pub(super) fn format(document: &Value) -> anyhow::Result<String> {
     Ok(serde_saphyr::to_string_with_options(document, options)?)
 }
 
-/// Replaces a file in one step with one that only its owner can read. A symbolic link stays, and its target is replaced.
+/// Creates or replaces a file atomically, so that only its owner can read it. If `path` is a
+/// symbolic link, the link stays and its target is replaced.
 pub fn write_private(path: &Path, text: &str) -> io::Result<()> {
-    let path = followed(path)?;
+    let path = follow_links(path)?;
     let temporary = create_folder(&path)?.join(random_name(".ichor-"));
     let mut options = OpenOptions::new();
     #[cfg(unix)]
     options.mode(0o600);
     let mut file = options.write(true).create_new(true).open(&temporary)?;
-    // With sudo, the file would belong to root. Other users cannot give a file away.
+    // Keep the owner of the old file, which under sudo would otherwise become root. A failure is
+    // ignored, because only root may change the owner.
     #[cfg(unix)]
     if let Ok(old) = path.metadata() {
         std::os::unix::fs::fchown(&file, Some(old.uid()), Some(old.gid())).ok();
@@ -129,11 +140,11 @@ pub fn write_private(path: &Path, text: &str) -> io::Result<()> {
 }
 
 /// Follows symbolic links. Unlike with `canonicalize`, the target may be missing.
-fn followed(path: &Path) -> io::Result<PathBuf> {
+fn follow_links(path: &Path) -> io::Result<PathBuf> {
     let mut path = std::path::absolute(path)?;
-    for _ in 0..LINKS {
-        // Links to pipes, such as /dev/stdout, have targets that are not paths.
-        let is_special = path.metadata().is_ok_and(|it| !it.is_file());
+    for _ in 0..MAX_LINKS {
+        // Stop at a link to a pipe, such as /dev/stdout, because its target is not a path.
+        let is_special = path.metadata().is_ok_and(|metadata| !metadata.is_file());
         match (fs::read_link(&path), path.parent()) {
             (Ok(target), Some(folder)) if !is_special => path = folder.join(target),
             _ => return Ok(path),

@@ -1,4 +1,5 @@
-//! Makes talosconfigs and kubeconfigs, and merges them into the files of a user [other-contexts-survive].
+//! Makes talosconfigs and kubeconfigs, and merges them into the files of a user
+//! [other-contexts-survive].
 
 pub mod access;
 
@@ -23,7 +24,8 @@ use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 use std::path::{Path, PathBuf};
 
-/// The user in certificates that are made from the keys of a cluster, as Talos names it.
+/// The user name in certificates that are signed directly with a cluster's CA. Talos uses the same
+/// name.
 const ADMIN: &str = "admin";
 
 /// A talosconfig or a kubeconfig with one context.
@@ -31,13 +33,13 @@ const ADMIN: &str = "admin";
 pub struct ClientConfig {
     /// Name of the cluster.
     pub cluster: String,
-    /// The API that it is for.
+    /// The API that the context connects to.
     pub server: Server,
     /// The CA of this API, as PEM.
     pub ca: String,
     /// The client certificate.
     pub signed: Signed,
-    /// Its key.
+    /// The private key of the client certificate.
     pub key: PrivateKey,
 }
 
@@ -53,11 +55,11 @@ pub enum Server {
 /// Where a context was stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Merged {
-    /// The file.
+    /// The file that has the context.
     pub path: PathBuf,
     /// Name of the context.
     pub context: String,
-    /// Whether it is the current context.
+    /// Whether the context is the current context.
     pub is_current: bool,
 }
 
@@ -95,6 +97,7 @@ impl ClientConfig {
         Self::issue(ca, cluster, Server::Kubernetes(url.to_owned()), grant, now)
     }
 
+    /// Creates a private key, and signs a certificate for it with `ca`.
     fn issue(
         ca: &CertificateAuthority,
         cluster: &str,
@@ -117,16 +120,19 @@ impl ClientConfig {
 
     /// Creates a client with this kubeconfig.
     pub async fn client(&self) -> anyhow::Result<kube::Client> {
-        // The error would quote the key.
-        let config = kube::config::Kubeconfig::from_yaml(&self.text()?).ok();
-        let config = api_server::with_proxy(config.context("the new kubeconfig is invalid")?);
-        Ok(api_server::builder(config.await?)?.build())
+        // Drop the parser's error, because it would quote the private key.
+        let kubeconfig = kube::config::Kubeconfig::from_yaml(&self.text()?)
+            .ok()
+            .context("the new kubeconfig is invalid")?;
+        let config = api_server::with_proxy(kubeconfig).await?;
+        Ok(api_server::builder(config)?.build())
     }
 
-    /// Returns a file with only this context. It contains the private key.
+    /// Returns the text of a file that has only this context. The text contains the private key.
     pub fn text(&self) -> anyhow::Result<String> {
         let mut document = Value::Null;
-        // An empty document has no certificate that could have expired.
+        // The time does not matter, because an empty document has no certificate that could have
+        // expired.
         self.add(&mut document, &[], Timestamp::MIN)?;
         file::format(&document)
     }
@@ -138,8 +144,10 @@ impl ClientConfig {
             (None, Server::Talos(_)) => (file::default_talosconfig()?, Vec::new()),
             (None, Server::Kubernetes(_)) => file::default_kubeconfigs()?,
         };
-        let others = others.iter().map(|other| file::read(other, &self.server));
-        let others = others.collect::<anyhow::Result<Vec<_>>>()?;
+        let others = others
+            .iter()
+            .map(|other| file::read(other, &self.server))
+            .collect::<anyhow::Result<Vec<_>>>()?;
         let add = |document: &mut Value| self.add(document, &others, now);
         let (context, is_current) = file::change(&path, &self.server, add)?;
         Ok(Merged {
@@ -149,7 +157,8 @@ impl ClientConfig {
         })
     }
 
-    /// Adds the context to a document. Returns its name, and whether it is the current one.
+    /// Adds the context to a document. Returns the name of the context, and whether it is the
+    /// current context.
     fn add(
         &self,
         document: &mut Value,
@@ -171,8 +180,9 @@ impl ClientConfig {
         own.iter().any(|ca| stored.contains(ca))
     }
 
-    /// Whether the user loses nothing if this certificate replaces the one in a field: that one has expired, or it has the same role and
-    /// does not last longer. Without this rule, each day would add a context.
+    /// Whether this certificate can replace the old certificate in `field` without taking access
+    /// away. That is the case if the old certificate has expired, or if it has the same role and
+    /// does not last longer. Without this rule, every renewal would add another context.
     fn supersedes(&self, field: &Value, now: Timestamp) -> bool {
         let old = Summary::of(&decode(field));
         let new = Summary::of(self.signed.certificate.as_bytes());
@@ -186,7 +196,8 @@ impl ClientConfig {
 
 /// Returns the first of `name`, `name-1`, `name-2` and so on that can be used, as talosctl does.
 fn usable_name(name: &str, is_usable: impl Fn(&str) -> bool) -> String {
-    let (mut candidate, mut number) = (name.to_owned(), 0);
+    let mut candidate = name.to_owned();
+    let mut number = 0;
     while !is_usable(&candidate) {
         number += 1;
         candidate = format!("{name}-{number}");
@@ -194,10 +205,12 @@ fn usable_name(name: &str, is_usable: impl Fn(&str) -> bool) -> String {
     candidate
 }
 
+/// Encodes PEM as base64, the form that both kinds of file store.
 fn encode(pem: &str) -> Value {
     BASE64_STANDARD.encode(pem).into()
 }
 
+/// Decodes a field with base64, ignoring whitespace. A missing or invalid field gives no bytes.
 fn decode(field: &Value) -> Vec<u8> {
     let words = field.as_str().unwrap_or_default().split_ascii_whitespace();
     let decoded = BASE64_STANDARD.decode(words.collect::<String>());
