@@ -1,4 +1,5 @@
-//! The folder in which a command without an API server keeps its records. Each file is replaced in one step.
+//! The state folder, in which a command that runs without an API server keeps its records. Each
+//! file is replaced atomically.
 
 use crate::actions::credentials::write_private;
 use crate::runtime::file;
@@ -8,9 +9,10 @@ use std::fs::{self, File, TryLockError};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-/// A state folder, which no other process can use meanwhile [at-most-once].
+/// An open state folder. It stays locked until this value is dropped, so that two processes cannot
+/// act on the same records [at-most-once].
 pub struct StateFolder {
-    /// Its path.
+    /// The path of the folder.
     pub path: PathBuf,
     _lock: File,
 }
@@ -38,26 +40,28 @@ impl StateFolder {
         let path = self.path.join(name);
         match file::read(&path) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            text => Ok(Some(
-                text.with_context(|| format!("reading {}", path.display()))?,
-            )),
+            read => read
+                .map(Some)
+                .with_context(|| format!("reading {}", path.display())),
         }
     }
 
-    /// Reads a file with JSON, if it exists.
+    /// Reads and decodes a JSON file, if it exists.
     pub fn json<T: DeserializeOwned>(&self, name: &str) -> Result<Option<T>> {
-        let value = self
-            .text(name)?
-            .map(|text| serde_json::from_str(&text))
-            .transpose();
-        value.with_context(|| format!("{} is damaged", self.path.join(name).display()))
+        let Some(text) = self.text(name)? else {
+            return Ok(None);
+        };
+        serde_json::from_str(&text)
+            .map(Some)
+            .with_context(|| format!("{} is damaged", self.path.join(name).display()))
     }
 
-    /// Replaces a file.
+    /// Creates or replaces a file atomically.
     pub fn write(&self, name: &str, text: &str) -> Result<()> {
         let path = self.path.join(name);
         let written = write_private(&path, text);
-        // The new name must survive a power failure, too.
+        // The file was renamed into place. Sync the folder, so that the rename survives a power
+        // failure.
         #[cfg(unix)]
         let written = written.and_then(|()| File::open(&self.path)?.sync_all());
         written.with_context(|| format!("writing {}", path.display()))

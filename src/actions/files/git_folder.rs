@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
-/// The file of each kind.
+/// The name of the file for each kind of object.
 const FILES: [(&str, &str); 5] = [
     ("TalosCluster", "cluster.yaml"),
     ("TalosConfigPatch", "config-patches.yaml"),
@@ -21,9 +21,9 @@ const FILES: [(&str, &str); 5] = [
     ("TalosEtcdBackup", "backups.yaml"),
 ];
 
-/// The content of a folder. There is no `Debug`.
+/// The objects to write into a folder. The type has no `Debug`, because it holds secrets.
 pub struct GitFolder {
-    /// The Secret with the keys.
+    /// The Secret with the secrets bundle.
     pub bundle: Option<Secret>,
     /// The other Secrets.
     pub secrets: Vec<Secret>,
@@ -34,32 +34,38 @@ pub struct GitFolder {
 }
 
 impl GitFolder {
-    /// Writes the objects into a folder, and the Secrets into its folder `secrets`, which only the owner can read and Git ignores. Returns the
-    /// files.
+    /// Writes the objects into `folder`, and returns the paths of the files. The Secrets are
+    /// written to the subfolder `secrets`, which Git ignores and only the owner can read.
     pub fn write(&self, folder: &Path) -> anyhow::Result<Vec<PathBuf>> {
-        let bundle = self.bundle.iter().map(|secret| readable(secret, true));
-        let secrets =
-            documents(bundle.chain(self.secrets.iter().map(|secret| readable(secret, false))))?;
+        let bundle = self
+            .bundle
+            .iter()
+            .map(|secret| secret_manifest(secret, true));
+        let others = self
+            .secrets
+            .iter()
+            .map(|secret| secret_manifest(secret, false));
+        let secrets = documents(bundle.chain(others))?;
         let ignored = if secrets.is_empty() { "" } else { "*\n" };
         let mut files = vec![
             ("secrets/.gitignore", ignored.to_owned()),
             ("secrets/secrets.yaml", secrets),
         ];
         for (kind, name) in FILES {
-            let objects = self.objects.iter().filter(|object| object["kind"] == kind);
-            files.push((
-                name,
-                objects
-                    .map(|object| self.with_hosts(object))
-                    .collect::<anyhow::Result<_>>()?,
-            ));
+            let text = self
+                .objects
+                .iter()
+                .filter(|object| object["kind"] == kind)
+                .map(|object| self.with_hosts(object))
+                .collect::<anyhow::Result<String>>()?;
+            files.push((name, text));
         }
-        write_new(folder, files)
+        write_without_overwriting(folder, files)
     }
 
-    /// Formats an object, with the host name after each UUID.
+    /// Formats an object as YAML, with a comment that names the host after each machine UUID.
     fn with_hosts(&self, object: &Value) -> anyhow::Result<String> {
-        let object = &literal(object.clone());
+        let object = &without_substitution(object.clone());
         let plain = documents([object])?;
         let lines = plain.lines().map(|line| {
             let value = line
@@ -71,26 +77,30 @@ impl GitFolder {
             }
         });
         let commented: String = lines.collect();
-        // Such a line may also be in the text of a patch.
-        let is_same = serde_saphyr::from_str::<Value>(&commented).is_ok_and(|read| read == *object);
-        Ok(if is_same { commented } else { plain })
+        // A line with a UUID may also be inside the text of a patch, where a comment would change
+        // the value. So use the comments only if the YAML still decodes to the same object.
+        let is_unchanged =
+            serde_saphyr::from_str::<Value>(&commented).is_ok_and(|read| read == *object);
+        Ok(if is_unchanged { commented } else { plain })
     }
 }
 
-/// Returns a Secret with its values as text, so that `sops edit` shows them.
-fn readable(secret: &Secret, is_kept: bool) -> Value {
-    // Some programs keep a copy of the values in an annotation, which SOPS does not encrypt.
+/// Returns the manifest of a Secret. Values are written as text where possible, so that `sops edit`
+/// shows them.
+fn secret_manifest(secret: &Secret, prevent_pruning: bool) -> Value {
+    // Keep only the annotations of Flux and Argo CD. Some programs store a copy of the values in an
+    // annotation, which SOPS would not encrypt.
     let mut meta = secret.metadata.clone();
-    let is_option = |key: &str| {
+    let is_gitops_option = |key: &str| {
         ["kustomize.toolkit.fluxcd.io/", "argocd.argoproj.io/"]
             .iter()
             .any(|tool| key.starts_with(tool))
     };
     meta.annotations
         .get_or_insert_default()
-        .retain(|key, _| is_option(key));
+        .retain(|key, _| is_gitops_option(key));
     let mut object =
-        json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata(&meta, is_kept)});
+        json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata(&meta, prevent_pruning)});
     if let Some(kind) = secret.type_.as_ref().filter(|kind| *kind != "Opaque") {
         object["type"] = json!(kind);
     }
@@ -100,11 +110,12 @@ fn readable(secret: &Secret, is_kept: bool) -> Value {
             Err(_) => object["data"][key] = json!(value),
         }
     }
-    literal(object)
+    without_substitution(object)
 }
 
-/// Keeps Flux from taking a part of a script or a password for one of its variables.
-fn literal(mut object: Value) -> Value {
+/// Disables Flux's variable substitution for an object that contains `${` or `$$`. Otherwise Flux
+/// would rewrite parts of a script or a password.
+fn without_substitution(mut object: Value) -> Value {
     let text = object.to_string();
     if text.contains("${") || text.contains("$$") {
         object["metadata"]["annotations"]["kustomize.toolkit.fluxcd.io/substitute"] =
@@ -113,19 +124,26 @@ fn literal(mut object: Value) -> Value {
     object
 }
 
-/// A file with other content is never replaced, because it may have other objects, or comments.
-fn write_new(folder: &Path, files: Vec<(&str, String)>) -> anyhow::Result<Vec<PathBuf>> {
-    let files = files.into_iter().filter(|(_, text)| !text.is_empty());
+/// Writes the files that are not empty, and returns their paths. Fails before the first write if
+/// any file exists with other content, because that file may hold other objects or comments.
+fn write_without_overwriting(
+    folder: &Path,
+    files: Vec<(&str, String)>,
+) -> anyhow::Result<Vec<PathBuf>> {
     let files: Vec<_> = files
+        .into_iter()
+        .filter(|(_, text)| !text.is_empty())
         .map(|(name, text)| (folder.join(name), text))
         .collect();
     for (path, text) in &files {
-        // A killed command may have left the start of a file.
+        // A file that holds only the start of the text may be replaced. An earlier run may have
+        // been killed while it wrote the file.
         let is_free = match fs::read(path) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => true,
-            read => text
-                .as_bytes()
-                .starts_with(&read.with_context(|| failed(path))?),
+            read => {
+                let existing = read.with_context(|| write_context(path))?;
+                text.as_bytes().starts_with(&existing)
+            }
         };
         ensure!(
             is_free,
@@ -133,14 +151,14 @@ fn write_new(folder: &Path, files: Vec<(&str, String)>) -> anyhow::Result<Vec<Pa
             path.display()
         );
     }
-    fs::create_dir_all(folder).with_context(|| failed(folder))?;
+    fs::create_dir_all(folder).with_context(|| write_context(folder))?;
     for (path, text) in &files {
         let written = if path.parent() == Some(&folder.join("secrets")) {
             write_private(path, text)
         } else {
             fs::write(path, text)
         };
-        written.with_context(|| failed(path))?;
+        written.with_context(|| write_context(path))?;
     }
     Ok(files.into_iter().map(|(path, _)| path).collect())
 }
@@ -156,7 +174,7 @@ pub fn documents(objects: impl IntoIterator<Item = impl Serialize>) -> anyhow::R
     Ok(text)
 }
 
-fn failed(path: &Path) -> String {
+fn write_context(path: &Path) -> String {
     format!("writing {}", path.display())
 }
 
@@ -170,7 +188,7 @@ mod tests {
             crate::actions::api::bundle::bundle_secret("prod", "ichor-system", "a${B}");
         secret.metadata.annotations =
             Some([("kapp.k14s.io/original".to_owned(), "a${B}".to_owned())].into());
-        let written = readable(&secret, false);
+        let written = secret_manifest(&secret, false);
         assert_eq!(written["stringData"]["bundle"], "a${B}");
         assert_eq!(
             written["metadata"]["annotations"],
