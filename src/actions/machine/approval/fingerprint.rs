@@ -1,18 +1,19 @@
 //! Reads fingerprints that a person types or pastes.
 
-/// Number of characters of the fingerprint that a person types: 96 bits. A key whose fingerprint starts with 48 given bits can be computed
+/// Minimum number of characters of a fingerprint that a person must type, which is 96 bits. Half as
+/// many would not be enough: a key whose fingerprint starts with 48 given bits can be computed
 /// within hours [compare-at-the-console].
 pub const TYPED: usize = 16;
 
 /// Whether a person typed enough of the fingerprint to confirm it.
 pub fn confirms_fingerprint(typed: &str, fingerprint: &str) -> bool {
-    let typed = bare(typed);
+    let typed = without_quotes_and_spaces(typed);
     typed.len() >= TYPED && fingerprint.starts_with(&typed)
 }
 
 /// Parses a whole fingerprint: a SHA-256 in base64.
 pub fn fingerprint(text: &str) -> Result<String, String> {
-    let text = bare(text);
+    let text = without_quotes_and_spaces(text);
     let is_base64 = |byte: u8| byte.is_ascii_alphanumeric() || b"+/".contains(&byte);
     match text.strip_suffix('=') {
         Some(digits) if digits.len() == 43 && digits.bytes().all(is_base64) => Ok(text),
@@ -20,9 +21,13 @@ pub fn fingerprint(text: &str) -> Result<String, String> {
     }
 }
 
-/// Removes the quotes that the console shows around a fingerprint, and the spaces with which people group it.
-fn bare(typed: &str) -> String {
-    typed.replace(|it: char| it.is_whitespace() || "\"'“”".contains(it), "")
+/// Removes the quotes that the console shows around a fingerprint, and the spaces that people type
+/// between groups of characters.
+fn without_quotes_and_spaces(typed: &str) -> String {
+    typed.replace(
+        |character: char| character.is_whitespace() || "\"'“”".contains(character),
+        "",
+    )
 }
 
 #[cfg(test)]

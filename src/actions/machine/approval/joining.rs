@@ -1,6 +1,6 @@
-//! Determines how far an approved machine has come.
+//! Determines whether an approved machine has joined its cluster, or needs help to do so.
 
-use crate::actions::api::conditions::find;
+use ichor_core::HasConditions as _;
 use ichor_core::machines::needs_edit;
 use ichor_crds::TalosMachine;
 use ichor_crds::conditions::{READY, STALLED};
@@ -16,18 +16,21 @@ pub enum Joining {
     Joined,
 }
 
-/// Returns the state of a machine, and the message of `Ready`. `None` if Ichor has not processed the current spec yet.
+/// Returns the state of a machine, and the message of its `Ready` condition. Returns `None` if the
+/// controller has not processed the current spec yet.
 pub fn joining(machine: &TalosMachine) -> Option<(Joining, &str)> {
-    let conditions = &machine.status.as_ref()?.conditions;
-    let ready = find(conditions, READY)?;
-    let state = match ready.status.as_str() {
-        "True" => Joining::Joined,
-        _ if find(conditions, STALLED).is_some() || needs_edit(&ready.reason) => {
-            Joining::NeedsPerson
-        }
-        _ => Joining::InProgress,
+    let ready = machine.condition(READY)?;
+    if ready.observed_generation < machine.metadata.generation {
+        return None;
+    }
+    let state = if ready.status == "True" {
+        Joining::Joined
+    } else if machine.condition(STALLED).is_some() || needs_edit(&ready.reason) {
+        Joining::NeedsPerson
+    } else {
+        Joining::InProgress
     };
-    (ready.observed_generation >= machine.metadata.generation).then_some((state, &ready.message))
+    Some((state, &ready.message))
 }
 
 #[cfg(test)]
@@ -37,7 +40,8 @@ mod tests {
 
     #[test]
     fn a_machine_is_followed_until_it_is_ready_or_needs_a_person() {
-        let (retried, stalled) = (&["Ready", "Reconciling"][..], &["Ready", "Stalled"][..]);
+        let retried = &["Ready", "Reconciling"][..];
+        let stalled = &["Ready", "Stalled"][..];
         let waits = || Some(Joining::NeedsPerson);
         for (kinds, ready, reason, generation, want) in [
             (retried, "False", "Installing", 2, Some(Joining::InProgress)),

@@ -1,4 +1,7 @@
-//! Gets the certificate for live reads. A reader of the bundle signs it, and others request it with the verb `inspect`.
+//! Gets the client certificate with which a user reads machines directly.
+//!
+//! A user who may read the secrets bundle signs the certificate locally. Any other user creates a
+//! TalosAccessRequest, which needs the verb `inspect` on the cluster instead of an approval.
 
 use super::keyring::{Keyring, Slot};
 use crate::actions::api::error::{ActionError, bounded};
@@ -24,18 +27,19 @@ use kube::api::PostParams;
 use kube::{Api, Client, ResourceExt as _};
 use std::time::Duration;
 
-/// Time that the controller gets to sign.
-const SIGNING: Duration = Duration::from_secs(15);
+/// Time limit for the controller to sign a request.
+const SIGNING_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// The role `os:reader` in one cluster.
+/// A certificate with the role `os:reader` for the machines of one cluster.
 #[derive(Clone, Debug)]
 pub struct ReadAccess {
     pub(super) credential: Credential,
-    /// The end of the certificate. Talos does not close a connection then.
+    /// When the certificate expires. Talos does not close open connections at that time.
     pub expires_at: Timestamp,
 }
 
-/// Gets access to the machines of a cluster. The rights are checked each time, also if an earlier request is still valid.
+/// Gets read access to the machines of a cluster. The user's permissions are checked on every call,
+/// even if the certificate of an earlier request is still valid.
 pub async fn read_access(
     client: &Client,
     cluster: &TalosCluster,
@@ -50,25 +54,26 @@ pub async fn read_access(
             expires_at: certificate.not_after(),
         });
     }
-    require_verb(client, cluster).await?;
+    require_inspect_verb(client, cluster).await?;
     let user = user_name(client).await?;
     let mut slot = keyring
         .slot(&user, &cluster.uid().unwrap_or_default())
         .await;
-    let (request, key) = match reusable(client, cluster, &slot).await? {
+    let (request, key) = match reusable_request(client, cluster, &slot).await? {
         Some(found) => found,
-        None => create(client, cluster, &mut slot).await?,
+        None => create_request(client, cluster, &mut slot).await?,
     };
     drop(slot);
-    let config = access::talosconfig(&signed(client, request).await?, key)?;
-    let (ca, certificate) = (config.ca.as_bytes(), config.signed.certificate.as_bytes());
+    let config = access::talosconfig(&wait_until_signed(client, request).await?, key)?;
+    let ca = config.ca.as_bytes();
+    let certificate = config.signed.certificate.as_bytes();
     Ok(ReadAccess {
         credential: Credential::from_pem(ca, certificate, config.key.pem().as_bytes())?,
         expires_at: config.signed.not_after,
     })
 }
 
-async fn require_verb(client: &Client, cluster: &TalosCluster) -> Result<(), ActionError> {
+async fn require_inspect_verb(client: &Client, cluster: &TalosCluster) -> Result<(), ActionError> {
     let namespace = cluster.namespace().unwrap_or_default();
     if is_allowed::<TalosCluster>(client, &namespace, "inspect", Some(&cluster.name_any())).await? {
         return Ok(());
@@ -80,18 +85,20 @@ async fn require_verb(client: &Client, cluster: &TalosCluster) -> Result<(), Act
 }
 
 async fn user_name(client: &Client) -> anyhow::Result<String> {
-    let (reviews, params) = (Api::all(client.clone()), PostParams::default());
+    let reviews = Api::all(client.clone());
+    let params = PostParams::default();
     let review = SelfSubjectReview::default();
     let review = bounded(
         "checking your credentials",
         reviews.create(&params, &review),
     )
     .await?;
-    let name = review.status.and_then(|it| it.user_info?.username);
+    let name = review.status.and_then(|status| status.user_info?.username);
     name.context("the API server does not say who you are")
 }
 
-async fn reusable(
+/// Returns the user's last request and its key, if that request can still be used.
+async fn reusable_request(
     client: &Client,
     cluster: &TalosCluster,
     slot: &Slot,
@@ -101,24 +108,35 @@ async fn reusable(
     };
     let requests = Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
     let found = bounded("reading the request", requests.get_opt(name)).await?;
-    // A certificate from before a rotation does not trust the new CA.
-    let knows_ca = |request: &TalosAccessRequest| {
-        let known = request.status.as_ref().and_then(|it| it.ca.as_deref());
-        let own = cluster.rotated_cas().talos.as_ref().map(|it| in_use(it).0);
-        let first = |pem: &str| {
-            ichor_certs::keys::certificates(pem.as_bytes())
-                .into_iter()
-                .next()
-        };
-        known
-            .zip(own)
-            .is_none_or(|(known, own)| first(known) == first(own))
-    };
-    let found = found.filter(|request| is_reusable(request, clock::now()) && knows_ca(request));
-    Ok(found.map(|request| (request, key)))
+    let usable = found
+        .filter(|request| is_reusable(request, clock::now()) && has_current_ca(request, cluster));
+    Ok(usable.map(|request| (request, key)))
 }
 
-async fn create(
+/// Whether a request has the Talos CA from which the cluster issues now. A request from before a CA
+/// rotation does not, so its client would not trust the machines.
+fn has_current_ca(request: &TalosAccessRequest, cluster: &TalosCluster) -> bool {
+    let Some(request_ca) = request
+        .status
+        .as_ref()
+        .and_then(|status| status.ca.as_deref())
+    else {
+        return true;
+    };
+    let Some(rotation) = cluster.rotated_cas().talos.as_ref() else {
+        return true;
+    };
+    let (issuing_ca, _) = in_use(rotation);
+    let first_certificate = |pem: &str| {
+        ichor_certs::keys::certificates(pem.as_bytes())
+            .into_iter()
+            .next()
+    };
+    first_certificate(request_ca) == first_certificate(issuing_ca)
+}
+
+/// Creates a request with a new key, and keeps both in `slot` for later calls.
+async fn create_request(
     client: &Client,
     cluster: &TalosCluster,
     slot: &mut Slot,
@@ -147,12 +165,13 @@ async fn create(
 }
 
 /// Waits until the controller has signed a request.
-async fn signed(
+async fn wait_until_signed(
     client: &Client,
     mut request: TalosAccessRequest,
 ) -> anyhow::Result<TalosAccessRequest> {
-    let deadline = tokio::time::Instant::now() + SIGNING;
-    let (name, mut follower) = (request.name_any(), Follower::new(client, &request));
+    let deadline = tokio::time::Instant::now() + SIGNING_TIMEOUT;
+    let name = request.name_any();
+    let mut follower = Follower::new(client, &request);
     while !matches!(state(&request, clock::now()), State::Issued(_)) {
         if let Some(refusal) = ready(request.status.as_ref()) {
             bail!(

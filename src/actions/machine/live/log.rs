@@ -1,4 +1,4 @@
-//! Reads a log as lines that may be shown.
+//! Reads a machine's logs as lines that are safe to display.
 
 use crate::actions::config::ConfigError;
 use crate::actions::text::rows::visible;
@@ -10,11 +10,13 @@ use std::time::Duration;
 
 /// The name of the kernel's log.
 pub const KERNEL: &str = "kernel";
-/// Maximum size of the end of that log, and the time to read it. A machine may send anything.
-const PAST_MAX: usize = 1 << 20;
-const PAST_LIMIT: Duration = Duration::from_mins(1);
+/// Maximum number of bytes to keep from the end of the kernel's log. A machine may send any amount.
+const PAST_MAX_BYTES: usize = 1 << 20;
+/// Time limit for reading the past lines of the kernel's log.
+const PAST_TIMEOUT: Duration = Duration::from_mins(1);
 
-/// Lists the logs of a machine, that of the kernel first.
+/// Lists the logs of a machine, with the kernel's log first. Names with hidden characters are left
+/// out.
 pub async fn log_names(connection: &Connection) -> Result<Vec<String>, ConfigError> {
     let mut names = connection.log_names().await?;
     names.retain(|name| name != KERNEL && *name == visible(name));
@@ -23,26 +25,29 @@ pub async fn log_names(connection: &Connection) -> Result<Vec<String>, ConfigErr
     Ok(names)
 }
 
-/// One log of a machine. Dropping it ends the call.
+/// A reader of one log of a machine. Dropping the reader ends its call to Talos.
 pub struct LogReader {
+    /// Lines that were read in advance, and are returned first.
     past: Vec<String>,
+    /// The stream from Talos, or `None` if there is nothing more to read.
     log: Option<Log>,
     lines: LogLines,
 }
 
 impl LogReader {
-    /// Starts with the last `tail` lines, or with all. The connection must have no other call while the log is read.
+    /// Opens a log at its last `tail` lines, or at its start if `tail` is `None`. The connection
+    /// must not be used for another call while the log is read.
     pub async fn open(
         connection: &Connection,
         name: &str,
         tail: Option<u32>,
         follow: bool,
     ) -> anyhow::Result<Self> {
-        // talosctl calls it dmesg.
+        // `dmesg` is talosctl's name for the kernel's log.
         if name != KERNEL && name != "dmesg" {
             let names = log_names(connection).await?;
             ensure!(
-                names.iter().any(|it| it == name),
+                names.iter().any(|known| known == name),
                 "the machine has no log {}; a service has one once it has started. It has these: {}",
                 visible(name),
                 names.join(", ")
@@ -52,9 +57,11 @@ impl LogReader {
         let Some(tail) = tail else {
             return Ok(Self::of(Some(connection.kernel_log(true, follow))));
         };
-        // Talos cannot send only the end of the kernel's log.
-        let past = Self::of(Some(connection.kernel_log(true, false)));
-        let past = tokio::time::timeout(PAST_LIMIT, past.last(usize::try_from(tail)?)).await;
+        // Talos sends either the whole past of the kernel's log or none of it. So read the whole
+        // past and keep its end, and then follow new lines with a second call.
+        let whole = Self::of(Some(connection.kernel_log(true, false)));
+        let past =
+            tokio::time::timeout(PAST_TIMEOUT, whole.last_lines(usize::try_from(tail)?)).await;
         Ok(Self {
             past: past.context("the log of the kernel does not end")??,
             ..Self::of(follow.then(|| connection.kernel_log(false, true)))
@@ -69,19 +76,22 @@ impl LogReader {
         }
     }
 
-    async fn last(mut self, count: usize) -> Result<Vec<String>, ConfigError> {
-        let (mut kept, mut bytes) = (VecDeque::new(), 0);
+    /// Reads the log to its end, and returns at most the last `count` lines.
+    async fn last_lines(mut self, count: usize) -> Result<Vec<String>, ConfigError> {
+        let mut kept = VecDeque::new();
+        let mut bytes = 0;
         while let Some(lines) = self.lines().await? {
             bytes += lines.iter().map(String::len).sum::<usize>();
             kept.extend(lines);
-            while kept.len() > count || bytes > PAST_MAX {
-                bytes -= kept.pop_front().map_or(0, |it| it.len());
+            while kept.len() > count || bytes > PAST_MAX_BYTES {
+                bytes -= kept.pop_front().map_or(0, |line| line.len());
             }
         }
         Ok(kept.into())
     }
 
-    /// Returns the next lines, which may be none; `None` at the end. If the future is dropped, nothing is lost.
+    /// Returns the next lines, or `None` at the end of the log. The list is empty if no whole line
+    /// has arrived yet. Dropping the future loses no line.
     pub async fn lines(&mut self) -> Result<Option<Vec<String>>, ConfigError> {
         if !self.past.is_empty() {
             return Ok(Some(std::mem::take(&mut self.past)));

@@ -1,4 +1,5 @@
-//! Reads a machine as it is now, with a certificate of the caller for `os:reader` [inspect-only-reads]. Nothing of it is stored.
+//! Reads the current logs, services and load of a machine. The reads use the caller's own
+//! certificate for `os:reader` [inspect-only-reads], and their results are not stored.
 
 mod credential;
 mod keyring;
@@ -14,29 +15,35 @@ use crate::actions::api::cluster::find_cluster;
 use crate::actions::config;
 use crate::actions::text::rows::visible;
 use crate::runtime::clock;
-use anyhow::Context as _;
+use anyhow::bail;
 use ichor_crds::TalosMachine;
 use ichor_talos::{Connection, Dialer, DialerOptions};
 use kube::{Client, ResourceExt as _};
 use std::sync::Arc;
 
-/// Gets access to the cluster of a machine. One that is not approved does not trust the certificates of any.
+/// Gets read access to the cluster of a machine. Fails for a machine that is not approved, because
+/// such a machine trusts no cluster's certificates.
 pub async fn access_to(
     client: &Client,
     machine: &TalosMachine,
     keyring: &Keyring,
 ) -> anyhow::Result<ReadAccess> {
-    let cluster = machine.spec.cluster_ref.as_ref();
-    let cluster = cluster.filter(|_| machine.is_approved()).with_context(|| {
-        let name = visible(&machine.label());
-        format!("{name} is not an approved machine of a cluster, so Ichor cannot read it; look at its console")
-    })?;
+    let cluster_ref = match &machine.spec.cluster_ref {
+        Some(cluster_ref) if machine.is_approved() => cluster_ref,
+        _ => {
+            let name = visible(&machine.label());
+            bail!(
+                "{name} is not an approved machine of a cluster, so Ichor cannot read it; look at its console"
+            );
+        }
+    };
     let namespace = machine.namespace().unwrap_or_default();
-    let cluster = find_cluster(client, &namespace, Some(&cluster.name)).await?;
+    let cluster = find_cluster(client, &namespace, Some(&cluster_ref.name)).await?;
     Box::pin(read_access(client, &cluster, keyring)).await
 }
 
-/// Returns a dialer with its own limits, so that a slow reader of a log delays no other.
+/// Returns a new dialer with its own limits, so that a slow reader of a log does not delay other
+/// readers.
 pub fn dialer(allow_local_addresses: bool) -> Dialer {
     Dialer::new(DialerOptions {
         allow_local_addresses,

@@ -1,4 +1,5 @@
-//! The services, load and disks of a machine. Its texts are made fit to be shown.
+//! Reads the services, load and disks of a machine. All text from the machine is sanitized for
+//! display.
 
 use crate::actions::config::ConfigError;
 use ichor_core::common::text::remote;
@@ -6,55 +7,58 @@ use ichor_talos::{Connection, Diagnostic, Load, Mount, ServiceState, TalosError}
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-/// Time between the first two readings of the processors.
-const SAMPLE: Duration = Duration::from_millis(300);
+/// Time between the first two readings of the CPU counters. CPU use is computed from their
+/// difference.
+const FIRST_SAMPLE_INTERVAL: Duration = Duration::from_millis(300);
 /// Where EPHEMERAL is mounted.
 const EPHEMERAL: &str = "/var";
 
-/// How a machine is at one moment.
+/// The state of a machine at one moment.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Vitals {
     /// The counters of the kernel.
     pub load: Load,
-    /// The use of all processors since the last reading, from 0 to 100.
+    /// The use of all CPUs since the previous reading, from 0 to 100.
     pub cpu_percent: f64,
-    /// The services, by name.
+    /// The services, sorted by name.
     pub services: Vec<ServiceState>,
     /// The file systems on disks, EPHEMERAL first.
     pub disks: Vec<Mount>,
     /// The problems that Talos has found.
     pub diagnostics: Vec<Diagnostic>,
-    /// Why parts are missing.
+    /// A message for each part that could not be read.
     pub missing: Vec<String>,
 }
 
-/// Reads the vitals of one machine, again and again.
+/// Reads the vitals of one machine repeatedly.
 pub struct Monitor {
     connection: Connection,
     last: Load,
 }
 
 impl Monitor {
-    /// Makes the first reading of the processors, and waits until a second one is meaningful.
+    /// Takes the first reading of the CPU counters, and waits long enough for the next reading to
+    /// show the CPU use.
     pub async fn start(connection: Connection) -> Result<Self, ConfigError> {
         let last = connection.load().await?;
-        tokio::time::sleep(SAMPLE).await;
+        tokio::time::sleep(FIRST_SAMPLE_INTERVAL).await;
         Ok(Self { connection, last })
     }
 
-    /// Reads the machine. A sick one may fail to list its mounts, so only the load is required.
+    /// Reads the vitals. Only the load is required, because an unhealthy machine may fail other
+    /// calls, such as listing its mounts. Those failures are reported in [`Vitals::missing`].
     pub async fn read(&mut self) -> Result<Vitals, ConfigError> {
         let load = self.connection.load().await?;
         let before = std::mem::replace(&mut self.last, load);
         let mut missing = Vec::new();
-        let mut services = or_note(
+        let mut services = list_or_report(
             self.connection.service_states().await,
             "services",
             &mut missing,
         );
-        services.sort_by(|one, other| one.id.cmp(&other.id));
-        let mounts = or_note(self.connection.mounts().await, "disks", &mut missing);
-        let diagnostics = or_note(
+        services.sort_by(|left, right| left.id.cmp(&right.id));
+        let mounts = list_or_report(self.connection.mounts().await, "disks", &mut missing);
+        let diagnostics = list_or_report(
             self.connection.diagnostics().await,
             "diagnostics",
             &mut missing,
@@ -62,15 +66,16 @@ impl Monitor {
         Ok(Vitals {
             load,
             cpu_percent: cpu_percent(&before, &load),
-            services: services.iter().map(service).collect(),
+            services: services.iter().map(sanitize_service).collect(),
             disks: disks(mounts),
-            diagnostics: diagnostics.iter().map(diagnostic).collect(),
+            diagnostics: diagnostics.iter().map(sanitize_diagnostic).collect(),
             missing,
         })
     }
 }
 
-/// Whether a service has failed, or fails its health check. Talos marks one that has ended as unhealthy, too.
+/// Whether a service has failed, or fails its health check. A service that has finished is not
+/// failing, although Talos marks it as unhealthy.
 pub fn is_failing(service: &ServiceState) -> bool {
     match service.state.as_str() {
         "Failed" => true,
@@ -79,7 +84,13 @@ pub fn is_failing(service: &ServiceState) -> bool {
     }
 }
 
-fn or_note<T>(read: Result<Vec<T>, TalosError>, part: &str, missing: &mut Vec<String>) -> Vec<T> {
+/// Returns the list that was read. After an error, adds a message to `missing` and returns an empty
+/// list.
+fn list_or_report<T>(
+    read: Result<Vec<T>, TalosError>,
+    part: &str,
+    missing: &mut Vec<String>,
+) -> Vec<T> {
     read.unwrap_or_else(|error| {
         missing.push(format!(
             "The {part} cannot be read: {}",
@@ -99,7 +110,7 @@ fn cpu_percent(before: &Load, now: &Load) -> f64 {
     }
 }
 
-fn service(service: &ServiceState) -> ServiceState {
+fn sanitize_service(service: &ServiceState) -> ServiceState {
     ServiceState {
         id: remote(&service.id),
         state: remote(&service.state),
@@ -108,34 +119,42 @@ fn service(service: &ServiceState) -> ServiceState {
     }
 }
 
-fn diagnostic(diagnostic: &Diagnostic) -> Diagnostic {
+fn sanitize_diagnostic(diagnostic: &Diagnostic) -> Diagnostic {
     Diagnostic {
         id: remote(&diagnostic.id),
         message: remote(&diagnostic.message),
-        details: diagnostic.details.iter().map(|it| remote(it)).collect(),
+        details: diagnostic
+            .details
+            .iter()
+            .map(|detail| remote(detail))
+            .collect(),
     }
 }
 
-/// Keeps one mount of each device of the machine itself. Loop devices hold images, which are always full.
+/// Returns one mount for each of the machine's own disks, with EPHEMERAL first. Volumes of Pods are
+/// left out. So are loop devices, which hold images and are always full.
 fn disks(mut mounts: Vec<Mount>) -> Vec<Mount> {
-    mounts.retain(|it| {
-        let is_disk = it.device.starts_with("/dev/") && !it.device.starts_with("/dev/loop");
-        let is_of_pod = it.path.starts_with("/var/lib/kubelet/");
-        it.size > 0 && (it.path == EPHEMERAL || is_disk && !is_of_pod)
+    mounts.retain(|mount| {
+        let is_disk = mount.device.starts_with("/dev/") && !mount.device.starts_with("/dev/loop");
+        let is_of_pod = mount.path.starts_with("/var/lib/kubelet/");
+        mount.size > 0 && (mount.path == EPHEMERAL || is_disk && !is_of_pod)
     });
-    mounts.sort_by_key(|it| (it.path != EPHEMERAL, it.path.len()));
+    // A device may be mounted several times. Prefer /var, and then the shortest path.
+    mounts.sort_by_key(|mount| (mount.path != EPHEMERAL, mount.path.len()));
     let mut by_device = BTreeMap::new();
     for mount in mounts {
         by_device.entry(mount.device.clone()).or_insert(mount);
     }
-    let shown = by_device.into_values().map(|it| Mount {
-        device: remote(&it.device),
-        path: remote(&it.path),
-        available: it.available.min(it.size),
-        size: it.size,
-    });
-    let mut disks: Vec<_> = shown.collect();
-    disks.sort_by_key(|it| (it.path != EPHEMERAL, it.path.clone()));
+    let mut disks: Vec<_> = by_device
+        .into_values()
+        .map(|mount| Mount {
+            device: remote(&mount.device),
+            path: remote(&mount.path),
+            available: mount.available.min(mount.size),
+            size: mount.size,
+        })
+        .collect();
+    disks.sort_by_key(|mount| (mount.path != EPHEMERAL, mount.path.clone()));
     disks
 }
 
@@ -161,7 +180,10 @@ mod tests {
             size: 10,
             available: 5,
         });
-        let paths: Vec<_> = disks(mounts.into()).into_iter().map(|it| it.path).collect();
+        let paths: Vec<_> = disks(mounts.into())
+            .into_iter()
+            .map(|mount| mount.path)
+            .collect();
         assert_eq!(paths, ["/var", "/system/state", "/var/mnt/data"]);
     }
 

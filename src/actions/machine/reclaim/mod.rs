@@ -1,5 +1,8 @@
-//! Reclaims a machine with the rights of the user (record 0136). The caller starts a request, follows it, and asks [`next`] what to do. A
-//! person gives the [`Consent`]. At the end, the caller registers the [`returned_address`], and discards the Secret.
+//! Reclaims a machine with the permissions of the user (record 0136).
+//!
+//! The caller creates a MachineReclaim with [`start()`], follows it, and asks [`next`] what to do
+//! after each change. After the inspection, a person types the [`Consent`]. At the end, the caller
+//! registers the machine at its [`returned_address`], and deletes the Secret with the talosconfig.
 
 mod consent;
 mod request;

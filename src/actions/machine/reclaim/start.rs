@@ -1,4 +1,5 @@
-//! Creates a request with the Secret for its talosconfig, or reads an existing one.
+//! Creates a MachineReclaim and the Secret with its talosconfig, or reads an existing
+//! MachineReclaim.
 
 use super::request::{NAME_PREFIX, ReclaimRequest};
 use crate::actions::api::creation::{self, Caller, NotCreated};
@@ -9,17 +10,20 @@ use crate::actions::api::talosconfig::{self, CONTENT, SingleContext, check_right
 use ichor_crds::MachineReclaim;
 use kube::{Api, Client};
 
-/// A request to follow.
+/// A MachineReclaim that the caller can now follow.
 pub struct Started {
     /// The request as it was created or found.
     pub request: MachineReclaim,
-    /// The Secret that was stored for it.
+    /// The Secret that holds the request's talosconfig, if one was stored.
     pub secret: Option<StoredSecret>,
     /// Why the request could not be made the owner of the Secret.
     pub not_owned: Option<ActionError>,
 }
 
-/// Creates a request with a random name. A `talosconfig` replaces its credential, and is only stored if the user may delete it again.
+/// Creates a MachineReclaim with a random name.
+///
+/// If a `talosconfig` is given, it is stored in a Secret, which replaces the credential in
+/// `wanted`. The Secret is only created if the user may also delete it again.
 pub async fn start(
     client: &Client,
     namespace: &str,
@@ -41,7 +45,8 @@ pub async fn start(
     let request = match creation::create(client, &wanted.build(namespace), |_| true, caller).await {
         Ok(request) => request,
         Err(mut failure) => {
-            // The request cannot appear after this, because admission rejects a request without its Secret.
+            // Delete the Secret even if the creation got no clear response. The request cannot
+            // appear afterwards, because admission rejects a request whose Secret is missing.
             if let Some(secret) = secret {
                 failure.secret = Some(creation::discard(secret, caller).await);
             }

@@ -1,4 +1,4 @@
-//! Finds the next step for a request. These functions are pure.
+//! Decides what the caller does next with a MachineReclaim. These functions are pure.
 
 use crate::actions::api::conditions::if_true;
 use ichor_crds::conditions::{self, reclaim as reasons};
@@ -9,7 +9,7 @@ use ichor_crds::{MachineReclaim, ReclaimPhase};
 pub enum Next {
     /// Wait for the controller.
     Wait,
-    /// Ask for the UUID.
+    /// Ask the user to confirm by typing the machine's UUID.
     Ask,
     /// The request has ended.
     End(ReclaimPhase),
@@ -23,33 +23,41 @@ pub fn next(request: &MachineReclaim) -> Next {
     if status.phase.is_final() {
         return Next::End(status.phase);
     }
-    let asks = status.phase == ReclaimPhase::AwaitingConfirmation && status.inspection.is_some();
-    if asks && (!is_confirmed(request) || objection(request).is_some()) {
+    let awaits_consent =
+        status.phase == ReclaimPhase::AwaitingConfirmation && status.inspection.is_some();
+    if awaits_consent && (!is_confirmed(request) || objection(request).is_some()) {
         return Next::Ask;
     }
     Next::Wait
 }
 
-/// Whether the request has the complete consent.
+/// Whether the spec has the whole consent: the UUID, and with `force` also the name of the cluster.
 fn is_confirmed(request: &MachineReclaim) -> bool {
     let spec = &request.spec;
     spec.confirm_uuid.is_some() && (spec.force != Some(true) || spec.confirm_cluster_name.is_some())
 }
 
-/// Returns the objection of the controller to the consent: the UUID is wrong, or the name of the cluster is missing or wrong.
+/// Returns why the controller rejects the current consent: the UUID is wrong, or the name of the
+/// cluster is missing or wrong.
 pub fn objection(request: &MachineReclaim) -> Option<&str> {
     let status = request.status.as_ref()?;
-    let waits = if_true(&status.conditions, conditions::WAITING);
-    let condition = if_true(&status.conditions, conditions::UUID_MISMATCH)
-        .or(waits.filter(|it| it.reason == reasons::AWAITING_CONFIRMATION))?;
-    let seen = condition.observed_generation.or(status.observed_generation);
-    let answers = seen >= request.metadata.generation && is_confirmed(request);
-    answers.then_some(condition.message.as_str())
+    let awaiting_confirmation = if_true(&status.conditions, conditions::WAITING)
+        .filter(|condition| condition.reason == reasons::AWAITING_CONFIRMATION);
+    let condition =
+        if_true(&status.conditions, conditions::UUID_MISMATCH).or(awaiting_confirmation)?;
+    // A condition from an older generation is about an earlier consent.
+    let observed = condition.observed_generation.or(status.observed_generation);
+    let is_about_this_consent = observed >= request.metadata.generation && is_confirmed(request);
+    is_about_this_consent.then_some(condition.message.as_str())
 }
 
-/// Returns the address of the machine after its reset. It may have returned at another one.
+/// Returns the address of the machine after its reset, which may differ from the address in the
+/// spec.
 pub fn returned_address(request: &MachineReclaim) -> &str {
-    let progress = request.status.as_ref().and_then(|it| it.progress.as_ref());
-    let returned = progress.and_then(|it| it.returned_address.as_ref());
-    returned.unwrap_or(&request.spec.address)
+    request
+        .status
+        .as_ref()
+        .and_then(|status| status.progress.as_ref())
+        .and_then(|progress| progress.returned_address.as_ref())
+        .unwrap_or(&request.spec.address)
 }
