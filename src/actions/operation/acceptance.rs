@@ -1,10 +1,12 @@
-//! Collects the changes that the machines of a cluster wait with, and accepts them [accept-risky-changes].
+//! Collects the risky changes that wait for acceptance on the machines of a cluster, and accepts
+//! them [accept-risky-changes].
 
 use crate::actions::api::conditions::if_true;
 use crate::actions::api::error::{ActionError, bounded};
 use crate::actions::api::find::machines_of;
 use crate::actions::api::object::{merge, siblings};
 use crate::actions::operation::{VOLUMES, as_administrator, ask_endpoint, in_time};
+use ichor_core::Parsed;
 use ichor_core::cluster::volumes::{Fate, Impact, Wipe};
 use ichor_core::common::text::listed;
 use ichor_core::common::version::{Minor, NEWEST_TALOS};
@@ -26,23 +28,37 @@ pub struct Pending {
     pub changes: BTreeMap<RiskyChange, Vec<String>>,
     /// The new `spec.accept`.
     pub accept: BTreeSet<Acceptance>,
-    /// The entries that it no longer has.
+    /// The entries of the old `spec.accept` that `accept` no longer has.
     pub dropped: Vec<Acceptance>,
 }
 
 impl Pending {
-    /// Reads the changes from the statuses of the machines. Earlier entries are dropped, unless they are standing, or a machine may still need them.
+    /// Collects the changes from the statuses of the machines.
+    ///
+    /// An existing entry of `spec.accept` is dropped, unless its lifetime is [`Lifetime::Standing`]
+    /// or a machine may still need it.
     pub fn of<'a>(
         cluster: &TalosCluster,
         machines: impl IntoIterator<Item = &'a TalosMachine>,
     ) -> Self {
         let accepted = &cluster.spec.accept;
-        let (mut changes, mut accept) = (BTreeMap::<_, Vec<_>>::new(), BTreeSet::new());
-        let is_standing = |entry: &&Acceptance| Lifetime::of(entry) == Lifetime::Standing;
-        accept.extend(accepted.iter().filter(is_standing).cloned());
-        for machine in machines.into_iter().filter(|it| it.is_approved()) {
-            let awaited = machine.status.iter().flat_map(|it| &it.awaiting_acceptance);
-            for change in awaited.clone() {
+        let mut changes = BTreeMap::<_, Vec<_>>::new();
+        let mut accept: BTreeSet<Acceptance> = accepted
+            .iter()
+            .filter(|entry| Lifetime::of(entry) == Lifetime::Standing)
+            .cloned()
+            .collect();
+        for machine in machines.into_iter().filter(|machine| machine.is_approved()) {
+            let awaited: Vec<&RiskyChange> = machine
+                .status
+                .iter()
+                .flat_map(|status| &status.awaiting_acceptance)
+                .collect();
+            // The status does not show which entries such a machine still needs, so keep them all.
+            if awaited.is_empty() && !is_converged(machine) {
+                accept.extend(accepted.iter().cloned());
+            }
+            for change in awaited {
                 accept.insert(change.acceptance());
                 if !accepted.contains(&change.acceptance()) {
                     changes
@@ -51,14 +67,11 @@ impl Pending {
                         .push(machine.label());
                 }
             }
-            if awaited.count() == 0 && !is_converged(machine) {
-                accept.extend(accepted.iter().cloned());
-            }
         }
         for names in changes.values_mut() {
             names.sort();
         }
-        let dropped = accepted.iter().filter(|it| !accept.contains(it));
+        let dropped = accepted.iter().filter(|entry| !accept.contains(entry));
         Self {
             dropped: dropped.cloned().collect(),
             changes,
@@ -66,7 +79,7 @@ impl Pending {
         }
     }
 
-    /// Leaves out the changes of all other settings, and drops no entry.
+    /// Keeps only the changes of one setting. All existing entries of `spec.accept` stay.
     #[must_use]
     pub fn of_setting(mut self, cluster: &TalosCluster, setting: &str) -> Self {
         self.changes.retain(|change, _| change.setting == setting);
@@ -88,7 +101,8 @@ impl Pending {
         self
     }
 
-    /// Returns the request for one more entry, without the changes that machines wait with.
+    /// Proposes to add only `entry` to `spec.accept`, whatever changes the machines are waiting
+    /// for.
     pub fn only(cluster: &TalosCluster, entry: &Acceptance) -> Self {
         let accepted = &cluster.spec.accept;
         let change = RiskyChange {
@@ -105,13 +119,15 @@ impl Pending {
     }
 }
 
+/// Whether a machine is ready and has its rendered configuration.
 fn is_converged(machine: &TalosMachine) -> bool {
     machine.status.as_ref().is_some_and(|status| {
         if_true(&status.conditions, READY).is_some() && status.config_hash == status.applied_hash
     })
 }
 
-/// Reads the release of Talos that a person accepts, such as `v1.16` or `1.16.2`.
+/// Parses an untested Talos release, such as `v1.16` or `1.16.2`, into the entry of `spec.accept`
+/// that allows it.
 pub fn untested_talos(text: &str) -> Result<Acceptance, String> {
     let text = format!("v{}", text.trim().trim_start_matches('v'));
     let release = Minor::of(&text).or_else(|| Minor::of_release(&text));
@@ -125,7 +141,8 @@ pub fn untested_talos(text: &str) -> Result<Acceptance, String> {
 
 /// Describes a change. Hidden characters are not escaped.
 pub fn describe(change: &RiskyChange) -> String {
-    let (setting, value) = (change.setting.as_str(), &change.value);
+    let setting = change.setting.as_str();
+    let value = &change.value;
     match setting {
         Acceptance::REMOVE_ADDRESS => format!("{setting}: the address {value} is removed"),
         Acceptance::SHARED_ADDRESS => format!("{setting}: several machines get {value}"),
@@ -169,7 +186,7 @@ pub fn describe(change: &RiskyChange) -> String {
     }
 }
 
-/// Reads a cluster, and the changes that its machines wait with.
+/// Reads a cluster, and the changes that wait for acceptance on its machines.
 pub async fn pending(
     client: &Client,
     namespace: &str,
@@ -178,11 +195,12 @@ pub async fn pending(
     let clusters: Api<TalosCluster> = Api::namespaced(client.clone(), namespace);
     let cluster = bounded("reading the cluster", clusters.get(name)).await?;
     let machines = machines_of(client, namespace, name).await?;
-    let pending = Pending::of(&cluster, machines.iter().map(|machine| &**machine));
+    let pending = Pending::of(&cluster, machines.iter().map(Parsed::object));
     Ok((cluster, pending))
 }
 
-/// Says what the changes break. The volumes of renamed Nodes are read with the rights of the user. Hidden characters are not escaped.
+/// Returns warnings about what the changes would break. If a change renames Nodes, their volumes
+/// are read with the user's permissions. Hidden characters are not escaped.
 pub async fn warnings(client: &Client, cluster: &TalosCluster, pending: &Pending) -> Vec<String> {
     let mut texts = Vec::new();
     let mut nodes = Vec::new();
@@ -191,7 +209,8 @@ pub async fn warnings(client: &Client, cluster: &TalosCluster, pending: &Pending
         nodes.extend(old_node(change).map(str::to_owned));
     }
     let mut settings = pending.changes.keys().map(|change| &change.setting);
-    // Without the bundle, the conditions of the control planes say the same.
+    // Warn if the new endpoint does not respond. A user who may not read the secrets bundle gets no
+    // warning here, but the conditions of the control planes report the same problem.
     if settings.any(|setting| setting == Acceptance::ENDPOINT)
         && let Ok(answer) = Box::pin(ask_endpoint(client, cluster)).await
     {
@@ -200,7 +219,7 @@ pub async fn warnings(client: &Client, cluster: &TalosCluster, pending: &Pending
     if nodes.is_empty() {
         return texts;
     }
-    // For Kubernetes, a renamed Node leaves with all its disks.
+    // To Kubernetes, renaming a Node is the same as removing the old Node with all its disks.
     let wipe = Wipe {
         nodes: nodes.iter().cloned().collect(),
         fate: Fate::Removed,
@@ -216,7 +235,8 @@ pub async fn warnings(client: &Client, cluster: &TalosCluster, pending: &Pending
     texts
 }
 
-/// Names the volumes on old Nodes. `impact` is that of their removal, or why it could not be read.
+/// Returns a warning that names the volumes on Nodes that will be renamed. `impact` is the effect
+/// of removing those Nodes, or the reason why it could not be read.
 fn volume_warning(nodes: &[String], impact: Result<Impact, String>) -> Option<String> {
     let nodes = listed(nodes);
     let impact = match impact {
@@ -244,13 +264,14 @@ fn volume_warning(nodes: &[String], impact: Result<Impact, String>) -> Option<St
     ))
 }
 
-/// Writes `spec.accept`, unless somebody has changed the spec since it was shown.
+/// Writes `spec.accept`. Fails if the spec has changed since `cluster` was shown to the user.
 pub async fn accept(
     client: &Client,
     cluster: &TalosCluster,
     pending: &Pending,
 ) -> Result<(), ActionError> {
-    let (clusters, name) = (siblings(client, cluster), cluster.name_any());
+    let clusters = siblings(client, cluster);
+    let name = cluster.name_any();
     let mut tries = 0;
     loop {
         let live = bounded("reading the cluster", clusters.get(&name)).await?;
@@ -261,7 +282,8 @@ pub async fn accept(
             "metadata": {"resourceVersion": live.resource_version()}, "spec": {"accept": pending.accept},
         });
         match merge(client, cluster, change, "accepting the changes").await {
-            // The controller may just have written the status.
+            // A conflict may only mean that the controller has just written the status, so try
+            // again.
             Err(ActionError::Kube(kube::Error::Api(status))) if status.code == 409 && tries < 3 => {
                 tries += 1;
             }
@@ -328,15 +350,16 @@ mod tests {
                 vec![],
             ),
         ] {
-            let machines = [("b", &waits), ("a", &waits), ("c", &third)];
-            let machines = machines.map(|(name, status)| machine(name, status));
+            let machines = [("b", &waits), ("a", &waits), ("c", &third)]
+                .map(|(name, status)| machine(name, status));
             let pending = Pending::of(&cluster, &machines);
-            let settings = pending.accept.iter().map(|it| it.setting.as_str());
+            let settings = pending.accept.iter().map(|entry| entry.setting.as_str());
             assert_eq!(settings.collect::<Vec<_>>(), want);
             assert_eq!(pending.dropped, dropped);
-            let shown = pending.changes.iter();
-            let shown =
-                shown.map(|(change, names)| format!("{} {}", change.setting, names.join(",")));
+            let shown = pending
+                .changes
+                .iter()
+                .map(|(change, names)| format!("{} {}", change.setting, names.join(",")));
             assert_eq!(shown.collect::<Vec<_>>(), ["endpoint a,b"]);
             for (setting, added) in [("endpoint", 1), ("tryAgain", 0)] {
                 let only = Pending::of(&cluster, &machines).of_setting(&cluster, setting);

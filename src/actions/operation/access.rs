@@ -1,4 +1,5 @@
-//! Access to the Kubernetes API and the machines of a cluster for a plan, with the rights of the user.
+//! Connects to a cluster's Kubernetes API and machines to preview an operation. The credentials
+//! come from the secrets bundle, which is read with the user's permissions.
 
 use crate::access::{KubernetesAccess, Managed, Nodes};
 use crate::actions::credentials::bundle;
@@ -20,11 +21,13 @@ const NO_BUNDLE: &str = "you may not read the secrets bundle of the cluster";
 
 /// Connects to the endpoint of a cluster with a certificate from its secrets bundle.
 pub async fn as_administrator(client: &Client, cluster: &TalosCluster) -> anyhow::Result<Nodes> {
-    let (access, managed) = kubernetes(client, cluster).await?;
+    let (access, managed) = kubernetes_access(client, cluster).await?;
     Ok(access.as_administrator(&managed)?)
 }
 
-async fn kubernetes(
+/// Prepares access to a cluster's Kubernetes API. Fails if the user may not read the secrets
+/// bundle.
+async fn kubernetes_access(
     client: &Client,
     cluster: &TalosCluster,
 ) -> anyhow::Result<(KubernetesAccess, Managed)> {
@@ -51,9 +54,7 @@ pub(super) async fn talos_administrator(
 
 /// Asks for `/readyz` at the endpoint in the spec of a cluster.
 pub async fn ask_endpoint(client: &Client, cluster: &TalosCluster) -> anyhow::Result<Answer> {
-    let (access, managed) = kubernetes(client, cluster).await?;
-    Ok(access
-        .ask(&managed, Question::endpoint(cluster, []))
-        .await
-        .answer)
+    let (access, managed) = kubernetes_access(client, cluster).await?;
+    let question = Question::endpoint(cluster, []);
+    Ok(access.ask(&managed, question).await.answer)
 }

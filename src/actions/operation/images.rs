@@ -1,14 +1,16 @@
-//! What the Image Factory offers a cluster: versions of Talos, and media to boot new machines from.
+//! Finds what the Image Factory offers for a cluster: Talos versions, and boot media for new
+//! machines.
 
 use crate::access::Factory;
 use crate::actions::api::cluster::approved_machines;
 use anyhow::Context as _;
+use ichor_core::MachineExt as _;
 use ichor_core::cluster::skew::{self, Running};
 use ichor_core::common::version::is_older;
 use ichor_core::config::image::{
     EMPTY_SCHEMATIC, Installer, Origin, PUBLIC_FACTORY, Source, factory_url, running_schematic,
 };
-use ichor_crds::{BootImage, MachineRole, TalosCluster};
+use ichor_crds::{BootImage, TalosCluster};
 use kube::Client;
 
 /// The kind of machine that boots a medium.
@@ -20,7 +22,7 @@ pub struct Hardware<'a> {
     pub secure_boot: bool,
 }
 
-/// The links to the media of a cluster.
+/// The download links of the boot media for a cluster.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Media {
     /// The ISO.
@@ -31,15 +33,19 @@ pub struct Media {
     pub pxe: String,
 }
 
-/// Returns the releases of Talos to which a cluster can be upgraded now, the newest first. `allow_local_addresses` is for the factory.
+/// Returns the Talos releases to which a cluster can be upgraded now, newest first.
+/// `allow_local_addresses` allows an Image Factory at a local address.
 pub async fn talos_versions(
     client: &Client,
     cluster: &TalosCluster,
     allow_local_addresses: bool,
 ) -> anyhow::Result<Vec<String>> {
     let machines = approved_machines(client, cluster).await?;
-    let running = machines.iter().filter(|it| !it.has_upgrade_hold());
-    let running: Vec<_> = running.filter_map(Running::joined).collect();
+    let running: Vec<_> = machines
+        .iter()
+        .filter(|machine| !machine.has_upgrade_hold())
+        .filter_map(Running::joined)
+        .collect();
     let factory = Factory::new(&factory_url(&cluster.spec), allow_local_addresses)?;
     let offered = factory.versions().await.map_err(|why| {
         anyhow::anyhow!("{why}. Name a version yourself: a newer one of the minor release that runs, or of the next")
@@ -47,57 +53,71 @@ pub async fn talos_versions(
     Ok(skew::talos_choices(&running, offered))
 }
 
-/// Returns the media with the schematic of a cluster, and registers that if it is in the spec. Without an image in the spec, it is the schematic
-/// that a control plane runs.
+/// Returns the boot media for a cluster's schematic.
+///
+/// A schematic in the spec is first registered with the Image Factory. If the spec names neither a
+/// schematic nor an image, the media have the schematic that a control plane runs.
 pub async fn media(
     client: &Client,
     cluster: &TalosCluster,
     hardware: Hardware<'_>,
 ) -> anyhow::Result<Media> {
     let machines = approved_machines(client, cluster).await?;
-    let control_planes = machines.iter();
-    let control_planes =
-        control_planes.filter(|it| it.spec.role == Some(MachineRole::ControlPlane));
-    let statuses: Vec<_> = control_planes.filter_map(|it| it.status.as_ref()).collect();
-    let joined = statuses.iter().filter(|it| it.node_name.is_some());
-    // A new machine is installed with the version of the control planes.
-    let version = joined
-        .filter_map(|it| it.talos_version.as_deref())
-        .reduce(|one, other| if is_older(other, one) { other } else { one });
-    let version = version.unwrap_or(&cluster.spec.talos_version);
-    let runs = statuses.iter().find_map(|it| it.running_image.as_deref());
+    let control_planes: Vec<_> = machines
+        .iter()
+        .filter(|machine| machine.is_control_plane())
+        .collect();
+    // A new machine is installed with the oldest version that a joined control plane runs.
+    let version = control_planes
+        .iter()
+        .filter(|machine| machine.node_name().is_some())
+        .filter_map(|machine| machine.talos_version())
+        .reduce(|oldest, next| if is_older(next, oldest) { next } else { oldest })
+        .unwrap_or(&cluster.spec.talos_version);
+    let running = control_planes
+        .iter()
+        .find_map(|machine| machine.running_image());
     let source = Source::of_cluster(&cluster.spec).map_err(anyhow::Error::msg)?;
     if let Some(Source::Schematic(registration)) = &source {
         Factory::prepare(registration, version, true).await?;
     }
-    let (factory, schematic) = schematic(cluster, source.as_ref(), runs).context(
+    let (factory, schematic) = schematic(cluster, source.as_ref(), running).context(
         "the image of the cluster is not from an Image Factory, so Ichor knows no media for it",
     )?;
     Ok(Media::of(&factory, &schematic, version, hardware))
 }
 
-/// Returns the URL of the factory and the ID of the schematic.
+/// Returns the URL of the Image Factory and the ID of the schematic, or `None` if the image does
+/// not come from a factory. `source` is what the spec asks for, and `running` is the image of a
+/// control plane.
 fn schematic(
     cluster: &TalosCluster,
     source: Option<&Source>,
-    runs: Option<&BootImage>,
+    running: Option<&BootImage>,
 ) -> Option<(String, String)> {
-    let (host, id) = match (source, runs) {
-        (Some(Source::Schematic(it)), _) => return Some((it.factory.clone(), it.schematic.id())),
+    let (host, id) = match (source, running) {
+        (Some(Source::Schematic(registration)), _) => {
+            return Some((registration.factory.clone(), registration.schematic.id()));
+        }
         (Some(Source::Image(image)), _) => match Installer::parse(image).origin() {
             Origin::Factory {
                 registry,
                 schematic,
                 ..
             } => (Some(registry), schematic),
-            Origin::Stock => return schematic(cluster, None, runs),
+            Origin::Stock => return schematic(cluster, None, running),
             Origin::Private => return None,
         },
-        (None, Some(runs)) => (runs.factory.as_deref(), running_schematic(runs)?),
+        (None, Some(running)) => (running.factory.as_deref(), running_schematic(running)?),
         (None, None) => (None, EMPTY_SCHEMATIC),
     };
-    let host = host.filter(|it| cluster.spec.image_factory.is_none() && !it.contains('/'));
-    let url = host.map_or_else(|| factory_url(&cluster.spec), |it| format!("https://{it}"));
+    // `spec.imageFactory` takes precedence over the image's registry. A registry with a path is not
+    // used either.
+    let host = host.filter(|host| cluster.spec.image_factory.is_none() && !host.contains('/'));
+    let url = host.map_or_else(
+        || factory_url(&cluster.spec),
+        |host| format!("https://{host}"),
+    );
     Some((url, id.to_owned()))
 }
 

@@ -1,16 +1,18 @@
-//! Names the patches that only the machine of a removal or a replacement has. They may be in Git, so Ichor does not delete them.
+//! Warns about the patches that target only a machine that is being removed or replaced. Ichor does
+//! not delete these patches, because they may be managed in Git.
 
 use crate::actions::api::object::{self, of_cluster};
 use ichor_core::operations::Kind;
 use ichor_crds::{TalosConfigPatch, TalosOperation};
 use kube::{Client, ResourceExt as _};
 
-/// Returns a warning for the plan. Somebody who may not read patches gets none.
+/// Returns the warning for the operation's preview. A user who may not read patches gets no
+/// warning.
 pub(super) async fn warning(client: &Client, operation: &TalosOperation) -> Option<String> {
     let machine = Kind::of(&operation.spec).removed_machine()?;
     let namespace = operation.namespace().unwrap_or_default();
-    let own = of_cluster(&operation.spec.cluster_ref.name);
-    let stored = object::list::<TalosConfigPatch>(client, &namespace, &own)
+    let selector = of_cluster(&operation.spec.cluster_ref.name);
+    let stored = object::list::<TalosConfigPatch>(client, &namespace, &selector)
         .await
         .ok()?;
     let names: Vec<String> = stored
@@ -21,7 +23,7 @@ pub(super) async fn warning(client: &Client, operation: &TalosOperation) -> Opti
                 .spec
                 .target
                 .as_ref()
-                .is_some_and(|it| it.machines == [machine])
+                .is_some_and(|target| target.machines == [machine])
         })
         .map(|patch| patch.name_any())
         .collect();

@@ -1,17 +1,20 @@
-//! Names the machines of an operation whose status has none yet.
+//! Plans an operation on the client, to name its machines before the controller has listed them in
+//! the status.
 
 use crate::actions::api::cluster::find_cluster;
 use crate::actions::api::find::machines_of;
 use crate::actions::text::rows::visible;
+use ichor_core::OperationExt as _;
 use ichor_core::operations::Procedure;
 use ichor_core::overview::operation::State;
 use ichor_crds::{TalosCluster, TalosMachine, TalosOperation};
 use kube::{Client, ResourceExt as _};
 use std::collections::HashSet;
 
-/// Returns the machines with which an operation would begin now, in their order. There are none if it has begun, or cannot be planned.
+/// Returns the names of the machines that an operation would visit if it began now, in order. The
+/// list is empty if the operation has begun or cannot be planned.
 pub async fn planned_machines(client: &Client, operation: &TalosOperation) -> Vec<String> {
-    let has_begun = operation.status.iter().any(|it| !it.machines.is_empty());
+    let has_begun = !operation.entries().is_empty();
     if has_begun || State::of(operation) == State::Completed {
         return Vec::new();
     }
@@ -21,11 +24,14 @@ pub async fn planned_machines(client: &Client, operation: &TalosOperation) -> Ve
     let Ok(plan) = plan(operation, &cluster, &machines) else {
         return Vec::new();
     };
-    // An operation with stages visits a machine several times.
+    // An operation with stages visits a machine several times. List each machine only once.
     let mut seen = HashSet::new();
-    let visited = plan.batches.iter().flat_map(|it| &it.machines);
-    let once = visited.filter(|it| seen.insert(it.name_any()));
-    once.map(|it| visible(&it.label())).collect()
+    plan.batches
+        .iter()
+        .flat_map(|batch| &batch.machines)
+        .filter(|machine| seen.insert(machine.name_any()))
+        .map(|machine| visible(&machine.label()))
+        .collect()
 }
 
 /// Reads the cluster of an operation, and its machines.
@@ -36,9 +42,12 @@ pub(super) async fn read_cluster(
     let namespace = operation.namespace().unwrap_or_default();
     let name = &operation.spec.cluster_ref.name;
     let cluster = find_cluster(client, &namespace, Some(name)).await?;
-    let machines = machines_of(client, &namespace, name).await?;
-    let machines = machines.iter().map(|it| TalosMachine::clone(it));
-    Ok((cluster, machines.collect()))
+    let parsed = machines_of(client, &namespace, name).await?;
+    let machines = parsed
+        .iter()
+        .map(|machine| machine.object().clone())
+        .collect();
+    Ok((cluster, machines))
 }
 
 /// Plans an operation as the controller does.
@@ -47,7 +56,9 @@ pub(super) fn plan<'a>(
     cluster: &'a TalosCluster,
     machines: &'a [TalosMachine],
 ) -> anyhow::Result<Procedure<'a>> {
-    let status = cluster.status.as_ref();
-    let own = status.and_then(|it| it.controller_node.as_deref());
-    Procedure::of(&operation.spec, cluster, machines, own).map_err(anyhow::Error::msg)
+    let controller_node = cluster
+        .status
+        .as_ref()
+        .and_then(|status| status.controller_node.as_deref());
+    Procedure::of(&operation.spec, cluster, machines, controller_node).map_err(anyhow::Error::msg)
 }

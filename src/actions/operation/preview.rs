@@ -1,8 +1,10 @@
-//! Shows what an operation would do, with the planner and the preflight of the controller, and the rights of the user.
+//! Previews what an operation would do. The preview runs the controller's planner and preflight
+//! checks, but reads with the user's permissions.
 
 use super::{planned, readings};
 use crate::actions::text::rows::visible;
 use crate::runtime::clock;
+use ichor_core::MachineExt as _;
 use ichor_core::cluster::skew::Running;
 use ichor_core::common::text::listed;
 use ichor_core::config::breaking::release_notes;
@@ -22,34 +24,35 @@ pub struct Preview {
     pub batches: Vec<(Vec<String>, Vec<Step>)>,
     /// The objects that differ from the bootstrap manifests, if the operation applies them.
     pub manifests: Vec<ManifestObject>,
-    /// The images of an upgrade, each with the names of its machines. `None` stands for a running image that is not known yet.
+    /// The images of an upgrade, each with the names of the machines that get it. The key is `None`
+    /// for machines whose running image is not known yet.
     pub images: BTreeMap<Option<String>, Vec<String>>,
     /// What each machine gets in an upgrade of Talos.
     pub upgrades: Vec<MachineUpgrade>,
-    /// The address of the notes of a new minor release of Talos.
+    /// The URL of the release notes, if the operation upgrades to a new minor release of Talos.
     release_notes: Option<String>,
     /// The names of the machines that reboot through their firmware.
     pub power_cycled: Vec<String>,
     /// What would stop the operation or delay it, and what it risks.
     pub warnings: Vec<String>,
-    /// Those of the warnings that stop the operation unless a person confirms them.
+    /// The warnings that stop the operation unless a person confirms them.
     pub to_confirm: Vec<String>,
-    /// The versions of Kubernetes that the machines run, by their names for people.
+    /// The Kubernetes version that each machine runs, by display name.
     pub kubernetes: BTreeMap<String, String>,
-    /// The entries of `spec.accept` and of `spec.confirmDataLoss` that the warnings need.
+    /// The entries of `spec.accept` and `spec.confirmDataLoss` that confirm the warnings.
     consent: (Vec<Acceptance>, Vec<String>),
 }
 
 /// One machine in an upgrade of Talos.
 #[derive(Debug)]
 pub struct MachineUpgrade {
-    /// Its name for people.
+    /// The display name of the machine.
     pub machine: String,
-    /// The version that it runs.
+    /// The version that the machine runs now.
     pub from: String,
-    /// The version that it gets.
+    /// The version after the upgrade.
     pub to: String,
-    /// What it gains and loses, such as `+iscsi-tools`.
+    /// What the machine's image gains and loses, such as `+iscsi-tools`.
     pub changes: Vec<String>,
 }
 
@@ -60,12 +63,13 @@ impl MachineUpgrade {
             [] => "unchanged".to_owned(),
             all => all.join(", "),
         };
-        [&self.machine, &self.from, &self.to, &changes].map(|it| visible(it))
+        [&self.machine, &self.from, &self.to, &changes].map(|cell| visible(cell))
     }
 }
 
 impl Preview {
-    /// Writes the findings into an operation. Whoever agrees to the plan confirms them, and no others.
+    /// Confirms the findings of this preview in the operation's spec. A user who agrees to the
+    /// preview confirms only the findings that it has shown.
     pub fn confirm_in(&self, spec: &mut TalosOperationSpec) {
         (spec.accept, spec.confirm_data_loss) = self.consent.clone();
     }
@@ -91,20 +95,21 @@ impl Preview {
                 listed(&self.power_cycled)
             )
         });
+        let notes = self
+            .release_notes
+            .iter()
+            .map(|url| format!("release notes: {url}"));
         images
-            .chain(
-                self.release_notes
-                    .iter()
-                    .map(|url| format!("release notes: {url}")),
-            )
+            .chain(notes)
             .chain(cycles)
             .chain(objects)
-            .map(|it| visible(&it))
+            .map(|line| visible(&line))
             .collect()
     }
 }
 
-/// Plans an operation. Fails if the controller would refuse it. `allow_local_addresses` is for the Image Factory.
+/// Previews an operation. Fails if the controller would refuse the operation.
+/// `allow_local_addresses` allows an Image Factory and machines at local addresses.
 pub async fn preview(
     client: &Client,
     operation: &TalosOperation,
@@ -114,19 +119,24 @@ pub async fn preview(
     let (cluster, machines) = planned::read_cluster(client, operation).await?;
     let plan = planned::plan(operation, &cluster, &machines)?;
     let mut preview = Preview::default();
-    add_talos(&mut preview, &plan, spec)?;
+    add_talos_upgrades(&mut preview, &plan, spec)?;
     if plan.batches.iter().any(Batch::applies_manifests) {
-        let all = cluster.status.iter().flat_map(|it| &it.manifests).cloned();
-        preview.manifests = all
-            .filter(|it| !Kind::of(spec).is_rollout() || it.state == ManifestState::Outdated)
+        preview.manifests = cluster
+            .status
+            .iter()
+            .flat_map(|status| &status.manifests)
+            .filter(|object| {
+                !Kind::of(spec).is_rollout() || object.state == ManifestState::Outdated
+            })
+            .cloned()
             .collect();
     }
-    if let Some(block) = Request::of(spec).rotation() {
-        let left_out = super::left_out::warnings(client, &cluster, &machines, block);
+    if let Some(rotation) = Request::of(spec).rotation() {
+        let left_out = super::left_out::warnings(client, &cluster, &machines, rotation);
         preview.warnings.extend(Box::pin(left_out).await);
     }
-    let left = super::left_patches::warning(client, operation).await;
-    preview.warnings.extend(left);
+    let left_patches = super::left_patches::warning(client, operation).await;
+    preview.warnings.extend(left_patches);
     let facts = Facts {
         operation,
         cluster: &cluster,
@@ -174,7 +184,7 @@ pub async fn preview(
 }
 
 /// Adds what each machine gets in an upgrade of Talos.
-fn add_talos(
+fn add_talos_upgrades(
     preview: &mut Preview,
     plan: &Procedure<'_>,
     spec: &TalosOperationSpec,
@@ -184,21 +194,19 @@ fn add_talos(
     };
     for (machine, upgrade) in &plan.upgrades {
         let name = machine.label();
-        let status = machine.status.as_ref();
-        let version = status.and_then(|it| it.talos_version.as_deref());
         let mut image = block.image.clone();
         let mut changes = Vec::new();
-        if let Some(runs) = status.and_then(|it| it.running_image.as_deref()) {
-            let choice = upgrade.choose(runs);
-            let choice =
-                choice.map_err(|why| anyhow::anyhow!("{}", visible(&format!("{name}: {why}"))))?;
-            changes = upgrade.changes(&choice.image, runs);
+        if let Some(running) = machine.running_image() {
+            let choice = upgrade
+                .choose(running)
+                .map_err(|why| anyhow::anyhow!("{}", visible(&format!("{name}: {why}"))))?;
+            changes = upgrade.changes(&choice.image, running);
             image = Some(choice.image);
         }
         preview.images.entry(image).or_default().push(name.clone());
         preview.upgrades.push(MachineUpgrade {
             machine: name,
-            from: version.unwrap_or("unknown").to_owned(),
+            from: machine.talos_version().unwrap_or("unknown").to_owned(),
             to: upgrade.version.clone(),
             changes,
         });
@@ -208,9 +216,11 @@ fn add_talos(
 
 /// Returns the names of the machines that reboot without kexec.
 fn power_cycled(plan: &Procedure<'_>, spec: &TalosOperationSpec) -> Vec<String> {
-    let reboots = plan.batches.iter().filter(|batch| batch.reboots());
-    let machines = reboots.flat_map(|it| &it.machines);
-    let cycled =
-        machines.filter(|it| Kind::of(spec).cycles_power || it.spec.power_cycle == Some(true));
-    cycled.map(|it| it.label()).collect()
+    plan.batches
+        .iter()
+        .filter(|batch| batch.reboots())
+        .flat_map(|batch| &batch.machines)
+        .filter(|machine| Kind::of(spec).cycles_power || machine.spec.power_cycle == Some(true))
+        .map(|machine| machine.label())
+        .collect()
 }

@@ -1,10 +1,11 @@
-//! Reads what the preflight of a plan needs, with the rights of the user.
+//! Reads the data for the preflight checks of a preview, with the user's permissions.
 
 use super::access::{PODS, as_administrator, talos_administrator};
 use crate::access::{Factory, Nodes, next_boot, running_endpoints};
 use crate::actions::config::{connect, read_cluster, render};
 use crate::actions::machine::live::dialer;
 use futures::future::join_all;
+use ichor_core::MachineExt as _;
 use ichor_core::common::version::Minor;
 use ichor_core::config::breaking;
 use ichor_core::config::image::{Installer, Origin, factory_url};
@@ -19,14 +20,16 @@ use std::time::Duration;
 /// Time limit for reading the volumes of the cluster, whose API may be down.
 pub const VOLUMES: Duration = Duration::from_secs(15);
 
-/// Maximum number of machines whose logs a plan reads.
+/// Maximum number of machines that a preview asks about their next boot.
 const BOOTS_MAX: usize = 32;
-/// Time limit for connecting to one of them. A firewall may keep this computer from all.
-const DIAL: Duration = Duration::from_secs(3);
+/// Time limit for connecting to one machine. A firewall may block this computer from all machines.
+const DIAL_TIMEOUT: Duration = Duration::from_secs(3);
 /// Time limit for reading the endpoints of all machines.
-const ENDPOINTS: Duration = Duration::from_secs(15);
+const ENDPOINTS_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Makes the readings that a plan needs. `allow_local_addresses` is for the Image Factory.
+/// Makes the readings that the plan in `facts` needs, all at the same time. A failed reading is
+/// stored as an error. `allow_local_addresses` allows an Image Factory and machines at local
+/// addresses.
 pub(super) async fn read(
     client: &Client,
     facts: &Facts<'_>,
@@ -44,12 +47,14 @@ pub(super) async fn read(
         if facts.drains().is_empty() {
             return;
         }
-        let own = Nodes::new(client.clone(), &cluster.name_any(), Vec::new());
+        let as_user = Nodes::new(client.clone(), &cluster.name_any(), Vec::new());
         readings.guards = in_time(PODS, async { Ok(access()?.guards(facts).await?) }).await;
         let read = in_time(PODS, async {
-            // No role of Ichor reads Nodes or Pods, but an admin may read the bundle.
+            // If Ichor runs in this cluster, try the user's own credentials first. None of Ichor's
+            // roles may read Nodes or Pods, so fall back to a certificate from the secrets bundle,
+            // which an administrator may read.
             if cluster.spec.kubernetes_access == AccessMode::OwnCluster
-                && let both @ (Ok(_), Ok(_)) = own.for_drains(facts).await
+                && let both @ (Ok(_), Ok(_)) = as_user.for_drains(facts).await
             {
                 return Ok(both);
             }
@@ -60,7 +65,7 @@ pub(super) async fn read(
             Err(why) => (Err(why.clone()), Err(why)),
         };
     };
-    let gates = async {
+    let health_checks = async {
         if facts.needs_health_checks() {
             let read = async { failed_check(access()?, cluster).await };
             readings.failed_check = in_time(PODS, read).await;
@@ -92,20 +97,28 @@ pub(super) async fn read(
         missing.extend(Box::pin(missing_version(facts, allow_local_addresses)).await);
         readings.factory = Ok(missing);
     };
-    let talos = async { readings.breaks = Box::pin(breaks(client, facts)).await };
+    let talos = async { readings.breaks = Box::pin(breaking_changes(client, facts)).await };
     let boots = async {
         readings.next_boots = Box::pin(next_boots(client, facts, allow_local_addresses)).await;
     };
-    let users = async {
+    let endpoints_in_use = async {
         readings.endpoints = Box::pin(endpoints(client, facts, allow_local_addresses)).await;
     };
     tokio::join!(
-        drains, gates, storage, impact, kubernetes, factory, talos, boots, users
+        drains,
+        health_checks,
+        storage,
+        impact,
+        kubernetes,
+        factory,
+        talos,
+        boots,
+        endpoints_in_use
     );
     readings
 }
 
-/// Makes a read of the cluster's API within a time limit.
+/// Runs a read of the cluster's Kubernetes API with a time limit.
 pub async fn in_time<T>(
     limit: Duration,
     read: impl Future<Output = anyhow::Result<T>>,
@@ -116,7 +129,8 @@ pub async fn in_time<T>(
     }
 }
 
-/// Asks the first machines of a plan what their next boot would bring. The controller asks each one before its turn.
+/// Asks the first [`BOOTS_MAX`] machines that will reboot what their next boot would change. The
+/// limit is safe, because the controller asks every machine again before it reboots that machine.
 async fn next_boots(
     client: &Client,
     facts: &Facts<'_>,
@@ -128,7 +142,7 @@ async fn next_boots(
     let credential = &in_time(PODS, talos_administrator(client, facts.cluster)).await?;
     let dialer = &dialer(allow_local_addresses);
     let reads = facts.rebooted().take(BOOTS_MAX).map(|machine| async move {
-        let dial = tokio::time::timeout(DIAL, connect(machine, credential, dialer));
+        let dial = tokio::time::timeout(DIAL_TIMEOUT, connect(machine, credential, dialer));
         let boot = match dial.await {
             Ok(Ok(connection)) => next_boot(&connection, machine).await,
             Ok(Err(_)) | Err(_) => Err("a machine does not respond to this computer".to_owned()),
@@ -138,7 +152,8 @@ async fn next_boots(
     Ok(join_all(reads).await.into_iter().collect())
 }
 
-/// Asks the other machines which endpoint they run.
+/// Asks the machines in [`Facts::endpoint_users`] which Kubernetes endpoint they use now. Fails if
+/// none of them responds.
 async fn endpoints(
     client: &Client,
     facts: &Facts<'_>,
@@ -151,16 +166,22 @@ async fn endpoints(
     let credential = &in_time(PODS, talos_administrator(client, facts.cluster)).await?;
     let dialer = &dialer(allow_local_addresses);
     let reads = running_endpoints(&users, |machine| async move {
-        let dial = tokio::time::timeout(DIAL, connect(machine, credential, dialer));
+        let dial = tokio::time::timeout(DIAL_TIMEOUT, connect(machine, credential, dialer));
         dial.await.ok()?.ok()
     });
-    match tokio::time::timeout(ENDPOINTS, reads).await {
-        Ok(read) if read.values().any(|one| *one != RunningEndpoint::Silent) => Ok(read),
+    match tokio::time::timeout(ENDPOINTS_TIMEOUT, reads).await {
+        Ok(read)
+            if read
+                .values()
+                .any(|endpoint| *endpoint != RunningEndpoint::Silent) =>
+        {
+            Ok(read)
+        }
         Ok(_) | Err(_) => Err("the machines do not respond to this computer".to_owned()),
     }
 }
 
-/// Returns why the first health check of the cluster that does not pass fails.
+/// Runs the cluster's health checks in order, and returns the message of the first that fails.
 async fn failed_check(access: &Nodes, cluster: &TalosCluster) -> anyhow::Result<Option<String>> {
     for (index, spec) in cluster.spec.health_checks.iter().enumerate() {
         let why = match check::Check::new(spec) {
@@ -174,6 +195,8 @@ async fn failed_check(access: &Nodes, cluster: &TalosCluster) -> anyhow::Result<
     Ok(None)
 }
 
+/// Returns the problems of the cluster's storage system, or `None` if the cluster has no such
+/// system.
 async fn storage_problems(access: &Nodes) -> anyhow::Result<Option<Vec<String>>> {
     if !access.has_storage().await? {
         return Ok(None);
@@ -181,7 +204,8 @@ async fn storage_problems(access: &Nodes) -> anyhow::Result<Option<Vec<String>>>
     Ok(Some(access.storage_problems(None).await?))
 }
 
-/// Returns the snapshots of the backup that is restored. Without any, the plan says that the loss is not known.
+/// Returns the snapshots of the TalosEtcdBackup that the operation restores. The list is empty if
+/// the backup cannot be read, and the preview then says that the loss is not known.
 async fn snapshots(client: &Client, facts: &Facts<'_>) -> Vec<Snapshot> {
     let Some(restore) = facts.request().restore() else {
         return Vec::new();
@@ -193,15 +217,15 @@ async fn snapshots(client: &Client, facts: &Facts<'_>) -> Vec<Snapshot> {
     status.ok().flatten().unwrap_or_default().snapshots
 }
 
-/// Finds what the new release of Talos breaks in the configurations, without the patches in Secrets.
-async fn breaks(client: &Client, facts: &Facts<'_>) -> Reading<Vec<(String, String)>> {
+/// Finds the settings that the new Talos release would break, as pairs of a machine's name and a
+/// warning. Patches that are stored in Secrets are not checked.
+async fn breaking_changes(client: &Client, facts: &Facts<'_>) -> Reading<Vec<(String, String)>> {
     let mut found = Vec::new();
     let upgraded = facts.new_releases();
-    if !facts.cluster.is_managed()
-        || !upgraded
-            .iter()
-            .any(|(_, release)| breaking::has_rows(*release))
-    {
+    let has_breaking_changes = upgraded
+        .iter()
+        .any(|(_, release)| breaking::has_rows(*release));
+    if !facts.cluster.is_managed() || !has_breaking_changes {
         return Ok(found);
     }
     let mut objects = read_cluster(client, facts.cluster.clone())
@@ -211,8 +235,7 @@ async fn breaks(client: &Client, facts: &Facts<'_>) -> Reading<Vec<(String, Stri
         .patches
         .retain(|patch| patch.spec.secret_ref.is_none());
     for (machine, release) in upgraded {
-        let config = render(&objects.objects(machine), None, None);
-        let config = config.map_err(|_| {
+        let config = render(&objects.objects(machine), None, None).map_err(|_| {
             format!(
                 "the configuration of {} cannot be rendered",
                 machine.label()
@@ -227,7 +250,9 @@ async fn breaks(client: &Client, facts: &Facts<'_>) -> Reading<Vec<(String, Stri
     Ok(found)
 }
 
-/// Renders the configurations, without the patches in Secrets.
+/// Checks the Kubernetes components in the rendered configuration of each machine against the new
+/// version. Machines with an upgrade hold are skipped, and so are patches that are stored in
+/// Secrets.
 async fn components(
     client: &Client,
     cluster: &TalosCluster,
@@ -238,14 +263,14 @@ async fn components(
     if !cluster.is_managed() {
         return Ok(components);
     }
-    let objects = read_cluster(client, cluster.clone()).await;
-    let mut objects = objects.map_err(|error| error.to_string())?;
+    let mut objects = read_cluster(client, cluster.clone())
+        .await
+        .map_err(|error| error.to_string())?;
     objects
         .patches
         .retain(|patch| patch.spec.secret_ref.is_none());
     for machine in &objects.machines {
-        let hold = machine.spec.upgrade_hold.as_ref();
-        if hold.is_some_and(|why| !why.is_empty()) {
+        if machine.has_upgrade_hold() {
             continue;
         }
         match render(&objects.objects(machine), None, None) {
@@ -256,15 +281,21 @@ async fn components(
     Ok(components)
 }
 
-/// Asks the Image Factory whether it has the parts of each schematic that machines get. If it does not answer, the pull shows that.
+/// Returns an error message for each schematic of the upgrade whose parts the Image Factory lacks.
+/// A factory that does not respond gives no message, because the image pull will show that problem.
 async fn missing_extensions(facts: &Facts<'_>, allow_local_addresses: bool) -> Vec<String> {
     let mut schematics = Vec::new();
     for (machine, upgrade) in &facts.plan.upgrades {
-        let status = machine.status.as_ref();
-        let runs = status.and_then(|status| status.running_image.as_deref());
-        let own = runs.and_then(|runs| upgrade.schematic_for(runs));
-        let own = own.map(|schematic| (schematic, &upgrade.version));
-        schematics.extend(own.filter(|own| !schematics.contains(own)));
+        let Some(schematic) = machine
+            .running_image()
+            .and_then(|running| upgrade.schematic_for(running))
+        else {
+            continue;
+        };
+        let wanted = (schematic, &upgrade.version);
+        if !schematics.contains(&wanted) {
+            schematics.push(wanted);
+        }
     }
     let checks = schematics
         .into_iter()
@@ -273,15 +304,18 @@ async fn missing_extensions(facts: &Facts<'_>, allow_local_addresses: bool) -> V
     errors.map(|error| error.to_string()).collect()
 }
 
-/// Asks the Image Factory whether it has the version, if the cluster names a factory or a schematic, and a machine pulls from there.
+/// Returns an error message if the Image Factory lacks the new Talos version. The factory is only
+/// asked if the spec names a factory or a schematic, and a machine pulls its image from that
+/// factory.
 async fn missing_version(facts: &Facts<'_>, allow_local_addresses: bool) -> Option<String> {
     let spec = &facts.cluster.spec;
-    spec.image_factory.as_ref().or(spec.schematic.as_ref())?;
+    if spec.image_factory.is_none() && spec.schematic.is_none() {
+        return None;
+    }
     let url = factory_url(spec);
     let (_, host) = url.split_once("://")?;
     let version = facts.plan.upgrades.iter().find_map(|(machine, upgrade)| {
-        let runs = machine.status.as_ref()?.running_image.as_deref()?;
-        let image = upgrade.choose(runs).ok()?.image;
+        let image = upgrade.choose(machine.running_image()?).ok()?.image;
         let origin = Installer::parse(&image).origin();
         matches!(origin, Origin::Factory { registry, .. } if registry == host)
             .then_some(&upgrade.version)

@@ -1,4 +1,5 @@
-//! Prepares a rotation with the rights of the user: the new CAs, their Secret, and the files that the user needs afterwards.
+//! Prepares a CA rotation with the user's permissions: the new CAs, their Secret, and the files
+//! that the user needs afterwards.
 
 use crate::access::keychain::{Keychain, PREVIOUS_KEY, part, wanted};
 use crate::actions::api::error::bounded;
@@ -31,7 +32,7 @@ const KUBECONFIG_LIFE: SignedDuration = SignedDuration::from_hours(30 * 24);
 
 /// Where the new CAs come from.
 pub enum Origin {
-    /// They are those of an unfinished rotation, or else are created.
+    /// The CAs of an unfinished rotation if there is one, and otherwise newly created CAs.
     New,
     /// A file with this name and content.
     File(String, String),
@@ -39,15 +40,17 @@ pub enum Origin {
     Secret(String),
 }
 
-/// A rotation that has changed nothing yet. There is no `Debug`.
+/// A prepared rotation, which has changed nothing yet. The type has no `Debug`, because it holds
+/// private keys.
 pub struct Rotation {
-    /// The operation.
+    /// The operation that carries out the rotation. The caller creates it.
     pub operation: TalosOperation,
     /// The name of the Secret with the new CAs.
     pub secret: String,
-    /// With a new Kubernetes CA, a kubeconfig that works from the second pass on.
+    /// A kubeconfig from the new Kubernetes CA, if that CA is rotated. It works from the second
+    /// pass on.
     pub kubeconfig: Option<ClientConfig>,
-    /// That Secret, unless the user has stored it.
+    /// The Secret with the new CAs, or `None` if they were all read from an existing Secret.
     to_store: Option<Secret>,
     /// The secrets bundle of the cluster after the rotation.
     bundle: String,
@@ -62,29 +65,26 @@ impl Rotation {
         origin: Origin,
         max_unavailable: Option<i32>,
     ) -> Result<Self> {
-        let (name, namespace) = (cluster.name_any(), cluster.namespace().unwrap_or_default());
+        let name = cluster.name_any();
+        let namespace = cluster.namespace().unwrap_or_default();
         let keychain = read_keychain(client, cluster).await?;
-        let (pairs, stored) = new_cas(client, cluster, cas, origin).await?;
-        let digest = hash(
-            &pairs
-                .iter()
-                .map(|it| it.1.certificate())
-                .collect::<String>(),
-        );
-        let secret = stored
+        let NewCas { pairs, stored_in } = new_cas(client, cluster, cas, origin).await?;
+        let certificates: String = pairs.iter().map(|(_, pair)| pair.certificate()).collect();
+        let digest = hash(&certificates);
+        let secret = stored_in
             .clone()
             .unwrap_or_else(|| format!("{name}-ca-{digest:.8}"));
 
-        let (mut new, mut old, mut after) = (
-            String::from("{}"),
-            String::from("{}"),
-            cluster.rotated_cas().clone(),
-        );
+        // The Secret holds two partial bundles: the new CAs, and the CAs that they replace.
+        let mut new_file = String::from("{}");
+        let mut previous_file = String::from("{}");
+        let mut rotated_after = cluster.rotated_cas().clone();
         for (ca, pair) in &pairs {
             let in_bundle = keychain.in_bundle(*ca)?;
             let wanted = wanted(*ca, (pair, &secret), &in_bundle, cluster.rotated_cas());
-            // During another rotation, this may be a takeover, which only the controller can check.
-            let is_refused = wanted.last.is_none_or(|it| it.pass.is_none())
+            // While another rotation is unfinished, the machines may already have the new CA. Only
+            // the controller can check that, so nothing is refused here in that case.
+            let is_refused = wanted.last.is_none_or(|last| last.pass.is_none())
                 && wanted.at(Some(RotationPass::Accept)).is_err();
             ensure!(
                 !is_refused,
@@ -92,19 +92,22 @@ impl Rotation {
             );
             let mut record = wanted.both();
             if let Some(previous) = keychain.find(*ca, &record.previous) {
-                old = previous.put_into(old.as_bytes(), None)?.to_string();
+                previous_file = previous
+                    .put_into(previous_file.as_bytes(), None)?
+                    .to_string();
             }
-            new = pair.put_into(new.as_bytes(), None)?.to_string();
+            new_file = pair.put_into(new_file.as_bytes(), None)?.to_string();
             record.pass = None;
-            after.set(*ca, record);
+            rotated_after.set(*ca, record);
         }
         let to_store = secret_with(
             &secret,
             &namespace,
-            [(BUNDLE_KEY, new), (PREVIOUS_KEY, old)],
+            [(BUNDLE_KEY, new_file), (PREVIOUS_KEY, previous_file)],
         );
-        let kubeconfig = pairs.iter().find(|it| it.0 == ClusterCa::Kubernetes);
-        let kubeconfig = kubeconfig
+        let kubeconfig = pairs
+            .iter()
+            .find(|(ca, _)| *ca == ClusterCa::Kubernetes)
             .map(|(_, pair)| kubeconfig_of(cluster, &keychain, pair))
             .transpose()?;
 
@@ -117,8 +120,8 @@ impl Rotation {
         });
         Ok(Self {
             operation,
-            bundle: final_bundle(keychain, &to_store, after)?,
-            to_store: stored.is_none().then_some(to_store),
+            bundle: final_bundle(keychain, &to_store, rotated_after)?,
+            to_store: stored_in.is_none().then_some(to_store),
             secret,
             kubeconfig,
         })
@@ -126,14 +129,15 @@ impl Rotation {
 
     /// Writes the new bundle, and the kubeconfig if there is one. Returns their paths.
     pub fn write(&self, folder: &Path) -> Result<(PathBuf, Option<PathBuf>)> {
-        let (bundle, kubeconfig) = (folder.join("secrets.yaml"), folder.join("kubeconfig"));
+        let bundle = folder.join("secrets.yaml");
+        let kubeconfig = folder.join("kubeconfig");
         let write = |path: &Path, text: &str| {
             write_private(path, text).with_context(|| format!("writing {}", path.display()))
         };
-        let is_other =
-            |path: &Path| std::fs::read(path).is_ok_and(|it| it != self.bundle.as_bytes());
+        let has_other_bundle =
+            std::fs::read(&bundle).is_ok_and(|existing| existing != self.bundle.as_bytes());
         ensure!(
-            !is_other(&bundle),
+            !has_other_bundle,
             "{} has other keys, and is not replaced; choose another folder with --out",
             bundle.display()
         );
@@ -142,7 +146,7 @@ impl Rotation {
             "{} exists, and is not replaced; choose another folder with --out",
             kubeconfig.display()
         );
-        // The folder may be in a Git repository.
+        // The new folder may be inside a Git repository, and the keys must not be committed.
         if !folder.exists() {
             write(&folder.join(".gitignore"), "*\n")?;
         }
@@ -154,7 +158,8 @@ impl Rotation {
         Ok((bundle, Some(kubeconfig)))
     }
 
-    /// Stores the Secret with the new CAs. Its name follows from them, so one that exists is from an earlier attempt.
+    /// Creates the Secret with the new CAs. An existing Secret is no error: the name contains a
+    /// hash of the CAs, so that Secret is from an earlier attempt.
     pub async fn store(&self, client: &Client) -> Result<()> {
         let Some(secret) = &self.to_store else {
             return Ok(());
@@ -166,25 +171,32 @@ impl Rotation {
     }
 }
 
-/// Returns the new CAs, and the name of the Secret that has them all.
+/// The CAs to which a cluster rotates.
+struct NewCas {
+    pairs: Vec<(ClusterCa, CaPair)>,
+    /// The name of the existing Secret that has all of these CAs, if there is one.
+    stored_in: Option<String>,
+}
+
+/// Reads the new CAs from their origin, or creates them.
 async fn new_cas(
     client: &Client,
     cluster: &TalosCluster,
     cas: &[ClusterCa],
     origin: Origin,
-) -> Result<(Vec<(ClusterCa, CaPair)>, Option<String>)> {
+) -> Result<NewCas> {
     let secrets: Api<Secret> =
         Api::namespaced(client.clone(), &cluster.namespace().unwrap_or_default());
     let read = async |name: &str, chosen_by: ChosenBy| {
         let found = bounded("reading the Secret with the new CAs", secrets.get_opt(name)).await?;
-        let file = found.and_then(|it| it.data?.remove(BUNDLE_KEY));
+        let file = found.and_then(|secret| secret.data?.remove(BUNDLE_KEY));
         let missing = || {
             format!(
                 "there is no Secret {name} with the new CAs in its key {BUNDLE_KEY:?}. If you have them in a file, use --from"
             )
         };
         anyhow::Ok(Source {
-            called: format!("Secret {name}"),
+            description: format!("Secret {name}"),
             file: file.with_context(missing)?.0,
             secret: Some(name.to_owned()),
             chosen_by,
@@ -193,10 +205,10 @@ async fn new_cas(
     let rotated = cluster.rotated_cas();
     let unfinished = cas
         .iter()
-        .find_map(|ca| rotated.get(*ca).filter(|it| it.pass.is_some()));
+        .find_map(|ca| rotated.get(*ca).filter(|rotation| rotation.pass.is_some()));
     let source = match (origin, unfinished) {
         (Origin::File(name, text), _) => Source {
-            called: name,
+            description: name,
             file: text.into_bytes(),
             secret: None,
             chosen_by: ChosenBy::Person,
@@ -208,54 +220,64 @@ async fn new_cas(
             for &ca in cas {
                 pairs.push((ca, CaPair::create(part(ca), clock::now())?));
             }
-            return Ok((pairs, None));
+            return Ok(NewCas {
+                pairs,
+                stored_in: None,
+            });
         }
     };
-    refuse_foreign(client, cluster, &source.called, &source.file).await?;
+    refuse_foreign(client, cluster, &source.description, &source.file).await?;
     let now = clock::now();
     let mut pairs = Vec::new();
-    let mut stored = source.secret.clone();
+    let mut stored_in = source.secret.clone();
     for &ca in cas {
         let pair = if let Some(pair) = source.pair(ca, rotated.get(ca))? {
             pair
         } else {
-            stored = None;
+            stored_in = None;
             CaPair::create(part(ca), now)?
         };
-        pair.authority(now).with_context(|| source.called.clone())?;
+        pair.authority(now)
+            .with_context(|| source.description.clone())?;
         pairs.push((ca, pair));
     }
-    Ok((pairs, stored))
+    Ok(NewCas { pairs, stored_in })
 }
 
 /// A file or a Secret with new CAs.
 struct Source {
-    /// Its name in errors.
-    called: String,
+    /// The name of the source in error messages.
+    description: String,
+    /// The CAs, in the format of a secrets bundle.
     file: Vec<u8>,
+    /// The name of the Secret, or `None` for a file.
     secret: Option<String>,
     chosen_by: ChosenBy,
 }
 
+/// How a [`Source`] was chosen, which decides the CAs that it must contain.
 #[derive(Clone, Copy)]
 enum ChosenBy {
-    /// It must have each CA.
+    /// The user named the source. It must contain every CA that is rotated.
     Person,
-    /// It must have each CA whose rotation is unfinished.
+    /// The source is the Secret of an unfinished rotation. It must contain every CA whose rotation
+    /// is unfinished. Other CAs are created if necessary.
     UnfinishedRotation,
 }
 
 impl Source {
-    /// Returns the pair to which a CA rotates, or `None` if one must be created. `last` is the latest rotation of that CA.
+    /// Returns the new certificate and key for a CA, or `None` if they must be created. `last` is
+    /// the latest rotation of that CA.
     fn pair(&self, ca: ClusterCa, last: Option<&RotatedCa>) -> Result<Option<CaPair>> {
         let found = match (CaPair::read(&self.file, part(ca)), self.chosen_by) {
             (Ok(pair), ChosenBy::Person) => return Ok(Some(pair)),
-            (Err(defect), ChosenBy::Person) => bail!("{}: {defect}", self.called),
+            (Err(defect), ChosenBy::Person) => bail!("{}: {defect}", self.description),
             (read, ChosenBy::UnfinishedRotation) => read.ok(),
         };
         match last {
             None => Ok(found),
-            // The CA of a finished rotation is the one to replace.
+            // The cluster already uses the CA of a finished rotation, so that CA cannot be the new
+            // CA.
             Some(finished @ RotatedCa { pass: None, .. }) => {
                 Ok(found.filter(|pair| !pair.is(&finished.certificate)))
             }
@@ -269,11 +291,13 @@ impl Source {
     }
 }
 
-/// Refuses the bundle of another cluster before anything is stored. The controller compares the CAs themselves [ca-decides].
+/// Fails if `file` is the secrets bundle of another cluster, so that the mistake is caught before
+/// anything is stored. This check compares only cluster IDs. The controller later compares the CAs
+/// themselves [ca-decides].
 async fn refuse_foreign(
     client: &Client,
     cluster: &TalosCluster,
-    called: &str,
+    description: &str,
     file: &[u8],
 ) -> Result<()> {
     let Ok(bundle) = SecretsBundle::parse(file) else {
@@ -281,16 +305,17 @@ async fn refuse_foreign(
     };
     let namespace = cluster.namespace().unwrap_or_default();
     let all = object::list::<TalosCluster>(client, &namespace, &ListParams::default()).await?;
-    let mut others = all.iter().filter(|it| it.uid() != cluster.uid());
-    match others.find(|it| it.data["status"]["clusterID"] == bundle.cluster_id()) {
+    let mut others = all.iter().filter(|other| other.uid() != cluster.uid());
+    match others.find(|other| other.data["status"]["clusterID"] == bundle.cluster_id()) {
         Some(other) => bail!(
-            "{called} is the secrets bundle of cluster {}, and two clusters cannot share a CA",
+            "{description} is the secrets bundle of cluster {}, and two clusters cannot share a CA",
             other.name_any()
         ),
         None => Ok(()),
     }
 }
 
+/// Builds an immutable Secret from pairs of a key and a text.
 fn secret_with(name: &str, namespace: &str, files: [(&str, String); 2]) -> Secret {
     let files = files.map(|(key, text)| (key.to_owned(), ByteString(text.into_bytes())));
     let mut secret = Secret {
@@ -303,7 +328,8 @@ fn secret_with(name: &str, namespace: &str, files: [(&str, String); 2]) -> Secre
     secret
 }
 
-/// Returns the bundle with the new CAs. Another unfinished rotation counts as finished, because the file has no place for two CAs.
+/// Returns the secrets bundle with the new CAs. An unfinished rotation of the other CA is treated
+/// as finished, because a bundle cannot hold both an old and a new CA.
 fn final_bundle(
     mut keychain: Keychain,
     new: &Secret,
@@ -321,17 +347,18 @@ fn final_bundle(
     Ok(String::from_utf8(bundle)?)
 }
 
-/// Makes a kubeconfig from the new CA that also trusts the old one.
+/// Makes a kubeconfig whose certificate is signed by the new CA, and which trusts both the new and
+/// the old CA.
 fn kubeconfig_of(
     cluster: &TalosCluster,
     keychain: &Keychain,
     new: &CaPair,
 ) -> Result<ClientConfig> {
-    let (now, url) = (clock::now(), &cluster.spec.endpoint);
+    let now = clock::now();
     let mut config = ClientConfig::kubernetes(
         new.authority(now)?,
         &cluster.name_any(),
-        url,
+        &cluster.spec.endpoint,
         KUBECONFIG_LIFE,
         now,
     )?;
@@ -345,25 +372,32 @@ fn kubeconfig_of(
     Ok(config)
 }
 
-/// Returns a client that follows the rotation of the cluster that stores it: it turns to `new` when `old` no longer works.
+/// Returns a client that keeps working while the Kubernetes CA of its own cluster is rotated. Each
+/// request is sent with `old` first. If that fails or is unauthorized, the request is sent again
+/// with `new`.
 pub fn across_rotation(old: Client, new: Client) -> Client {
     let namespace = old.default_namespace().to_owned();
     let service = tower::service_fn(move |request: Request<Body>| {
-        let (old, new) = (old.clone(), new.clone());
+        let old = old.clone();
+        let new = new.clone();
         async move {
             let (head, body) = request.into_parts();
-            let again = body
+            let retry = body
                 .try_clone()
-                .map(|it| Request::from_parts(head.clone(), it));
+                .map(|copy| Request::from_parts(head.clone(), copy));
             let answer = old.send(Request::from_parts(head, body)).await;
-            let is_refused = answer
-                .as_ref()
-                .map_or(true, |it| it.status() == StatusCode::UNAUTHORIZED);
-            let Some(again) = again.filter(|_| is_refused) else {
+            let is_refused = answer.as_ref().map_or(true, |response| {
+                response.status() == StatusCode::UNAUTHORIZED
+            });
+            if !is_refused {
+                return answer;
+            }
+            let Some(retry) = retry else {
                 return answer;
             };
-            // The first answer says more if the cluster does not accept the new CA yet, or does not store the operation.
-            match new.send(again).await {
+            // If the retry fails too, return the first result. It explains more when the cluster
+            // does not accept the new CA yet, or is not the cluster that stores the operation.
+            match new.send(retry).await {
                 Ok(second) if second.status().is_success() => Ok(second),
                 _ => answer,
             }

@@ -1,4 +1,5 @@
-//! Brings the versions in the spec of a cluster up to those that run. An upgrade never changes a spec.
+//! Computes the edit that raises the versions in a cluster's spec to the versions that its machines
+//! run. The edit is needed because an upgrade never changes the spec.
 
 use crate::actions::api::cluster::approved_machines;
 use ichor_core::cluster::skew::{Product, Running};
@@ -21,7 +22,7 @@ pub struct Edit {
 }
 
 impl Edit {
-    /// Changes a spec.
+    /// Writes the new versions into a spec.
     pub fn apply(&self, spec: &mut TalosClusterSpec) {
         if let Some(version) = &self.talos_version {
             spec.talos_version.clone_from(version);
@@ -37,15 +38,19 @@ impl Edit {
     }
 }
 
-/// Returns the versions that all machines of a cluster run, if they are newer than its spec. Machines with an upgrade hold do not count.
+/// Returns the Talos and Kubernetes versions that all machines of a cluster run. A version is left
+/// out unless it is newer than the version in the spec. Machines with an upgrade hold are ignored.
 pub async fn running_versions(client: &Client, cluster: &TalosCluster) -> anyhow::Result<Edit> {
     let machines = approved_machines(client, cluster).await?;
-    let free = machines.iter().filter(|it| !it.has_upgrade_hold());
-    let running: Vec<_> = free.filter_map(Running::joined).collect();
+    let running: Vec<_> = machines
+        .iter()
+        .filter(|machine| !machine.has_upgrade_hold())
+        .filter_map(Running::joined)
+        .collect();
     let newer = |product, specified: &str| {
-        let mut all = running.iter().map(|it| it.version(product));
-        let first = all.next().flatten()?;
-        let is_common = all.all(|it| it == Some(first));
+        let mut versions = running.iter().map(|machine| machine.version(product));
+        let first = versions.next().flatten()?;
+        let is_common = versions.all(|version| version == Some(first));
         (is_common && is_older(specified, first)).then(|| first.to_owned())
     };
     Ok(Edit {
