@@ -11,7 +11,7 @@ use kube::ResourceExt;
 
 /// Whether the machine is the new control plane in an unfinished replacement, and joins etcd before
 /// the old control plane leaves.
-pub fn replaces<'a>(
+pub fn joins_as_replacement<'a>(
     machine: &TalosMachine,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
 ) -> bool {
@@ -44,6 +44,8 @@ pub fn actor<'a>(
     let acting = operations.into_iter().filter(|operation| {
         cluster == Some(&operation.spec.cluster_ref)
             && match awaits_endpoint(operation) {
+                // A restore that waits for the endpoint releases only the restored machine, so that
+                // a configuration change can repair its VIP.
                 Some(restored) => restored != name,
                 None => may_act_on(operation, &name) || holds_configurations(operation),
             }
@@ -55,7 +57,7 @@ pub fn actor<'a>(
 
 /// Returns the boot ID that the machine had when `actor` recorded its reboot, or `None` if no
 /// reboot is recorded.
-pub fn rebooted_on<'a>(
+pub fn boot_id_before_reboot<'a>(
     machine: &TalosMachine,
     actor: &Actor,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
@@ -79,7 +81,7 @@ pub fn rebooted_on<'a>(
 
 /// Whether `actor` still expects its machine to return. Until the operation has failed, a machine
 /// that does not respond may just be rebooting.
-pub fn awaits<'a>(
+pub fn expects_return<'a>(
     actor: &Actor,
     operations: impl IntoIterator<Item = &'a Parsed<TalosOperation>>,
 ) -> bool {
@@ -94,8 +96,9 @@ pub fn awaits<'a>(
 
 /// Whether a completed power-off has ended the last known boot of a machine [off-on-purpose].
 ///
-/// Power-offs by Ichor 0.5.0 or older lack `warned`, and are ignored. Otherwise, upgrading Ichor
-/// would start a rollout that has been waiting for the machine.
+/// Power-offs by Ichor 0.5.0 or older do not set `warned` in the operation's `status.machines`, and
+/// are ignored. Otherwise, upgrading Ichor would start a rollout that has been waiting for the
+/// machine.
 pub fn has_powered_off<'a>(
     machine: &TalosMachine,
     operations: impl IntoIterator<Item = &'a TalosOperation>,

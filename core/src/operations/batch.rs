@@ -1,10 +1,13 @@
 //! Selects the machines on which an operation works next.
+//!
+//! The plan of an operation is stored in `status.machines`, with one entry for each machine. This
+//! module keeps these entries up to date, and turns those of the current batch into tasks.
 
 use super::conclude::{halted, message_with_name, report_progress};
 use super::kinds::{Kind, Planner, Procedure, Request, Scope, is_member, next_stage, planner};
 use super::reboot_policy::{self, is_policy_reboot};
 use super::rules::{missing_cluster, obstacle};
-use super::withdrawal::{WITHDRAWN, is_automatic, is_unwanted, is_withdrawn};
+use super::withdrawal::{WITHDRAWN, is_automatic, is_unwanted, must_withdraw};
 use super::{Halt, OperationFacts, Report, Settings, worker_first};
 use crate::cluster::drain;
 use crate::common::text::{hash, listed};
@@ -40,8 +43,11 @@ impl From<Report> for Turn {
 
 /// Returns the names of the machines that the next step must read, or `None` if it must read all
 /// machines of the cluster.
-pub fn needed(operation: &TalosOperation) -> Option<Vec<String>> {
-    if looks_ahead(operation) || replans(operation) || worker_first::is_only_planned(operation) {
+pub fn machines_to_read(operation: &TalosOperation) -> Option<Vec<String>> {
+    if checks_all_schematics(operation)
+        || replans(operation)
+        || worker_first::has_pending_leading_worker(operation)
+    {
         return None;
     }
     worked_on(operation)
@@ -60,7 +66,7 @@ pub fn replans(operation: &TalosOperation) -> bool {
 
 /// Whether this is a Talos upgrade in which no machine has got beyond pulling its image. At that
 /// point, the upgrade checks the schematics of all its machines.
-fn looks_ahead(operation: &TalosOperation) -> bool {
+fn checks_all_schematics(operation: &TalosOperation) -> bool {
     let is_early = |entry: &MachineOperationStatus| match entry.phase {
         Pending | Held => true,
         InProgress => entry
@@ -84,13 +90,13 @@ pub fn worked_on(operation: &TalosOperation) -> Option<Vec<String>> {
         }
         Scope::Cluster(_) => {}
     }
-    let entries = current(operation.entries());
+    let entries = current_batch(operation.entries());
     let is_planned = !request.is_shutdown() && !entries.is_empty();
     is_planned.then(|| entries.iter().map(|entry| entry.name.clone()).collect())
 }
 
 /// Returns the machines that are in progress, or else those of the next batch.
-fn current(entries: &[MachineOperationStatus]) -> Vec<&MachineOperationStatus> {
+fn current_batch(entries: &[MachineOperationStatus]) -> Vec<&MachineOperationStatus> {
     let begun: Vec<_> = entries
         .iter()
         .filter(|entry| entry.phase == InProgress)
@@ -107,12 +113,12 @@ fn current(entries: &[MachineOperationStatus]) -> Vec<&MachineOperationStatus> {
 
 /// Decides what an operation does next.
 pub fn next(facts: &OperationFacts, settings: &Settings) -> Turn {
-    turn(facts, settings).unwrap_or_else(|halt| halted(facts, halt, settings).into())
+    plan_and_select(facts, settings).unwrap_or_else(|halt| halted(facts, halt, settings).into())
 }
 
 /// Brings the plan up to date, and then selects the tasks. The error says why the operation cannot
 /// continue.
-fn turn(facts: &OperationFacts, settings: &Settings) -> Result<Turn, Halt> {
+fn plan_and_select(facts: &OperationFacts, settings: &Settings) -> Result<Turn, Halt> {
     let spec = &facts.operation.spec;
     let is_rollout = Kind::of(spec).is_rollout();
     let status = facts.status();
@@ -120,14 +126,14 @@ fn turn(facts: &OperationFacts, settings: &Settings) -> Result<Turn, Halt> {
     let awaits_storage = status.storage_baseline.is_some();
     let mut entries = status.machines;
 
-    if is_withdrawn(facts, &entries) {
+    if must_withdraw(facts, &entries) {
         return Ok(report_withdrawal(facts).into());
     }
     if let Some(draft) = worker_first::give_up(facts, settings) {
         return Ok(report_progress(facts, draft, Next::After(Duration::ZERO)).into());
     }
     if is_policy_reboot(&facts.operation) {
-        let revised = reboot_policy::revised(facts);
+        let revised = reboot_policy::revised_entries(facts);
         if revised.is_some() || (entries.is_empty() && !awaits_storage) {
             return Ok(store_plan(facts, None, revised.unwrap_or_default()));
         }
@@ -138,10 +144,10 @@ fn turn(facts: &OperationFacts, settings: &Settings) -> Result<Turn, Halt> {
         return Ok(report_progress(facts, draft, Next::After(Duration::ZERO)).into());
     }
 
-    if current(&entries).is_empty() && add_latecomers(facts, stage, &mut entries)? {
+    if current_batch(&entries).is_empty() && add_latecomers(facts, stage, &mut entries)? {
         return Ok(store_plan(facts, stage, entries));
     }
-    let is_stage_done = current(&entries).is_empty();
+    let is_stage_done = current_batch(&entries).is_empty();
     if is_stage_done && let Some(following) = next_stage(spec, stage) {
         return begin_stage(facts, &*following, entries);
     }
@@ -167,7 +173,7 @@ fn turn(facts: &OperationFacts, settings: &Settings) -> Result<Turn, Halt> {
     if entries.is_empty() && !is_rollout {
         entries = plan_entries(facts, &*planner)?;
     }
-    if awaits_storage && current(&entries).is_empty() {
+    if awaits_storage && current_batch(&entries).is_empty() {
         return Ok(Turn::Start(Vec::new()));
     }
     select_tasks(facts, &*planner, &entries, settings)
@@ -209,7 +215,7 @@ fn select_tasks(
     settings: &Settings,
 ) -> Result<Turn, Halt> {
     let operation = &facts.operation;
-    let (failed, mut working): (Vec<_>, Vec<_>) = current(entries)
+    let (failed, mut working): (Vec<_>, Vec<_>) = current_batch(entries)
         .into_iter()
         .partition(|entry| entry.failed == Some(true));
     // If the operation is paused or deleted, a machine continues only if its request is already
@@ -262,7 +268,7 @@ fn store_plan(
 ) -> Turn {
     let mut draft = facts.draft().at_stage(stage);
     *draft.machines() = entries;
-    if needed(&facts.operation).is_none() {
+    if machines_to_read(&facts.operation).is_none() {
         worker_first::record_order(&mut draft, facts);
     }
     report_progress(facts, draft, Next::After(Duration::ZERO)).into()
@@ -381,7 +387,7 @@ fn task(
         .machines
         .iter()
         .find(|machine| machine.name_any() == entry.name);
-    let Some((cluster, machine)) = facts.cluster.as_ref().zip(machine) else {
+    let (Some(cluster), Some(machine)) = (&facts.cluster, machine) else {
         return Ok(None);
     };
     let request = Request::of(&facts.operation.spec);
@@ -394,7 +400,7 @@ fn task(
     let reverted =
         is_reverted.then(|| "the TalosCluster no longer asks for this version".to_owned());
     if entry.recorded_request.is_none()
-        && let Some(why) = planner.hold(machine).or(reverted)
+        && let Some(why) = planner.skip_reason(machine).or(reverted)
     {
         entry.step = None;
         entry.message = Some(why);
@@ -413,8 +419,8 @@ fn task(
                 schematics,
             })
         });
-    let staged =
-        is_policy_reboot(&facts.operation).then(|| reboot_policy::staged(&mut entry, machine));
+    let staged = is_policy_reboot(&facts.operation)
+        .then(|| reboot_policy::record_staged_change(&mut entry, machine));
     let must_settle = worker_first::must_settle(&facts.operation, &entry, machine);
     Ok(Some(Task {
         machine: machine.clone(),
@@ -457,13 +463,13 @@ fn attempt_id(operation: &TalosOperation) -> String {
 }
 
 /// Returns the distinct schematics that the specs give to the machines of an upgrade. The list is
-/// empty unless [`looks_ahead`] is true.
+/// empty unless [`checks_all_schematics`] is true.
 fn schematics(
     facts: &OperationFacts,
     planner: &dyn Planner,
     cluster: &TalosCluster,
 ) -> Vec<Registration> {
-    if !looks_ahead(&facts.operation) {
+    if !checks_all_schematics(&facts.operation) {
         return Vec::new();
     }
     let names: BTreeSet<_> = facts

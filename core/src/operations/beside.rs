@@ -1,9 +1,11 @@
 //! Prevents an operation and a configuration change from working on two control planes at the same
 //! time [one-control-plane-at-a-time].
 //!
-//! Each side first stores its own record, and then reads the other side's record from the API
-//! server. So at least one side sees the other. If both do, the configuration change removes its
-//! record. If the process is killed before it can do so, the trial of the change ends by itself.
+//! Each side first announces its work in a status. The operation marks the control plane as
+//! `InProgress` in its `status.machines`, and the configuration change records its trial in the
+//! status of the TalosMachine. Only then does each side read the other's status from the API
+//! server, so at least one side sees the other. If both do, the configuration change gives way and
+//! removes its trial. If the process is killed before that, the trial expires by itself.
 
 use super::conflicts::is_over;
 use super::kinds::Request;
@@ -19,6 +21,7 @@ use crate::talos::membership::health;
 use crate::{MachineExt as _, OperationExt as _};
 use ichor_crds::conditions::machine::CLUSTER_TRANSITIONING;
 use ichor_crds::{MachineOperationPhase, MachineOperationStatus, TalosMachine, TalosOperation};
+use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
 /// Returns the name of the operation that has one of these control planes in progress.
@@ -27,7 +30,7 @@ pub fn operation_on<'a>(
     operations: impl IntoIterator<Item = &'a TalosOperation>,
 ) -> Option<String> {
     let working = operations.into_iter().filter(|operation| {
-        let mut entries = in_progress(operation);
+        let mut entries = blocking_entries(operation);
         entries.any(|entry| {
             control_planes
                 .iter()
@@ -45,7 +48,7 @@ pub fn operation_on<'a>(
 /// A blocked drain blocks no change either, because the blocking Pod may need that change. That is
 /// safe, too: the end of the drain is stored first, and a later reconcile reads the other control
 /// planes before it makes the call.
-fn in_progress(operation: &TalosOperation) -> impl Iterator<Item = &MachineOperationStatus> {
+fn blocking_entries(operation: &TalosOperation) -> impl Iterator<Item = &MachineOperationStatus> {
     let is_stopped = is_over(operation)
         || is_held(operation)
         || has_blocked_drain(operation)
@@ -61,10 +64,13 @@ fn in_progress(operation: &TalosOperation) -> impl Iterator<Item = &MachineOpera
 /// Returns the task that has yet to reboot or upgrade a control plane. A control plane is always
 /// alone in its batch.
 ///
-/// The entry in progress is the operation's record. The first step stores it together with the
-/// result of the health check. A later reconcile then reads the other control planes before it
-/// makes the call.
-pub fn contender<'a>(operation: &TalosOperation, tasks: &'a [Task]) -> Option<&'a Task> {
+/// The caller passes this task to [`awaited_change`] before it calls Talos. By the time of that
+/// call, an earlier reconcile has stored the machine as `InProgress`, so a configuration change can
+/// see the operation.
+pub fn pending_control_plane_task<'a>(
+    operation: &TalosOperation,
+    tasks: &'a [Task],
+) -> Option<&'a Task> {
     // A blocked drain does not wait for a change. The wait would restart the time limit of the
     // drain, and the operation would block the change of the next control plane for that long.
     if has_blocked_drain(operation) {
@@ -80,7 +86,7 @@ pub fn contender<'a>(operation: &TalosOperation, tasks: &'a [Task]) -> Option<&'
 
 /// Returns a wait if another control plane must first stay healthy with its last change.
 ///
-/// `task` comes from [`contender`]. The caller must read `control_planes` from the API server after
+/// `task` comes from [`pending_control_plane_task`]. The caller must read `control_planes` from the API server after
 /// it has read the operation.
 pub fn awaited_change<'a>(
     task: &Task,
@@ -108,27 +114,25 @@ fn awaits_verdict(machine: &TalosMachine, task: &Task) -> bool {
         return false;
     };
     let state = ChangeState::of(machine);
-    let (since, gets_verdict) = match (state, trial_record(machine)) {
-        (ChangeState::Failed(_) | ChangeState::Released(_), _) => return false,
-        (ChangeState::Trying, _) => return true,
-        (_, Some(trial)) => {
+    let trial_duration = 3 * task.limits.settle;
+    let is_within = |limit, since: Timestamp| elapsed(since, task.now) < limit;
+    match state {
+        ChangeState::Failed(_) | ChangeState::Released(_) => false,
+        ChangeState::Trying => true,
+        _ if let Some(trial) = trial_record(machine) => {
+            let gets_verdict = trial.was_ready == Some(true) && state != ChangeState::Settled;
+            let limit = if gets_verdict {
+                task.limits.overdue
+            } else {
+                trial_duration
+            };
             let times = trial.started_at.iter().chain(&status.applied_at);
-            let is_judged_later = trial.was_ready == Some(true) && state != ChangeState::Settled;
-            (times.map(|time| time.0).max(), is_judged_later)
+            let changed_at = times.map(|time| time.0).max();
+            changed_at.is_some_and(|since| is_within(limit, since))
         }
-        // The machine has booted into a staged change.
-        (ChangeState::Settling, None) => (
-            health(machine).map(|healthy| healthy.last_transition_time.0),
-            false,
-        ),
-        (ChangeState::Settled | ChangeState::Staged | ChangeState::Unanswered, None) => {
-            return false;
-        }
-    };
-    let limit = if gets_verdict {
-        task.limits.overdue
-    } else {
-        3 * task.limits.settle
-    };
-    since.is_some_and(|since| elapsed(since, task.now) < limit)
+        // Without a trial, the machine has booted into a staged change.
+        ChangeState::Settling => health(machine)
+            .is_some_and(|healthy| is_within(trial_duration, healthy.last_transition_time.0)),
+        ChangeState::Settled | ChangeState::Staged | ChangeState::Unanswered => false,
+    }
 }

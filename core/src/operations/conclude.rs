@@ -27,7 +27,8 @@ pub enum Plan<F> {
     Request(Box<RequestPlan<F>>),
 }
 
-/// Requests that become orders when their records are stored [at-most-once].
+/// Requests to Talos that may be sent only after the status that records them has been stored. A
+/// controller that restarts then never sends a request twice [at-most-once].
 #[derive(Debug)]
 pub struct RequestPlan<F> {
     orders: Vec<(String, Order<F>)>,
@@ -35,7 +36,7 @@ pub struct RequestPlan<F> {
 }
 
 impl<F> RequestPlan<F> {
-    /// Returns the status with the records.
+    /// Returns the status that records the requests.
     pub fn status(&self) -> &TalosOperationStatus {
         &self.status
     }
@@ -65,7 +66,7 @@ pub fn conclude<F>(
     // A policy that skips a machine still uncordons it, even if the request has no such step.
     clean_ups.push(Step::Uncordon);
     clean_ups.retain(|step| step.purpose() == Purpose::CleanUp);
-    let has_finished_one = outcomes
+    let has_finished_a_machine = outcomes
         .iter()
         .any(|progress| matches!(progress.state, State::Done));
 
@@ -89,7 +90,7 @@ pub fn conclude<F>(
             State::Done => {
                 delays.push(Duration::ZERO);
                 if is_rollout {
-                    entry = without_records(entry);
+                    entry = without_step_details(entry);
                 }
             }
         }
@@ -100,14 +101,14 @@ pub fn conclude<F>(
     }
     // A failed pull is not retried while other machines of the batch are in progress. Its checks
     // may be stale by the time that one of them finishes, so the machine starts over.
-    if has_finished_one {
+    if has_finished_a_machine {
         draft.machines().iter_mut().for_each(pull::forget);
     }
     if !orders.is_empty() {
         let status = set_progress(facts, draft).finish();
         return Plan::Request(Box::new(RequestPlan { orders, status }));
     }
-    // A failure takes precedence over a wait.
+    // A failure takes precedence over a wait, because `false` sorts first.
     let first_halt = halts
         .into_iter()
         .min_by_key(|halt| matches!(halt, Halt::Wait(_)));
@@ -165,9 +166,9 @@ pub(super) fn message_with_name(entry: &MachineOperationStatus) -> String {
     format!("{name}: {}", entry.message.as_deref().unwrap_or_default())
 }
 
-/// Drops the records of a machine that is done. This keeps the status small, which may list
-/// thousands of machines.
-fn without_records(entry: MachineOperationStatus) -> MachineOperationStatus {
+/// Drops the fields that only the steps of a machine need, once that machine is done. This keeps
+/// the status small, because it may list thousands of machines.
+fn without_step_details(entry: MachineOperationStatus) -> MachineOperationStatus {
     MachineOperationStatus {
         // The status of the TalosMachine may still describe the boot before the reboot. The old
         // boot ID lets the reboot policy and the overview see that, so they do not ask for another
@@ -189,8 +190,12 @@ pub(super) fn report_progress(facts: &OperationFacts, mut draft: Draft, next: Ne
     let operation = &facts.operation;
     let is_open = |entry: &MachineOperationStatus| matches!(entry.phase, Pending | InProgress);
     let has_begun = Kind::of(&operation.spec).is_rollout() || !draft.machines().is_empty();
-    let is_last = next_stage(&operation.spec, draft.stage()).is_none();
-    if !has_begun || !is_last || draft.awaits_storage() || draft.machines().iter().any(is_open) {
+    let is_last_stage = next_stage(&operation.spec, draft.stage()).is_none();
+    if !has_begun
+        || !is_last_stage
+        || draft.awaits_storage()
+        || draft.machines().iter().any(is_open)
+    {
         return set_progress(facts, draft).report(next);
     }
     let namespace = operation.metadata.namespace.as_deref();
@@ -250,7 +255,7 @@ mod tests {
 
     #[test]
     fn a_machine_that_is_done_keeps_its_old_boot_and_loses_its_record() {
-        let done = without_records(MachineOperationStatus {
+        let done = without_step_details(MachineOperationStatus {
             boot_id: Some("boot-1".to_owned()),
             recorded_request: Some("Reboot".to_owned()),
             ..MachineOperationStatus::default()

@@ -23,9 +23,10 @@ pub fn may_act_on(operation: &Parsed<TalosOperation>, name: &str) -> bool {
 fn acts_on(operation: &TalosOperation, name: &str) -> bool {
     let kind = Kind::of(&operation.spec);
     let has_failed = operation.failure_reason().is_some();
-    // A held operation releases its machines, so that a person can repair or reinstall them. So
-    // does a failed rollout or restore. A failed update of the manifests releases its control
-    // plane, because the corrected manifests come from the configuration of that machine.
+    // An operation that a preflight check holds releases its machines, so that a person can repair
+    // or reinstall them. So does a failed rollout or restore. A failed update of the manifests
+    // releases its control plane, because the corrected manifests come from the configuration of
+    // that machine.
     let allows_repair =
         kind.has_batches() || matches!(Request::of(&operation.spec), Request::ApplyManifests(_));
     if is_over(operation) || is_held(operation) || (has_failed && allows_repair) {
@@ -156,6 +157,8 @@ mod tests {
         let rollout = json!({"kind": "reboot", "rollingReboot": {}});
         let shutdown = json!({"kind": "shutdown"});
         let begun = |phase| json!({"phase": phase, "machines": [{"name": "a"}]});
+        // Columns: the new request, the other request and its status, and whether the new one
+        // waits.
         for (new, other, status, want) in [
             (&reboot, &shutdown, json!(null), true),
             (&reboot, &shutdown, begun("Completed"), false),

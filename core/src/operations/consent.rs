@@ -1,6 +1,8 @@
 //! Limits how long an operation may wait [consent-expires].
 //!
-//! A person who asked to stop or wipe a machine does not expect that to happen weeks later.
+//! A person who asked to stop or wipe a machine does not expect that to happen weeks later. So the
+//! request counts as consent only for [`CONSENT`]. An operation that waits longer fails, and a
+//! person has to resume it.
 
 use super::kinds::Kind;
 use super::wipe;
@@ -19,7 +21,7 @@ pub(super) const CONSENT: Duration = Duration::from_mins(15);
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Consent {
     is_rollout: bool,
-    is_wipe_ahead: bool,
+    has_pending_wipe: bool,
     is_paused: bool,
     generation: Option<i64>,
 }
@@ -28,7 +30,7 @@ impl Consent {
     pub(super) fn of(operation: &TalosOperation) -> Self {
         Self {
             is_rollout: Kind::of(&operation.spec).is_rollout(),
-            is_wipe_ahead: wipe::is_ahead(operation),
+            has_pending_wipe: wipe::is_yet_to_begin(operation),
             is_paused: operation.spec.paused == Some(true),
             generation: operation.metadata.generation,
         }
@@ -39,13 +41,13 @@ impl Consent {
     /// A wait for another request has no limit, because that request may take hours. A rollout that
     /// is held by a failed preflight check has none either: it continues by itself, as it does when
     /// its maintenance window opens.
-    pub(super) fn limits(self, wait: &str) -> bool {
-        match wait {
+    pub(super) fn has_time_limit(self, wait_reason: &str) -> bool {
+        match wait_reason {
             // The operation's own pause has no limit, because the person who resumes it consents
             // again. A person who unpauses a machine or a cluster may not know that an operation is
             // waiting.
-            reason::PAUSED => !self.is_paused && (!self.is_rollout || self.is_wipe_ahead),
-            machine::CLUSTER_SHUTTING_DOWN => self.is_wipe_ahead,
+            reason::PAUSED => !self.is_paused && (!self.is_rollout || self.has_pending_wipe),
+            machine::CLUSTER_SHUTTING_DOWN => self.has_pending_wipe,
             reason::FINDING_UNCONFIRMED => !self.is_rollout,
             reason::COPIED
             | reason::QUEUED
@@ -63,9 +65,9 @@ impl Consent {
     ///
     /// A pause that was recorded for an earlier generation of the spec is ignored, because it may
     /// have been the operation's own pause.
-    pub(super) fn runs_since(self, condition: &Condition) -> bool {
+    pub(super) fn is_limited_wait(self, condition: &Condition) -> bool {
         condition.type_ == WAITING
-            && self.limits(&condition.reason)
+            && self.has_time_limit(&condition.reason)
             && (condition.reason != reason::PAUSED
                 || condition.observed_generation == self.generation)
     }
@@ -75,15 +77,16 @@ impl Consent {
 /// is gone now.
 ///
 /// Usually, the controller fails the operation when the limit is reached. It cannot do so if Ichor
-/// was down together with its cluster. An edit of the spec since the wait is a confirmation or a
-/// resume, and renews the consent.
+/// was down together with its cluster. If the spec was edited after the condition `Waiting` was
+/// written, the operation does not fail: that edit is a confirmation or a resume, so a person has
+/// consented again.
 pub(super) fn expired_wipe(operation: &TalosOperation, now: Timestamp) -> Option<String> {
     let consent = Consent::of(operation);
     let waiting = operation
         .conditions()
         .iter()
-        .find(|condition| consent.runs_since(condition))?;
-    let has_expired = consent.is_wipe_ahead
+        .find(|condition| consent.is_limited_wait(condition))?;
+    let has_expired = consent.has_pending_wipe
         && waiting.observed_generation == consent.generation
         && elapsed(waiting.last_transition_time.0, now) >= CONSENT;
     has_expired.then(|| expiry(&waiting.message))

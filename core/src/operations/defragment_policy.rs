@@ -52,12 +52,12 @@ pub fn decide(
     let is_wanted = spec.defragment_policy == Some(DefragmentPolicy::Automatic)
         && spec.paused != Some(true)
         && !is_being_adopted(cluster);
-    let is_calm = operations.iter().all(|operation| is_over(operation))
+    let is_cluster_idle = operations.iter().all(|operation| is_over(operation))
         && control_planes.iter().all(|machine| is_running(machine));
     let last = status.last_automatic_defragment.as_ref();
     let is_recent = operations
         .iter()
-        .filter_map(|operation| completion(operation))
+        .filter_map(|operation| defragmented_at(operation))
         .chain(last)
         .any(|time| elapsed(time.0, now) < INTERVAL);
     let is_under_way = operations.iter().any(|operation| {
@@ -66,7 +66,7 @@ pub fn decide(
     if !is_wanted || is_under_way || is_recent || !status.etcd.as_ref().is_some_and(is_due) {
         return Decision::Nothing;
     }
-    if !is_calm {
+    if !is_cluster_idle {
         return Decision::Later;
     }
     let windows = &spec.maintenance_windows;
@@ -96,7 +96,7 @@ fn is_due(database: &EtcdDatabase) -> bool {
 
 /// Returns when the operation completed, if it is a defragmentation. Shortly after that, the
 /// statuses may still report the old sizes, so the database would look due again.
-fn completion(operation: &TalosOperation) -> Option<&Time> {
+fn defragmented_at(operation: &TalosOperation) -> Option<&Time> {
     let Request::EtcdDefragment(_) = Request::of(&operation.spec) else {
         return None;
     };

@@ -15,7 +15,7 @@ use ichor_crds::{TalosCluster, TalosMachine};
 use kube::ResourceExt as _;
 
 /// The paths of the endpoint in the two formats of a machine configuration.
-const PATHS: [&str; 2] = [
+const ENDPOINT_PATHS: [&str; 2] = [
     "cluster.controlPlane.endpoint",
     "KubeClusterConfig: endpoint",
 ];
@@ -48,7 +48,7 @@ impl Departure<'_> {
     ///
     /// It is not refused for a machine that is down. While a control plane is down, the other
     /// control planes get no configuration change, so a new endpoint could never reach them.
-    pub(super) fn is_guarded(self) -> bool {
+    pub(super) fn must_keep_endpoint(self) -> bool {
         match self.manner {
             Manner::Wiped => !is_down(self.machine),
             Manner::Forced | Manner::Gone | Manner::PoweredOff => false,
@@ -67,7 +67,7 @@ pub(super) fn loss(cluster: &TalosCluster, departure: Departure<'_>) -> Option<S
             format!("only {name} can hold the VIP of the endpoint"),
             vip::remedy(address),
         )
-    } else if is_host_of(machine, endpoint) && !is_last(cluster, departure) {
+    } else if is_host_of(machine, endpoint) && !is_last_control_plane(cluster, departure) {
         (
             format!("the endpoint {endpoint} is the address of {name}"),
             format!(
@@ -102,7 +102,7 @@ fn lost_vip<'a>(cluster: &'a TalosCluster, departure: Departure<'_>) -> Option<&
 
 /// Whether the last control plane departs without a successor. That ends the cluster, which the
 /// quorum check already reports.
-fn is_last(cluster: &TalosCluster, departure: Departure<'_>) -> bool {
+fn is_last_control_plane(cluster: &TalosCluster, departure: Departure<'_>) -> bool {
     let control_planes = cluster
         .status
         .as_ref()
@@ -124,7 +124,7 @@ pub(super) fn is_down(machine: &TalosMachine) -> bool {
 }
 
 /// Whether a machine has a new endpoint that may still be undone or reverted.
-pub(super) fn may_go_back(machine: &TalosMachine) -> bool {
+pub(super) fn may_revert_endpoint(machine: &TalosMachine) -> bool {
     (has_new_endpoint(machine) && awaits_verdict(machine)) || has_failed_endpoint(machine)
 }
 
@@ -138,7 +138,7 @@ fn has_new_endpoint(machine: &TalosMachine) -> bool {
         change
             .parts()
             .iter()
-            .any(|part| PATHS.contains(&part.path.as_str()))
+            .any(|part| ENDPOINT_PATHS.contains(&part.path.as_str()))
     })
 }
 

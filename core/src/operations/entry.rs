@@ -1,9 +1,9 @@
 //! Decides whether an operation may continue (record 0095): a failed step runs again once for each request of a person.
 
 use super::consent::expired_wipe;
-use super::reboot_policy::{is_policy_reboot, is_uncordoning, revised};
+use super::reboot_policy::{is_policy_reboot, is_uncordoning, revised_entries};
 use super::shutdown::Deadline;
-use super::withdrawal::{is_automatic, is_withdrawn};
+use super::withdrawal::{is_automatic, must_withdraw};
 use super::{CONSENT, Halt, OperationFacts, Report, in_progress, late_return};
 use crate::Next;
 use crate::common::applied::is_applied;
@@ -62,9 +62,9 @@ pub fn entry(snapshot: &OperationFacts) -> Entry {
             Entry::Retry(snapshot.draft().retried().finish())
         }
         // It ends without another step, so it needs no consent.
-        (true, _) if is_withdrawn(snapshot, &status.machines) => Entry::Continue,
+        (true, _) if must_withdraw(snapshot, &status.machines) => Entry::Continue,
         (true, _) if follows_machines(snapshot) => Entry::Continue,
-        (true, _) if let Some(draft) = late_return::advice(snapshot) => {
+        (true, _) if let Some(draft) = late_return::with_new_advice(snapshot) => {
             Entry::Stop(draft.report(Next::OnEvent))
         }
         (true, _) => stop,
@@ -86,7 +86,7 @@ pub fn entry(snapshot: &OperationFacts) -> Entry {
 fn follows_machines(snapshot: &OperationFacts) -> bool {
     let mut working = snapshot.operation.status.iter().flat_map(in_progress);
     let uncordons = working.any(|it| is_uncordoning(it) && it.failed.is_none());
-    is_policy_reboot(&snapshot.operation) && (uncordons || revised(snapshot).is_some())
+    is_policy_reboot(&snapshot.operation) && (uncordons || revised_entries(snapshot).is_some())
 }
 
 /// "The controller acts only on an operation that is Paused with a `failureReason`".

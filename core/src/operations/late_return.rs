@@ -29,23 +29,23 @@ pub fn may_have_returned(before: &TalosMachine, now: &TalosMachine) -> bool {
 
 /// Whether an upgrade has failed while this machine was rebooting, and the machine is now healthy
 /// with the new version.
-pub fn is_awaited(operation: &TalosOperation, machine: &TalosMachine) -> bool {
+pub fn has_returned_late(operation: &TalosOperation, machine: &TalosMachine) -> bool {
     operation
         .entries()
         .iter()
-        .any(|entry| has_returned(operation, entry, machine))
+        .any(|entry| is_back_after_failure(operation, entry, machine))
 }
 
 /// Returns the status with the new advice, or `None` if no machine has returned. The operation
 /// still waits for a resume (record 0095).
-pub(super) fn advice(facts: &OperationFacts) -> Option<Draft> {
+pub(super) fn with_new_advice(facts: &OperationFacts) -> Option<Draft> {
     let mut draft = facts.draft();
     let mut has_changed = false;
     for entry in draft.machines() {
         if facts
             .machines
             .iter()
-            .any(|machine| has_returned(&facts.operation, entry, machine))
+            .any(|machine| is_back_after_failure(&facts.operation, entry, machine))
         {
             entry.message = Some(RETURNED.to_owned());
             has_changed = true;
@@ -63,7 +63,7 @@ pub(super) fn advice(facts: &OperationFacts) -> Option<Draft> {
     Some(draft.failed(&listed(&failures)))
 }
 
-fn has_returned(
+fn is_back_after_failure(
     operation: &TalosOperation,
     entry: &MachineOperationStatus,
     machine: &TalosMachine,
@@ -93,6 +93,7 @@ mod tests {
 
     #[test]
     fn only_a_healthy_machine_with_the_new_version_needs_just_a_resume() {
+        // Columns: the boot ID, version and health of the machine, and the end of the advice.
         for (boot, version, is_healthy, want) in [
             ("boot-2", "v1.14.3", "True", "Resume the operation"),
             ("boot-2", "v1.14.3", "False", "talosctl rollback"),

@@ -15,7 +15,7 @@ use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
 /// Returns the condition `NeedsManualAction` of an operation, if it is true.
-pub fn awaited(operation: &TalosOperation) -> Option<&Condition> {
+pub fn active_condition(operation: &TalosOperation) -> Option<&Condition> {
     operation
         .conditions()
         .iter()
@@ -30,7 +30,7 @@ pub(super) fn note_wait(
     now: Timestamp,
 ) {
     conditions.retain(|stored| stored.type_ != NEEDS_MANUAL_ACTION || stored.reason == wait.cause);
-    let Some(patience) = patience(wait.cause) else {
+    let Some(grace) = grace_period(wait.cause) else {
         return;
     };
     let stored = conditions
@@ -38,9 +38,9 @@ pub(super) fn note_wait(
         .find(|stored| stored.type_ == NEEDS_MANUAL_ACTION);
     let needs_person = match stored {
         Some(stored) => {
-            stored.status == "True" || elapsed(stored.last_transition_time.0, now) >= patience
+            stored.status == "True" || elapsed(stored.last_transition_time.0, now) >= grace
         }
-        None => patience.is_zero(),
+        None => grace.is_zero(),
     };
     condition(
         conditions,
@@ -55,7 +55,7 @@ pub(super) fn note_wait(
 
 /// Returns how long a cause may last before a person is needed, or `None` if `NeedsManualAction`
 /// does not report this cause.
-fn patience(cause: &str) -> Option<Duration> {
+fn grace_period(cause: &str) -> Option<Duration> {
     match cause {
         // A window opens by itself, and another request or machine reports its own problems.
         machine::OUTSIDE_WINDOW
@@ -107,11 +107,12 @@ mod tests {
             waiting_reason(&facts.operation),
             Some(machine::CLUSTER_TRANSITIONING)
         );
-        awaited(&facts.operation).is_some()
+        active_condition(&facts.operation).is_some()
     }
 
     #[test]
     fn a_wait_needs_a_person_when_its_cause_no_longer_passes_by_itself() {
+        // Columns: the cause, and the minute from which a person is needed.
         for (cause, want) in [
             (operation::TWO_CONTROL_PLANES, Some(0)),
             (operation::MACHINE_PAUSED, Some(0)),
@@ -138,6 +139,7 @@ mod tests {
     #[test]
     fn each_cause_has_its_own_time_and_progress_ends_it() {
         let mut facts = snapshot(OperationKind::Reboot);
+        // Columns: the cause, the minute at which it is reported, and whether a person is needed.
         for (cause, minute, want) in [
             (machine::OUTSIDE_WINDOW, 0, false),
             (reclaim::KUBERNETES_UNAVAILABLE, 600, false),
@@ -148,6 +150,6 @@ mod tests {
             assert_eq!(needs_person(&mut facts, cause, minute), want, "{minute}");
         }
         facts.operation.status = Some(facts.draft().running(operation::IN_PROGRESS, "").finish());
-        assert_eq!(awaited(&facts.operation), None);
+        assert_eq!(active_condition(&facts.operation), None);
     }
 }

@@ -48,7 +48,7 @@ mod withdrawal;
 mod worker_first;
 
 pub use crate::operations::steps::{Halt, Presence, Wait};
-pub use batch::{Turn, needed, next, replans, worked_on};
+pub use batch::{Turn, machines_to_read, next, replans, worked_on};
 pub use conclude::{Plan, REMOVE_IF_GONE, RequestPlan, conclude, halted};
 pub use conflicts::{
     awaits_endpoint, holds_back, holds_configurations, is_over, is_restoring, machines_of,
@@ -62,7 +62,7 @@ pub use kinds::{
 };
 pub use notices::{deletion, notices};
 pub use record::answered;
-pub use removal::{moved, removal, without_removal};
+pub use removal::{with_new_address, with_removal_condition, without_removal_condition};
 pub use rules::wait_for_pause;
 pub use status::was_not_asked;
 pub use transition::{has_had_effect, has_installed, needs_lock, only_reboot, outstanding_calls};
@@ -121,7 +121,7 @@ pub struct OperationFacts {
     pub operation: TalosOperation,
     /// Its cluster; `None` if it does not exist.
     pub cluster: Option<TalosCluster>,
-    /// The machines that are [`needed`].
+    /// The machines that are [`machines_to_read`].
     pub machines: Vec<TalosMachine>,
     /// Name of the Kubernetes Node on which this process runs, if it runs in a cluster.
     pub own_node: Option<String>,
@@ -169,10 +169,10 @@ impl OperationFacts {
         let status = self.operation.status.iter();
         let mut conditions = status.flat_map(|status| &status.conditions);
         let consent = Consent::of(&self.operation);
-        let waiting = conditions.find(|condition| consent.runs_since(condition));
+        let waiting = conditions.find(|condition| consent.is_limited_wait(condition));
         let waited = waiting.map_or(Duration::ZERO, |one| self.since(one.last_transition_time.0));
         match halt {
-            Halt::Wait(wait) if consent.limits(wait.reason) && waited >= CONSENT => {
+            Halt::Wait(wait) if consent.has_time_limit(wait.reason) && waited >= CONSENT => {
                 Halt::Fail(consent::expiry(&wait.message))
             }
             halt => halt,

@@ -1,15 +1,15 @@
 //! Decides which upgrade follows from the specs of a cluster with `upgradePolicy: automatic`.
 //!
 //! A goal is a version together with its installer image. A goal is handled once an operation was
-//! started for it, or if no machine needed one. The status of the cluster keeps a record of each
-//! handled goal for as long as the specs contain that goal.
+//! started for it, or if no machine needed one. The cluster's `status.automaticUpgrades` keeps a
+//! record of each handled goal for as long as the specs contain that goal.
 //!
 //! So the policy starts an operation only when the specs change, when a machine joins late, or when
 //! the hold of a machine ends. It does not repeat an upgrade that a person has cancelled.
 
-use super::kinds::{Kind, Request, hold};
+use super::kinds::{Kind, Request, skip_reason};
 use super::reboot_policy::is_policy_reboot;
-use super::withdrawal::{CATCH_UP, is_automatic, is_corrected};
+use super::withdrawal::{CATCH_UP, has_corrected_image, is_automatic};
 use crate::cluster::skew::{self, Product, Running};
 use crate::common::automatic::automatic;
 use crate::common::earlier;
@@ -46,24 +46,24 @@ pub struct Decision {
 }
 
 /// What the specs ask of the machines, for Talos or Kubernetes.
-struct Wish<'a> {
+struct Target<'a> {
     product: Product,
     version: &'a str,
     /// For each goal, the machines that have not reached it.
     goals: BTreeMap<String, Vec<&'a TalosMachine>>,
     /// The intermediate version that the oldest machines need first, if `version` would skip a
     /// minor release [no-skipped-minors].
-    step: Option<String>,
+    intermediate: Option<String>,
     /// Whether a machine that is not on hold runs a newer version than `version`.
     is_downgrade: bool,
     /// Whether the next version is compatible with the versions of the other product that the
     /// machines run.
     is_compatible: bool,
     /// Like `is_compatible`, but ignoring the workers that are powered off.
-    fits_running: bool,
+    is_compatible_with_running: bool,
 }
 
-impl<'a> Wish<'a> {
+impl<'a> Target<'a> {
     fn new(product: Product, cluster: &'a TalosCluster, machines: &[&'a TalosMachine]) -> Self {
         let (version, goals) = match product {
             Product::Talos => (&cluster.spec.talos_version, talos_goals(cluster, machines)),
@@ -74,7 +74,7 @@ impl<'a> Wish<'a> {
         };
         let upgradable: Vec<_> = machines
             .iter()
-            .filter(|machine| hold(machine).is_none())
+            .filter(|machine| skip_reason(machine).is_none())
             .map(|machine| Running::of(machine))
             .collect();
         // A worker that is powered off is not upgraded, but it must still be compatible with the
@@ -84,8 +84,8 @@ impl<'a> Wish<'a> {
             .filter(|machine| !machine.has_upgrade_hold())
             .map(|machine| Running::of(machine))
             .collect();
-        let step = skew::next_step(product, &upgradable, version);
-        let next = Minor::of(step.as_ref().unwrap_or(version));
+        let intermediate = skew::next_step(product, &upgradable, version);
+        let next = Minor::of(intermediate.as_ref().unwrap_or(version));
         let is_downgrade = upgradable
             .iter()
             .filter_map(|running| running.version(product))
@@ -94,16 +94,16 @@ impl<'a> Wish<'a> {
             product,
             version,
             goals,
-            step,
+            intermediate,
             is_downgrade,
             is_compatible: next
                 .is_none_or(|minor| skew::refusals(product, &with_powered_off, minor).is_empty()),
-            fits_running: next
+            is_compatible_with_running: next
                 .is_some_and(|minor| skew::refusals(product, &upgradable, minor).is_empty()),
         }
     }
 
-    /// Returns the wishes for Talos and for Kubernetes, in the order in which they are preferred.
+    /// Returns the targets for Talos and for Kubernetes, in the order in which they are preferred.
     fn both(cluster: &'a TalosCluster, machines: &[&'a TalosMachine]) -> [Self; 2] {
         [Product::Talos, Product::Kubernetes].map(|product| Self::new(product, cluster, machines))
     }
@@ -112,7 +112,7 @@ impl<'a> Wish<'a> {
     fn describe_wait(&self) -> String {
         let why = if self.is_downgrade {
             "never downgrades. Restore the version, or for Talos, run ichor upgrade talos VERSION --downgrade"
-        } else if self.fits_running {
+        } else if self.is_compatible_with_running {
             "waits, because a worker that is powered off would be too old. Power it on, or set its spec.upgradeHold"
         } else {
             "waits, because Talos and Kubernetes would be incompatible"
@@ -122,15 +122,19 @@ impl<'a> Wish<'a> {
 
     /// Returns the goal for the intermediate version, if there is one. Its record is kept only
     /// until the oldest machines have reached that version.
-    fn step_goal(&self) -> Option<String> {
+    fn intermediate_goal(&self) -> Option<String> {
         let name = self.product.name();
-        let step = self.step.as_ref()?;
+        let step = self.intermediate.as_ref()?;
         Some(format!("{name} {step} on the way to {}", self.version))
     }
 
     /// Returns the request for the next version.
     fn spec(&self, cluster: &TalosCluster) -> TalosOperationSpec {
-        let version = self.step.as_deref().unwrap_or(self.version).to_owned();
+        let version = self
+            .intermediate
+            .as_deref()
+            .unwrap_or(self.version)
+            .to_owned();
         let new = |kind| TalosOperationSpec::new(&cluster.name_any(), kind);
         match self.product {
             Product::Talos => TalosOperationSpec {
@@ -151,9 +155,9 @@ impl<'a> Wish<'a> {
     }
 
     /// Records that `operation` handles the intermediate version if there is one, and otherwise all
-    /// goals of this wish.
-    fn note_start(&self, handled: &mut Vec<AutomaticUpgrade>, operation: &str) {
-        let records = match self.step_goal() {
+    /// goals of this target.
+    fn record_start(&self, handled: &mut Vec<AutomaticUpgrade>, operation: &str) {
+        let records = match self.intermediate_goal() {
             Some(goal) => vec![new_record(&goal, &[])],
             None => self.records().collect(),
         };
@@ -166,8 +170,8 @@ impl<'a> Wish<'a> {
     /// Whether `operation` has already upgraded a machine that still has not reached its goal. This
     /// happens if the schematic has changed since, and the operation will not return to that
     /// machine.
-    fn is_passed_by(&self, operation: &TalosOperation) -> bool {
-        self.step.is_none()
+    fn has_machine_missed_by(&self, operation: &TalosOperation) -> bool {
+        self.intermediate.is_none()
             && operation.entries().iter().any(|entry| {
                 self.outdated()
                     .filter(|machine| machine.name_any() == entry.name)
@@ -214,34 +218,38 @@ pub fn decide(
             ..Decision::default()
         };
     }
-    let mut wishes = Wish::both(cluster, &joined);
-    forget_old_goals(cluster, machines, &mut handled, &wishes);
-    record_goals_without_operation(cluster, &mut handled, &wishes);
-    leave_stalled_boots(&mut handled, &wishes);
-    record_operations(cluster, &joined, &mut handled, &wishes, operations);
+    let mut targets = Target::both(cluster, &joined);
+    forget_old_goals(cluster, machines, &mut handled, &targets);
+    record_goals_without_operation(cluster, &mut handled, &targets);
+    exempt_stalled_boots(&mut handled, &targets);
+    record_operations(cluster, &joined, &mut handled, &targets, operations);
 
-    let on_hold = wishes
+    let on_hold = targets
         .iter()
-        .flat_map(Wish::outdated)
+        .flat_map(Target::outdated)
         .find_map(describe_skipped);
-    for left in wishes.iter_mut().flat_map(|wish| wish.goals.values_mut()) {
-        left.retain(|machine| hold(machine).is_none());
+    for left in targets
+        .iter_mut()
+        .flat_map(|target| target.goals.values_mut())
+    {
+        left.retain(|machine| skip_reason(machine).is_none());
     }
-    let mut open = wishes
+    let mut open = targets
         .iter()
-        .filter(|wish| wish.outdated().next().is_some());
+        .filter(|target| target.outdated().next().is_some());
     let next = open
         .clone()
-        .find(|wish| wish.is_compatible && !wish.is_downgrade);
+        .find(|target| target.is_compatible && !target.is_downgrade);
     let unfinished = operations
         .iter()
         .find(|operation| !is_over(operation) && !is_policy_reboot(operation));
     // If machines still need a handled goal and no operation is left, a person has cancelled the
     // upgrade. The policy then neither repeats it nor starts the next one.
-    let is_stopped = unfinished.is_none() && next.is_some_and(|wish| !is_new(wish, &handled));
+    let is_stopped =
+        unfinished.is_none() && next.is_some_and(|target| !needs_new_operation(target, &handled));
     let mut start = None;
     let note = match (next, unfinished) {
-        (None, _) => open.next().map(Wish::describe_wait),
+        (None, _) => open.next().map(Target::describe_wait),
         (Some(_), Some(other)) => Some(format!("operation {} is not finished", other.name_any())),
         (Some(_), None) if is_stopped => Some(
             "the upgrade policy has handled these versions before, and does not start again; use ichor upgrade"
@@ -253,10 +261,10 @@ pub fn decide(
         (Some(_), None) if is_being_adopted(cluster) => {
             Some("the upgrade policy waits, because ichor adopt has not finished".to_owned())
         }
-        (Some(wish), None) => {
-            let operation = new_operation(cluster, wish, &handled);
+        (Some(target), None) => {
+            let operation = new_operation(cluster, target, &handled);
             let name = operation.name_any();
-            wish.note_start(&mut handled, &name);
+            target.record_start(&mut handled, &name);
             start = Some(operation);
             Some(format!("operation {name} is not finished"))
         }
@@ -271,7 +279,7 @@ pub fn decide(
         upcoming: if is_stopped {
             Vec::new()
         } else {
-            upcoming(cluster, &wishes, &handled, &present)
+            upcoming(cluster, &targets, &handled, &present)
         },
         start,
         handled,
@@ -284,12 +292,15 @@ fn forget_old_goals(
     cluster: &TalosCluster,
     machines: &[&TalosMachine],
     handled: &mut Vec<AutomaticUpgrade>,
-    wishes: &[Wish<'_>],
+    targets: &[Target<'_>],
 ) {
-    // The wishes only cover machines with a known version. After a restore, a machine has none
+    // The targets only cover machines with a known version. After a restore, a machine has none
     // until it is read again, but the record of its goal must stay. So use all machines here.
     let in_specs = all_handled(cluster, machines).unwrap_or_default();
-    let steps: Vec<_> = wishes.iter().filter_map(Wish::step_goal).collect();
+    let steps: Vec<_> = targets
+        .iter()
+        .filter_map(Target::intermediate_goal)
+        .collect();
     handled.retain(|record| {
         in_specs.iter().any(|wanted| wanted.goal == record.goal) || steps.contains(&record.goal)
     });
@@ -300,14 +311,14 @@ fn forget_old_goals(
 fn record_goals_without_operation(
     cluster: &TalosCluster,
     handled: &mut Vec<AutomaticUpgrade>,
-    wishes: &[Wish<'_>],
+    targets: &[Target<'_>],
 ) {
-    if was_refused_before(cluster) {
-        for record in wishes.iter().flat_map(Wish::records) {
+    if was_refused_by_old_release(cluster) {
+        for record in targets.iter().flat_map(Target::records) {
             replace_record(handled, record);
         }
     }
-    for (goal, left) in wishes.iter().flat_map(|wish| &wish.goals) {
+    for (goal, left) in targets.iter().flat_map(|target| &target.goals) {
         if left.is_empty() && handled.iter().all(|record| record.goal != *goal) {
             handled.push(new_record(goal, &[]));
         }
@@ -322,7 +333,7 @@ fn replace_record(handled: &mut Vec<AutomaticUpgrade>, record: AutomaticUpgrade)
 
 /// Explains why the policy skips a machine, if it does.
 fn describe_skipped(machine: &TalosMachine) -> Option<String> {
-    hold(machine)?;
+    skip_reason(machine)?;
     let which = if machine.has_upgrade_hold() {
         "with spec.upgradeHold"
     } else {
@@ -343,29 +354,30 @@ pub(super) fn is_being_adopted(cluster: &TalosCluster) -> bool {
 /// Returns the upgrades that the policy will start after the `present` operations, in order.
 fn upcoming(
     cluster: &TalosCluster,
-    wishes: &[Wish<'_>],
+    targets: &[Target<'_>],
     handled: &[AutomaticUpgrade],
     present: &[&TalosOperation],
 ) -> Vec<UpcomingOperation> {
     let is_busy = present.iter().any(|operation| !is_policy_reboot(operation));
-    let is_covered = |wish: &Wish<'_>| {
+    let is_covered = |target: &Target<'_>| {
         present.iter().any(|operation| {
-            operation.spec.kind == wish.spec(cluster).kind
-                && Kind::of(&operation.spec).version == Some(wish.version)
+            operation.spec.kind == target.spec(cluster).kind
+                && Kind::of(&operation.spec).version == Some(target.version)
         })
     };
-    let follows = |wish: &&Wish<'_>| {
-        let is_owed = is_new(wish, handled) || (is_busy && wish.step.is_some());
+    let follows = |target: &&Target<'_>| {
+        let is_owed =
+            needs_new_operation(target, handled) || (is_busy && target.intermediate.is_some());
         // An incompatible version is listed while an operation is running, because an upgrade of
         // the other product may make it compatible.
-        is_owed && !wish.is_downgrade && (wish.is_compatible || is_busy) && !is_covered(wish)
+        is_owed && !target.is_downgrade && (target.is_compatible || is_busy) && !is_covered(target)
     };
-    let mut open: Vec<_> = wishes.iter().filter(follows).collect();
-    open.sort_by_key(|wish| !wish.is_compatible);
+    let mut open: Vec<_> = targets.iter().filter(follows).collect();
+    open.sort_by_key(|target| !target.is_compatible);
     open.into_iter()
-        .map(|wish| UpcomingOperation {
-            kind: wish.spec(cluster).kind,
-            version: Some(wish.version.to_owned()),
+        .map(|target| UpcomingOperation {
+            kind: target.spec(cluster).kind,
+            version: Some(target.version.to_owned()),
         })
         .collect()
 }
@@ -380,9 +392,9 @@ pub(crate) fn all_handled(
         .copied()
         .filter(|machine| machine.is_approved())
         .collect();
-    let wishes = Wish::both(cluster, &approved);
+    let targets = Target::both(cluster, &approved);
     (cluster.spec.upgrade_policy == Some(UpgradePolicy::Automatic))
-        .then(|| wishes.iter().flat_map(Wish::records).collect())
+        .then(|| targets.iter().flat_map(Target::records).collect())
 }
 
 /// Builds the record of a goal. `left` are the machines that have not reached it yet.
@@ -410,7 +422,7 @@ fn joined_at(machine: &TalosMachine) -> Option<&Time> {
 /// let a machine catch up.
 ///
 /// Upgrading Ichor must not start an operation, so a person has to start this upgrade.
-fn was_refused_before(cluster: &TalosCluster) -> bool {
+fn was_refused_by_old_release(cluster: &TalosCluster) -> bool {
     cluster.conditions().iter().any(|condition| {
         condition.type_ == VERSIONS_DIFFER
             && condition.observed_generation == cluster.metadata.generation
@@ -424,16 +436,16 @@ fn was_refused_before(cluster: &TalosCluster) -> bool {
 /// Ichor 0.5.0 and older did not read the image of a booting machine, and recorded its goal as
 /// reached. Now that the image is read, the machine would look as if it had joined late. Upgrading
 /// Ichor must not start an operation, so a person has to start this upgrade.
-fn leave_stalled_boots(handled: &mut [AutomaticUpgrade], wishes: &[Wish<'_>]) {
-    for wish in wishes {
+fn exempt_stalled_boots(handled: &mut [AutomaticUpgrade], targets: &[Target<'_>]) {
+    for target in targets {
         let reached = handled
             .iter_mut()
             .filter(|record| record.operation.is_none() && record.last_joined_at.is_none());
         for record in reached {
-            let left = wish.goals.get(&record.goal).into_iter().flatten();
+            let left = target.goals.get(&record.goal).into_iter().flatten();
             record.last_joined_at = left
                 .filter(|machine| {
-                    talos_version(machine) == Some(wish.version) && is_booting(machine)
+                    talos_version(machine) == Some(target.version) && is_booting(machine)
                 })
                 .filter_map(|machine| joined_at(machine))
                 .max()
@@ -450,7 +462,7 @@ fn record_operations(
     cluster: &TalosCluster,
     machines: &[&TalosMachine],
     handled: &mut Vec<AutomaticUpgrade>,
-    wishes: &[Wish<'_>],
+    targets: &[Target<'_>],
     operations: &[&TalosOperation],
 ) {
     for operation in operations
@@ -458,13 +470,13 @@ fn record_operations(
         .filter(|operation| is_automatic(operation))
     {
         let name = &operation.metadata.name;
-        let is_active = !is_over(operation) && !is_corrected(operation, cluster, machines);
+        let is_active = !is_over(operation) && !has_corrected_image(operation, cluster, machines);
         if is_active && handled.iter().all(|record| record.operation != *name) {
-            for wish in wishes {
+            for target in targets {
                 let is_same_request =
-                    Request::of(&wish.spec(cluster)) == Request::of(&operation.spec);
-                if is_same_request && !wish.is_passed_by(operation) {
-                    wish.note_start(handled, &operation.name_any());
+                    Request::of(&target.spec(cluster)) == Request::of(&operation.spec);
+                if is_same_request && !target.has_machine_missed_by(operation) {
+                    target.record_start(handled, &operation.name_any());
                 }
             }
         }
@@ -485,13 +497,13 @@ fn record_operations(
     }
 }
 
-/// Whether a wish needs an operation that the policy has not started before.
+/// Whether a target needs an operation that the policy has not started before.
 ///
 /// That is the case if a machine's goal has no record, or if the machine was on hold or had not
 /// joined when the goal was handled. The upgrade to each intermediate version is started only once.
-fn is_new(wish: &Wish<'_>, handled: &[AutomaticUpgrade]) -> bool {
+fn needs_new_operation(target: &Target<'_>, handled: &[AutomaticUpgrade]) -> bool {
     let record_of = |goal: &String| handled.iter().find(|record| record.goal == *goal);
-    let is_owed = wish.goals.iter().any(|(goal, left)| {
+    let is_owed = target.goals.iter().any(|(goal, left)| {
         left.iter().any(|machine| {
             record_of(goal).is_none_or(|record| {
                 record.held.contains(&machine.name_any())
@@ -500,33 +512,33 @@ fn is_new(wish: &Wish<'_>, handled: &[AutomaticUpgrade]) -> bool {
         })
     });
     is_owed
-        && wish
-            .step_goal()
+        && target
+            .intermediate_goal()
             .is_none_or(|goal| record_of(&goal).is_none())
 }
 
-/// Builds the operation for a wish. Its name is derived from the inputs of the decision, so two
+/// Builds the operation for a target. Its name is derived from the inputs of the decision, so two
 /// processes choose the same name, and only one operation is created.
 fn new_operation(
     cluster: &TalosCluster,
-    wish: &Wish<'_>,
+    target: &Target<'_>,
     handled: &[AutomaticUpgrade],
 ) -> TalosOperation {
-    let purpose = if wish.step.is_some() {
+    let purpose = if target.intermediate.is_some() {
         CATCH_UP
     } else {
         "upgrade-"
     };
-    let prefix = format!("{}-{purpose}", wish.product.name().to_lowercase());
-    let left: BTreeMap<_, _> = wish
+    let prefix = format!("{}-{purpose}", target.product.name().to_lowercase());
+    let left: BTreeMap<_, _> = target
         .outdated()
         .map(|machine| (&machine.metadata.name, machine.metadata.generation))
         .collect();
     let occasion = format!(
         "{:?} {:?} {:?} {handled:?} {left:?}",
-        cluster.metadata.uid, cluster.metadata.generation, wish.step
+        cluster.metadata.uid, cluster.metadata.generation, target.intermediate
     );
-    automatic(&prefix, &occasion, wish.spec(cluster))
+    automatic(&prefix, &occasion, target.spec(cluster))
 }
 
 /// Returns each Talos goal with the machines that have not reached it.

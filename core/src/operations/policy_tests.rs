@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::operations::tests::{SETTINGS, begun, machine, snapshot};
-use crate::operations::withdrawal::is_withdrawn;
+use crate::operations::withdrawal::must_withdraw;
 use crate::operations::{Entry, Turn, entry, next};
 use ichor_crds::{OperationPhase, TalosOperationStatus};
 use serde_json::json;
@@ -243,7 +243,7 @@ fn a_reverted_upgrade_of_kubernetes_does_not_end_inside_the_control_plane() {
         )
         .expect("a status");
         assert_eq!(
-            is_withdrawn(&snapshot, &snapshot.status().machines),
+            must_withdraw(&snapshot, &snapshot.status().machines),
             want,
             "{stage} {phase}"
         );
@@ -292,7 +292,7 @@ fn a_deleted_step_is_not_started_again() {
     let mut snapshot = snapshot(OperationKind::Reboot);
     (snapshot.operation, snapshot.cluster) =
         (world.operations.remove(0), Some(world.cluster.clone()));
-    assert!(!is_withdrawn(&snapshot, &[]));
+    assert!(!must_withdraw(&snapshot, &[]));
     assert!(world.reconcile().contains("does not start again"));
 }
 
@@ -415,7 +415,7 @@ fn a_corrected_image_ends_the_failed_upgrade_and_starts_another() {
             machines: world.machines.clone(),
             ..snapshot(OperationKind::Reboot)
         };
-        is_withdrawn(&snapshot, &snapshot.status().machines)
+        must_withdraw(&snapshot, &snapshot.status().machines)
     };
     assert!(!ends(&world));
 
@@ -446,7 +446,7 @@ fn a_revert_upgrades_a_stalled_boot_unless_an_earlier_release_has_seen_it() {
             .running_image = Some(image);
         let mut failed = new_operation(
             &world.cluster,
-            &Wish::new(Product::Talos, &world.cluster, &[]),
+            &Target::new(Product::Talos, &world.cluster, &[]),
             &[],
         );
         let status = json!({"phase": "Paused", "machines": [{"name": "b", "phase": "InProgress", "recordedRequest": "Reboot"}]});

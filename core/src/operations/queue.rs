@@ -12,7 +12,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt as _;
 
 /// Returns the key by which operations are ordered: the creation time, and then the name.
-pub fn place(operation: &TalosOperation) -> (Option<Timestamp>, String) {
+pub fn order_key(operation: &TalosOperation) -> (Option<Timestamp>, String) {
     let created = operation.metadata.creation_timestamp.as_ref();
     (created.map(|time| time.0), operation.name_any())
 }
@@ -24,33 +24,36 @@ pub fn waiting_reason(operation: &TalosOperation) -> Option<&str> {
     Some(&waiting.reason)
 }
 
-/// Whether an operation waits for a maintenance window, or for its turn in one.
+/// Whether an operation waits for a maintenance window, or is queued behind an older rollout.
 pub fn is_scheduled(operation: &TalosOperation) -> bool {
     matches!(waiting_reason(operation), Some(OUTSIDE_WINDOW | QUEUED))
 }
 
 /// Returns a wait if an older rollout has to run before this operation. An older rollout is ignored
-/// if it has failed, or if it waits for anything but a window, its turn or a snapshot.
+/// if it has failed, or if it waits for anything but a window, another rollout or a snapshot.
 pub fn older_rollout<'a>(
     facts: &OperationFacts,
     others: impl Iterator<Item = &'a TalosOperation>,
 ) -> Option<Wait> {
     let own = &facts.operation;
     let windows = window::binding(facts.cluster.as_ref()?, &own.spec);
-    let has_begun = own
+    let has_completed_a_machine = own
         .entries()
         .iter()
         .any(|entry| entry.phase == MachineOperationPhase::Completed);
-    if windows.is_empty() || has_begun {
+    // A rollout that has already completed a machine does not give way to an older rollout.
+    if windows.is_empty() || has_completed_a_machine {
         return None;
     }
-    let is_ahead = |other: &&TalosOperation| {
+    let goes_first = |other: &&TalosOperation| {
         other.spec.cluster_ref == own.spec.cluster_ref
-            && place(other) < place(own)
+            && order_key(other) < order_key(own)
             && Kind::of(&other.spec).start == Start::Gated
             && continues_by_itself(other)
     };
-    let first = others.filter(is_ahead).min_by_key(|other| place(other))?;
+    let first = others
+        .filter(goes_first)
+        .min_by_key(|other| order_key(other))?;
     let text = format!("talosoperation/{} goes first", first.name_any());
     Some(Wait::new(QUEUED, text))
 }
@@ -78,6 +81,8 @@ mod tests {
             json!({"phase": "Paused", "conditions": [waiting]})
         };
         let failed = json!({"phase": "Paused", "failureReason": "why"});
+        // Columns: when the other rollout was created (this one at 2), its status, whether the
+        // cluster has windows, whether this rollout ignores them, and whether it must wait.
         for (created, status, has_windows, is_now, want) in [
             (1, waits(OUTSIDE_WINDOW), true, false, true),
             (1, json!({"phase": "InProgress"}), true, false, true),

@@ -11,7 +11,7 @@ use k8s_openapi::jiff::Timestamp;
 
 /// Copies the progress of a removal into the machine's condition `Removal`. Returns the new status
 /// of the machine, or `None` if nothing changes.
-pub fn removal(
+pub fn with_removal_condition(
     machine: &TalosMachine,
     operation: &TalosOperation,
     now: Timestamp,
@@ -40,7 +40,7 @@ pub fn removal(
 
 /// Returns the status of the machine with a new address. A wipe erases the configuration, and any
 /// static address with it [follow-moved-machines].
-pub fn moved(machine: &TalosMachine, address: NodeAddress) -> TalosMachineStatus {
+pub fn with_new_address(machine: &TalosMachine, address: NodeAddress) -> TalosMachineStatus {
     let mut status = machine.status.clone().unwrap_or_default();
     record_address(&mut status, machine, address);
     status
@@ -48,7 +48,7 @@ pub fn moved(machine: &TalosMachine, address: NodeAddress) -> TalosMachineStatus
 
 /// Removes the condition `Removal` after the operation was deleted. Returns the new status of the
 /// machine, or `None` if nothing changes.
-pub fn without_removal(
+pub fn without_removal_condition(
     machine: &TalosMachine,
     operation: &TalosOperation,
 ) -> Option<TalosMachineStatus> {

@@ -14,11 +14,11 @@ use kube::ResourceExt;
 type Rule = fn(&OperationFacts) -> Option<Halt>;
 
 const RULES: [Rule; 6] = [
-    cluster_exists,
-    machine_exists,
-    both_exist,
-    source_exists,
-    wipe_is_confirmed,
+    require_cluster,
+    require_machine,
+    require_old_and_new_machine,
+    require_manifest_source,
+    require_wipe_confirmation,
     wait_for_pause,
 ];
 
@@ -27,7 +27,7 @@ pub(super) fn obstacle(facts: &OperationFacts) -> Option<Halt> {
     RULES.iter().find_map(|rule| rule(facts))
 }
 
-fn cluster_exists(facts: &OperationFacts) -> Option<Halt> {
+fn require_cluster(facts: &OperationFacts) -> Option<Halt> {
     facts.cluster.is_none().then(|| missing_cluster(facts))
 }
 
@@ -40,7 +40,7 @@ pub(super) fn missing_cluster(facts: &OperationFacts) -> Halt {
 /// Fails an operation on one machine unless that machine is an approved member of the cluster.
 /// Admission resolves the name in the request, and writes the result to `spec.node.machine`
 /// (record 0095).
-fn machine_exists(facts: &OperationFacts) -> Option<Halt> {
+fn require_machine(facts: &OperationFacts) -> Option<Halt> {
     let spec = &facts.operation.spec;
     let Some(name) = &Kind::of(spec).node()?.machine else {
         let text = "admission has not set spec.node.machine, so it is not known which machine is meant. Cancel this operation and create it again";
@@ -57,7 +57,7 @@ fn machine_exists(facts: &OperationFacts) -> Option<Halt> {
 
 /// Fails a replacement if one of its machines is missing. The new machine must exist throughout,
 /// and the old machine until the replacement has removed it.
-fn both_exist(facts: &OperationFacts) -> Option<Halt> {
+fn require_old_and_new_machine(facts: &OperationFacts) -> Option<Halt> {
     let spec = &facts.operation.spec;
     let block = Kind::of(spec).replacement()?;
     let exists = |name: &str| {
@@ -84,7 +84,7 @@ fn both_exist(facts: &OperationFacts) -> Option<Halt> {
 
 /// Fails an update of the manifests if the control plane from which it reads them has left the
 /// cluster. This can happen because a removal may run while the update is paused after a failure.
-fn source_exists(facts: &OperationFacts) -> Option<Halt> {
+fn require_manifest_source(facts: &OperationFacts) -> Option<Halt> {
     let spec = &facts.operation.spec;
     let Request::ApplyManifests(_) = Request::of(spec) else {
         return None;
@@ -101,7 +101,7 @@ fn source_exists(facts: &OperationFacts) -> Option<Halt> {
 /// Fails a wipe unless `spec.node.confirm` is the name of the TalosMachine or the name in the
 /// request (record 0095). The API server checks this as well, but the installed CRD may be older
 /// than the controller.
-fn wipe_is_confirmed(facts: &OperationFacts) -> Option<Halt> {
+fn require_wipe_confirmation(facts: &OperationFacts) -> Option<Halt> {
     let kind = Kind::of(&facts.operation.spec);
     if !kind.wipes() {
         return None;
@@ -172,6 +172,8 @@ mod tests {
 
     #[test]
     fn a_removal_begins_only_if_nothing_stands_against_it() {
+        // Columns: the case, the change, and the result: `None` if the removal begins, `Some(true)`
+        // if it waits, and `Some(false)` if it fails.
         let waits: [(&str, Change, Option<bool>); 8] = [
             ("nothing", |_| {}, None),
             ("no cluster", |facts| facts.cluster = None, Some(true)),
@@ -228,6 +230,7 @@ mod tests {
     #[rustfmt::skip]
     fn a_pause_stops_a_wipe_until_its_first_call_and_nothing_else_that_has_begun() {
         use OperationKind::{CaRotation, EtcdRestore, PowerOff, Reboot, Remove, ReplaceControlPlane, Reset};
+        // Columns: the kind, its stage and step, the recorded call, and whether a pause stops it.
         for (kind, stage, step, call, stops) in [
             (Reset, None, "checking the volumes", None, true),
             (Reset, None, "draining", None, true),
@@ -271,7 +274,8 @@ mod tests {
                 panic!("the drain goes on");
             };
             facts.operation.status = report.status;
-            let wait = manual_action::awaited(&facts.operation).expect("a wait for a person");
+            let wait =
+                manual_action::active_condition(&facts.operation).expect("a wait for a person");
             assert!(wait.message.ends_with("stays cordoned"), "{wait:?}");
 
             facts.now += pause;

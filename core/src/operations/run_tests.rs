@@ -9,7 +9,7 @@ use crate::operations::steps::{
 use crate::operations::tests::{SETTINGS, at, begun, snapshot};
 use crate::operations::{
     CONSENT, Entry, OperationFacts, Report, RequestPlan, Settings, Turn, conclude, entry as enter,
-    moved, next, removal, without_removal,
+    next, with_new_address, with_removal_condition, without_removal_condition,
 };
 use crate::talos::calls::{Cause, EtcdAnswer, Order, Power};
 use ichor_crds::conditions::machine::CLUSTER_SHUTTING_DOWN;
@@ -320,7 +320,7 @@ fn record_0067_the_condition_removal_says_what_a_removal_waits_for() {
         let plan = decide(&snapshot, &failing(Cause::ClusterShuttingDown), &SETTINGS);
         snapshot.operation.status = Some(reported(plan));
         let machine = &snapshot.machines[0];
-        let changed = removal(machine, &snapshot.operation, snapshot.now);
+        let changed = with_removal_condition(machine, &snapshot.operation, snapshot.now);
         let conditions = changed.map(|status| status.conditions).unwrap_or_default();
         let reason = conditions.first().map(|one| one.reason.as_str());
         assert_eq!(reason, want, "{kind:?}");
@@ -334,8 +334,8 @@ fn a_removal_that_is_deleted_before_its_first_step_leaves_no_condition() {
         let plan = decide(&snapshot, &failing(cause), &SETTINGS);
         snapshot.operation.status = Some(reported(plan));
         let mut machine = snapshot.machines[0].clone();
-        machine.status = removal(&machine, &snapshot.operation, snapshot.now);
-        let changed = without_removal(&machine, &snapshot.operation);
+        machine.status = with_removal_condition(&machine, &snapshot.operation, snapshot.now);
+        let changed = without_removal_condition(&machine, &snapshot.operation);
         let left = changed.map(|status| status.conditions.len());
         assert_eq!(left, Some(0), "{cause:?}");
     }
@@ -615,7 +615,7 @@ fn a_wiped_machine_is_followed_to_its_first_address() {
         panic!("{plan:?}");
     };
     let machine = &mut snapshot.machines[0];
-    machine.status = Some(moved(machine, address));
+    machine.status = Some(with_new_address(machine, address));
     assert_eq!(machine.dial_endpoint(), Some("10.5.0.99"));
 }
 

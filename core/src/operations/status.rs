@@ -196,9 +196,10 @@ impl Draft {
             }
         }
         // The time of the condition is the start of a wait with a limit.
-        let is_limited = self.consent.limits(wait.reason);
+        let is_limited = self.consent.has_time_limit(wait.reason);
         let conditions = &mut self.status.conditions;
-        conditions.retain(|one| one.type_ != WAITING || self.consent.runs_since(one) == is_limited);
+        conditions
+            .retain(|one| one.type_ != WAITING || self.consent.is_limited_wait(one) == is_limited);
         manual_action::note_wait(conditions, wait, self.generation, self.now);
         self.set(WAITING, true, wait.reason, &wait.message);
         self.set(COMPLETE, false, wait.reason, &wait.message);

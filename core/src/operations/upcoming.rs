@@ -20,10 +20,10 @@ pub const TAINT: &str = "ichor.maesh.dev/upcoming";
 const ROLLOUT_SIZES: RangeInclusive<usize> = 2..=100;
 
 /// Returns the names of the machines whose Nodes should have the taint.
-pub fn tainted(cluster: &TalosCluster, operation: &TalosOperation) -> Vec<String> {
+pub fn machines_to_taint(cluster: &TalosCluster, operation: &TalosOperation) -> Vec<String> {
     let is_own = cluster.metadata.name.as_ref() == Some(&operation.spec.cluster_ref.name);
     if is_own && !is_switched_off(cluster) {
-        machines(operation)
+        machines_to_drain(operation)
     } else {
         Vec::new()
     }
@@ -31,7 +31,7 @@ pub fn tainted(cluster: &TalosCluster, operation: &TalosOperation) -> Vec<String
 
 /// Returns the machines that a rollout is draining or has yet to drain. The list is empty before
 /// the rollout has begun, and while it is suspended, for example by a pause or a failure.
-pub fn machines(operation: &TalosOperation) -> Vec<String> {
+pub fn machines_to_drain(operation: &TalosOperation) -> Vec<String> {
     let Some(status) = operation
         .status
         .as_ref()
@@ -77,6 +77,8 @@ mod tests {
     #[test]
     fn only_a_rollout_that_is_draining_has_upcoming_machines() {
         let waits = |reason| json!([{"type": "Waiting", "status": "True", "reason": reason, "message": "", "lastTransitionTime": "2026-01-01T00:00:00Z"}]);
+        // Columns: the case, the status of the operation, the entry of machine a, and the machines
+        // that are still to be drained.
         for (case, mut status, first, want) in [
             (
                 "planned",
@@ -136,7 +138,7 @@ mod tests {
             )
             .expect("a spec");
             operation.status = serde_json::from_value(status).expect("a status");
-            assert_eq!(machines(&operation).join(" "), want, "{case}");
+            assert_eq!(machines_to_drain(&operation).join(" "), want, "{case}");
         }
     }
 }

@@ -14,6 +14,7 @@ use ichor_crds::{
 /// operator may resume it. The admission policy `ichor-wipe` implements the same rule.
 pub fn guards_resume(spec: &TalosOperationSpec, stage: Option<&str>) -> bool {
     let kind = Kind::of(spec);
+    // Whether `stage` comes after the last destructive stage.
     let is_past_destruction = stage_titles(spec)
         .into_iter()
         .map(|(name, _)| name)
@@ -25,27 +26,29 @@ pub fn guards_resume(spec: &TalosOperationSpec, stage: Option<&str>) -> bool {
 
 /// Whether an operation will wipe something, but has not made its first destructive call yet. Until
 /// then, it can be cancelled without any loss.
-pub fn is_ahead(operation: &TalosOperation) -> bool {
+pub fn is_yet_to_begin(operation: &TalosOperation) -> bool {
     let kind = Kind::of(&operation.spec);
     let stage = stage_of(operation);
     if !guards_resume(&operation.spec, stage) {
         return false;
     }
-    // If Talos refuses a reset, the record of the request is removed. But the member has already
-    // left etcd by then, which `etcd_member_id` still shows.
-    let has_call = wiped_entries(operation).any(|entry| {
+    // If Talos refuses a reset, `recorded_request` is cleared. But the member has already left etcd
+    // by then, which `etcd_member_id` still shows.
+    let has_made_destructive_call = wiped_entries(operation).any(|entry| {
         entry.recorded_request.is_some()
             || entry.etcd_member_id.is_some()
             || is_finished(operation, entry)
     });
-    let destructive_stage = kind
+    let destructive_stage_index = kind
         .destructive_stages
         .iter()
         .position(|name| Some(*name) == stage);
-    match destructive_stage {
+    match destructive_stage_index {
         // A restore or a rotation has not reached its first destructive stage.
         None if kind.machine().is_none() => true,
-        None | Some(0) => !has_call,
+        // The operation is on one machine, or in its first destructive stage.
+        None | Some(0) => !has_made_destructive_call,
+        // An earlier stage has already destroyed something.
         Some(_) => false,
     }
 }
@@ -53,12 +56,12 @@ pub fn is_ahead(operation: &TalosOperation) -> bool {
 /// Whether the pause of its machine or cluster stops an operation in the middle of its steps. That
 /// is so for a reset, a removal or a replacement that has destroyed nothing yet.
 pub fn stops_for_pause(operation: &TalosOperation) -> bool {
-    Kind::of(&operation.spec).machine().is_some() && is_ahead(operation)
+    Kind::of(&operation.spec).machine().is_some() && is_yet_to_begin(operation)
 }
 
 /// Describes what a resume would destroy, such as `wipe machine worker-7`. Control characters in
 /// names are not escaped.
-pub fn of_resume(operation: &TalosOperation) -> Option<String> {
+pub fn effect_of_resume(operation: &TalosOperation) -> Option<String> {
     let spec = &operation.spec;
     if !guards_resume(spec, stage_of(operation)) {
         return None;

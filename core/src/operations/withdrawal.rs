@@ -33,14 +33,15 @@ pub(super) fn is_automatic(operation: &TalosOperation) -> bool {
     Kind::of(&operation.spec).is_rollout() && operation.labels().contains_key(AUTOMATIC)
 }
 
-/// Whether an automatic upgrade ends now. It must be unwanted or corrected, and at a point where it
-/// can stop without leaving a machine or the control plane half upgraded.
-pub(super) fn is_withdrawn(facts: &OperationFacts, entries: &[MachineOperationStatus]) -> bool {
+/// Whether an automatic upgrade ends now. The specs must have dropped its version or corrected its
+/// image. The upgrade must also be at a point where it can stop without leaving a machine or the
+/// control plane half upgraded.
+pub(super) fn must_withdraw(facts: &OperationFacts, entries: &[MachineOperationStatus]) -> bool {
     let operation = &facts.operation;
     let is_idle = entries.iter().all(|entry| {
         entry.phase != MachineOperationPhase::InProgress || is_unchanged(operation, entry)
     });
-    let has_changed = entries
+    let has_completed_a_machine = entries
         .iter()
         .any(|entry| entry.phase == MachineOperationPhase::Completed);
     // A Kubernetes upgrade must not stop between its first API server and its first kubelet. The
@@ -52,21 +53,21 @@ pub(super) fn is_withdrawn(facts: &OperationFacts, entries: &[MachineOperationSt
         .and_then(|status| status.stage.as_deref());
     let may_stop = match stage {
         None | Some("APIs" | "images" | "manifests") => true,
-        Some("kube-apiserver") => !has_changed,
-        Some("kubelet") => has_changed,
+        Some("kube-apiserver") => !has_completed_a_machine,
+        Some("kubelet") => has_completed_a_machine,
         Some(_) => false,
     };
     let machines: Vec<_> = facts.machines.iter().collect();
     let has_new_image = facts
         .cluster
         .as_ref()
-        .is_some_and(|cluster| is_corrected(operation, cluster, &machines));
+        .is_some_and(|cluster| has_corrected_image(operation, cluster, &machines));
     is_idle && may_stop && (has_new_image || is_unwanted(facts))
 }
 
 /// Whether an automatic upgrade has failed to pull an image, and the specs now name a different
 /// image. The policy then starts a new operation, which waits for a maintenance window again.
-pub(super) fn is_corrected(
+pub(super) fn has_corrected_image(
     operation: &TalosOperation,
     cluster: &TalosCluster,
     machines: &[&TalosMachine],

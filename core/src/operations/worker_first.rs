@@ -28,7 +28,7 @@ const DRAIN_FINDINGS: [&str; 4] = [
 
 /// How long the drain of the leading worker may wait for the Kubernetes API, as a multiple of the
 /// settle time.
-const API_SETTLES: u32 = 5;
+const API_WAIT_IN_SETTLE_TIMES: u32 = 5;
 
 /// Returns the only control plane of the cluster, as long as a worker may still be put before it.
 /// `facts` must contain all machines of the cluster.
@@ -52,7 +52,7 @@ pub(super) fn record_order(draft: &mut Draft, facts: &OperationFacts) {
     let Some(control_plane) = guarded_control_plane(facts) else {
         return;
     };
-    if place(draft.machines(), control_plane) == Some(1)
+    if open_position(draft.machines(), control_plane) == Some(1)
         && !canary::runs_ichor(control_plane, own_node(facts))
     {
         let text = "a worker boots the staged change before the only control plane";
@@ -73,7 +73,7 @@ pub(super) fn await_workers(facts: &OperationFacts, settings: &Settings) -> Opti
     let entries = &facts.operation.status.as_ref()?.machines;
     let waits = elapsed(recorded_at, facts.now) < settings.settle
         && entries.iter().all(|entry| entry.phase != InProgress)
-        && place(entries, control_plane) == Some(0)
+        && open_position(entries, control_plane) == Some(0)
         && facts
             .machines
             .iter()
@@ -134,7 +134,7 @@ pub(super) fn give_up(facts: &OperationFacts, settings: &Settings) -> Option<Dra
 
 /// Whether a reboot that a person has requested has a leading worker that has not begun yet. This
 /// is never true for the reboot policy, which revises its own plan.
-pub(super) fn is_only_planned(operation: &TalosOperation) -> bool {
+pub(super) fn has_pending_leading_worker(operation: &TalosOperation) -> bool {
     !is_automatic(operation)
         && is_leading(operation)
         && operation
@@ -148,14 +148,14 @@ pub(super) fn is_only_planned(operation: &TalosOperation) -> bool {
 /// A requested reboot stores its plan before the maintenance window opens. By the time it opens,
 /// the worker may be unhealthy or run Ichor, or the control plane may need its reboot as a repair.
 fn has_become_unfit(facts: &OperationFacts) -> bool {
-    let machine_at = |place: usize| {
-        let entry = facts.operation.entries().get(place)?;
+    let machine_at = |index: usize| {
+        let entry = facts.operation.entries().get(index)?;
         facts
             .machines
             .iter()
             .find(|machine| machine.metadata.name.as_ref() == Some(&entry.name))
     };
-    is_only_planned(&facts.operation)
+    has_pending_leading_worker(&facts.operation)
         && (machine_at(0).is_some_and(|worker| !canary::is_candidate(worker, own_node(facts)))
             || machine_at(1)
                 .is_some_and(|control_plane| canary::new_staged_change(control_plane).is_none()))
@@ -168,7 +168,8 @@ fn drain_lacks_api(facts: &OperationFacts, settings: &Settings) -> bool {
     let has_lasted = operation.conditions().iter().any(|wait| {
         wait.type_ == WAITING
             && wait.reason == KUBERNETES_UNAVAILABLE
-            && elapsed(wait.last_transition_time.0, facts.now) >= API_SETTLES * settings.settle
+            && elapsed(wait.last_transition_time.0, facts.now)
+                >= API_WAIT_IN_SETTLE_TIMES * settings.settle
     });
     has_lasted
         && operation
@@ -202,7 +203,7 @@ pub(super) fn requeue(facts: &OperationFacts) -> Option<Draft> {
 
 /// Returns how many unfinished machines come before `machine`, or `None` if it has no unfinished
 /// entry.
-fn place(entries: &[MachineOperationStatus], machine: &TalosMachine) -> Option<usize> {
+fn open_position(entries: &[MachineOperationStatus], machine: &TalosMachine) -> Option<usize> {
     entries
         .iter()
         .filter(|entry| is_open(entry))

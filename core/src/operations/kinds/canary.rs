@@ -33,8 +33,8 @@ pub fn runs_ichor(machine: &TalosMachine, own_node: Option<&str>) -> bool {
 
 /// Returns the new change that a healthy machine has staged.
 ///
-/// Reverts and corrections are not new changes. A revert leaves no record of a change, and a
-/// correction still has the condition of the failure that it corrects.
+/// Reverts and corrections are not new changes. After a revert, the status of the machine has no
+/// unproven change, and a correction still has the condition of the failure that it corrects.
 pub fn new_staged_change(machine: &TalosMachine) -> Option<Content> {
     let last = LastChange::of(machine);
     let change = last.newly_staged()?;

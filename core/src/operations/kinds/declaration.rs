@@ -5,7 +5,8 @@
 
 use ichor_crds::{MachineTarget, NodeOperation, ReplaceControlPlane};
 
-/// The properties of one request.
+/// The properties of one request. They follow from `spec.kind` and from the parameters of that
+/// kind.
 #[derive(Clone, Copy, Debug)]
 pub struct Kind<'a> {
     /// The name of the spec field that holds the parameters of the request.

@@ -84,7 +84,7 @@ impl Planner for Stage<'_> {
         let mut held = cluster
             .machines
             .iter()
-            .filter(|machine| rollout::hold(machine).is_some());
+            .filter(|machine| rollout::skip_reason(machine).is_some());
         held.find_map(|machine| {
             let behind = machine
                 .kubernetes_version()
@@ -93,6 +93,7 @@ impl Planner for Stage<'_> {
             let may_stay = if machine.is_control_plane() {
                 behind == Some(0)
             } else {
+                // A kubelet may be three minor releases older than the API server.
                 behind.is_none_or(|releases| releases <= 3)
             };
             let name = machine.label();
@@ -141,9 +142,9 @@ impl Planner for Stage<'_> {
         }
     }
 
-    fn hold(&self, machine: &TalosMachine) -> Option<String> {
+    fn skip_reason(&self, machine: &TalosMachine) -> Option<String> {
         match self.work {
-            Work::Prepare | Work::Update(_) => rollout::hold(machine),
+            Work::Prepare | Work::Update(_) => rollout::skip_reason(machine),
             Work::CheckApis | Work::ApplyManifests => None,
         }
     }

@@ -26,7 +26,7 @@ pub(super) use plan::MACHINES_MAX;
 pub use plan::{Batch, Procedure};
 pub use request::{Request, blocks, stage_titles, step_label};
 pub(super) use request::{all_steps, next_stage, planner};
-pub(super) use rollout::{hold, one_at_a_time};
+pub(super) use rollout::{one_at_a_time, skip_reason};
 
 use crate::config::image::Upgrade;
 use crate::operations::steps::{Step, Terms};
@@ -67,8 +67,8 @@ pub(super) trait Planner {
     /// Returns the steps of each machine.
     fn steps(&self) -> Vec<Step>;
 
-    /// Returns why a selected machine is skipped.
-    fn hold(&self, _machine: &TalosMachine) -> Option<String> {
+    /// Returns why a selected machine is skipped, if it is. Its entry then has the phase `Held`.
+    fn skip_reason(&self, _machine: &TalosMachine) -> Option<String> {
         None
     }
 
@@ -106,7 +106,7 @@ pub(super) fn is_member(spec: &TalosOperationSpec, machine: &TalosMachine) -> bo
 }
 
 /// Puts a drain before `step` and an uncordon after it, unless the request says `noDrain`.
-fn drained(step: Step, no_drain: Option<bool>) -> Vec<Step> {
+fn with_drain(step: Step, no_drain: Option<bool>) -> Vec<Step> {
     if no_drain == Some(true) {
         vec![step]
     } else {

@@ -1,7 +1,7 @@
 //! Declares and plans the operations on one machine: `reboot`, `powerOff`, `reset` and `remove`.
 
 use super::declaration::{Kind, Scope, Verb};
-use super::{Cluster, Planner, drained};
+use super::{Cluster, Planner, with_drain};
 use crate::common::text::namespace_flag;
 use crate::operations::steps::Step::{
     self, DeleteMachine, DeleteNode, Drain, Evacuate, LeaveEtcd, PowerOff, Reboot, Reset,
@@ -58,8 +58,8 @@ impl Planner for OneMachine<'_> {
 
     fn steps(&self) -> Vec<Step> {
         match self.action {
-            NodeAction::Reboot => drained(Reboot, self.block.no_drain),
-            NodeAction::PowerOff => drained(PowerOff, self.block.no_drain),
+            NodeAction::Reboot => with_drain(Reboot, self.block.no_drain),
+            NodeAction::PowerOff => with_drain(PowerOff, self.block.no_drain),
             NodeAction::Reset => vec![Evacuate, Drain, LeaveEtcd, Reset, DeleteNode],
             NodeAction::Remove => removal_steps(self.terms().is_gone),
         }

@@ -78,13 +78,17 @@ impl<'a> Batch<'a> {
 
     /// Returns what happens to the volumes of the machine, or `None` if the batch does not delete
     /// its Node.
-    pub fn fate(&self) -> Option<Fate> {
+    pub fn volume_fate(&self) -> Option<Fate> {
         let has = |step: Step| self.steps.contains(&step);
-        has(Step::DeleteNode).then(|| match (has(Step::Evacuate), has(Step::DeleteMachine)) {
-            (false, _) => Fate::Abrupt,
-            (true, true) => Fate::Removed,
-            (true, false) => Fate::Reset,
-        })
+        if !has(Step::DeleteNode) {
+            None
+        } else if !has(Step::Evacuate) {
+            Some(Fate::Abrupt)
+        } else if has(Step::DeleteMachine) {
+            Some(Fate::Removed)
+        } else {
+            Some(Fate::Reset)
+        }
     }
 }
 
@@ -134,7 +138,7 @@ impl<'a> Procedure<'a> {
         own_node: Option<&'a str>,
     ) -> Result<Self, String> {
         if let Some(departure) = Request::of(spec).departure(machines)
-            && departure.is_guarded()
+            && departure.must_keep_endpoint()
             && let Some(loss) = endpoint::loss(object, departure)
         {
             return Err(loss);
@@ -172,11 +176,11 @@ impl<'a> Procedure<'a> {
         }
         let held = selected
             .into_iter()
-            .filter_map(|machine| Some((machine, planner.hold(machine)?)))
+            .filter_map(|machine| Some((machine, planner.skip_reason(machine)?)))
             .collect();
         cluster
             .machines
-            .retain(|machine| planner.hold(machine).is_none());
+            .retain(|machine| planner.skip_reason(machine).is_none());
         // Build the batches again, so that the skipped machines leave no gaps in them.
         let mut batches = planner.batches(&cluster);
         let canary = if planner.has_canary() && control_planes == 1 {

@@ -1,7 +1,7 @@
 //! Declares and plans the reboot of many machines.
 
 use super::declaration::{Kind, Scope, Verb};
-use super::{Cluster, Planner, drained, rollout};
+use super::{Cluster, Planner, rollout, with_drain};
 use crate::last_change::staged_hash;
 use crate::operations::steps::Step;
 use ichor_crds::{MachineOperationStatus, RollingReboot, TalosMachine};
@@ -26,11 +26,11 @@ impl Planner for &RollingReboot {
     }
 
     fn steps(&self) -> Vec<Step> {
-        drained(Step::Reboot, self.no_drain)
+        with_drain(Step::Reboot, self.no_drain)
     }
 
-    fn hold(&self, machine: &TalosMachine) -> Option<String> {
-        rollout::hold_if_powered_off(machine)
+    fn skip_reason(&self, machine: &TalosMachine) -> Option<String> {
+        rollout::skip_if_powered_off(machine)
     }
 
     fn result(&self, machines: &[MachineOperationStatus], _: Option<&str>) -> String {

@@ -31,7 +31,9 @@ struct Stage<'a> {
 
 pub(super) fn stages(block: &ReplaceControlPlane) -> Vec<Box<dyn Planner + '_>> {
     let is_gone = block.unreachable == Some(true);
-    [!is_gone, is_gone]
+    // An unreachable machine leaves before the new one joins. Otherwise, the join comes first.
+    let joins_by_stage = [!is_gone, is_gone];
+    joins_by_stage
         .map(|joins| Box::new(Stage { block, joins }) as _)
         .into()
 }

@@ -1,7 +1,8 @@
 //! Parses the spec of a TalosOperation into a [`Request`].
 //!
-//! A block is the field of the spec that holds the parameters of one kind. All other code reads the
-//! blocks through `Request`, so the compiler finds each place that must handle a new kind.
+//! A block is the field of the spec that holds the parameters of one kind, such as
+//! `spec.talosUpgrade`. All other code reads the blocks through `Request`, so the compiler finds
+//! each place that must handle a new kind.
 
 use super::declaration::{Kind, Verb};
 use super::node::NodeAction;
@@ -30,20 +31,20 @@ pub enum Request<'a> {
     KubernetesUpgrade(&'a KubernetesUpgrade),
     /// Install, take over or upgrade Cilium.
     CiliumUpgrade(&'a CiliumUpgrade),
-    /// Update the objects of the bootstrap manifests. Its block is optional.
+    /// Update the objects of the bootstrap manifests. `spec.applyManifests` is optional.
     ApplyManifests(Option<&'a ApplyManifests>),
     /// Replace a control plane.
     ReplaceControlPlane(&'a ReplaceControlPlane),
     /// Restore etcd.
     EtcdRestore(&'a EtcdRestore),
-    /// Shut the cluster down. Its block is optional, and sets a deadline.
+    /// Shut the cluster down. `spec.shutdown` is optional, and sets a deadline.
     Shutdown(Option<&'a ClusterShutdown>),
-    /// Defragment etcd. Its block is optional.
+    /// Defragment etcd. `spec.etcdDefragment` is optional.
     EtcdDefragment(Option<&'a EtcdDefragment>),
     /// Rotate CAs.
     CaRotation(&'a CaRotation),
-    /// The block with this name is missing, or cannot be decoded. Admission rejects such a request,
-    /// and it has no steps.
+    /// The kind needs the spec field with this name, but the field is missing or cannot be decoded.
+    /// Admission rejects such a request, and it has no steps.
     Incomplete(&'static str),
 }
 
@@ -115,7 +116,7 @@ impl<'a> Request<'a> {
         }
     }
 
-    /// Returns the planners of its stages, in order.
+    /// Returns the planners of the request's stages, in order.
     pub(super) fn stages(self) -> Vec<Box<dyn Planner + 'a>> {
         match self {
             Self::Node(action, block) => vec![Box::new(node::OneMachine { action, block })],

@@ -68,15 +68,15 @@ pub(super) fn one_control_plane<'a>(cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosM
 }
 
 /// Returns why an upgrade skips a machine, if it does.
-pub fn hold(machine: &TalosMachine) -> Option<String> {
+pub fn skip_reason(machine: &TalosMachine) -> Option<String> {
     match &machine.spec.upgrade_hold {
         Some(why) if !why.is_empty() => Some(format!("upgradeHold: {why}")),
-        _ => hold_if_powered_off(machine),
+        _ => skip_if_powered_off(machine),
     }
 }
 
 /// Returns the reason for skipping a worker if Ichor has powered it off [off-on-purpose].
-pub(super) fn hold_if_powered_off(machine: &TalosMachine) -> Option<String> {
+pub(super) fn skip_if_powered_off(machine: &TalosMachine) -> Option<String> {
     is_powered_off(machine).then(|| "it is powered off".to_owned())
 }
 

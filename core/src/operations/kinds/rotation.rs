@@ -25,6 +25,7 @@ pub(super) const BLOCK: &str = "caRotation";
 pub(super) fn kind(block: &CaRotation) -> Kind<'_> {
     let first = block.cas().next().unwrap_or(Talos);
     Kind {
+        // `const` gives each slice the static lifetime that the field needs.
         destructive_stages: match first {
             Talos => const { &[stage_name(Work::Pass(Talos, Accept))] },
             Kubernetes => const { &[stage_name(Work::Pass(Kubernetes, Accept))] },
@@ -50,14 +51,14 @@ struct Stage<'a> {
     work: Work,
     /// Whether this stage covers only the control planes. A later stage repeats the pass for all
     /// machines.
-    is_early: bool,
+    is_for_control_planes_only: bool,
 }
 
 pub(super) fn stages(block: &CaRotation) -> Vec<Box<dyn Planner + '_>> {
     let stage = |work| Stage {
         block,
         work,
-        is_early: false,
+        is_for_control_planes_only: false,
     };
     let mut stages = vec![stage(Work::Check)];
     for ca in block.cas() {
@@ -68,7 +69,7 @@ pub(super) fn stages(block: &CaRotation) -> Vec<Box<dyn Planner + '_>> {
                 stages.push(Stage {
                     block,
                     work: Work::Pass(ca, pass),
-                    is_early: true,
+                    is_for_control_planes_only: true,
                 });
                 stages.push(stage(Work::RestartPods));
             }
@@ -98,7 +99,7 @@ const fn stage_name(work: Work) -> &'static str {
 
 impl Planner for Stage<'_> {
     fn stage(&self) -> Option<&'static str> {
-        Some(if self.is_early {
+        Some(if self.is_for_control_planes_only {
             "api-servers"
         } else {
             stage_name(self.work)
@@ -109,7 +110,7 @@ impl Planner for Stage<'_> {
         match self.work {
             Work::Check => "check the new CAs".to_owned(),
             Work::Pass(ca, Accept) => format!("accept the new {ca}"),
-            Work::Pass(ca, _) if self.is_early => {
+            Work::Pass(ca, _) if self.is_for_control_planes_only => {
                 format!("switch the API servers to the new {ca}")
             }
             Work::Pass(ca, Issue) => format!("issue from the new {ca}"),
@@ -143,7 +144,7 @@ impl Planner for Stage<'_> {
         // accept. Dropping the old Kubernetes CA is the exception. A kubelet keeps its certificate
         // from that CA until its worker drops the CA, and the API servers must accept it until
         // then.
-        if self.is_early {
+        if self.is_for_control_planes_only {
             control_planes
         } else if (ca, pass) == (Kubernetes, Drop) {
             [workers, control_planes].concat()

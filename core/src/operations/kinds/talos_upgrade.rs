@@ -28,11 +28,14 @@ impl Planner for &TalosUpgrade {
     /// is left alone, except in a downgrade.
     fn batches<'a>(&self, cluster: &Cluster<'a>) -> Vec<Vec<&'a TalosMachine>> {
         rollout::batches(cluster, self.max_unavailable, |machine| {
-            let running = machine.talos_version().zip(machine.running_image());
-            let upgrade = self.upgrade(cluster.object, machine).ok().flatten();
-            let is_reached = upgrade
-                .zip(running)
-                .is_some_and(|(upgrade, (version, image))| upgrade.is_reached(version, image));
+            let is_reached = if let Ok(Some(upgrade)) = self.upgrade(cluster.object, machine)
+                && let Some(version) = machine.talos_version()
+                && let Some(image) = machine.running_image()
+            {
+                upgrade.is_reached(version, image)
+            } else {
+                false
+            };
             let is_beyond = Running::of(machine).is_beyond(Product::Talos, &self.version);
             !is_reached && (!is_beyond || self.downgrade == Some(true))
         })
@@ -45,8 +48,8 @@ impl Planner for &TalosUpgrade {
         vec![PullImage, Drain, Install, Reboot, Verify, Uncordon]
     }
 
-    fn hold(&self, machine: &TalosMachine) -> Option<String> {
-        rollout::hold(machine)
+    fn skip_reason(&self, machine: &TalosMachine) -> Option<String> {
+        rollout::skip_reason(machine)
     }
 
     fn upgrade(

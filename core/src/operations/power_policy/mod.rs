@@ -28,7 +28,7 @@ const MARGIN: Duration = Duration::from_mins(1);
 
 /// Time on battery before a short runtime starts the shutdown. If a brief flicker started it, the
 /// UPS would never cut its outlets, and nothing would power the machines on again.
-const FLICKER: Duration = Duration::from_secs(20);
+const MIN_OUTAGE: Duration = Duration::from_secs(20);
 
 /// The parsed `spec.powerCut` of a cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -56,7 +56,7 @@ pub struct Watch {
     shutdown: Option<String>,
     /// Whether the last reading may no longer start a shutdown, because it has started one or is
     /// too old. The mains may have returned since then.
-    is_spent: bool,
+    is_reading_used_up: bool,
 }
 
 /// The input of the policy, apart from the readings in [`Watch`].
@@ -69,7 +69,7 @@ pub struct Facts<'a> {
     /// The operations of the cluster.
     pub operations: &'a [&'a TalosOperation],
     /// Time without a response after which a UPS on battery counts as empty.
-    pub patience: Duration,
+    pub silence_limit: Duration,
     /// The current time.
     pub now: Timestamp,
 }
@@ -87,7 +87,7 @@ impl Policy {
     }
 
     /// Describes when the shutdown starts, for the message of the condition `MainsPower`.
-    fn rule(&self, reading: UpsReading) -> String {
+    fn describe_rule(&self, reading: UpsReading) -> String {
         let subject = if self.warns_only {
             "Without warnOnly, Ichor would shut"
         } else {
@@ -97,7 +97,7 @@ impl Policy {
         let limit = match reading.runtime {
             Some(_) => format!(
                 ", or has less than {least} left after {} in use",
-                in_words(FLICKER)
+                in_words(MIN_OUTAGE)
             ),
             None => ". The UPS reports no runtime".to_owned(),
         };
@@ -135,7 +135,7 @@ impl Watch {
         }
         self.last = Some(reading);
         self.silence = None;
-        self.is_spent = false;
+        self.is_reading_used_up = false;
     }
 
     /// Records that the UPS could not be read. `silent_for` is the time since it last responded.
@@ -146,7 +146,7 @@ impl Watch {
     /// Records the name of the shutdown for this outage, so that the same reading starts no other.
     pub fn started(&mut self, shutdown: String) {
         self.shutdown = Some(shutdown);
-        self.is_spent = true;
+        self.is_reading_used_up = true;
     }
 
     /// Returns whether a shutdown is still needed, by the last reading and the current spec of the
@@ -167,10 +167,12 @@ impl Watch {
     fn emergency(&self, facts: &Facts<'_>) -> Option<&'static str> {
         let reading = self.last?;
         let least = facts.policy.within + MARGIN;
-        let is_lost = self.silence.is_some_and(|(_, time)| time >= facts.patience);
+        let is_lost = self
+            .silence
+            .is_some_and(|(_, time)| time >= facts.silence_limit);
         let has_lasted = self
             .outage
-            .is_some_and(|(first, last)| last - first >= FLICKER);
+            .is_some_and(|(first, last)| last - first >= MIN_OUTAGE);
         match reading.supply {
             Supply::Battery | Supply::LowBattery if is_lost => {
                 Some("was on battery, and no longer responds")
@@ -185,11 +187,11 @@ impl Watch {
 
     /// Returns the name of the shutdown that handles the current outage; `None` if a new shutdown
     /// is needed. An earlier leader may have created it.
-    fn shutdown(&self, facts: &Facts<'_>) -> Option<String> {
+    fn current_shutdown(&self, facts: &Facts<'_>) -> Option<String> {
         let own = self
             .shutdown
             .clone()
-            .filter(|name| !has_fallen_short(name, facts));
+            .filter(|name| !needs_another_shutdown(name, facts));
         let running = facts
             .operations
             .iter()
@@ -198,28 +200,29 @@ impl Watch {
     }
 }
 
-/// Returns the shutdown to create, if one is due. Marks the last reading in `watch` as spent if it
-/// may not start a shutdown.
+/// Returns the shutdown to create, if one is due. Marks the last reading in `watch` as used up if
+/// it may not start a shutdown.
 pub fn decide(facts: &Facts<'_>, watch: &mut Watch) -> Option<TalosOperation> {
+    // Without an emergency, no shutdown is due.
     watch.emergency(facts)?;
-    let reading_age_max = facts.patience + facts.policy.within;
+    let reading_age_max = facts.silence_limit + facts.policy.within;
     let is_old = watch
         .silence
         .is_some_and(|(_, time)| time >= reading_age_max);
-    watch.is_spent |= is_old || facts.policy.warns_only;
-    if let Some(name) = watch.shutdown(facts) {
+    watch.is_reading_used_up |= is_old || facts.policy.warns_only;
+    if let Some(name) = watch.current_shutdown(facts) {
         watch.started(name);
     }
-    let is_again = facts
+    let is_repeat = facts
         .operations
         .iter()
         .any(|earlier| earlier.metadata.name == watch.shutdown && !was_withdrawn(earlier));
-    let prefix = if is_again {
+    let prefix = if is_repeat {
         AGAIN_PREFIX
     } else {
         POWER_CUT_PREFIX
     };
-    (!watch.is_spent).then(|| operation(facts, prefix))
+    (!watch.is_reading_used_up).then(|| new_operation(facts, prefix))
 }
 
 /// Returns the status of the cluster with the conditions `MainsPower` and `UPSWarning`. `refusal`
@@ -228,10 +231,10 @@ pub fn report(facts: &Facts<'_>, watch: &Watch, refusal: Option<&str>) -> TalosC
     let policy = facts.policy;
     let (reason, text) = match (watch.emergency(facts), watch.silence, watch.last) {
         (Some(why), ..) => {
-            let action = match (policy.warns_only, watch.shutdown(facts)) {
+            let action = match (policy.warns_only, watch.current_shutdown(facts)) {
                 (true, _) => "Without warnOnly, Ichor would have shut the cluster down".to_owned(),
                 (false, Some(name)) => format!("The shutdown for this outage is operation {name}"),
-                (false, None) if watch.is_spent => {
+                (false, None) if watch.is_reading_used_up => {
                     "Ichor starts no shutdown until the UPS responds again".to_owned()
                 }
                 (false, None) => format!(
@@ -245,7 +248,7 @@ pub fn report(facts: &Facts<'_>, watch: &Watch, refusal: Option<&str>) -> TalosC
             let risk = match last.map(|reading| reading.supply) {
                 Some(Supply::Battery | Supply::LowBattery) => format!(
                     "It was on battery, so it counts as empty after {}",
-                    in_words(facts.patience)
+                    in_words(facts.silence_limit)
                 ),
                 Some(Supply::Mains) | None => "Ichor would not notice a power cut".to_owned(),
             };
@@ -256,7 +259,7 @@ pub fn report(facts: &Facts<'_>, watch: &Watch, refusal: Option<&str>) -> TalosC
         }
         (None, None, Some(reading)) if reading.supply == Supply::Mains => (
             reason::ON_MAINS,
-            format!("is on mains. {}", policy.rule(reading)),
+            format!("is on mains. {}", policy.describe_rule(reading)),
         ),
         (None, None, Some(reading)) => {
             let left = reading
@@ -265,7 +268,7 @@ pub fn report(facts: &Facts<'_>, watch: &Watch, refusal: Option<&str>) -> TalosC
             let text = format!("is on battery{}", left.unwrap_or_default());
             (
                 reason::ON_BATTERY,
-                format!("{text}. {}", policy.rule(reading)),
+                format!("{text}. {}", policy.describe_rule(reading)),
             )
         }
         (None, None, None) => (reason::UPS_SILENT, "was not read yet".to_owned()),
@@ -339,7 +342,7 @@ fn handles_outage(operation: &TalosOperation, now: Timestamp) -> bool {
 ///
 /// None follows if a person has paused or deleted the shutdown. A shutdown that is not among the
 /// operations was either deleted, or is too new for the cache, so none follows then either.
-fn has_fallen_short(name: &str, facts: &Facts<'_>) -> bool {
+fn needs_another_shutdown(name: &str, facts: &Facts<'_>) -> bool {
     let Some(shutdown) = facts
         .operations
         .iter()
@@ -370,7 +373,7 @@ fn are_all_off(operation: &TalosOperation) -> bool {
 /// Both webhooks skip its creation, because it has a deadline and the automatic label. It must not
 /// have any of the annotations that admission adds: the admission policy `ichor-copies` would take
 /// it for a copy from a backup, and a copy starts nothing.
-fn operation(facts: &Facts<'_>, prefix: &str) -> TalosOperation {
+fn new_operation(facts: &Facts<'_>, prefix: &str) -> TalosOperation {
     let cluster = facts.cluster;
     let mut spec = TalosOperationSpec::new(&cluster.name_any(), OperationKind::Shutdown);
     spec.shutdown = Some(ClusterShutdown {

@@ -50,7 +50,7 @@ fn facts<'a>(cluster: &'a TalosCluster, policy: &'a Policy) -> Facts<'a> {
         cluster,
         policy,
         operations: &[],
-        patience: Duration::from_secs(15),
+        silence_limit: Duration::from_secs(15),
         now: at(1000),
     }
 }
@@ -69,7 +69,7 @@ fn after(polls: &[Poll], warns_only: bool, earlier: &[&TalosOperation]) -> (usiz
         cluster: &cluster,
         policy: &Policy::of(&spec).expect("a policy"),
         operations: earlier,
-        patience: Duration::from_secs(15),
+        silence_limit: Duration::from_secs(15),
         now: at(1000),
     };
     let mut watch = Watch::default();

@@ -25,8 +25,9 @@ pub(super) fn failing_controllers(facts: &Facts<'_>, readings: &Readings) -> Vec
             Ok(boot) => controller_problem(machine, boot).or_else(|| subnet_problem(machine, boot)),
             Err(why) => {
                 unread.get_or_insert(why);
-                let is_known = is_known_not_to_boot(machine) || has_stored_finding(facts, machine);
-                (is_known && !has_staged_correction(machine)).then(|| {
+                let has_known_problem =
+                    is_known_not_to_boot(machine) || has_stored_finding(facts, machine);
+                (has_known_problem && !has_staged_correction(machine)).then(|| {
                     "Talos could not use one of its settings at the last reading, so it may not work after a boot".to_owned()
                 })
             }

@@ -13,21 +13,23 @@ const MAY_BE_LOST: &str = "these PVCs MAY LOSE THEIR DATA";
 const NOT_KNOWN: &str = "it is NOT KNOWN whether PVCs lose their last copy";
 
 /// Requires a confirmation for each PVC whose last copy the plan wipes. If the PVCs could not be
-/// read, a restore falls back on the record of its snapshot.
+/// read, a restore uses the list of PVCs that was stored with a snapshot.
 pub(super) fn lost_claims(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let Some(wipe) = facts.wipe() else {
         return Vec::new();
     };
     let why = match &readings.impact {
-        Ok(impact) => return of_impact(impact),
+        Ok(impact) => return impact_findings(impact),
         Err(why) => why,
     };
     if facts.request().restore().is_some() {
-        return as_recorded(&readings.snapshots, why);
+        return snapshot_findings(&readings.snapshots, why);
     }
+    // The PVCs are unknown. An orderly reset or removal needs a confirmation for that.
     let hold = match wipe.fate {
         Fate::Reset | Fate::Removed => Hold::UntilConfirmed(vec![UNKNOWN.to_owned()]),
-        // Only warn, because a cluster whose Kubernetes API is down must stay repairable.
+        // The removal of an unreachable machine only warns, because a cluster whose Kubernetes API
+        // is down must stay repairable.
         Fate::Abrupt => Hold::Warning,
     };
     vec![Finding::unknown(format!("{NOT_KNOWN}: {why}")).holding(hold)]
@@ -35,7 +37,7 @@ pub(super) fn lost_claims(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding
 
 /// Returns the findings for the impact of a wipe. Both certain and possible losses need a
 /// confirmation.
-pub fn of_impact(impact: &Impact) -> Vec<Finding> {
+pub fn impact_findings(impact: &Impact) -> Vec<Finding> {
     let confirmation = Hold::UntilConfirmed(impact.confirmation());
     let (lost, uncertain) = describe_losses(&impact.lost, &impact.uncertain);
     lost.map(Finding::warning)
@@ -49,19 +51,22 @@ pub fn of_impact(impact: &Impact) -> Vec<Finding> {
 /// Returns the findings for a restore whose PVCs were not read from Kubernetes, for the reason
 /// `why_unread`. They come from the newest snapshot that has recorded its PVCs. The controller
 /// checks again before the wipe, if Kubernetes responds by then.
-pub fn as_recorded(snapshots: &[Snapshot], why_unread: &str) -> Vec<Finding> {
+pub fn snapshot_findings(snapshots: &[Snapshot], why_unread: &str) -> Vec<Finding> {
     let newest = snapshots
         .iter()
         .find_map(|snapshot| Some((&snapshot.name, snapshot.lost_in_restore.as_ref()?)));
-    let Some(((name, claims), impact)) = newest.zip(Impact::as_recorded(snapshots)) else {
-        return vec![Finding::unknown(format!(
-            "{NOT_KNOWN}: no snapshot has a record of them, and Kubernetes was not read ({why_unread})"
-        ))];
-    };
-    let loss =
-        list_claims(MAY_BE_LOST, claims).unwrap_or_else(|| "no PVC loses its last copy".to_owned());
-    let text = format!("newer PVCs are not known. As recorded with the snapshot {name}, {loss}");
-    vec![Finding::unknown(text).holding(Hold::UntilConfirmed(impact.confirmation()))]
+    if let Some((name, claims)) = newest
+        && let Some(impact) = Impact::as_recorded(snapshots)
+    {
+        let loss = list_claims(MAY_BE_LOST, claims)
+            .unwrap_or_else(|| "no PVC loses its last copy".to_owned());
+        let text =
+            format!("newer PVCs are not known. As recorded with the snapshot {name}, {loss}");
+        return vec![Finding::unknown(text).holding(Hold::UntilConfirmed(impact.confirmation()))];
+    }
+    vec![Finding::unknown(format!(
+        "{NOT_KNOWN}: no snapshot has a record of them, and Kubernetes was not read ({why_unread})"
+    ))]
 }
 
 /// Returns the messages for the PVCs whose loss a person has to confirm. `uncertain` are those
@@ -83,8 +88,8 @@ fn describe_losses(claims: &[String], uncertain: &[String]) -> (Option<String>, 
     )
 }
 
-/// Lists the PVCs after the heading `fate`; `None` if there are none.
-fn list_claims(fate: &str, claims: &[String]) -> Option<String> {
+/// Lists the PVCs after the `heading`; `None` if there are none.
+fn list_claims(heading: &str, claims: &[String]) -> Option<String> {
     if claims.is_empty() {
         return None;
     }
@@ -94,7 +99,7 @@ fn list_claims(fate: &str, claims: &[String]) -> Option<String> {
     } else {
         format!(" and {} more", rest.len())
     };
-    Some(format!("{fate}: {}{more}", shown.join(", ")))
+    Some(format!("{heading}: {}{more}", shown.join(", ")))
 }
 
 #[cfg(test)]
@@ -104,7 +109,11 @@ mod tests {
 
     #[test]
     fn a_restore_without_a_record_says_why_kubernetes_was_not_read() {
-        let text = texts(&as_recorded(&[], "an earlier run has begun the restore")).concat();
+        let text = texts(&snapshot_findings(
+            &[],
+            "an earlier run has begun the restore",
+        ))
+        .concat();
         let want = "Kubernetes was not read (an earlier run has begun the restore)";
         assert!(text.contains(want), "{text}");
         assert!(!text.contains("respond"), "{text}");

@@ -1,6 +1,6 @@
 //! Checks that the drains of a plan can finish, and that the evicted Pods can run elsewhere.
 
-use super::{Facts, Finding, Hold, Readings, Verdict, by_machine, judge};
+use super::{Facts, Finding, Hold, Readings, Verdict, by_machine, check_reading};
 use crate::MachineExt as _;
 use crate::cluster::drain::{self, DrainSettings, Obstacle};
 use crate::cluster::nodes::Capacity;
@@ -24,7 +24,7 @@ pub(super) fn forbidden_pods(facts: &Facts<'_>, readings: &Readings) -> Vec<Find
         return Vec::new();
     }
     let question = "which Pods would block a drain";
-    let findings = judge(&readings.obstacles, question, |obstacles| {
+    let findings = check_reading(&readings.obstacles, question, |obstacles| {
         let pods: Vec<_> = obstacles
             .iter()
             .map(|obstacle| &obstacle.pod)
@@ -57,7 +57,7 @@ pub(super) fn forbidden_pods(facts: &Facts<'_>, readings: &Readings) -> Vec<Find
 
 /// Warns where Ichor would leave the Pods on their Node, but the older Upgrade call of Talos drains
 /// the Node anyway.
-pub(super) fn without_evictions(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+pub(super) fn drains_by_talos(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     if !matches!(facts.request(), Request::TalosUpgrade(_)) {
         return Vec::new();
     }
@@ -95,23 +95,23 @@ pub(super) fn last_healthy_node(facts: &Facts<'_>, readings: &Readings) -> Vec<F
         return Vec::new();
     }
     let question = "whether a healthy Node is left";
-    let findings = judge(&readings.capacity, question, |capacity| {
+    let findings = check_reading(&readings.capacity, question, |capacity| {
         drains
             .iter()
             .filter_map(|(_, nodes)| {
                 let sick = capacity.sick_beside(nodes);
                 let is_last = !capacity.healthy.is_empty() && !capacity.has_healthy_beside(nodes);
                 if is_last && !sick.is_empty() {
-                    return Some(without_healthy(&capacity.healthy, &sick));
+                    return Some(no_healthy_node_finding(&capacity.healthy, &sick));
                 }
-                without_room(facts, nodes, capacity)
+                no_room_finding(facts, nodes, capacity)
             })
             .collect()
     });
     hold_if_unread(facts, findings)
 }
 
-fn without_healthy(healthy: &[String], sick: &[String]) -> Finding {
+fn no_healthy_node_finding(healthy: &[String], sick: &[String]) -> Finding {
     let text = format!(
         "the drain of {} leaves no healthy Node, because these are not ready: {}. Repair them first",
         listed(healthy),
@@ -125,7 +125,7 @@ fn without_healthy(healthy: &[String], sick: &[String]) -> Finding {
 
 /// Finds a drain after which all ready Nodes have `DiskPressure`. The reboot into a staged change
 /// only gets a warning, because that change may be a revert, or may give the Nodes more space.
-fn without_room(facts: &Facts<'_>, nodes: &[String], capacity: &Capacity) -> Option<Finding> {
+fn no_room_finding(facts: &Facts<'_>, nodes: &[String], capacity: &Capacity) -> Option<Finding> {
     let (drained, full): (Vec<String>, Vec<String>) = capacity
         .healthy
         .iter()
@@ -160,7 +160,7 @@ pub(super) fn closed_budgets(facts: &Facts<'_>, readings: &Readings) -> Vec<Find
         return Vec::new();
     }
     let question = "whether a PodDisruptionBudget never allows an eviction";
-    let findings = judge(&readings.obstacles, question, |obstacles| {
+    let findings = check_reading(&readings.obstacles, question, |obstacles| {
         let mut pods: BTreeMap<&String, Vec<String>> = BTreeMap::new();
         for Obstacle { pod, budgets } in obstacles {
             if !emptied.contains(&pod.node) {
@@ -171,13 +171,13 @@ pub(super) fn closed_budgets(facts: &Facts<'_>, readings: &Readings) -> Vec<Find
             }
         }
         pods.into_iter()
-            .map(|(budget, pods)| closed_budget(budget, &pods))
+            .map(|(budget, pods)| closed_budget_finding(budget, &pods))
             .collect()
     });
     hold_if_unread(facts, findings)
 }
 
-fn closed_budget(budget: &str, pods: &[String]) -> Finding {
+fn closed_budget_finding(budget: &str, pods: &[String]) -> Finding {
     let text = format!(
         "PodDisruptionBudget {budget} allows no eviction even when all its Pods are ready, so the drain waits for {} until it fails. \
          Add a replica, relax the PodDisruptionBudget, or delete these Pods during the drain",
@@ -189,19 +189,19 @@ fn closed_budget(budget: &str, pods: &[String]) -> Finding {
 
 /// Holds a drain that Longhorn or CloudNativePG would block. A failed read is only a warning,
 /// because the read needs a certificate that the drain may not need.
-pub(super) fn guarded(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+pub(super) fn storage_guards(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let emptied = emptied_nodes(facts, readings);
     if emptied.is_empty() {
         return Vec::new();
     }
-    let mut findings = judge(
+    let mut findings = check_reading(
         &readings.guards,
         "whether Longhorn or CloudNativePG would block a drain",
         |guards| {
             guards
                 .iter()
                 .filter(|guard| emptied.contains(&guard.node))
-                .filter_map(|guard| of_guard(facts, guard))
+                .filter_map(|guard| guard_finding(facts, guard))
                 .collect()
         },
     );
@@ -232,7 +232,7 @@ fn stored_guard_findings(facts: &Facts<'_>) -> Vec<Finding> {
         .collect()
 }
 
-fn of_guard(facts: &Facts<'_>, guard: &Guard) -> Option<Finding> {
+fn guard_finding(facts: &Facts<'_>, guard: &Guard) -> Option<Finding> {
     let node = &guard.node;
     let (entry, text) = match &guard.object {
         Guarded::Database(name) => (

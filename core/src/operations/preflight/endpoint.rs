@@ -1,11 +1,11 @@
 //! Checks that the Kubernetes endpoint survives when an operation wipes, removes or powers off a
 //! machine [endpoint-survives].
 
-use super::{Facts, Finding, Hold, Readings, RunningEndpoint, judge};
+use super::{Facts, Finding, Hold, Readings, RunningEndpoint, check_reading};
 use crate::cluster::vip::can_hold;
 use crate::common::text::listed;
 use crate::operations::endpoint::{
-    self, Departure, Manner, has_failed_endpoint, is_down, may_go_back,
+    self, Departure, Manner, has_failed_endpoint, is_down, may_revert_endpoint,
 };
 use crate::operations::kinds::is_member;
 use crate::talos::address::{dns_name, has_host, is_host_of};
@@ -65,10 +65,10 @@ impl<'a> Facts<'a> {
 
 /// Finds a departure after which `spec.endpoint` leads to no machine. The planner refuses this too,
 /// but the objects may have changed while the operation was held.
-pub(super) fn in_spec(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+pub(super) fn lost_in_spec(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let finding = facts.departure().and_then(|departure| {
         let finding = Finding::warning(endpoint::loss(facts.cluster, departure)?);
-        Some(if departure.is_guarded() {
+        Some(if departure.must_keep_endpoint() {
             finding.holding(Hold::Refused)
         } else {
             finding
@@ -78,8 +78,8 @@ pub(super) fn in_spec(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
 }
 
 /// Warns if a control plane departs while the endpoint is a DNS name, because Ichor cannot see
-/// where the name points. If it is the name of the machine itself, [`in_spec`] covers the case.
-pub(super) fn behind_name(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+/// where the name points. If it is the name of the machine itself, [`lost_in_spec`] covers the case.
+pub(super) fn dns_name_unchecked(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let endpoint = &facts.cluster.spec.endpoint;
     let (Some(departure), Some(record)) = (facts.departure(), dns_name(endpoint)) else {
         return Vec::new();
@@ -94,13 +94,13 @@ pub(super) fn behind_name(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
 }
 
 /// Holds a departure while other machines still use the departing machine as their endpoint.
-pub(super) fn on_machines(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
+pub(super) fn still_in_use(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     let users = facts.endpoint_users();
     match facts.departure() {
-        Some(departure) if !users.is_empty() => judge(
+        Some(departure) if !users.is_empty() => check_reading(
             &readings.endpoints,
             "which endpoint the other machines use",
-            |endpoints| of_users(facts, departure, &users, endpoints),
+            |endpoints| findings_for_users(facts, departure, &users, endpoints),
         ),
         Some(_) | None => Vec::new(),
     }
@@ -108,7 +108,7 @@ pub(super) fn on_machines(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding
 
 /// Sorts the `users` by what was read from them: machines that the operation waits for, machines
 /// that it only warns about, and machines that do not respond.
-fn of_users(
+fn findings_for_users(
     facts: &Facts<'_>,
     departure: Departure<'_>,
     users: &[&TalosMachine],
@@ -121,7 +121,8 @@ fn of_users(
     for user in users {
         let may_use_departing = match endpoints.get(&user.name_any()) {
             Some(RunningEndpoint::Url(url)) => {
-                (url != endpoint && depends_on(departure.machine, users, url)) || may_go_back(user)
+                (url != endpoint && depends_on(departure.machine, users, url))
+                    || may_revert_endpoint(user)
             }
             Some(RunningEndpoint::Silent) if is_down(user) || is_ready(user) => {
                 silent.push(user.label());
@@ -131,7 +132,7 @@ fn of_users(
             // it for a machine that still has a change to get.
             Some(RunningEndpoint::Silent | RunningEndpoint::Unread) | None => true,
         };
-        if may_use_departing && departure.is_guarded() && !is_left_alone(facts, user) {
+        if may_use_departing && departure.must_keep_endpoint() && !is_left_alone(facts, user) {
             awaited.push(user.label());
         } else if may_use_departing {
             not_awaited.push(user.label());

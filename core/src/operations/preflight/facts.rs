@@ -48,8 +48,8 @@ pub struct Readings {
     pub breaks: Reading<Vec<(String, String)>>,
     /// What the wipe does to the volumes.
     pub impact: Reading<Impact>,
-    /// The snapshots of the backup that is restored. Their records are used if `impact` could not
-    /// be read.
+    /// The snapshots of the backup that is restored. Each may list the PVCs that a restore loses.
+    /// These lists are used if `impact` could not be read.
     pub snapshots: Vec<Snapshot>,
     /// The problems of Longhorn and Rook; `None` if the cluster has neither.
     pub storage: Reading<Option<Vec<String>>>,
@@ -168,7 +168,7 @@ impl<'a> Facts<'a> {
                 .plan
                 .batches
                 .iter()
-                .find_map(|batch| Some((batch, batch.fate()?)))?;
+                .find_map(|batch| Some((batch, batch.volume_fate()?)))?;
             Wipe::of(&node_of(batch.machines.first()?)?, fate)
         };
         (!wipe.nodes.is_empty()).then_some(wipe)

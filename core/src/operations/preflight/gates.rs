@@ -1,7 +1,7 @@
 //! Warns about what an operation would wait for: a maintenance window, the health checks of its
 //! cluster, and storage.
 
-use super::{Facts, Finding, Readings, judge};
+use super::{Facts, Finding, Readings, check_reading};
 use crate::common::text::listed;
 use crate::operations::kinds::Start;
 use crate::operations::steps::window::closed;
@@ -21,7 +21,7 @@ pub(super) fn health_checks(facts: &Facts<'_>, readings: &Readings) -> Vec<Findi
         return Vec::new();
     }
     let question = "whether the health checks pass";
-    judge(&readings.failed_check, question, |failure| {
+    check_reading(&readings.failed_check, question, |failure| {
         failure.iter().map(Finding::warning).collect()
     })
 }
@@ -33,7 +33,7 @@ pub(super) fn storage(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
         return Vec::new();
     }
     let question = "whether Longhorn or Rook has problems";
-    judge(&readings.storage, question, |problems| {
+    check_reading(&readings.storage, question, |problems| {
         let Some(problems) = problems else {
             return Vec::new();
         };

@@ -122,18 +122,22 @@ pub fn accepted(facts: &OperationFacts) -> BTreeSet<&Acceptance> {
 /// Returns one entry for the status for each acceptance that the findings need, and that is still
 /// missing.
 fn open_findings(facts: &OperationFacts, findings: &[Finding]) -> Vec<PreflightFinding> {
-    let mut known = accepted(facts);
+    let mut accepted_or_listed = accepted(facts);
     let mut open = Vec::new();
     for finding in findings {
         let Hold::UntilAccepted(entries) = &finding.hold else {
             continue;
         };
-        let missing = entries.iter().filter(|entry| known.insert(entry));
-        open.extend(missing.map(|entry| PreflightFinding {
-            setting: entry.setting.clone(),
-            value: entry.value.clone(),
-            message: shorten(&finding.text, LINE_MAX),
-        }));
+        for entry in entries {
+            // `insert` returns false if the entry is accepted, or is already listed.
+            if accepted_or_listed.insert(entry) {
+                open.push(PreflightFinding {
+                    setting: entry.setting.clone(),
+                    value: entry.value.clone(),
+                    message: shorten(&finding.text, LINE_MAX),
+                });
+            }
+        }
     }
     open.truncate(FINDINGS_MAX);
     open

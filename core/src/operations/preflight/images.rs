@@ -1,7 +1,7 @@
 //! Checks what machines would lose with the image of an upgrade: extensions, an overlay, or kernel
 //! arguments [keep-what-runs].
 
-use super::{Facts, Finding, Hold, Readings, by_machine, judge};
+use super::{Facts, Finding, Hold, Readings, by_machine, check_reading};
 use crate::MachineExt as _;
 use crate::common::text::listed;
 use crate::common::version::is_older;
@@ -9,6 +9,9 @@ use crate::config::image::{Exchange, Installer, Schematic, Upgrade, running_argu
 use crate::operations::withdrawal::is_automatic;
 use ichor_crds::text::bounded;
 use ichor_crds::{Acceptance, BootImage, TalosMachine};
+
+/// Maximum length of the value of an entry in `spec.accept`.
+const ACCEPTED_VALUE_MAX: usize = 512;
 
 /// Warns about downgrades, about images that are kept or replaced, and about images that the Image
 /// Factory lacks.
@@ -23,7 +26,7 @@ pub(super) fn warnings(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding> {
     });
     let mut findings = by_machine(warnings);
     let question = "whether the Image Factory has the image";
-    findings.extend(judge(&readings.factory, question, |missing| {
+    findings.extend(check_reading(&readings.factory, question, |missing| {
         let paused = |why| Finding::warning(format!("the upgrade would pause: {why}"));
         missing.iter().map(paused).collect()
     }));
@@ -51,6 +54,7 @@ fn warnings_for(machine: &TalosMachine, upgrade: &Upgrade) -> Vec<String> {
             .map(|why| format!("the running image is kept, because {why}")),
     );
     let changes = upgrade.changes(&choice.image, running);
+    // A change that starts with a plus sign only adds something.
     if changes.iter().any(|change| !change.starts_with('+')) {
         texts.push("another image can remove extensions, an overlay or kernel arguments".into());
     }
@@ -84,10 +88,11 @@ pub(super) fn ignored_arguments(facts: &Facts<'_>, _: &Readings) -> Vec<Finding>
         arguments.retain(|argument| is_automatic(facts.operation) && in_use.contains(argument));
         let entries = arguments
             .iter()
-            .map(|argument| removal(&format!("kernel argument {argument}")));
-        let hold = match arguments.as_slice() {
-            [] => Hold::Warning,
-            [..] => Hold::UntilAccepted(entries.collect()),
+            .map(|argument| removal_acceptance(&format!("kernel argument {argument}")));
+        let hold = if arguments.is_empty() {
+            Hold::Warning
+        } else {
+            Hold::UntilAccepted(entries.collect())
         };
         Some((machine.label(), finding.holding(hold)))
     };
@@ -125,7 +130,7 @@ pub(super) fn lost_parts(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
         let Some(exchange) = upgrade.exchange(&choice.image, running) else {
             continue;
         };
-        for finding in of_exchange(&exchange, &choice.image, running, is_by_policy) {
+        for finding in image_change_findings(&exchange, &choice.image, running, is_by_policy) {
             findings.push((machine.label(), finding));
         }
     }
@@ -133,15 +138,15 @@ pub(super) fn lost_parts(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
 }
 
 /// Returns the findings for one machine that gets another image.
-pub(crate) fn of_exchange(
+pub(crate) fn image_change_findings(
     exchange: &Exchange,
     image: &str,
     running: &BootImage,
     is_by_policy: bool,
 ) -> Vec<Finding> {
-    let mut findings = Vec::from_iter(overlay(exchange));
+    let mut findings = Vec::from_iter(overlay_finding(exchange));
     if is_by_policy {
-        findings.extend(dropped(exchange, image, running));
+        findings.extend(dropped_parts_finding(exchange, image, running));
     }
     findings
 }
@@ -150,12 +155,12 @@ pub(crate) fn of_exchange(
 pub fn overlay_change(machine: &TalosMachine, upgrade: &Upgrade) -> Option<String> {
     let running = machine.running_image()?;
     let exchange = upgrade.exchange(&upgrade.choose(running).ok()?.image, running)?;
-    Some(overlay(&exchange)?.text)
+    Some(overlay_finding(&exchange)?.text)
 }
 
 /// Finds a change of the overlay. There is no finding unless one of the two images is known to have
 /// an overlay.
-fn overlay(exchange: &Exchange) -> Option<Finding> {
+fn overlay_finding(exchange: &Exchange) -> Option<Finding> {
     let [old, new] = [&exchange.old, &exchange.new].map(|content| match content {
         Some(schematic) => schematic.overlay().unwrap_or("none"),
         None => "unknown",
@@ -177,21 +182,21 @@ fn overlay(exchange: &Exchange) -> Option<Finding> {
     };
     let entry = Acceptance::new(
         Acceptance::OVERLAY,
-        bounded(&format!("{old} to {new}"), 512),
+        bounded(&format!("{old} to {new}"), ACCEPTED_VALUE_MAX),
     );
     Some(finding.holding(Hold::UntilAccepted(vec![entry])))
 }
 
 /// Finds the parts of the running image that the new image lacks. If the schematic of either image
 /// is unknown, all parts may be missing.
-fn dropped(exchange: &Exchange, image: &str, running: &BootImage) -> Option<Finding> {
+fn dropped_parts_finding(exchange: &Exchange, image: &str, running: &BootImage) -> Option<Finding> {
     if let (Some(old), Some(new)) = (&exchange.old, &exchange.new) {
         let parts = old.dropped_by(new);
         let text = format!(
             "the new image lacks {}. Put that back into the schematic",
             listed(&parts)
         );
-        let hold = Hold::UntilAccepted(parts.iter().map(|part| removal(part)).collect());
+        let hold = Hold::UntilAccepted(parts.iter().map(|part| removal_acceptance(part)).collect());
         return (!parts.is_empty()).then(|| Finding::warning(text).holding(hold));
     }
     let old_parts = exchange.old.as_ref().map(Schematic::parts);
@@ -207,10 +212,13 @@ fn dropped(exchange: &Exchange, image: &str, running: &BootImage) -> Option<Find
     };
     let name = Installer::parse(image).repository;
     let text = format!("Ichor cannot compare the images, so {name} may lack {parts}");
-    Some(Finding::unknown(text).holding(Hold::UntilAccepted(vec![removal(name)])))
+    Some(Finding::unknown(text).holding(Hold::UntilAccepted(vec![removal_acceptance(name)])))
 }
 
 /// Returns the acceptance that allows an upgrade to remove this part from the image.
-fn removal(part: &str) -> Acceptance {
-    Acceptance::new(Acceptance::REMOVE_FROM_IMAGE, bounded(part, 512))
+fn removal_acceptance(part: &str) -> Acceptance {
+    Acceptance::new(
+        Acceptance::REMOVE_FROM_IMAGE,
+        bounded(part, ACCEPTED_VALUE_MAX),
+    )
 }

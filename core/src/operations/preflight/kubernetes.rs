@@ -1,7 +1,7 @@
 //! Checks for APIs and settings that a new version of Kubernetes removes. These are only warnings,
 //! because the first stages of the upgrade check them again.
 
-use super::{Facts, Finding, Readings, judge};
+use super::{Facts, Finding, Readings, check_reading};
 use crate::common::text::listed;
 use crate::common::version::Minor;
 use crate::operations::kinds::Request;
@@ -23,7 +23,7 @@ pub(super) fn removed_apis(facts: &Facts<'_>, readings: &Readings) -> Vec<Findin
         return Vec::new();
     };
     let question = "whether removed APIs are in use";
-    judge(&readings.removed_apis, question, |apis| {
+    check_reading(&readings.removed_apis, question, |apis| {
         let text = format!(
             "Kubernetes {target} removes APIs that are in use: {}",
             listed(apis)
@@ -38,7 +38,7 @@ pub(super) fn components(facts: &Facts<'_>, readings: &Readings) -> Vec<Finding>
         return Vec::new();
     }
     let question = "whether the configurations have removed settings";
-    judge(&readings.components, question, |components| {
+    check_reading(&readings.components, question, |components| {
         let unrendered = (!components.unrendered.is_empty()).then(|| {
             let machines = listed(&components.unrendered);
             Finding::unread(

@@ -21,10 +21,10 @@ mod staged;
 mod tests;
 
 pub use components::Components;
-pub use data::{as_recorded, losses, of_impact};
+pub use data::{impact_findings, losses, snapshot_findings};
 pub use facts::{Facts, Reading, Readings, RunningEndpoint};
 pub use held::{accepted, hold, is_held, needs_preflight, unaccepted, unconfirmed_claims};
-pub(crate) use images::of_exchange;
+pub(crate) use images::image_change_findings;
 pub use images::overlay_change;
 
 use crate::common::text::listed;
@@ -40,15 +40,15 @@ const CHECKS: [Check; 27] = [
     kubernetes::components,
     request::breaking_changes,
     request::etcd,
-    endpoint::in_spec,
-    endpoint::on_machines,
-    endpoint::behind_name,
-    request::surprises,
+    endpoint::lost_in_spec,
+    endpoint::still_in_use,
+    endpoint::dns_name_unchecked,
+    request::unexpected_effects,
     gates::window,
     gates::health_checks,
     gates::storage,
     drain::forbidden_pods,
-    drain::without_evictions,
+    drain::drains_by_talos,
     request::machines_left_out,
     images::warnings,
     images::ignored_arguments,
@@ -56,11 +56,11 @@ const CHECKS: [Check; 27] = [
     boot::failing_controllers,
     staged::failed_changes,
     staged::installed_versions,
-    staged::only_etcd,
+    staged::etcd_of_only_control_plane,
     staged::power_offs,
     drain::last_healthy_node,
     drain::closed_budgets,
-    drain::guarded,
+    drain::storage_guards,
     data::lost_claims,
 ];
 
@@ -187,7 +187,7 @@ impl Finding {
 
 /// Runs `check` on a successful reading. A failed reading becomes a finding that names the open
 /// `question`, so that it never counts as a passed check.
-fn judge<T>(
+fn check_reading<T>(
     reading: &Reading<T>,
     question: &str,
     check: impl FnOnce(&T) -> Vec<Finding>,

@@ -1,7 +1,7 @@
 //! Checks the request itself for what a person may have overlooked.
 
 use super::facts::has_run;
-use super::{Facts, Finding, Hold, Readings, by_machine, judge};
+use super::{Facts, Finding, Hold, Readings, by_machine, check_reading};
 use crate::cluster::downgrade::Downgrade;
 use crate::cluster::versions;
 use crate::common::text::listed;
@@ -53,7 +53,7 @@ pub(super) fn breaking_changes(facts: &Facts<'_>, readings: &Readings) -> Vec<Fi
     {
         return Vec::new();
     }
-    judge(
+    check_reading(
         &readings.breaks,
         "which settings the new Talos breaks",
         |found| {
@@ -72,7 +72,7 @@ pub(super) fn etcd(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
 }
 
 /// Warns where the operation would do less than a person expects, or something else.
-pub(super) fn surprises(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+pub(super) fn unexpected_effects(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let cluster = facts.cluster;
     let differs = cluster
         .status
@@ -83,8 +83,8 @@ pub(super) fn surprises(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let is_paused = facts.kind().is_rollout() && cluster.spec.paused == Some(true);
     let texts = [
         joined_replacement(facts),
-        not_gone(facts),
-        already_sick(facts),
+        still_running(facts),
+        already_unhealthy(facts),
         kubelet_versions(facts),
         is_pointless.then(|| "no object differed at the last comparison".to_owned()),
         is_paused.then(|| "the operation waits while the cluster is paused".to_owned()),
@@ -123,7 +123,7 @@ pub(super) fn machines_left_out(facts: &Facts<'_>, _: &Readings) -> Vec<Finding>
 
 /// Names the machines that are unhealthy before a rollout. The rollout does not require them to be
 /// healthy after their reboot.
-fn already_sick(facts: &Facts<'_>) -> Option<String> {
+fn already_unhealthy(facts: &Facts<'_>) -> Option<String> {
     let names: Vec<_> = facts
         .machines
         .iter()
@@ -156,7 +156,7 @@ fn joined_replacement(facts: &Facts<'_>) -> Option<String> {
 
 /// Warns if the request says that its machine is unreachable, but the machine was running at its
 /// last check.
-fn not_gone(facts: &Facts<'_>) -> Option<String> {
+fn still_running(facts: &Facts<'_>) -> Option<String> {
     let unreachable = match facts.kind().scope {
         Scope::Node(node) => node.unreachable,
         Scope::Replacement(block) => block.unreachable,

@@ -54,7 +54,7 @@ pub(super) fn installed_versions(facts: &Facts<'_>, _: &Readings) -> Vec<Finding
 
 /// Warns if the only control plane boots new settings of etcd. etcd reads its settings only at a
 /// boot, so try mode cannot test them, and workers do not run etcd.
-pub(super) fn only_etcd(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
+pub(super) fn etcd_of_only_control_plane(facts: &Facts<'_>, _: &Readings) -> Vec<Finding> {
     let control_planes = facts
         .machines
         .iter()

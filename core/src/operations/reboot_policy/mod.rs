@@ -18,8 +18,8 @@ mod tests;
 use crate::last_change::reboot_record;
 pub use crate::machines::{RebootProgress, is_rolling};
 pub use progress::progress;
-pub(super) use revise::{is_uncordoning, revised, staged};
-pub use start::{Decision, decide, unconfirmed};
+pub(super) use revise::{is_uncordoning, record_staged_change, revised_entries};
+pub use start::{Decision, decide, missing_operation};
 
 use super::kinds::Request;
 use crate::talos::membership::{is_ready, is_running};
@@ -52,12 +52,12 @@ pub fn affects_operation(before: &TalosMachine, now: &TalosMachine) -> bool {
 
 /// Whether a machine may reboot now, and has staged the configuration with this hash.
 pub fn is_wanted(cluster: &TalosCluster, machine: &TalosMachine, hash: &str) -> bool {
-    due(cluster, machine).is_some_and(|record| record.config_hash.as_deref() == Some(hash))
+    due_reboot(cluster, machine).is_some_and(|record| record.config_hash.as_deref() == Some(hash))
 }
 
-/// Returns the reboot record of a machine that may reboot now. The specs are checked too, because
-/// the status may not show a recent pause or change of the policy yet.
-fn due<'a>(cluster: &TalosCluster, machine: &'a TalosMachine) -> Option<&'a RebootRecord> {
+/// Returns `status.reboot` of a machine that may reboot now. The specs are checked too, because the
+/// status may not show a recent pause or change of the policy yet.
+fn due_reboot<'a>(cluster: &TalosCluster, machine: &'a TalosMachine) -> Option<&'a RebootRecord> {
     let is_paused = cluster.spec.paused == Some(true) || machine.spec.paused == Some(true);
     let may_reboot = is_rolling(cluster) && !is_paused && machine.is_approved();
     reboot_record(machine).filter(|record| may_reboot && record.automatic == Some(true))

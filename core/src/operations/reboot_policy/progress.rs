@@ -1,7 +1,7 @@
 //! Determines what a machine reports in its own status while it waits for the reboot policy.
 
 use super::is_policy_reboot;
-use super::start::{is_open, unconfirmed};
+use super::start::{is_open, missing_operation};
 use crate::machines::RebootProgress;
 use crate::talos::halt::Wait;
 use crate::{HasConditions as _, OperationExt as _};
@@ -72,7 +72,7 @@ fn without_operation(cluster: &TalosCluster, operations: &[&TalosOperation]) -> 
         let text = format!("the reboot policy could not start its operation ({why})");
         return RebootProgress::Queued(Wait::new(reclaim::KUBERNETES_UNAVAILABLE, text));
     }
-    match unconfirmed(cluster, operations) {
+    match missing_operation(cluster, operations) {
         Some(_) => RebootProgress::Deleted(record.changes),
         None => RebootProgress::None,
     }

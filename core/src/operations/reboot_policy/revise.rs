@@ -3,7 +3,7 @@
 //! The policy has started this operation, so nobody is watching it. If the state of the machines
 //! shows how to continue, the operation does so instead of waiting for a resume.
 
-use super::{due, is_rolling, staged_change};
+use super::{due_reboot, is_rolling, staged_change};
 use crate::common::time::elapsed;
 use crate::last_change::{ChangeState, Release, reboot_record};
 use crate::machines::change::gate;
@@ -21,7 +21,7 @@ use std::collections::HashMap;
 
 /// Returns the new entries of the operation; `None` if they do not change. `facts` has all machines
 /// of the cluster, except while a machine is in progress and has not failed.
-pub(in crate::operations) fn revised(
+pub(in crate::operations) fn revised_entries(
     facts: &OperationFacts,
 ) -> Option<Vec<MachineOperationStatus>> {
     let cluster = facts.cluster.as_ref()?;
@@ -34,9 +34,9 @@ pub(in crate::operations) fn revised(
     (entries != stored).then_some(entries)
 }
 
-/// Returns the staged configuration into which a machine reboots. Until the entry has a boot ID,
-/// this also writes the ID of the staged change into the entry.
-pub(in crate::operations) fn staged(
+/// Writes the ID of the machine's staged change into its entry, unless the entry already has a boot
+/// ID. Returns the staged configuration into which the machine reboots.
+pub(in crate::operations) fn record_staged_change(
     entry: &mut MachineOperationStatus,
     machine: &TalosMachine,
 ) -> StagedConfiguration {
@@ -62,7 +62,7 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
     if entry.step.as_deref() == Some(Step::Uncordon.id()) {
         return;
     }
-    let due = due(cluster, machine);
+    let due = due_reboot(cluster, machine);
     if entry.recorded_request.is_none() {
         // A machine whose steps have just begun may finish after the window has closed. That does
         // not hold for a drain that goes on days later, because it was blocked or the controller
@@ -107,7 +107,7 @@ fn revise(entry: &mut MachineOperationStatus, cluster: &TalosCluster, facts: &Op
             entry,
             "it kept running after the request, which is sent only once. Reboot it",
         );
-    } else if !is_rolling(cluster) || is_superseded(entry, machine, cluster, facts) {
+    } else if !is_rolling(cluster) || may_go_on_without(entry, machine, cluster, facts) {
         give_up(entry, "it has not come back healthy", facts);
     }
 }
@@ -137,7 +137,7 @@ fn is_needed_by_etcd(
 /// Whether the operation may go on without a machine that has not come back healthy
 /// [dead-machines-do-not-block]. The other machines must not boot the change that may have broken
 /// it [one-gate].
-fn is_superseded(
+fn may_go_on_without(
     entry: &MachineOperationStatus,
     machine: &TalosMachine,
     cluster: &TalosCluster,
@@ -150,14 +150,14 @@ fn is_superseded(
     match ChangeState::of(machine) {
         // If the machine responds, it is about to stage its correction, and should reboot first.
         ChangeState::Released(Release::Corrected) => {
-            is_silent(machine) || others.any(|other| due(cluster, other).is_some())
+            is_silent(machine) || others.any(|other| due_reboot(cluster, other).is_some())
         }
         ChangeState::Released(Release::Accepted) => true,
         ChangeState::Failed(_) => others.any(|other| {
-            due(cluster, other).is_some() && gate::of_boot(other, [machine]).is_none()
+            due_reboot(cluster, other).is_some() && gate::of_boot(other, [machine]).is_none()
         }),
-        // The reconciler of the machine has not marked the change as failed yet, so the gate would
-        // let every other machine boot it.
+        // The reconciler of the machine has not marked the change as failed yet, so nothing would
+        // keep the other machines from booting it.
         ChangeState::Unanswered
         | ChangeState::Trying
         | ChangeState::Staged
@@ -166,14 +166,14 @@ fn is_superseded(
         // have failed after that, so check its health here.
         ChangeState::Settled => {
             let is_healthy = health(machine).is_some_and(|healthy| healthy.status == "True");
-            is_healthy || have_other_changes(entry, cluster, facts)
+            is_healthy || have_followers_restaged(entry, cluster, facts)
         }
     }
 }
 
 /// Whether the machines that are planned after the failed `entry` have staged other changes since
 /// then, such as a revert.
-fn have_other_changes(
+fn have_followers_restaged(
     entry: &MachineOperationStatus,
     cluster: &TalosCluster,
     facts: &OperationFacts,
@@ -196,7 +196,7 @@ fn have_other_changes(
     // If any machines are due, only they count. A machine that is not due may be unable to stage
     // the correction.
     let (due_now, not_due): (Vec<_>, Vec<_>) =
-        others.partition(|other| due(cluster, other).is_some());
+        others.partition(|other| due_reboot(cluster, other).is_some());
     if due_now.is_empty() {
         return !followers.is_empty() && !not_due.iter().any(is_unchanged);
     }
@@ -242,18 +242,18 @@ fn replan(
         .iter()
         .map(|entry| (entry.name.clone(), entry.boot_id.clone()))
         .collect();
-    let is_owed = |machine: &&TalosMachine| {
-        due(cluster, machine)
+    let needs_reboot = |machine: &&TalosMachine| {
+        due_reboot(cluster, machine)
             .is_some_and(|reboot| requested.get(&machine.name_any()) != Some(&reboot.boot_id))
     };
-    let owed = facts.machines.iter().filter(is_owed).collect();
+    let to_reboot = facts.machines.iter().filter(needs_reboot).collect();
     let own_node = worker_first::own_node(facts);
-    let mut owed = one_at_a_time(cluster, owed, own_node);
+    let mut to_reboot = one_at_a_time(cluster, to_reboot, own_node);
     // If the cluster has only one control plane, a worker tries the change first.
     if worker_first::guarded_control_plane(facts).is_some()
-        && let Some(worker) = canary::select(&owed, own_node)
+        && let Some(worker) = canary::select(&to_reboot, own_node)
     {
-        owed.sort_by_key(|machine| machine.metadata.name != worker.metadata.name);
+        to_reboot.sort_by_key(|machine| machine.metadata.name != worker.metadata.name);
     }
     // A control plane that has waited for etcd moves to the end. `warned` remembers this, so that
     // the control plane stays there while the workers wait for something else.
@@ -263,12 +263,13 @@ fn replan(
             entry.warned == Some(true) || is_needed_by_etcd(entry, machine, facts)
         })
     };
-    owed.sort_by_key(|machine| has_waited(machine));
+    to_reboot.sort_by_key(|machine| has_waited(machine));
     // The status has room for a limited number of entries. The next operation reboots the rest.
-    owed.truncate(MACHINES_MAX.saturating_sub(entries.len()));
+    to_reboot.truncate(MACHINES_MAX.saturating_sub(entries.len()));
     // A machine that is due again gets a new entry in place of its finished entry.
     entries.retain(|entry| {
-        owed.iter()
+        to_reboot
+            .iter()
             .all(|machine| machine.metadata.name.as_ref() != Some(&entry.name))
     });
     let last_batch = entries
@@ -276,7 +277,7 @@ fn replan(
         .filter_map(|entry| entry.batch)
         .max()
         .unwrap_or_default();
-    let numbered = owed.into_iter().zip(last_batch + 1..);
+    let numbered = to_reboot.into_iter().zip(last_batch + 1..);
     entries.extend(numbered.map(|(machine, batch)| MachineOperationStatus {
         message: old_entry(machine).and_then(|entry| entry.message.clone()),
         warned: has_waited(machine).then_some(true),

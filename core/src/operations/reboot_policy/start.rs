@@ -1,6 +1,6 @@
 //! Decides when the reboot policy starts an operation.
 
-use super::{PREFIX, due, is_policy_reboot, is_rolling, staged_change};
+use super::{PREFIX, due_reboot, is_policy_reboot, is_rolling, staged_change};
 use crate::OperationExt as _;
 use crate::common::automatic::automatic;
 use ichor_crds::{
@@ -26,7 +26,7 @@ pub struct Decision {
 /// Returns the name of the unfinished operation in the status of the cluster, if it is not among
 /// `operations`. It was either deleted or is too new for the cache, so the caller must ask the API
 /// server.
-pub fn unconfirmed<'a>(
+pub fn missing_operation<'a>(
     cluster: &'a TalosCluster,
     operations: &[&TalosOperation],
 ) -> Option<&'a str> {
@@ -73,32 +73,31 @@ pub fn decide(
             record: Some(record_for(open)),
         };
     }
-    let was_deleted = unconfirmed(cluster, operations).is_some();
+    let was_deleted = missing_operation(cluster, operations).is_some();
     let mut record = cluster
         .status
         .as_ref()
         .and_then(|status| status.automatic_reboot.clone());
-    // A person who deletes the operation declines its reboots. Its changes stay in the record for
-    // as long as they are staged, and start no other operation.
+    // A person who deletes the operation declines its reboots. Its changes stay in
+    // `status.automaticReboot` for as long as they are staged, and start no other operation.
     if let Some(record) = &mut record {
         record
             .changes
             .retain(|change| was_deleted && staged.contains(change));
         record.refusal = None;
     }
-    let is_dismissed =
-        |change: &String| record.iter().any(|record| record.changes.contains(change));
+    let is_declined = |change: &String| record.iter().any(|record| record.changes.contains(change));
     let requested = requested_boots(&policy_reboots);
-    let is_owed = |machine: &&TalosMachine| {
-        due(cluster, machine).is_some_and(|reboot| {
+    let needs_reboot = |machine: &&TalosMachine| {
+        due_reboot(cluster, machine).is_some_and(|reboot| {
             let was_requested = reboot
                 .boot_id
                 .as_ref()
                 .is_some_and(|id| requested.contains(id));
-            !was_requested && !reboot.change.as_ref().is_some_and(is_dismissed)
+            !was_requested && !reboot.change.as_ref().is_some_and(is_declined)
         })
     };
-    if !machines.iter().any(is_owed) {
+    if !machines.iter().any(needs_reboot) {
         return Decision {
             start: None,
             record,

@@ -401,7 +401,7 @@ fn a_machine_that_a_change_has_broken_gets_the_correction_first() {
     let status = site.snapshot.operation.status.as_mut().expect("a status");
     status.machines[0].was_healthy = Some(true);
     site.stage(&["a", "b", "c"], "second");
-    let corrected = super::revise::revised(&site.snapshot).expect("new entries");
+    let corrected = super::revise::revised_entries(&site.snapshot).expect("new entries");
     assert_eq!(corrected[0].was_healthy, Some(true));
     site.run(60);
     assert_eq!(site.reboots, ["a", "a", "b", "c"]);

@@ -1,6 +1,6 @@
 //! The first look at machines that must be shut down, and the requests that follow.
 
-use super::stage::{entry, is_last, is_own};
+use super::stage::{entry, is_own, stops_in_last_stage};
 use crate::Recorded;
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::operations::record::recorded;
@@ -82,7 +82,7 @@ pub(super) fn ask<F>(
     };
     let is_last_stage = looks.iter().all(|look| {
         let machine = machine(&look.name);
-        machine.is_some_and(|it| is_last(snapshot, it))
+        machine.is_some_and(|it| stops_in_last_stage(snapshot, it))
     });
     let mut draft = snapshot.draft();
     let (mut first, mut last, mut unclear) = (Vec::new(), Vec::new(), Vec::new());

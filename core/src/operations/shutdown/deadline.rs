@@ -12,7 +12,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 /// The range of `spec.shutdown.within`. The validation rule of the CRDs has the same limits.
-pub const SHORTEST_AND_LONGEST: RangeInclusive<Duration> =
+pub const WITHIN_RANGE: RangeInclusive<Duration> =
     Duration::from_secs(30)..=Duration::from_mins(15);
 
 /// The prefix of the name of a shutdown that follows an earlier shutdown in the same outage.
@@ -25,7 +25,7 @@ pub struct Deadline {
     within: Duration,
     /// Whether an earlier shutdown in the same outage has used up the time for the workers. The
     /// last stage then begins at once.
-    is_again: bool,
+    is_repeat: bool,
 }
 
 /// Whether the UPS still calls for a shutdown. This matters only until the shutdown has sent its
@@ -51,7 +51,7 @@ impl Deadline {
         Some(Self {
             created: created.map_or(Timestamp::UNIX_EPOCH, |time| time.0),
             within: parse_duration(&block.within).unwrap_or(Duration::ZERO),
-            is_again: is_for_power_cut(operation)
+            is_repeat: is_for_power_cut(operation)
                 && operation.metadata.generate_name.as_deref() == Some(AGAIN_PREFIX),
         })
     }
@@ -74,10 +74,11 @@ impl Deadline {
         self.age(now) >= self.within
     }
 
-    /// Whether the last stage is due, which is usually at half of the time. It then begins even if
-    /// workers still run, or another operation holds the disruption lock.
+    /// Whether it is time for the last stage, which stops the control planes. That is usually at
+    /// half of the time. The stage then begins even if workers still run, or another operation
+    /// holds the disruption lock.
     pub fn is_last_stage_due(self, now: Timestamp) -> bool {
-        self.is_again || self.age(now) >= self.within / 2
+        self.is_repeat || self.age(now) >= self.within / 2
     }
 
     /// Returns the time since the operation was created.

@@ -1,19 +1,22 @@
 //! Runs a shutdown with a deadline until every machine has been asked to stop
 //! [shutdown-fits-a-battery].
 //!
-//! The shutdown works in rounds, and each round reads all machines. The workers are asked first,
-//! and all remaining machines in the last stage. Nothing is drained, nothing waits for a person,
-//! and an unreadable machine does not delay the others.
+//! The shutdown has two stages. First, it asks the workers to stop. In the last stage, it asks the
+//! control planes, the machine on which Ichor runs, and any worker that is left. Each stage takes
+//! one or more rounds, and each round reads all machines.
+//!
+//! Nothing is drained, nothing waits for a person, and an unreadable machine does not delay the
+//! others.
 
 use super::ask::{Burst, BurstPlan, unmanaged};
 use super::deadline::{Deadline, Need, is_for_power_cut};
 use super::plan::Plan;
-use super::stage::{entry, is_last, is_own, recorded};
+use super::stage::{entry, is_own, recorded, stops_in_last_stage};
 use crate::common::text::{LINE_MAX, listed, shorten};
 use crate::operations::status::Draft;
 use crate::operations::steps::record;
 use crate::operations::{Halt, OperationFacts, Settings};
-use crate::talos::calls::{Order, Power, ReadFailure, Stage};
+use crate::talos::calls::{Order, Power, ReadFailure, Stage as TalosStage};
 use crate::{Next, OperationExt as _};
 use ichor_crds::MachineOperationPhase::{InProgress, Pending, Stopped};
 use ichor_crds::TalosMachine;
@@ -26,13 +29,13 @@ use std::time::Duration;
 pub const TICK: Duration = Duration::from_secs(1);
 /// Time limit for reading a machine that a later round reads again. Healthy machines respond within
 /// a second.
-const GLANCE: Duration = Duration::from_secs(2);
+const READ_TIMEOUT: Duration = Duration::from_secs(2);
 /// Time limit for reading a machine in the last stage. It is longer because there may be no second
 /// chance: afterwards, no API server may be left to record a request.
-const LAST_LOOK: Duration = Duration::from_secs(6);
+const LAST_STAGE_READ_TIMEOUT: Duration = Duration::from_secs(6);
 /// Time without a response after which a worker counts as stopped, and no longer delays the last
 /// stage. Talos stops its API only after the Pods.
-const SILENCE: Duration = Duration::from_secs(5);
+const STOPPED_AFTER_SILENCE: Duration = Duration::from_secs(5);
 /// Time within which a shutdown that a person has requested must begin. After a longer delay, the
 /// machines may have lost power and booted again, and no record would show that.
 const LATEST_START: Duration = Duration::from_mins(1);
@@ -45,7 +48,7 @@ pub enum Round {
     /// The round asks the workers to stop, under the disruption lock.
     Workers,
     /// The round asks all remaining machines to stop.
-    Last,
+    LastStage,
 }
 
 /// What a round has read.
@@ -55,15 +58,15 @@ pub struct Survey<F> {
     pub round: Round,
     /// Whether the UPS of the cluster still calls for a shutdown.
     pub need: Need,
-    /// One look for each approved machine. Empty if the secrets of the cluster cannot be read.
-    pub looks: Vec<Look<F>>,
+    /// One reading for each approved machine. Empty if the secrets of the cluster cannot be read.
+    pub readings: Vec<MachineReading<F>>,
     /// The names of the cluster's Nodes, if they were read.
     pub nodes: Vec<String>,
 }
 
 /// How long to try to read a machine.
 #[derive(Clone, Copy, Debug)]
-pub struct Patience {
+pub struct ReadLimit {
     /// The time limit for all attempts.
     pub limit: Duration,
     /// Whether a failed read is repeated within the limit.
@@ -72,7 +75,7 @@ pub struct Patience {
 
 /// The result of reading one machine in a round.
 #[derive(Debug)]
-pub struct Look<F> {
+pub struct MachineReading<F> {
     /// The machine that was read.
     pub machine: TalosMachine,
     /// The response of the machine, or why there is none.
@@ -81,13 +84,14 @@ pub struct Look<F> {
     pub silent_for: Duration,
 }
 
-/// What a responding machine has reported.
+/// What a responding machine has reported. `F` is the type of the connection, which tests replace.
 #[derive(Debug)]
 pub struct Answering<F> {
     /// The ID of the current boot.
     pub boot_id: String,
-    /// The stage that Talos reports.
-    pub stage: Stage,
+    /// What Talos is doing, such as booting or resetting. This is unrelated to the stages of the
+    /// shutdown.
+    pub stage: TalosStage,
     /// The proof that the machine was just read. It holds the connection on which the request is
     /// sent.
     pub fresh: F,
@@ -111,20 +115,20 @@ impl Round {
             return Self::Waiting(Halt::wait(reason::AWAITING_UPS, text));
         }
         if deadline.is_last_stage_due(facts.now) {
-            return Self::Last;
+            return Self::LastStage;
         }
         if let Err(failure) = locked {
             let text = format!(
                 "{}. At half of its time, the shutdown goes on anyway",
                 failure.message
             );
-            return Self::after(ReadFailure::new(failure.cause, text));
+            return Self::waiting_after(ReadFailure::new(failure.cause, text));
         }
-        let mut workers = approved(facts).filter(|machine| !is_last(facts, machine));
-        let is_off =
+        let mut workers = approved(facts).filter(|machine| !stops_in_last_stage(facts, machine));
+        let has_stopped =
             |machine| entry(operation, machine).is_some_and(|entry| entry.phase == Stopped);
-        if workers.all(is_off) {
-            Self::Last
+        if workers.all(has_stopped) {
+            Self::LastStage
         } else {
             Self::Workers
         }
@@ -132,7 +136,7 @@ impl Round {
 
     /// Returns a round that waits because of a failure. Even a failure that would pause another
     /// operation is retried in the next round, because there is no time to wait for a person.
-    pub fn after(failure: ReadFailure) -> Self {
+    pub fn waiting_after(failure: ReadFailure) -> Self {
         Self::Waiting(match Halt::from(failure) {
             wait @ Halt::Wait(_) => wait,
             Halt::Fail(why) => Halt::wait(NOT_READY, why),
@@ -140,20 +144,24 @@ impl Round {
     }
 
     /// Returns how long this round tries to read a machine.
-    pub fn patience(&self, facts: &OperationFacts, machine: &TalosMachine) -> Patience {
+    pub fn read_limit(&self, facts: &OperationFacts, machine: &TalosMachine) -> ReadLimit {
         let is_last_chance = match self {
-            Self::Last => recorded(&facts.operation, machine).is_none(),
+            Self::LastStage => recorded(&facts.operation, machine).is_none(),
             Self::Workers | Self::Waiting(_) => false,
         };
-        Patience {
-            limit: if is_last_chance { LAST_LOOK } else { GLANCE },
-            tries_again: is_last_chance && is_last(facts, machine),
+        ReadLimit {
+            limit: if is_last_chance {
+                LAST_STAGE_READ_TIMEOUT
+            } else {
+                READ_TIMEOUT
+            },
+            tries_again: is_last_chance && stops_in_last_stage(facts, machine),
         }
     }
 }
 
 /// Decides from what a round has read which machines are asked to stop, and what the status says.
-pub fn hurry<F>(
+pub fn decide_round<F>(
     facts: &OperationFacts,
     deadline: Deadline,
     survey: Survey<F>,
@@ -170,28 +178,36 @@ pub fn hurry<F>(
     }
     let mut draft = facts.draft();
     draft.unmanaged(&unmanaged(facts, survey.nodes));
+    // The requests of this round. Those in `first` are sent together, and the request to the
+    // machine of this process follows in `last`.
     let mut burst = Burst {
         first: Vec::new(),
         last: Vec::new(),
     };
     // The last stage ends only once it has reached a control plane or the machine of this process.
     // Until then the API server keeps running, so another round can try again.
-    let is_reached = |look: &Look<F>| {
-        is_last(facts, &look.machine)
-            && (look.result.is_ok() || recorded(&facts.operation, &look.machine).is_some())
+    let is_reached = |reading: &MachineReading<F>| {
+        stops_in_last_stage(facts, &reading.machine)
+            && (reading.result.is_ok() || recorded(&facts.operation, &reading.machine).is_some())
     };
-    let is_final = matches!(survey.round, Round::Last)
-        && (survey.looks.iter().any(is_reached)
-            || approved(facts).all(|machine| !is_last(facts, machine)));
-    for look in survey.looks {
-        let name = look.machine.name_any();
-        let orders = if is_own(facts, &look.machine) {
+    let is_final_round = matches!(survey.round, Round::LastStage)
+        && (survey.readings.iter().any(is_reached)
+            || approved(facts).all(|machine| !stops_in_last_stage(facts, machine)));
+    for reading in survey.readings {
+        let name = reading.machine.name_any();
+        let orders = if is_own(facts, &reading.machine) {
             &mut burst.last
         } else {
             &mut burst.first
         };
-        if let Some(fresh) = record_look(facts, &mut draft, &survey.round, is_final, look, settings)
-        {
+        if let Some(fresh) = record_reading(
+            facts,
+            &mut draft,
+            &survey.round,
+            is_final_round,
+            reading,
+            settings,
+        ) {
             orders.push((name, Order::Power(fresh, Power::Shutdown { force: true })));
         }
     }
@@ -201,8 +217,8 @@ pub fn hurry<F>(
             let text = "the workers are being shut down without a drain";
             draft.running(reason::SHUTTING_DOWN, text)
         }
-        Round::Last if is_final => draft.shut_down(None),
-        Round::Last => {
+        Round::LastStage if is_final_round => draft.shut_down(None),
+        Round::LastStage => {
             let text = "no control plane can be read, and Ichor tries until the deadline";
             draft.halted(Halt::wait(NOT_READY, text))
         }
@@ -238,7 +254,7 @@ fn final_status<F>(
         let result = format!("{why}, so the shutdown is withdrawn. No machine was asked to stop");
         return Some(facts.draft().ended(reason::WITHDRAWN, &result));
     }
-    let back = booted_again(facts, &survey.looks);
+    let back = booted_again(facts, &survey.readings);
     let is_late = facts.status().machines.is_empty()
         && !is_for_power_cut(&facts.operation)
         && deadline.age(facts.now) >= LATEST_START;
@@ -273,22 +289,25 @@ fn final_status<F>(
 /// That is the case if a machine that was asked to stop has a new boot ID, or if every responding
 /// machine has one. Any other new boot proves nothing, because a single machine may reboot for
 /// another reason, such as an upgrade.
-fn booted_again<F>(facts: &OperationFacts, looks: &[Look<F>]) -> Vec<String> {
+fn booted_again<F>(facts: &OperationFacts, readings: &[MachineReading<F>]) -> Vec<String> {
     let mut rebooted = Vec::new();
     let mut is_asked_machine_back = false;
     let mut is_any_on_old_boot = false;
-    for look in looks {
-        let Some(stored) = entry(&facts.operation, &look.machine) else {
+    for reading in readings {
+        let Some(stored) = entry(&facts.operation, &reading.machine) else {
             continue;
         };
-        let Some((before, answer)) = stored.boot_id.as_ref().zip(look.result.as_ref().ok()) else {
+        let Some(old_boot_id) = &stored.boot_id else {
             continue;
         };
-        if *before == answer.boot_id {
+        let Ok(answer) = &reading.result else {
+            continue;
+        };
+        if *old_boot_id == answer.boot_id {
             is_any_on_old_boot = true;
         } else {
             is_asked_machine_back |= stored.recorded_at.is_some();
-            rebooted.push(look.machine.label());
+            rebooted.push(reading.machine.label());
         }
     }
     if is_any_on_old_boot && !is_asked_machine_back {
@@ -297,18 +316,20 @@ fn booted_again<F>(facts: &OperationFacts, looks: &[Look<F>]) -> Vec<String> {
     rebooted
 }
 
-/// Writes the result of a look into the entry of its machine. Returns the proof if the machine is
-/// asked to stop in this round. `is_final` says that no other round follows.
-fn record_look<F>(
+/// Writes the reading of a machine into its entry in `status.machines`. Returns
+/// [`Answering::fresh`] if the machine is asked to stop in this round. `is_final_round` says that
+/// no other round follows.
+fn record_reading<F>(
     facts: &OperationFacts,
     draft: &mut Draft,
     round: &Round,
-    is_final: bool,
-    look: Look<F>,
+    is_final_round: bool,
+    reading: MachineReading<F>,
     settings: &Settings,
 ) -> Option<F> {
-    let machine = &look.machine;
-    let is_silent = look.result.is_err() && look.silent_for >= SILENCE.min(settings.silence);
+    let machine = &reading.machine;
+    let is_silent = reading.result.is_err()
+        && reading.silent_for >= STOPPED_AFTER_SILENCE.min(settings.silence);
     let entry = draft.machine(&machine.name_any());
     entry.hostname = machine.hostname().map(str::to_owned);
     if entry.recorded_at.is_some() {
@@ -318,10 +339,10 @@ fn record_look<F>(
         }
         return None;
     }
-    let answer = match look.result {
+    let answer = match reading.result {
         Ok(answer) => answer,
         Err(failure) => {
-            if is_final {
+            if is_final_round {
                 // No round follows, so record the machine as stopped (record 0067). Without a boot
                 // ID, it counts as back as soon as it responds.
                 record(entry, "Shutdown", Time(facts.now));
@@ -338,8 +359,8 @@ fn record_look<F>(
     let is_writing = writes_its_disk(machine, &answer);
     let is_due = match round {
         Round::Waiting(_) => false,
-        Round::Workers => !is_last(facts, machine) && !is_writing,
-        Round::Last => true,
+        Round::Workers => !stops_in_last_stage(facts, machine) && !is_writing,
+        Round::LastStage => true,
     };
     entry.boot_id = Some(answer.boot_id);
     if !is_due {
@@ -353,13 +374,17 @@ fn record_look<F>(
     Some(answer.fresh)
 }
 
-/// Whether a shutdown would interrupt an installation or a wipe. From Talos 1.13 on, the stage does
-/// not show that an upgrade is being installed, so the status of the machine is checked too.
+/// Whether a shutdown would interrupt an installation or a wipe. From Talos 1.13 on, the Talos
+/// stage does not show that an upgrade is being installed, so the status of the machine is checked
+/// too.
 fn writes_its_disk<F>(machine: &TalosMachine, answer: &Answering<F>) -> bool {
     let is_installing = crate::talos::calls::is_installing(machine, Some(&answer.boot_id));
     match answer.stage {
-        Stage::Resetting | Stage::Other => true,
-        Stage::Booting | Stage::Running | Stage::Rebooting | Stage::ShuttingDown => is_installing,
+        TalosStage::Resetting | TalosStage::Other => true,
+        TalosStage::Booting
+        | TalosStage::Running
+        | TalosStage::Rebooting
+        | TalosStage::ShuttingDown => is_installing,
     }
 }
 

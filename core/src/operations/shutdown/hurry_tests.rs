@@ -18,7 +18,7 @@ const END: i64 = 280;
 enum Is {
     Silent,
     Rebooted,
-    At(Stage),
+    At(TalosStage),
 }
 use Is::{At, Rebooted, Silent};
 
@@ -72,7 +72,7 @@ impl Case {
         } else {
             Ok(())
         };
-        let look = |machine: &TalosMachine| {
+        let reading = |machine: &TalosMachine| {
             let answering = |boot: &str, stage| Answering {
                 boot_id: boot.to_owned(),
                 stage,
@@ -82,24 +82,24 @@ impl Case {
                 .iter()
                 .find(|(name, _)| *name == machine.name_any());
             let result = match listed.map(|(_, is)| *is) {
-                None => Ok(answering("boot-1", Stage::Running)),
+                None => Ok(answering("boot-1", TalosStage::Running)),
                 Some(At(stage)) => Ok(answering("boot-1", stage)),
-                Some(Rebooted) => Ok(answering("boot-2", Stage::Running)),
+                Some(Rebooted) => Ok(answering("boot-2", TalosStage::Running)),
                 Some(Silent) => Err(ReadFailure::new(Cause::NotReady, "it hangs")),
             };
-            Look {
+            MachineReading {
                 machine: machine.clone(),
                 result,
-                silent_for: SILENCE,
+                silent_for: STOPPED_AFTER_SILENCE,
             }
         };
         let survey = Survey {
             round: Round::of(facts, deadline, self.need, locked),
             need: self.need,
-            looks: facts.machines.iter().map(look).collect(),
+            readings: facts.machines.iter().map(reading).collect(),
             nodes: Vec::new(),
         };
-        let plan = match hurry(facts, deadline, survey, &SETTINGS) {
+        let plan = match decide_round(facts, deadline, survey, &SETTINGS) {
             Plan::Report(report) => {
                 self.facts.operation.status = report.status;
                 return String::new();
@@ -242,11 +242,11 @@ fn a_machine_that_installs_or_wipes_is_asked_last() {
         ..running.clone()
     };
     for (stage, installation, is_spared) in [
-        (Stage::Resetting, None, true),
-        (Stage::Other, None, true),
-        (Stage::Running, Some(running), true),
-        (Stage::Running, Some(finished), false),
-        (Stage::ShuttingDown, None, false),
+        (TalosStage::Resetting, None, true),
+        (TalosStage::Other, None, true),
+        (TalosStage::Running, Some(running), true),
+        (TalosStage::Running, Some(finished), false),
+        (TalosStage::ShuttingDown, None, false),
     ] {
         let mut case = Case::new();
         let status = case.facts.machines[2].status.get_or_insert_default();

@@ -51,7 +51,7 @@ pub fn visit(snapshot: &OperationFacts, settings: &Settings) -> Visit {
             is_late: false,
         };
     }
-    let is_worker = |machine: &TalosMachine| !is_last(snapshot, machine);
+    let is_worker = |machine: &TalosMachine| !stops_in_last_stage(snapshot, machine);
     let is_deleted = operation.metadata.deletion_timestamp.is_some();
     let may_ask = operation.spec.paused != Some(true) && !is_deleted;
     let was_asked = |it: &TalosMachine| {
@@ -160,7 +160,7 @@ pub(super) fn is_shut_down(operation: &TalosOperation) -> bool {
 }
 
 /// "every control plane, then the controller's own node last".
-pub(super) fn is_last(snapshot: &OperationFacts, machine: &TalosMachine) -> bool {
+pub(super) fn stops_in_last_stage(snapshot: &OperationFacts, machine: &TalosMachine) -> bool {
     machine.spec.role != Some(MachineRole::Worker) || is_own(snapshot, machine)
 }
 

@@ -5,7 +5,8 @@ use crate::operations::steps::tests::{Fake, decided, succeeded};
 use crate::operations::steps::{Action, Task};
 use crate::operations::tests::SETTINGS;
 use crate::operations::{
-    Entry, OperationFacts, Plan, RequestPlan, Turn, answered, conclude, entry, needed, next,
+    Entry, OperationFacts, Plan, RequestPlan, Turn, answered, conclude, entry, machines_to_read,
+    next,
 };
 use crate::talos::calls::{Answer, Order};
 use ichor_crds::{MachineOperationStatus, OperationPhase, RETRY, TalosOperationStatus};
@@ -140,7 +141,7 @@ impl<M: Model> Run<M> {
     /// Does what the controller does.
     fn reconcile(&mut self) -> Result<(), Killed> {
         let mut facts = self.facts.clone();
-        if let Some(names) = needed(&facts.operation) {
+        if let Some(names) = machines_to_read(&facts.operation) {
             facts
                 .machines
                 .retain(|machine| names.contains(&machine.name_any()));

@@ -7,8 +7,8 @@ mod rotation;
 
 use super::tests::{SETTINGS, at, machine, snapshot};
 use super::{
-    Entry, Halt, OperationFacts, Plan, Turn, answered, conclude, entry, halted, needed, needs_lock,
-    next,
+    Entry, Halt, OperationFacts, Plan, Turn, answered, conclude, entry, halted, machines_to_read,
+    needs_lock, next,
 };
 use crate::cluster::defragment::{Member, Members};
 use crate::cluster::disruption::Transition as _;
@@ -237,7 +237,7 @@ impl World {
 
     fn snapshot(&self, index: usize, template: &OperationFacts) -> OperationFacts {
         let operation = self.operations[index].clone();
-        let names = needed(&operation);
+        let names = machines_to_read(&operation);
         let is_read = |it: &&Machine| {
             it.exists
                 && names

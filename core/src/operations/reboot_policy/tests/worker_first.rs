@@ -149,7 +149,10 @@ fn a_worker_to_which_ichor_has_moved_loses_its_place() {
 fn a_control_plane_that_falls_sick_before_the_start_gets_its_place_back() {
     for mut site in Site::with_one_control_plane() {
         site.run(1);
-        assert_eq!(crate::operations::needed(&site.snapshot.operation), None);
+        assert_eq!(
+            crate::operations::machines_to_read(&site.snapshot.operation),
+            None
+        );
         site.set_condition("a", HEALTHY, false, "Unhealthy");
         site.run(50);
         assert_eq!(site.reboots.concat(), "abc");
