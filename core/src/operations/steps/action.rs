@@ -1,5 +1,8 @@
 //! The actions that a step asks its runner to carry out.
 //!
+//! The runner is the code in the controller or the command line that does a step's input and
+//! output.
+//!
 //! Every action is safe to repeat. A Talos call that may be sent at most once is not an action. A
 //! step requests such a call through its [`Progress`], so that the call is recorded first.
 
@@ -118,9 +121,9 @@ pub struct Pull<F> {
     /// The Talos version that the image installs.
     pub version: String,
     /// Whether the pull uses the lifecycle API, which Talos has since v1.13.
-    pub has_lifecycle: bool,
+    pub uses_lifecycle_api: bool,
     /// The schematics to check before the pull: their extensions must exist for `version`.
-    pub checked: Vec<Registration>,
+    pub schematics_to_check: Vec<Registration>,
     /// The schematic to register with its Image Factory before the pull, if any.
     pub registration: Option<Registration>,
 }

@@ -10,13 +10,14 @@ use super::task::{Progress, State, Task};
 use std::time::Duration;
 
 /// How long a failed check is repeated before the step continues anyway.
-const REPEATED_FOR: Duration = Duration::from_secs(15);
+const RETRY_PERIOD: Duration = Duration::from_secs(15);
 
 /// The result of the health check before the machine is disrupted.
 pub(super) enum Baseline {
     /// The check was skipped, because the machine has already passed it, or is not expected to
     /// return.
     Unneeded,
+    /// The machine is healthy.
     Passed,
     /// The check has failed. The text says why.
     Failed(String),
@@ -31,17 +32,19 @@ impl Baseline {
         if task.entry.was_healthy == Some(true) {
             return Ok(Self::Unneeded);
         }
-        Ok(Self::of(connection.problem().await?.as_deref()))
+        Ok(Self::from_problem(
+            connection.health_problem().await?.as_deref(),
+        ))
     }
 
     /// Converts the result of a health check that the step has already run.
-    pub(super) fn of(problem: Option<&str>) -> Self {
+    pub(super) fn from_problem(problem: Option<&str>) -> Self {
         problem.map_or(Self::Passed, |why| Self::Failed(why.to_owned()))
     }
 
     /// Returns the progress to store before the step does its own work: either the note that the
     /// machine is healthy, or a wait for the next check. `None` means that the step can continue.
-    pub(super) fn progress<F>(&self, task: &Task) -> Option<Progress<F>> {
+    pub(super) fn interim_progress<F>(&self, task: &Task) -> Option<Progress<F>> {
         match self {
             Self::Passed if task.entry.was_healthy != Some(true) => {
                 let mut progress = task.in_progress(State::Advanced);
@@ -50,7 +53,7 @@ impl Baseline {
             }
             Self::Failed(problem)
                 if task.entry.was_healthy != Some(true)
-                    && task.waited < REPEATED_FOR.min(task.limits.settle) =>
+                    && task.waited < RETRY_PERIOD.min(task.limits.settle) =>
             {
                 Some(task.watching(&format!("Ichor repeats the health check: {problem}")))
             }

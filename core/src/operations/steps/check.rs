@@ -19,6 +19,11 @@ const LENGTH_MAX: usize = 512;
 const DEPTH_MAX: u16 = 32;
 /// Maximum number of loops in an expression. The interpreter has no cost limit.
 const LOOPS_MAX: usize = 2;
+/// Maximum length of an object's name or namespace in a message. Kubernetes has the same limit for
+/// names.
+const NAME_LENGTH_MAX: usize = 253;
+/// Maximum length of a parser's error in a message.
+const PARSE_ERROR_LENGTH_MAX: usize = 200;
 /// The macros that loop.
 const LOOPS: [&str; 5] = ["all", "exists", "exists_one", "existsOne", "filter"];
 
@@ -90,6 +95,7 @@ impl<'a> Check<'a> {
             Some(Ok(cel::Value::Bool(true))) => return None,
             Some(Ok(cel::Value::Bool(false))) => "is false".to_owned(),
             Some(Ok(_)) => "is neither true nor false".to_owned(),
+            // Show the key only if the user wrote it. A computed key may be a value of the object.
             Some(Err(ExecutionError::NoSuchKey(key)))
                 if self.spec.expression.contains(key.as_str()) =>
             {
@@ -100,7 +106,7 @@ impl<'a> Check<'a> {
         let names: Vec<String> = ["namespace", "name"]
             .into_iter()
             .filter_map(|field| object["metadata"][field].as_str())
-            .map(|name| bounded(name, 253))
+            .map(|name| bounded(name, NAME_LENGTH_MAX))
             .collect();
         let kind = &self.spec.kind;
         let expression = &self.spec.expression;
@@ -134,7 +140,12 @@ fn compile(source: &str) -> Result<IdedExpr, String> {
     }
     let parse = || {
         let parsed = Parser::new().max_recursion_depth(DEPTH_MAX).parse(source);
-        parsed.map_err(|failure| failure.errors.first().map(|error| bounded(&error.msg, 200)))
+        parsed.map_err(|failure| {
+            failure
+                .errors
+                .first()
+                .map(|error| bounded(&error.msg, PARSE_ERROR_LENGTH_MAX))
+        })
     };
     let parsed = with_stack(parse).unwrap_or(Err(None));
     let expression =

@@ -4,7 +4,7 @@ use crate::talos::calls::ReadFailure;
 use crate::talos::halt::{Halt, Wait};
 
 /// The result of a read whose failure the step handles itself.
-pub(super) type Read<T> = Result<T, Halt>;
+pub(super) type ReadResult<T> = Result<T, Halt>;
 
 /// The reason why a step cannot continue.
 #[derive(Debug)]
@@ -36,7 +36,7 @@ impl StepError {
 
     /// Moves a failed read into the inner result, so that the step can decide what the failure
     /// means. Only [`Self::Retry`] stays an outer error and ends the step.
-    pub(super) fn as_fact<T>(read: Result<T, Self>) -> Result<Read<T>, Self> {
+    pub(super) fn catch_halt<T>(read: Result<T, Self>) -> Result<ReadResult<T>, Self> {
         match read {
             Ok(value) => Ok(Ok(value)),
             Err(error) => Ok(Err(error.into_halt()?)),

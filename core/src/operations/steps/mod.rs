@@ -40,19 +40,19 @@ pub use crate::talos::presence::Presence;
 pub use action::{Action, Change, Drained, NodeDeletion, Pull, RestoreAction, Then};
 pub use cilium::StartHelm;
 pub use declaration::{Declaration, Lock, Purpose};
-pub(super) use effect::is_back;
+pub(super) use effect::has_finished_reboot;
 pub use error::StepError;
 pub use kubernetes::{ApplyManifests, CheckApis, Prepare, Update};
-pub use machine::{IF_IT_HANGS, IF_IT_STAYS_DOWN, always_drains};
+pub use machine::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS, always_drains};
 pub use reader::{
-    Absence, ClusterReader, Components, Connection, Contact, Credentials, EtcdData, EtcdHost,
-    Keychain, Kubelet, LastSnapshot, NewCa, NewCas, Pods, Proof, Reader, Report, RestoreImpact,
-    RestoreReader, Sighting, Workload, WorkloadKind,
+    AddressProbe, ClusterReader, Components, Connection, Contact, Credentials, EtcdData, EtcdHost,
+    Keychain, Kubelet, LastSnapshot, NetworkWorkloads, NewCa, NewCas, Proof, Reader, Report,
+    RestoreImpact, RestoreReader, SignsOfLife, Workload, WorkloadKind,
 };
 pub use restore::{CheckSnapshot, OWN_CLUSTER, UploadSnapshot, WipeEtcd};
 pub use rotation::{CheckCas, FinishRotation, Pass, RestartPods};
 pub(crate) use task::record;
-pub use task::{Progress, Record, StagedConfiguration, State, Task, Terms, UpgradeGoal};
+pub use task::{Progress, RecordProof, StagedConfiguration, State, Task, Terms, UpgradeGoal};
 
 use crate::MachineExt as _;
 use crate::cluster::etcd::Etcd;
@@ -119,7 +119,7 @@ pub async fn decide<F: Proof>(
     // Check the API servers only if the step itself would continue. The step's own refusal, such as
     // a missing etcd quorum, is more useful than a report that the API server of a dead machine
     // does not respond.
-    if task.begins_alone() && !action.is_halt() {
+    if task.is_starting_outside_rollout() && !action.is_halt() {
         reader.cluster()?.require_api_servers(task).await?;
     }
     Ok(action)

@@ -20,18 +20,21 @@ use std::time::Duration;
 /// How long a pull may keep failing. After this time, an operation that a user created fails
 /// [consent-expires]. An operation that a policy created keeps trying, and its status asks for
 /// attention.
-const PATIENCE: Duration = Duration::from_mins(5);
+const RETRY_PERIOD: Duration = Duration::from_mins(5);
+
+/// How long the first attempt of a pull may take.
+const FIRST_ATTEMPT_LIMIT: Duration = Duration::from_mins(2);
 
 /// Whether a machine waits for another attempt of a failed pull.
-pub fn is_repeated(entry: &MachineOperationStatus) -> bool {
+pub fn awaits_retry(entry: &MachineOperationStatus) -> bool {
     entry.phase == MachineOperationPhase::Pending && entry.step.is_some()
 }
 
 /// Whether the operation only waits to repeat a pull: one of its machines waits for another
 /// attempt, and no machine is in progress.
-pub fn is_awaited(operation: &TalosOperation) -> bool {
+pub fn only_awaits_retry(operation: &TalosOperation) -> bool {
     let entries = operation.entries();
-    entries.iter().any(is_repeated)
+    entries.iter().any(awaits_retry)
         && entries
             .iter()
             .all(|entry| entry.phase != MachineOperationPhase::InProgress)
@@ -44,13 +47,16 @@ pub fn lasting_failure(operation: &TalosOperation) -> Option<&str> {
     Some(&failure.message)
 }
 
-/// Whether the pull of a machine has been failing for at least `PATIENCE`.
-pub(in crate::operations) fn has_lasted(entry: &MachineOperationStatus, now: Timestamp) -> bool {
-    is_repeated(entry)
+/// Whether the pull of a machine has been failing for at least `RETRY_PERIOD`.
+pub(in crate::operations) fn has_failed_too_long(
+    entry: &MachineOperationStatus,
+    now: Timestamp,
+) -> bool {
+    awaits_retry(entry)
         && entry
             .started_at
             .as_ref()
-            .is_some_and(|started_at| elapsed(started_at.0, now) >= PATIENCE)
+            .is_some_and(|started_at| elapsed(started_at.0, now) >= RETRY_PERIOD)
 }
 
 /// Returns the time limit of a first attempt, and the wait to report if the limit is exceeded.
@@ -58,12 +64,12 @@ pub(in crate::operations) fn has_lasted(entry: &MachineOperationStatus, now: Tim
 /// Up to v1.13, Talos itself retries a failed pull for 20 minutes before it responds. The first
 /// attempt holds the disruption lock, so it is cut short. A repeated attempt holds no lock and has
 /// no such limit. Neither has a pull on a machine that is already cordoned or has a recorded call.
-pub fn limit(task: &Task) -> Option<(Duration, Halt)> {
-    if !is_untouched(&task.entry) || is_repeated(&task.entry) {
+pub fn first_attempt_limit(task: &Task) -> Option<(Duration, Halt)> {
+    if !is_untouched(&task.entry) || awaits_retry(&task.entry) {
         return None;
     }
     let text = "the pull has not ended within two minutes. The registry may be slow or down";
-    Some((Duration::from_mins(2), Halt::wait(NOT_READY, text)))
+    Some((FIRST_ATTEMPT_LIMIT, Halt::wait(NOT_READY, text)))
 }
 
 /// Whether the operation has neither cordoned the machine nor recorded a call to it.
@@ -71,9 +77,12 @@ fn is_untouched(entry: &MachineOperationStatus) -> bool {
     entry.cordoned.is_none() && entry.recorded_request.is_none()
 }
 
-/// Updates the status of an operation that waits for `reason`, so that no state of a failed pull
-/// becomes stale.
-pub(in crate::operations) fn note_wait(status: &mut TalosOperationStatus, reason: &str) {
+/// Clears the parts of an operation's status that would become outdated while the operation waits
+/// for `reason`: the time since which a pull has been failing, or the etcd snapshot.
+pub(in crate::operations) fn clear_outdated_status(
+    status: &mut TalosOperationStatus,
+    reason: &str,
+) {
     let is_idle = |entry: &MachineOperationStatus| {
         matches!(
             entry.phase,
@@ -86,7 +95,7 @@ pub(in crate::operations) fn note_wait(status: &mut TalosOperationStatus, reason
         for entry in status
             .machines
             .iter_mut()
-            .filter(|entry| is_repeated(entry))
+            .filter(|entry| awaits_retry(entry))
         {
             entry.started_at = None;
         }
@@ -99,7 +108,7 @@ pub(in crate::operations) fn note_wait(status: &mut TalosOperationStatus, reason
 
 /// Returns whether a step that pulls images needs the disruption lock.
 pub(super) fn lock(task: &Task) -> Lock {
-    if is_repeated(&task.entry) {
+    if awaits_retry(&task.entry) {
         Lock::Unneeded
     } else {
         Lock::Required
@@ -108,8 +117,8 @@ pub(super) fn lock(task: &Task) -> Lock {
 
 /// Returns a failure if a user's operation has retried the pull for too long. `None` means that the
 /// next attempt may start.
-pub(in crate::operations) fn given_up<F>(task: &Task) -> Option<Progress<F>> {
-    if task.terms.is_unasked || !has_lasted(&task.entry, task.now) {
+pub(in crate::operations) fn fail_if_retried_too_long<F>(task: &Task) -> Option<Progress<F>> {
+    if task.terms.is_automatic || !has_failed_too_long(&task.entry, task.now) {
         return None;
     }
     let why = task.entry.message.as_deref().unwrap_or_default();
@@ -119,7 +128,7 @@ pub(in crate::operations) fn given_up<F>(task: &Task) -> Option<Progress<F>> {
 
 /// Returns the progress after a failed attempt. After a temporary error, a machine that is still
 /// untouched goes back to `Pending`.
-pub(in crate::operations) fn failed<F>(task: &Task, halt: Halt) -> Progress<F> {
+pub(in crate::operations) fn after_failure<F>(task: &Task, halt: Halt) -> Progress<F> {
     match halt {
         Halt::Fail(_) => task.in_progress(State::Halted(halt)),
         Halt::Wait(wait) if is_untouched(&task.entry) => {
@@ -137,8 +146,8 @@ pub(in crate::operations) fn failed<F>(task: &Task, halt: Halt) -> Progress<F> {
 
 /// Resets the entry of a machine that waits for another attempt. The machine then starts its steps
 /// from the beginning and repeats all checks, whose results may be days old.
-pub(in crate::operations) fn forget(entry: &mut MachineOperationStatus) {
-    if is_repeated(entry) {
+pub(in crate::operations) fn restart_steps(entry: &mut MachineOperationStatus) {
+    if awaits_retry(entry) {
         entry.step = None;
         entry.image = None;
         entry.message = None;

@@ -14,7 +14,7 @@ const TABLE: &str = include_str!("removed.txt");
 
 /// Returns the names that `release` removes. `what` is the second column of the table: `plugin`,
 /// `api`, or the name of a component for its flags.
-fn names(release: Minor, what: &str) -> impl Iterator<Item = &'static str> {
+fn removed_names(release: Minor, what: &str) -> impl Iterator<Item = &'static str> {
     let prefix = format!("{release} {what} ");
     TABLE
         .lines()
@@ -46,7 +46,7 @@ pub fn settings(component: Component, config: &Config, release: Minor) -> Vec<St
                 || gate_maps.iter().any(|gates| !gates[name].is_null())
         };
         found.extend(
-            names(release, component.name())
+            removed_names(release, component.name())
                 .filter(|flag| !flags[flag].is_null())
                 .map(|flag| format!("the flag --{flag}")),
         );
@@ -56,7 +56,7 @@ pub fn settings(component: Component, config: &Config, release: Minor) -> Vec<St
                 .map(|gate| format!("the feature gate {gate}")),
         );
         found.extend(
-            names(release, "plugin")
+            removed_names(release, "plugin")
                 .filter(|plugin| flag_contains(&flags["enable-admission-plugins"], plugin))
                 .map(|plugin| format!("the admission plugin {plugin}")),
         );
@@ -77,7 +77,7 @@ fn flag_contains(flag: &Value, name: &str) -> bool {
 /// Returns the paths of the alpha APIs that `release` removes. Their stored objects cannot be read
 /// after the upgrade.
 pub fn stored_apis(release: Minor) -> impl Iterator<Item = &'static str> {
-    names(release, "api")
+    removed_names(release, "api")
 }
 
 /// Parses a line of [`METRIC`], and returns its API as `group/version/resource` if `release`
@@ -158,6 +158,7 @@ mod tests {
 
     #[test]
     fn a_gate_is_found_from_the_release_that_removes_it() {
+        // Columns: the gate, the minor release of Kubernetes, whether that release lacks the gate.
         for (gate, minor, is_removed) in [
             ("ElasticIndexedJob", 33, false),
             ("ElasticIndexedJob", 34, true),

@@ -80,7 +80,7 @@ pub(super) trait CallingStep: Sync {
     fn judge<F>(&self, task: &Task, evidence: Self::Evidence) -> Result<Progress<F>, StepError>;
 
     /// Whether the machine is back on a new boot, healthy or not.
-    fn has_booted(_evidence: &Self::Evidence) -> bool {
+    fn is_on_new_boot(_evidence: &Self::Evidence) -> bool {
         false
     }
 
@@ -225,7 +225,7 @@ impl<S: CallingStep, F: Proof> Rules<F> for Calling<'_, S> {
             task.now = reader.now();
             // A machine that has booted but is not healthy yet normally stays cordoned. The runner
             // uncordons it early only if no other Node can run Pods.
-            let may_take_pods = S::has_booted(&evidence) && task.entry.cordoned == Some(true);
+            let may_take_pods = S::is_on_new_boot(&evidence) && task.entry.cordoned == Some(true);
             let progress = self.0.judge(task, evidence)?;
             if may_take_pods && matches!(progress.state, State::Watching) {
                 return Ok(Action::UncordonLast(Box::new(progress)));

@@ -14,12 +14,19 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// Maximum number of problems that are kept.
+/// Maximum number of storage problems that one reading of a cluster returns.
 pub const PROBLEMS_MAX: usize = 1024;
+
+/// Maximum length of the description of one problem.
+const PROBLEM_LENGTH_MAX: usize = 512;
+
+/// The part of a wait's message that is reserved for the remedy, so that a long list of problems
+/// cannot crowd the remedy out.
+const REMEDY_LENGTH: usize = 160;
 
 /// Ceph warnings that never delay a rollout. They remain for a day or longer after their cause,
 /// which may be the rollout's own last reboot.
-const ABOUT_THE_PAST: [&str; 6] = [
+const LINGERING_WARNINGS: [&str; 6] = [
     "BLUESTORE_SLOW_OP_ALERT",
     "BLOCK_DEVICE_STALLED_READ_ALERT",
     "DB_DEVICE_STALLED_READ_ALERT",
@@ -41,9 +48,9 @@ pub struct Preset {
     /// The text that follows the object's name if the expression is not true.
     problem: &'static str,
     /// JSON pointer to a map in the object. Each key of the map is reported as a separate problem.
-    causes: Option<&'static str>,
+    causes_pointer: Option<&'static str>,
     /// JSON pointer to the time at which the object's status was last updated.
-    checked_at: Option<&'static str>,
+    checked_at_pointer: Option<&'static str>,
 }
 
 const fn preset(
@@ -55,8 +62,8 @@ const fn preset(
         objects,
         expression,
         problem,
-        causes: None,
-        checked_at: None,
+        causes_pointer: None,
+        checked_at_pointer: None,
     }
 }
 
@@ -74,8 +81,8 @@ pub const PRESETS: [Preset; 5] = [
         "is faulted",
     ),
     Preset {
-        causes: Some("/status/ceph/details"),
-        checked_at: Some("/status/ceph/lastChecked"),
+        causes_pointer: Some("/status/ceph/details"),
+        checked_at_pointer: Some("/status/ceph/lastChecked"),
         ..preset(
             CEPH,
             r#"object.status.ceph.health == "HEALTH_OK""#,
@@ -99,9 +106,10 @@ pub const PRESETS: [Preset; 5] = [
 impl Preset {
     /// Converts the preset into the spec of a health check.
     pub fn check(&self) -> HealthCheck {
+        let (api_version, kind) = self.objects;
         HealthCheck {
-            api_version: self.objects.0.to_owned(),
-            kind: self.objects.1.to_owned(),
+            api_version: api_version.to_owned(),
+            kind: kind.to_owned(),
             expression: self.expression.to_owned(),
             optional: Some(true),
             ..HealthCheck::default()
@@ -123,14 +131,15 @@ impl Preset {
         let name = ["/metadata/namespace", "/metadata/name"]
             .map(|pointer| text(pointer).unwrap_or_default())
             .join("/");
-        let describe = |problem: &str| bounded(&format!("{kind} {name} {problem}"), 512);
+        let describe =
+            |problem: &str| bounded(&format!("{kind} {name} {problem}"), PROBLEM_LENGTH_MAX);
         let checked_at = self
-            .checked_at
+            .checked_at_pointer
             .and_then(text)
             .and_then(|time| time.parse::<Timestamp>().ok());
-        if checked_at
-            .zip(returned_at)
-            .is_some_and(|(checked, returned)| checked <= returned)
+        if let Some(checked_at) = checked_at
+            && let Some(returned_at) = returned_at
+            && checked_at <= returned_at
         {
             return vec![describe("was not checked since the last machine returned")];
         }
@@ -138,7 +147,7 @@ impl Preset {
             return Vec::new();
         }
         let causes = self
-            .causes
+            .causes_pointer
             .and_then(|pointer| object.pointer(pointer)?.as_object());
         // The result must not reveal values of the object, so only health codes such as `OSD_DOWN`
         // and their counts are shown.
@@ -182,7 +191,7 @@ fn split_count(problem: &str) -> (&str, Option<u64>) {
 
 /// Whether a problem existed before the rollout, and its count has not grown. Earlier releases of
 /// Ichor stored no count, and such a baseline entry matches any count.
-fn is_known(baseline: &[String], problem: &str) -> bool {
+fn is_in_baseline(baseline: &[String], problem: &str) -> bool {
     let (name, count) = split_count(problem);
     baseline
         .iter()
@@ -203,19 +212,19 @@ pub fn returned_at(status: &TalosOperationStatus) -> Option<Timestamp> {
         .max()
 }
 
-/// Returns the wait of a rollout whose storage has problems that are not in `baseline`. Ceph
-/// warnings in `accepted` are ignored.
+/// Returns the wait of a rollout whose storage has got worse. `baseline` lists the problems from
+/// before the rollout. Ceph warnings in `accepted` are ignored.
 ///
 /// `found` has the current problems, or the reason why they could not be read. The rollout also
 /// waits in that second case.
-pub fn worse(
+pub fn wait_if_worse(
     baseline: &[String],
     found: Result<Vec<String>, String>,
     accepted: &BTreeSet<&Acceptance>,
 ) -> Option<Wait> {
     let acceptance = |code: &str| Acceptance::new(Acceptance::CEPH_WARNING, code);
     let is_excused =
-        |code: &str| ABOUT_THE_PAST.contains(&code) || accepted.contains(&acceptance(code));
+        |code: &str| LINGERING_WARNINGS.contains(&code) || accepted.contains(&acceptance(code));
     let cause = match found {
         Ok(_) => HEALTH_CHECK_FAILED,
         Err(_) => KUBERNETES_UNAVAILABLE,
@@ -223,7 +232,7 @@ pub fn worse(
     let (why, suggestion) = match found {
         Ok(mut problems) => {
             problems.retain(|problem| {
-                !is_known(baseline, problem) && !health_code(problem).is_some_and(is_excused)
+                !is_in_baseline(baseline, problem) && !health_code(problem).is_some_and(is_excused)
             });
             let first_problem = problems.first()?;
             let why = format!(
@@ -243,7 +252,7 @@ pub fn worse(
     };
     let text = format!(
         "{}. To go on anyway, {remedy}",
-        shorten(&why, LINE_MAX - 160)
+        shorten(&why, LINE_MAX - REMEDY_LENGTH)
     );
     Some(Wait::new(HEALTH_CHECK_FAILED, shorten(&text, LINE_MAX)).because(cause))
 }
@@ -294,7 +303,7 @@ mod tests {
 
     #[test]
     fn storage_that_cannot_be_read_waits_for_the_api() {
-        let wait = worse(&[], Err("timeout".to_owned()), &BTreeSet::new()).expect("a wait");
+        let wait = wait_if_worse(&[], Err("timeout".to_owned()), &BTreeSet::new()).expect("a wait");
         assert_eq!(
             (wait.reason, wait.cause),
             (HEALTH_CHECK_FAILED, KUBERNETES_UNAVAILABLE)
@@ -317,7 +326,7 @@ mod tests {
             (without_count, "4 osds down", false),
         ] {
             assert_eq!(
-                worse(&baseline, Ok(down(now)), &BTreeSet::new()).is_some(),
+                wait_if_worse(&baseline, Ok(down(now)), &BTreeSet::new()).is_some(),
                 waits,
                 "{baseline:?} {now}"
             );
@@ -366,7 +375,7 @@ mod tests {
             ),
             (ceph("HEALTH_ERR", old, "11"), Some("has an error")),
         ] {
-            let wait = worse(
+            let wait = wait_if_worse(
                 &baseline,
                 Ok(problems(
                     "CephCluster",

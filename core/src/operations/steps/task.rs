@@ -1,4 +1,8 @@
 //! A task: one machine of an operation, with its steps and its progress through them.
+//!
+//! The progress is stored in the machine's entry in `status.machines` of the TalosOperation. A step
+//! does not write that entry. It returns a [`Progress`] with a changed copy, which the controller
+//! or the command line then stores.
 
 use super::Step;
 use super::declaration::Purpose;
@@ -23,7 +27,7 @@ pub struct Task {
     pub steps: Vec<Step>,
     /// The machine's entry in `status.machines` of the operation, which stores the progress.
     pub entry: MachineOperationStatus,
-    /// What the request allows.
+    /// The options of the operation that apply to this machine.
     pub terms: Terms,
     /// The time limits.
     pub limits: Limits,
@@ -47,15 +51,15 @@ pub struct Terms {
     pub is_replaced: bool,
     /// A policy started the operation, not a user. So the operation may neither interrupt etcd nor
     /// downgrade anything.
-    pub is_unasked: bool,
+    pub is_automatic: bool,
     /// The machine may go back one minor release of Talos.
-    pub may_go_back: bool,
+    pub may_downgrade: bool,
     /// The operation is a rollout: other machines follow this machine, or stop at the same time.
     pub is_rollout: bool,
     /// The machine must stay healthy for the settle time after its reboot, because it is the first
     /// worker to boot a staged change.
     pub must_settle: bool,
-    /// If this machine cannot be drained, another machine takes its turn first.
+    /// If this machine cannot be drained, the rollout continues with another machine first.
     pub can_give_way: bool,
     /// The machine reboots through its firmware.
     pub cycles_power: bool,
@@ -114,8 +118,9 @@ pub enum State<F> {
     Advanced,
     /// The step waits for something, and must run again later.
     Watching,
-    /// The entry records this order. The order may be sent only after the entry is stored.
-    Requests(Order<F>, Record),
+    /// The step asks for a Talos call, the `Order`, and has noted the call in the entry. The call
+    /// may be sent only after the entry is stored, so that it is never sent twice [at-most-once].
+    Requests(Order<F>, RecordProof),
     /// The machine was found in maintenance mode at this new address.
     Moved(NodeAddress),
     /// The step cannot continue: it has to wait, or it has failed.
@@ -124,10 +129,10 @@ pub enum State<F> {
     Done,
 }
 
-/// Proof that an entry records its order. The private field keeps a step from creating this proof
-/// without the record.
+/// Proof that `recorded_request` of an entry names the call to send. The private field keeps a step
+/// from asking for a call without recording it.
 #[derive(Debug)]
-pub struct Record(());
+pub struct RecordProof(());
 
 impl Task {
     /// Returns the current step.
@@ -154,7 +159,7 @@ impl Task {
     /// Whether a blocked drain fails the step, which pauses the operation until a user resumes it.
     ///
     /// The step waits instead if the reboot policy started the operation, because nobody is
-    /// watching to resume it. It also waits if another machine can take its turn first.
+    /// watching to resume it. It also waits if the rollout can do another machine first.
     pub fn fails_if_blocked(&self) -> bool {
         self.terms.staged.is_none() && !self.terms.can_give_way
     }
@@ -170,7 +175,7 @@ impl Task {
 
     /// Whether the task is about to begin disrupting a machine outside a rollout. Such a task waits
     /// for the API servers as a rollout does, unless it is forced [ask-the-api-server].
-    pub(super) fn begins_alone(&self) -> bool {
+    pub(super) fn is_starting_outside_rollout(&self) -> bool {
         !self.has_begun() && !self.terms.is_rollout && !self.terms.force && self.needs_kubernetes()
     }
 
@@ -182,7 +187,10 @@ impl Task {
 
     /// Converts the result of a step into the progress to store. Only `StepError::Retry` stays an
     /// error.
-    pub fn settle<F>(&self, result: Result<Progress<F>, StepError>) -> anyhow::Result<Progress<F>> {
+    pub fn progress_from_result<F>(
+        &self,
+        result: Result<Progress<F>, StepError>,
+    ) -> anyhow::Result<Progress<F>> {
         result.or_else(|error| Ok(self.halted(error.into_halt()?)))
     }
 
@@ -199,7 +207,7 @@ impl Task {
 
     /// Returns a progress with `state` whose entry marks the current step as in progress.
     pub(super) fn in_progress<F>(&self, state: State<F>) -> Progress<F> {
-        let entry = self.entry_at(self.current_id(), None);
+        let entry = self.entry_at(self.current_step_id(), None);
         Progress { entry, state }
     }
 
@@ -208,13 +216,13 @@ impl Task {
     pub(super) fn with_record<F>(&self, id: &str, order: Order<F>) -> Progress<F> {
         let mut entry = self.entry_at(id, None);
         record(&mut entry, order.method().name(), Time(self.now));
-        let state = State::Requests(order, Record(()));
+        let state = State::Requests(order, RecordProof(()));
         Progress { entry, state }
     }
 
     /// Returns the progress that reports what the current step waits for.
     pub(super) fn watching<F>(&self, text: &str) -> Progress<F> {
-        self.watching_at(self.current_id(), text)
+        self.watching_at(self.current_step_id(), text)
     }
 
     /// Returns the progress that moves to the step `id` and reports what that step waits for.
@@ -228,16 +236,16 @@ impl Task {
     /// Returns the progress that ends the current step. `note` says what the step has done, or what
     /// it has left to the user.
     pub(super) fn finished<F>(&self, note: Option<&str>) -> Progress<F> {
-        self.after(self.current_id(), note)
+        self.continue_after(self.current_step_id(), note)
     }
 
     /// Returns the progress that moves to the first applicable step after the step `id`. If there
     /// is no such step, the task is done.
-    pub(super) fn after<F>(&self, id: &str, note: Option<&str>) -> Progress<F> {
+    pub(super) fn continue_after<F>(&self, id: &str, note: Option<&str>) -> Progress<F> {
         let mut entry = self.entry_at(id, note);
         let mut later_steps = self.steps.iter().skip_while(|step| step.id() != id).skip(1);
         let Some(next) = later_steps.find(|step| step.applies(&self.machine)) else {
-            entry.phase = self.last_phase();
+            entry.phase = self.final_phase();
             entry.step = None;
             entry.completed_at = Some(Time(self.now));
             let state = State::Done;
@@ -275,12 +283,12 @@ impl Task {
 
     /// Returns the identifier of the current step. Only the code of the current step calls this, so
     /// the empty fallback is never used.
-    fn current_id(&self) -> &'static str {
+    fn current_step_id(&self) -> &'static str {
         self.step().map_or("", Step::id)
     }
 
     /// Returns the phase of the machine after its last step.
-    fn last_phase(&self) -> MachineOperationPhase {
+    fn final_phase(&self) -> MachineOperationPhase {
         if self.has_purpose(Purpose::PowerOff) {
             MachineOperationPhase::Stopped
         } else if self.steps == [Step::Uncordon] {
@@ -291,7 +299,8 @@ impl Task {
     }
 }
 
-/// Adds the record of a request to the entry of a machine.
+/// Notes in the entry of a machine that the Talos call `request` is about to be sent, and clears
+/// what was observed about the previous call.
 pub(crate) fn record(entry: &mut MachineOperationStatus, request: &str, now: Time) {
     entry.recorded_request = Some(request.to_owned());
     entry.recorded_at = Some(now);

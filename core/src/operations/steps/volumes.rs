@@ -1,5 +1,8 @@
 //! Keeps a wipe from destroying the data of a PVC until the user confirms the loss
 //! [name-lost-claims].
+//!
+//! The result of each check is stored in `status.machines[].volumes` of the operation. The user
+//! confirms a loss by adding the PVC to `spec.confirmDataLoss`.
 
 use super::task::{Progress, State, Task};
 use crate::cluster::volumes::{Impact, UNKNOWN, by_certainty, unconfirmed};
@@ -12,7 +15,7 @@ use ichor_crds::{MachineOperationStatus, VolumeCheck};
 ///
 /// `impact` is `None` if Kubernetes did not respond. That alone requires no confirmation, because a
 /// dead cluster must stay repairable.
-pub(super) fn noted(task: &Task, impact: Option<&Impact>) -> Task {
+pub(super) fn with_impact(task: &Task, impact: Option<&Impact>) -> Task {
     let mut task = task.clone();
     let is_first_check = task.entry.volumes.is_none();
     let check = task.entry.volumes.get_or_insert_default();
@@ -32,8 +35,8 @@ pub(super) fn noted(task: &Task, impact: Option<&Impact>) -> Task {
 
 /// Returns a copy of the task for a check that could not list the PVCs. Unless an earlier check has
 /// listed them, the user must confirm that the losses are unknown.
-pub(super) fn unlisted(task: &Task) -> Task {
-    let mut task = noted(task, None);
+pub(super) fn with_unknown_impact(task: &Task) -> Task {
+    let mut task = with_impact(task, None);
     let check = task.entry.volumes.get_or_insert_default();
     if check.unknown == Some(true) {
         check.lost = vec![UNKNOWN.to_owned()];
@@ -42,7 +45,7 @@ pub(super) fn unlisted(task: &Task) -> Task {
 }
 
 /// Returns a wait if the task's entry names lost PVCs that the user has not confirmed.
-pub(super) fn awaited_confirmation<F>(task: &Task) -> Option<Progress<F>> {
+pub(super) fn wait_for_confirmation<F>(task: &Task) -> Option<Progress<F>> {
     let check = task.entry.volumes.as_ref()?;
     let unconfirmed_claims = unconfirmed(&check.lost, &task.terms.confirmed_losses);
     if unconfirmed_claims == [UNKNOWN] {
@@ -85,7 +88,7 @@ pub fn evacuation(entry: &MachineOperationStatus) -> Option<&VolumeCheck> {
 
 /// Describes what a wipe has done to the volumes. The text starts with a full stop, so that it can
 /// be appended to the result message of the operation.
-pub(in crate::operations) fn result(entry: &MachineOperationStatus) -> Option<String> {
+pub(in crate::operations) fn describe_losses(entry: &MachineOperationStatus) -> Option<String> {
     let check = entry.volumes.as_ref()?;
     if check.unknown == Some(true) {
         return Some(

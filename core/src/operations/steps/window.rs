@@ -11,7 +11,7 @@ use jiff::{Timestamp, Zoned};
 
 /// Returns the maintenance windows that apply to a rollout: the windows of its cluster, or none if
 /// the operation sets `spec.ignoreMaintenanceWindows`.
-pub fn binding<'a>(
+pub fn applicable<'a>(
     cluster: &'a TalosCluster,
     spec: &TalosOperationSpec,
 ) -> &'a [MaintenanceWindow] {
@@ -23,7 +23,7 @@ pub fn binding<'a>(
 
 /// Returns the wait of a rollout if the cluster has maintenance windows and none is open. An
 /// invalid window never opens.
-pub fn closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
+pub fn wait_if_closed(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Wait> {
     if windows.is_empty() {
         return None;
     }
@@ -50,6 +50,7 @@ pub fn in_words(start: &Zoned) -> String {
 pub fn recurrence(window: &MaintenanceWindow) -> String {
     let is_number = |field: &str| field.parse::<u8>().is_ok();
     let is_day_name = |day: &str| day.len() == 3 && day.chars().all(char::is_alphabetic);
+    // The fields of a cron schedule are: minute, hour, day of the month, month, day of the week.
     let format = match window.schedule.split_whitespace().collect::<Vec<_>>()[..] {
         [minute, hour, ..] if !(is_number(minute) && is_number(hour)) => None,
         [_, _, "*", "*", "*"] => Some("daily %H:%M"),
@@ -57,7 +58,7 @@ pub fn recurrence(window: &MaintenanceWindow) -> String {
         _ => None,
     };
     let words = format.and_then(|format| {
-        let first_start = start(window, Timestamp::UNIX_EPOCH)?;
+        let first_start = occurrence_start(window, Timestamp::UNIX_EPOCH)?;
         Some(first_start.strftime(format).to_string())
     });
     let when = words.unwrap_or_else(|| format!("\"{}\"", window.schedule));
@@ -67,11 +68,14 @@ pub fn recurrence(window: &MaintenanceWindow) -> String {
 /// Returns the start of the window that is open now. If none is open, returns the start of the next
 /// window.
 pub fn next_start(windows: &[MaintenanceWindow], now: Timestamp) -> Option<Zoned> {
-    windows.iter().filter_map(|window| start(window, now)).min()
+    windows
+        .iter()
+        .filter_map(|window| occurrence_start(window, now))
+        .min()
 }
 
 /// Returns the start of the first occurrence of a window that ends after `now`.
-fn start(window: &MaintenanceWindow, now: Timestamp) -> Option<Zoned> {
+fn occurrence_start(window: &MaintenanceWindow, now: Timestamp) -> Option<Zoned> {
     let schedule = Schedule::parse(&window.schedule)?;
     let duration = parse_duration(&window.duration).ok()?;
     let zone = TimeZone::get(window.time_zone.as_deref().unwrap_or("UTC")).ok()?;
@@ -131,15 +135,13 @@ mod tests {
             ),
             (&wrong, "2026-12-26T22:30:00Z", Some("of the TalosCluster")),
         ] {
-            let wait = closed(windows, now.parse().expect("a time")).map(|wait| wait.message);
-            let ends = wait
-                .as_ref()
-                .zip(want)
-                .map(|(text, end)| text.ends_with(end));
-            assert!(
-                ends.unwrap_or(wait.is_none() && want.is_none()),
-                "{now}: {wait:?}"
-            );
+            let wait =
+                wait_if_closed(windows, now.parse().expect("a time")).map(|wait| wait.message);
+            let is_expected = match want {
+                Some(end) => wait.as_ref().is_some_and(|text| text.ends_with(end)),
+                None => wait.is_none(),
+            };
+            assert!(is_expected, "{now}: {wait:?}");
         }
     }
 }

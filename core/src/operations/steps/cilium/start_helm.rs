@@ -51,7 +51,7 @@ impl PlainStep for StartHelm {
         Ok(Facts {
             cluster: connection.cluster().clone(),
             control_plane: connection.control_plane().await?,
-            before: reader.before_helm().await?,
+            before: reader.helm_preconditions().await?,
         })
     }
 

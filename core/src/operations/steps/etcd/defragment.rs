@@ -1,8 +1,9 @@
 //! Defragments the etcd member of one control plane, which releases unused space in its database.
 //!
-//! The call is recorded first [at-most-once]. In Ichor's own cluster, a defragmentation can stall
-//! the API server until the controller loses its lease. Without the record, the next leader would
-//! send the call again, and stall the API server once more.
+//! The call is recorded in the operation's status before it is sent [at-most-once]. In Ichor's own
+//! cluster, a defragmentation can stall the API server until the controller loses its lease.
+//! Without the record, the next leader would send the call again, and stall the API server once
+//! more.
 
 use super::{MAY_BE_LOST, await_effect, read_members};
 use crate::cluster::database::unused;
@@ -42,6 +43,7 @@ impl CallingStep for Defragment {
     }
 
     fn decide<F: Proof>(&self, task: &Task, (members, fresh): (Members, F)) -> Decision<F> {
+        // A leader first hands its leadership to another member, if there is one.
         let forfeits = members.ready(&name(&task.machine))?.must_hand_over();
         let order = Order::Defragment { fresh, forfeits };
         Ok(self.record(task, order)?.into())

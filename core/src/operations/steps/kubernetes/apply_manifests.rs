@@ -4,7 +4,7 @@
 
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::error::{ReadResult, StepError};
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
@@ -27,7 +27,7 @@ pub struct ApplyManifests {
 
 #[async_trait]
 impl PlainStep for ApplyManifests {
-    type Facts<F: Proof> = Read<Vec<Value>>;
+    type Facts<F: Proof> = ReadResult<Vec<Value>>;
 
     fn declaration(&self) -> Declaration {
         Declaration::new(ID, APPLYING_MANIFESTS, Purpose::Change)
@@ -39,10 +39,10 @@ impl PlainStep for ApplyManifests {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
         let connection = reader.cluster()?.connect(task).await?.required()?;
-        StepError::as_fact(connection.manifests().await)
+        StepError::catch_halt(connection.manifests().await)
     }
 
-    fn decide<F: Proof>(&self, task: &Task, manifests: Read<Vec<Value>>) -> Decision<F> {
+    fn decide<F: Proof>(&self, task: &Task, manifests: ReadResult<Vec<Value>>) -> Decision<F> {
         Ok(match manifests {
             Ok(manifests) => Action::ApplyManifests {
                 manifests,

@@ -9,7 +9,7 @@ use crate::common::text::listed;
 use crate::common::time::in_words;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
-use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::error::{ReadResult, StepError};
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
@@ -19,13 +19,13 @@ use ichor_crds::conditions::operation::APPLYING_MANIFESTS;
 use std::time::Duration;
 
 /// The longest time that the step waits for new Pods.
-const LIMIT: Duration = Duration::from_mins(5);
+const NEW_PODS_LIMIT: Duration = Duration::from_mins(5);
 
 pub struct AwaitWorkloads;
 
 #[async_trait]
 impl PlainStep for AwaitWorkloads {
-    type Facts<F: Proof> = Read<Vec<Rollout>>;
+    type Facts<F: Proof> = ReadResult<Vec<Rollout>>;
 
     fn declaration(&self) -> Declaration {
         Declaration::new("waiting for Pods", APPLYING_MANIFESTS, Purpose::Change)
@@ -40,10 +40,10 @@ impl PlainStep for AwaitWorkloads {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
-        StepError::as_fact(reader.cluster()?.rollouts(task.terms.operation_id()).await)
+        StepError::catch_halt(reader.cluster()?.rollouts(task.terms.operation_id()).await)
     }
 
-    fn decide<F: Proof>(&self, task: &Task, rollouts: Read<Vec<Rollout>>) -> Decision<F> {
+    fn decide<F: Proof>(&self, task: &Task, rollouts: ReadResult<Vec<Rollout>>) -> Decision<F> {
         let progress = match rollouts {
             Ok(rollouts) => judge_rollouts(task, &rollouts),
             Err(_) if task.waited < time_limit(task) => keep_waiting(task),
@@ -55,10 +55,10 @@ impl PlainStep for AwaitWorkloads {
     }
 }
 
-/// Returns how long to wait for new Pods: `LIMIT`, or the time that a machine has to come back from
-/// a reboot if that is shorter.
+/// Returns how long to wait for new Pods: `NEW_PODS_LIMIT`, or the time that a machine has to come
+/// back from a reboot if that is shorter.
 fn time_limit(task: &Task) -> Duration {
-    LIMIT.min(task.limits.overdue)
+    NEW_PODS_LIMIT.min(task.limits.overdue)
 }
 
 /// Waits for unfinished rollouts until the time limit. After the limit, only workloads whose new

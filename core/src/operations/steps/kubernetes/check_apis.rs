@@ -9,7 +9,7 @@ use crate::common::text::listed;
 use crate::common::version::Minor;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::error::{ReadResult, StepError};
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{State, Task};
@@ -28,7 +28,7 @@ pub struct CheckApis {
 pub struct Facts {
     etcd: Option<Etcd>,
     /// The APIs that are in use, and that the new version removes.
-    removed: Read<Vec<String>>,
+    removed: ReadResult<Vec<String>>,
 }
 
 #[async_trait]
@@ -53,7 +53,7 @@ impl PlainStep for CheckApis {
         let removed = if running.is_some_and(|running| running >= target) {
             Ok(Vec::new())
         } else {
-            StepError::as_fact(reader.removed_apis(target).await)?
+            StepError::catch_halt(reader.removed_apis(target).await)?
         };
         Ok(Facts { etcd, removed })
     }

@@ -13,7 +13,7 @@ use ichor_crds::conditions::reclaim::{KUBERNETES_UNAVAILABLE, NOT_READY};
 use ichor_machineconfig::{Component, Config, at_version, image_version};
 
 /// The components of Kubernetes that a machine has in its configuration, and those that it runs.
-pub struct Installed {
+pub struct InstalledComponents {
     pub(super) report: Report,
     pub(super) components: Components,
     pub(super) configuration: Rendered,
@@ -26,7 +26,7 @@ pub(super) fn minor_release(version: &str) -> Result<Minor, StepError> {
     Minor::of(version).ok_or_else(|| StepError::Fail(format!("{version} is no version")))
 }
 
-impl Installed {
+impl InstalledComponents {
     /// Reads the running components, and then the configuration.
     ///
     /// Reading the components may wait for the Kubernetes API. The configuration comes last, so
@@ -51,7 +51,7 @@ impl Installed {
     }
 
     /// Whether the machine's configuration has the component, and does not disable it.
-    pub(super) fn has(&self, component: Component) -> bool {
+    pub(super) fn is_configured(&self, component: Component) -> bool {
         let is_enabled = self.report.is_control_plane && !component.is_disabled(&self.config);
         match component {
             Component::Kubelet => true,
@@ -78,7 +78,7 @@ impl Installed {
     ///
     /// kube-proxy always counts as ready, because it is a DaemonSet and belongs to no single
     /// machine. So does a kubelet without a Node, which reports no version.
-    pub(super) fn runs(&self, component: Component, version: &str) -> Option<bool> {
+    pub(super) fn is_ready_with(&self, component: Component, version: &str) -> Option<bool> {
         match component {
             Component::Proxy => Some(true),
             Component::Kubelet => match &self.components.kubelet {
@@ -119,7 +119,7 @@ impl Installed {
         }
         let mut images = Vec::new();
         for component in Component::ALL {
-            if self.has(component)
+            if self.is_configured(component)
                 && let Some(image) = self.new_image(task, component, version)?
             {
                 images.push((component, image));
@@ -152,7 +152,7 @@ impl Installed {
         let is_downgrade = target < current_minor && self.has_started(component, current)?;
         if current_minor.skips_minor(target)
             || is_downgrade
-            || (task.terms.is_unasked && is_older(version, current))
+            || (task.terms.is_automatic && is_older(version, current))
         {
             return Err(StepError::Fail(format!(
                 "{name} is at {current}, so {version} is a downgrade or skips a minor release. Cancel the operation, and choose a version from {current_minor} to {}",
@@ -172,11 +172,11 @@ impl Installed {
     /// Whether the component has started with `version`, which rules out a downgrade to an older
     /// minor release. A component that never started may go back, and so may kube-proxy.
     fn has_started(&self, component: Component, version: &str) -> Result<bool, StepError> {
-        let runs = self.runs(component, version).ok_or_else(|| {
+        let is_ready = self.is_ready_with(component, version).ok_or_else(|| {
             let name = component.name();
             let text = format!("Kubernetes does not say whether {name} has started with {version}, so an older release is not safe");
             StepError::wait(KUBERNETES_UNAVAILABLE, text)
         })?;
-        Ok(runs && component != Component::Proxy)
+        Ok(is_ready && component != Component::Proxy)
     }
 }

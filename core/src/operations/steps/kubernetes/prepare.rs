@@ -1,6 +1,6 @@
 //! Checks that a machine can run the new version of Kubernetes, and pulls the new images onto it.
 
-use super::images::Installed;
+use super::images::InstalledComponents;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
 use crate::operations::steps::error::StepError;
@@ -22,7 +22,7 @@ pub struct Prepare {
 
 #[async_trait]
 impl PlainStep for Prepare {
-    type Facts<F: Proof> = (Installed, F);
+    type Facts<F: Proof> = (InstalledComponents, F);
 
     fn declaration(&self) -> Declaration {
         Declaration::new("checking and pulling images", UPGRADING, Purpose::Prepare)
@@ -38,17 +38,21 @@ impl PlainStep for Prepare {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
         let connection = reader.cluster()?.connect(task).await?.required()?;
-        let installed = Installed::read(&*connection).await?;
+        let installed = InstalledComponents::read(&*connection).await?;
         Ok((installed, connection.into_fresh()))
     }
 
-    fn decide<F: Proof>(&self, task: &Task, (installed, fresh): (Installed, F)) -> Decision<F> {
+    fn decide<F: Proof>(
+        &self,
+        task: &Task,
+        (installed, fresh): (InstalledComponents, F),
+    ) -> Decision<F> {
         if installed.components.lacks_statuses {
             let text = "Talos reports no static Pods, so an upgrade could not be verified. Check that the kubelet runs, and that its serving \
                         certificate is approved (kubectl get csr)";
             return Err(StepError::wait(NOT_READY, text));
         }
-        if let Some(progress) = pull::given_up(task) {
+        if let Some(progress) = pull::fail_if_retried_too_long(task) {
             return Ok(progress.into());
         }
         Ok(Action::PullComponents {
@@ -62,6 +66,6 @@ impl PlainStep for Prepare {
 fn after_pull<F>(task: &Task, result: Result<(), Halt>) -> Progress<F> {
     match result {
         Ok(()) => task.finished(None),
-        Err(halt) => pull::failed(task, halt),
+        Err(halt) => pull::after_failure(task, halt),
     }
 }

@@ -103,7 +103,7 @@ fn a_machine_is_checked_before_it_pulls_its_images() {
     let (mut unasked, mut old) = (task(prepare()), seen("image: 'api:v1.32.3'", None));
     old.report.version = "v1.9.6".to_owned();
     assert!(outcome(&unasked, &old).contains("upgrade Talos first"));
-    unasked.terms.is_unasked = true;
+    unasked.terms.is_automatic = true;
     assert!(outcome(&unasked, &seen("image: 'api:v1.33.5'", None)).contains("is a downgrade"));
 }
 

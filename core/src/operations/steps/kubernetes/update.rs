@@ -1,6 +1,6 @@
 //! Changes the image of one Kubernetes component on a machine, and waits until the new image runs.
 
-use super::images::Installed;
+use super::images::InstalledComponents;
 use crate::cluster::etcd::Etcd;
 use crate::common::time::in_words;
 use crate::config::configuration::Rendered;
@@ -33,7 +33,7 @@ pub struct Update {
 pub struct Machine {
     /// Why the machine fails the health check; `None` if it is healthy.
     problem: Option<String>,
-    installed: Installed,
+    installed: InstalledComponents,
 }
 
 #[async_trait]
@@ -61,8 +61,8 @@ impl CallingStep for Update {
     ) -> Result<Self::Facts<F>, StepError> {
         let connection = reader.cluster()?.connect(task).await?.required()?;
         let machine = Machine {
-            problem: connection.problem().await?,
-            installed: Installed::read(&*connection).await?,
+            problem: connection.health_problem().await?,
+            installed: InstalledComponents::read(&*connection).await?,
         };
         Ok((machine, connection.into_fresh()))
     }
@@ -79,7 +79,9 @@ impl CallingStep for Update {
                 "the machine tries a change of its network, its API server or its kubelet",
             ));
         }
-        if let Some(progress) = Baseline::of(machine.problem.as_deref()).progress(task) {
+        if let Some(progress) =
+            Baseline::from_problem(machine.problem.as_deref()).interim_progress(task)
+        {
             return Ok(progress.into());
         }
         // Store the start of the task before the call. From then on, Ichor sends no other
@@ -137,7 +139,7 @@ impl Update {
     fn missing_image(
         &self,
         task: &Task,
-        installed: &Installed,
+        installed: &InstalledComponents,
     ) -> Result<Option<String>, StepError> {
         let images = installed.new_images(task, &self.version)?;
         let skipped = Component::ALL
@@ -162,8 +164,8 @@ impl Update {
         let Self { component, version } = self;
         let name = component.name();
         let installed = &machine.installed;
-        let is_unready =
-            installed.has(*component) && installed.runs(*component, version) != Some(true);
+        let is_unready = installed.is_configured(*component)
+            && installed.is_ready_with(*component, version) != Some(true);
         let has_become_unhealthy =
             task.entry.was_healthy == Some(true) && machine.problem.is_some();
         let why = if is_unready {
@@ -194,7 +196,7 @@ impl Update {
     ///
     /// A new minor release of the kubelet recreates all static Pods about 20 seconds after it
     /// starts. Until then, the control plane looks healthy, so the step waits for `limits.settle`.
-    fn may_restart_api_server(&self, task: &Task, installed: &Installed) -> bool {
+    fn may_restart_api_server(&self, task: &Task, installed: &InstalledComponents) -> bool {
         self.component == Component::Kubelet
             && installed.report.is_control_plane
             && self.is_recorded(task)

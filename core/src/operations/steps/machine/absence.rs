@@ -1,15 +1,15 @@
 //! Decides whether a machine that a person says is gone is really gone. Otherwise, its pods would run twice, and etcd would lose a member that
 //! works.
 
-use crate::operations::steps::reader::Absence;
+use crate::operations::steps::reader::SignsOfLife;
 use crate::talos::halt::Halt;
 
-type Rule = fn(&Absence) -> Option<String>;
+type Rule = fn(&SignsOfLife) -> Option<String>;
 
 const RULES: [Rule; 3] = [answers, node_is_ready, member_is_healthy];
 
 /// "refused while it answers at any known address, while its Node is Ready, or its etcd member healthy".
-pub(super) fn require_gone(absence: &Absence) -> Result<(), Halt> {
+pub(super) fn require_gone(absence: &SignsOfLife) -> Result<(), Halt> {
     let Some(sign) = RULES.iter().find_map(|rule| rule(absence)) else {
         return Ok(());
     };
@@ -19,17 +19,17 @@ pub(super) fn require_gone(absence: &Absence) -> Result<(), Halt> {
     )))
 }
 
-fn answers(absence: &Absence) -> Option<String> {
-    let address = absence.answers_at.as_ref()?;
+fn answers(absence: &SignsOfLife) -> Option<String> {
+    let address = absence.responding_address.as_ref()?;
     Some(format!("{address} responds"))
 }
 
-fn node_is_ready(absence: &Absence) -> Option<String> {
+fn node_is_ready(absence: &SignsOfLife) -> Option<String> {
     let name = absence.ready_node.as_ref()?;
     Some(format!("its Kubernetes Node {name} is ready"))
 }
 
-fn member_is_healthy(absence: &Absence) -> Option<String> {
+fn member_is_healthy(absence: &SignsOfLife) -> Option<String> {
     let own = absence.etcd.own.as_ref()?;
     let mut members = absence.etcd.members.iter();
     let is_healthy = members.any(|member| member.id == *own && member.healthy);
@@ -53,33 +53,33 @@ mod tests {
             }],
             ..Etcd::default()
         };
-        let gone = Absence::default;
+        let gone = SignsOfLife::default;
         for (sign, absence) in [
             (None, gone()),
             (
                 None,
-                Absence {
+                SignsOfLife {
                     etcd: member(false),
                     ..gone()
                 },
             ),
             (
                 Some("10.5.0.7 responds"),
-                Absence {
-                    answers_at: Some("10.5.0.7".to_owned()),
+                SignsOfLife {
+                    responding_address: Some("10.5.0.7".to_owned()),
                     ..gone()
                 },
             ),
             (
                 Some("Node worker-7 is ready"),
-                Absence {
+                SignsOfLife {
                     ready_node: Some("worker-7".to_owned()),
                     ..gone()
                 },
             ),
             (
                 Some("etcd member a is healthy"),
-                Absence {
+                SignsOfLife {
                     etcd: member(true),
                     ..gone()
                 },

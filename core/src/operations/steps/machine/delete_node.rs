@@ -5,7 +5,7 @@ use super::clean_up::{after_change, has_waited_too_long};
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Lock, Purpose};
 use crate::operations::steps::error::StepError;
-use crate::operations::steps::reader::{Absence, Proof, Reader};
+use crate::operations::steps::reader::{Proof, Reader, SignsOfLife};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::Task;
 use async_trait::async_trait;
@@ -18,7 +18,7 @@ pub(in crate::operations::steps) enum Facts {
     /// Earlier steps have verified that the machine is wiped.
     Wiped,
     /// The user says that the machine is gone. The step still checks for signs of life.
-    Gone(Absence),
+    Gone(SignsOfLife),
 }
 
 #[async_trait]
@@ -45,13 +45,13 @@ impl PlainStep for DeleteNode {
         if !task.terms.is_gone {
             return Ok(Facts::Wiped);
         }
-        Ok(Facts::Gone(reader.cluster()?.absence(task).await?))
+        Ok(Facts::Gone(reader.cluster()?.signs_of_life(task).await?))
     }
 
     fn decide<F: Proof>(&self, _: &Task, facts: Facts) -> Decision<F> {
         match facts {
             Facts::Wiped => {}
-            Facts::Gone(absence) => require_gone(&absence)?,
+            Facts::Gone(signs) => require_gone(&signs)?,
         }
         Ok(Action::DeleteNode(Box::new(|task, deletion| {
             let gives_up = task.terms.awaits_bootstrap || has_waited_too_long(task);

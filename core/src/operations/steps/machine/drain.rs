@@ -2,10 +2,10 @@
 //!
 //! The step first checks that the machine may stop afterwards, so that no Node is drained in vain.
 
-use super::returned::{after_return, has_returned};
+use super::returned::{has_already_rebooted, resume_after_reboot};
 use super::stop::{require_staged_boot, require_stoppable};
 use super::upgrade::Software;
-use super::wipe::{Whereabouts, find, lacks_cluster};
+use super::wipe::{Whereabouts, is_booting_without_etcd, locate_machine};
 use crate::cluster::drain::Drain;
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::action::{Action, Decision, Drained};
@@ -29,7 +29,7 @@ pub(in crate::operations::steps) enum Facts {
     /// The machine is in maintenance mode at this other address [follow-moved-machines].
     Moved(NodeAddress),
     /// The machine has already rebooted, while the operation was paused or had failed.
-    Returned { report: Report, is_healthy: bool },
+    AlreadyRebooted { report: Report, is_healthy: bool },
     /// The machine runs with its configuration.
     Running {
         report: Report,
@@ -53,15 +53,15 @@ impl PlainStep for DrainNode {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
-        let connection = match find(task, reader.cluster()?).await? {
+        let connection = match locate_machine(task, reader.cluster()?).await? {
             Whereabouts::Running(connection) => connection,
             Whereabouts::Wiped => return Ok(Facts::Wiped),
             Whereabouts::Moved(address) => return Ok(Facts::Moved(address)),
         };
         let report = connection.report().clone();
-        if has_returned(task, &report) {
-            let is_healthy = connection.problem().await?.is_none();
-            return Ok(Facts::Returned { report, is_healthy });
+        if has_already_rebooted(task, &report) {
+            let is_healthy = connection.health_problem().await?.is_none();
+            return Ok(Facts::AlreadyRebooted { report, is_healthy });
         }
         let baseline = if task.reboots() {
             Baseline::read(task, &*connection).await?
@@ -82,8 +82,8 @@ impl PlainStep for DrainNode {
         match facts {
             Facts::Wiped => Ok(task.finished(None).into()),
             Facts::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
-            Facts::Returned { report, is_healthy } => {
-                Ok(after_return(task, &report, is_healthy)?.into())
+            Facts::AlreadyRebooted { report, is_healthy } => {
+                Ok(resume_after_reboot(task, &report, is_healthy)?.into())
             }
             Facts::Running {
                 report,
@@ -110,11 +110,11 @@ fn drain_running_machine<F: Proof>(
         return Ok(progress.into());
     }
     require_stoppable(task, &report, etcd)?;
-    if let Some(progress) = baseline.progress(task) {
+    if let Some(progress) = baseline.interim_progress(task) {
         return Ok(progress.into());
     }
     let is_skipped = if task.wipes() {
-        lacks_cluster(&report, etcd)
+        is_booting_without_etcd(&report, etcd)
     } else {
         task.terms.skips_drain
     };
@@ -136,7 +136,8 @@ fn after_drain<F>(task: &Task, result: Result<Drained, String>) -> Progress<F> {
     let halted = |halt: Halt| task.in_progress(State::Halted(halt));
     let Drained { cordoned, drain } = match result {
         Ok(drained) => drained,
-        Err(why) if task.wipes() || task.terms.is_unasked => {
+        // Do not suggest `--no-drain`: a wipe always drains, and a policy has no such option.
+        Err(why) if task.wipes() || task.terms.is_automatic => {
             return halted(Halt::wait(KUBERNETES_UNAVAILABLE, why));
         }
         Err(why) => {

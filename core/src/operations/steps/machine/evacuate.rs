@@ -4,7 +4,7 @@
 //! [name-lost-claims]. It then lets Longhorn move its replicas to other Nodes.
 
 use super::stop::require_stoppable;
-use super::wipe::{Whereabouts, find, lacks_cluster};
+use super::wipe::{Whereabouts, is_booting_without_etcd, locate_machine};
 use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::objects::LonghornNode;
 use crate::cluster::volumes::{Fate, Impact, Wipe};
@@ -12,7 +12,7 @@ use crate::common::text::listed;
 use crate::common::time::in_words;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::error::{ReadResult, StepError};
 use crate::operations::steps::reader::{Proof, Reader, Report};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
@@ -44,9 +44,9 @@ pub(in crate::operations::steps) enum Storage {
     WithoutNode,
     /// The volumes cannot be listed. The value is an error if the API servers were found to be
     /// down. The step then waits for them, instead of asking the user to confirm an unknown loss.
-    Unknown(Read<()>),
+    Unknown(ReadResult<()>),
     /// No Longhorn replica has to move.
-    InPlace(Impact),
+    NothingToMove(Impact),
     /// Replicas have to move off the machine's Longhorn node, which is `None` if it no longer
     /// exists.
     Moving(Impact, Option<Box<LonghornNode>>),
@@ -66,7 +66,7 @@ impl PlainStep for Evacuate {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
         let reader = reader.cluster()?;
-        let connection = match find(task, reader).await? {
+        let connection = match locate_machine(task, reader).await? {
             Whereabouts::Running(connection) => connection,
             Whereabouts::Wiped => return Ok(Facts::Wiped),
             Whereabouts::Moved(address) => return Ok(Facts::Moved(address)),
@@ -74,17 +74,17 @@ impl PlainStep for Evacuate {
         let report = connection.report().clone();
         let etcd = connection.etcd().await?;
         let storage = match &report.node_name {
-            Some(node) if !lacks_cluster(&report, etcd.as_ref()) => {
-                let mut wipe = Wipe::of(node, fate(task));
+            Some(node) if !is_booting_without_etcd(&report, etcd.as_ref()) => {
+                let mut wipe = Wipe::of(node, disk_fate(task));
                 wipe.add(node.clone(), connection.kept_mounts().await?);
                 match reader.impact(&wipe).await {
-                    Some(impact) if impact.moved.is_empty() => Storage::InPlace(impact),
+                    Some(impact) if impact.moved.is_empty() => Storage::NothingToMove(impact),
                     Some(impact) => {
                         Storage::Moving(impact, reader.longhorn_node(node).await?.map(Box::new))
                     }
-                    None if task.begins_alone() => {
+                    None if task.is_starting_outside_rollout() => {
                         let api_servers = reader.require_api_servers(task).await;
-                        Storage::Unknown(StepError::as_fact(api_servers)?)
+                        Storage::Unknown(StepError::catch_halt(api_servers)?)
                     }
                     None => Storage::Unknown(Ok(())),
                 }
@@ -115,9 +115,9 @@ impl PlainStep for Evacuate {
             Storage::WithoutNode => task.finished(None).into(),
             Storage::Unknown(api_servers) => {
                 api_servers?;
-                await_evacuation(&volumes::unlisted(task), None, false).into()
+                await_evacuation(&volumes::with_unknown_impact(task), None, false).into()
             }
-            Storage::InPlace(impact) | Storage::Moving(impact, None) => {
+            Storage::NothingToMove(impact) | Storage::Moving(impact, None) => {
                 await_evacuation(task, Some(&impact), false).into()
             }
             Storage::Moving(impact, Some(node)) => {
@@ -134,7 +134,7 @@ impl PlainStep for Evacuate {
 }
 
 /// Returns what becomes of the machine's disks, which determines the data that the wipe destroys.
-fn fate(task: &Task) -> Fate {
+fn disk_fate(task: &Task) -> Fate {
     // The step has failed because the replicas could not be moved, and the user has resumed the
     // operation. The wipe now goes ahead without moving them.
     if task.entry.warned == Some(true) {
@@ -152,8 +152,8 @@ fn fate(task: &Task) -> Fate {
 /// currently put replicas on the machine. If the returned state is `Watching`, the caller asks
 /// Longhorn to move the replicas.
 fn await_evacuation<F>(task: &Task, impact: Option<&Impact>, is_schedulable: bool) -> Progress<F> {
-    let task = volumes::noted(task, impact);
-    if let Some(wait) = volumes::awaited_confirmation(&task) {
+    let task = volumes::with_impact(task, impact);
+    if let Some(wait) = volumes::wait_for_confirmation(&task) {
         return wait;
     }
     let is_request_recorded = volumes::evacuation(&task.entry).is_some();

@@ -3,7 +3,7 @@
 //! This needs the `LifecycleService` of Talos v1.13. Where Ichor must use the older `Upgrade` call,
 //! this step installs nothing, and the step `Reboot` sends that call.
 
-use super::returned::{after_return, has_returned};
+use super::returned::{has_already_rebooted, resume_after_reboot};
 use super::stop::{require_stoppable, required_boot_id};
 use super::upgrade::{Software, install_order};
 use crate::cluster::etcd::Etcd;
@@ -12,7 +12,7 @@ use crate::operations::steps::Step;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::effect::is_back;
+use crate::operations::steps::effect::has_finished_reboot;
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Connection, Proof, Reader, Report};
 use crate::operations::steps::rules::CallingStep;
@@ -28,6 +28,7 @@ pub(in crate::operations::steps) struct Install;
 pub(in crate::operations::steps) struct Facts<F> {
     machine: Machine,
     etcd: Option<Etcd>,
+    /// The proof that the machine was just read. It holds the connection for the call.
     fresh: F,
 }
 
@@ -76,10 +77,12 @@ impl CallingStep for Install {
             return Ok(progress.into());
         }
         require_stoppable(task, &machine.report, etcd.as_ref())?;
-        if let Some(progress) = Baseline::of(machine.problem.as_deref()).progress(task) {
+        if let Some(progress) =
+            Baseline::from_problem(machine.problem.as_deref()).interim_progress(task)
+        {
             return Ok(progress.into());
         }
-        if !machine.software.has_lifecycle() {
+        if !machine.software.uses_lifecycle_api() {
             return Ok(task.finished(None).into());
         }
         let boot_id = required_boot_id(&machine.report)?;
@@ -116,7 +119,7 @@ impl CallingStep for Install {
     /// Only the next boot shows what the installer has done, so wait until the machine has
     /// rebooted.
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, _: &Etcd) -> bool {
-        is_back(entry, presence)
+        has_finished_reboot(entry, presence)
     }
 }
 
@@ -124,7 +127,7 @@ impl Machine {
     async fn read<F>(task: &Task, connection: &dyn Connection<F>) -> Result<Self, StepError> {
         Ok(Self {
             report: connection.report().clone(),
-            problem: connection.problem().await?,
+            problem: connection.health_problem().await?,
             software: Software::read(task, connection).await?,
         })
     }
@@ -132,13 +135,13 @@ impl Machine {
     /// Returns the progress if the machine has already rebooted, needs no installation, or has an
     /// installation record for this boot. Returns `None` if the image must still be installed.
     fn progress_if_installed<F>(&self, task: &Task) -> Result<Option<Progress<F>>, StepError> {
-        if has_returned(task, &self.report) {
-            return after_return(task, &self.report, self.problem.is_none()).map(Some);
+        if has_already_rebooted(task, &self.report) {
+            return resume_after_reboot(task, &self.report, self.problem.is_none()).map(Some);
         }
         if self.software.is_up_to_date()? {
-            return Ok(Some(task.after(Step::Verify.id(), None)));
+            return Ok(Some(task.continue_after(Step::Verify.id(), None)));
         }
-        let installed = self.software.installed.as_ref();
+        let installed = self.software.installation.as_ref();
         Ok(installed.map(|record| await_installer(task, record)))
     }
 }

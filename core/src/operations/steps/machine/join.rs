@@ -7,7 +7,7 @@ use crate::cluster::etcd::Etcd;
 use crate::common::time::in_words;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::error::{ReadResult, StepError};
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{State, Task};
@@ -28,7 +28,7 @@ impl PlainStep for Join {
     /// A failed read does not halt the step, because a machine cannot be read until it has
     /// installed Talos. Meanwhile, the step reports the `Ready` condition of the TalosMachine,
     /// which says more than the read error.
-    type Facts<F: Proof> = Read<Member>;
+    type Facts<F: Proof> = ReadResult<Member>;
 
     fn declaration(&self) -> Declaration {
         Declaration::new("joining etcd", JOINING, Purpose::Change)
@@ -42,14 +42,14 @@ impl PlainStep for Join {
         let member = async {
             let connection = reader.cluster()?.connect(task).await?.required()?;
             Ok(Member {
-                is_healthy: connection.problem().await?.is_none(),
+                is_healthy: connection.health_problem().await?.is_none(),
                 etcd: connection.etcd().await?,
             })
         };
-        StepError::as_fact(member.await)
+        StepError::catch_halt(member.await)
     }
 
-    fn decide<F: Proof>(&self, task: &Task, member: Read<Member>) -> Decision<F> {
+    fn decide<F: Proof>(&self, task: &Task, member: ReadResult<Member>) -> Decision<F> {
         if let Ok(member) = member
             && member.is_healthy
             && member.etcd.as_ref().is_some_and(is_healthy_voter)
@@ -65,6 +65,7 @@ impl PlainStep for Join {
             "it is not a healthy voting member of etcd yet",
             |condition| &condition.message,
         );
+        // The wait includes the installation of Talos, so allow twice the time of a reboot.
         let limit = task.limits.overdue * 2;
         if task.waited < limit {
             return Ok(task.watching(why).into());

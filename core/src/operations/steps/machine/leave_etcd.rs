@@ -5,13 +5,13 @@
 use super::absence::require_gone;
 use super::members::member_to_remove;
 use super::stop::require_stoppable;
-use super::wipe::{Recheck, Whereabouts, find, leaves_in_reset};
+use super::wipe::{VolumeRecheck, Whereabouts, leaves_in_reset, locate_machine};
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::Step;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::error::{Read, StepError};
-use crate::operations::steps::reader::{Absence, ClusterReader, Proof, Reader, Report};
+use crate::operations::steps::error::{ReadResult, StepError};
+use crate::operations::steps::reader::{ClusterReader, Proof, Reader, Report, SignsOfLife};
 use crate::operations::steps::rules::CallingStep;
 use crate::operations::steps::task::{Progress, State, Task};
 use crate::talos::calls::{Method, Order};
@@ -23,13 +23,13 @@ use ichor_crds::{MachineOperationStatus, NodeAddress};
 pub(in crate::operations::steps) struct LeaveEtcd;
 
 pub(in crate::operations::steps) struct Facts {
-    volumes: Recheck,
-    machine: Read<Machine>,
+    volumes: VolumeRecheck,
+    machine: ReadResult<Machine>,
 }
 
 enum Machine {
     /// The user says that the machine is gone. The step still checks for signs of life.
-    Gone(Absence),
+    Gone(SignsOfLife),
     /// The machine is in maintenance mode, so it counts as wiped. The value has the etcd members
     /// that the other control planes list.
     Wiped(Etcd),
@@ -43,13 +43,13 @@ enum Machine {
 impl Machine {
     async fn read<F>(task: &Task, reader: &dyn ClusterReader<F>) -> Result<Self, StepError> {
         if task.terms.is_gone {
-            return Ok(Self::Gone(reader.absence(task).await?));
+            return Ok(Self::Gone(reader.signs_of_life(task).await?));
         }
-        Ok(match find(task, reader).await? {
+        Ok(match locate_machine(task, reader).await? {
             Whereabouts::Running(connection) => {
                 Self::Running(connection.report().clone(), connection.etcd().await?)
             }
-            Whereabouts::Wiped => Self::Wiped(reader.etcd_without(task).await?),
+            Whereabouts::Wiped => Self::Wiped(reader.etcd_from_peers(task).await?),
             Whereabouts::Moved(address) => Self::Moved(address),
         })
     }
@@ -77,17 +77,17 @@ impl CallingStep for LeaveEtcd {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
         let reader = reader.cluster()?;
-        let volumes = Recheck::read(task, reader).await;
-        let machine = StepError::as_fact(Machine::read(task, reader).await)?;
+        let volumes = VolumeRecheck::read(task, reader).await;
+        let machine = StepError::catch_halt(Machine::read(task, reader).await)?;
         Ok(Facts { volumes, machine })
     }
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
         let Facts { volumes, machine } = facts;
-        volumes.guard(task, machine, |task, machine| match machine {
-            Machine::Gone(absence) => {
-                require_gone(&absence)?;
-                remove_member(task, &absence.etcd)
+        volumes.decide_if_confirmed(task, machine, |task, machine| match machine {
+            Machine::Gone(signs) => {
+                require_gone(&signs)?;
+                remove_member(task, &signs.etcd)
             }
             Machine::Wiped(etcd) => remove_member(task, &etcd),
             Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
@@ -142,7 +142,7 @@ impl CallingStep for LeaveEtcd {
 /// no member to remove, continues with the step after `LeaveEtcd`.
 pub(super) fn remove_member<F>(task: &Task, etcd: &Etcd) -> Decision<F> {
     let Some(member) = member_to_remove(etcd, &task.terms)? else {
-        return Ok(task.after(Step::LeaveEtcd.id(), None).into());
+        return Ok(task.continue_after(Step::LeaveEtcd.id(), None).into());
     };
     let order = Order::RemoveMember(Box::new(task.machine.clone()), member.clone());
     let mut progress = LeaveEtcd.record(task, order)?;

@@ -12,10 +12,10 @@ use ichor_crds::conditions::{machine::CLUSTER_TRANSITIONING, reclaim::NOT_READY}
 /// A control plane reboots only while all other members are healthy. Unless a person asked for it, etcd must also keep its quorum.
 pub(super) fn may_reboot(
     etcd: &Etcd,
-    is_unasked: bool,
+    is_automatic: bool,
     namespace: Option<&str>,
 ) -> Result<(), Halt> {
-    let why = if is_unasked {
+    let why = if is_automatic {
         etcd.forbids_reboot(namespace)
     } else {
         etcd.unhealthy_other(namespace)

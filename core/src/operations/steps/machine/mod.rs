@@ -35,5 +35,5 @@ pub(super) use pull_image::PullImage;
 pub(super) use reboot::Reboot;
 pub(super) use reset::Reset;
 pub(super) use uncordon::Uncordon;
-pub use upgrade::{IF_IT_HANGS, IF_IT_STAYS_DOWN, always_drains};
+pub use upgrade::{ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS, always_drains};
 pub(super) use verify::Verify;

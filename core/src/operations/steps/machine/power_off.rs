@@ -6,9 +6,9 @@ use crate::machines::staged_warning;
 use crate::operations::steps::Step;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::effect::{Pending, is_back};
+use crate::operations::steps::effect::{WaitState, has_finished_reboot};
 use crate::operations::steps::error::StepError;
-use crate::operations::steps::reader::{Contact, Proof, Reader, Report, Sighting};
+use crate::operations::steps::reader::{AddressProbe, Contact, Proof, Reader, Report};
 use crate::operations::steps::rules::CallingStep;
 use crate::operations::steps::task::{Progress, Task};
 use crate::talos::calls::{Cause, Method, Order, Power, ReadFailure};
@@ -32,6 +32,7 @@ pub(in crate::operations::steps) enum Facts<F> {
     Running {
         report: Report,
         etcd: Option<Etcd>,
+        /// The proof that the machine was just read. It holds the connection for the call.
         fresh: F,
     },
 }
@@ -41,7 +42,7 @@ impl CallingStep for PowerOff {
     const METHODS: &'static [Method] = &[Method::Shutdown];
 
     type Facts<F: Proof> = Facts<F>;
-    type Evidence = Sighting;
+    type Evidence = AddressProbe;
 
     fn declaration(&self) -> Declaration {
         Declaration::new("powering off", POWERING_OFF, Purpose::PowerOff)
@@ -104,11 +105,11 @@ impl CallingStep for PowerOff {
         task: &Task,
         reader: &dyn Reader<F>,
     ) -> Result<Self::Evidence, StepError> {
-        reader.cluster()?.sighting(task).await
+        reader.cluster()?.probe_address(task).await
     }
 
-    fn judge<F>(&self, task: &Task, sighting: Sighting) -> Result<Progress<F>, StepError> {
-        let pending = match Call::from(&task.entry).judge(&sighting.presence) {
+    fn judge<F>(&self, task: &Task, probe: AddressProbe) -> Result<Progress<F>, StepError> {
+        let wait_state = match Call::from(&task.entry).judge(&probe.presence) {
             // Talos reboots the machine if its shutdown fails. Report that as a failure, because
             // the user may be about to unplug a machine that is running.
             Effect::Rebooted { .. } | Effect::Wiped => {
@@ -118,18 +119,18 @@ impl CallingStep for PowerOff {
             }
             // A short network outage must not count as a shutdown, so the machine has to stay
             // silent for `limits.silence` (record 0067).
-            Effect::Away if sighting.silent_for >= task.limits.silence => {
+            Effect::Away if probe.silent_for >= task.limits.silence => {
                 return Ok(finish_powered_off(task));
             }
-            Effect::NotBegun => Pending::NotBegun,
-            Effect::Begun(_) => Pending::Stopping,
-            Effect::Away | Effect::Unknown | Effect::StillInMaintenance => Pending::Away,
+            Effect::NotBegun => WaitState::NotBegun,
+            Effect::Begun(_) => WaitState::Stopping,
+            Effect::Away | Effect::Unknown | Effect::StillInMaintenance => WaitState::Away,
         };
-        pending.progress(task, &sighting.presence, "")
+        wait_state.progress(task, &probe.presence, "")
     }
 
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, _: &Etcd) -> bool {
-        is_back(entry, presence)
+        has_finished_reboot(entry, presence)
     }
 }
 

@@ -28,6 +28,7 @@ pub(in crate::operations::steps) struct Facts<F> {
     baseline: Baseline,
     etcd: Option<Etcd>,
     software: Software,
+    /// The proof that the machine was just read. It holds the connection for the call.
     fresh: F,
 }
 
@@ -62,14 +63,16 @@ impl PlainStep for PullImage {
         let software = &facts.software;
         if software.is_up_to_date()? {
             let note = software.describe_missing_arguments();
-            return Ok(task.after(Step::Verify.id(), note.as_deref()).into());
+            return Ok(task
+                .continue_after(Step::Verify.id(), note.as_deref())
+                .into());
         }
         // An earlier pull has failed [a-failed-pull-waits]. Repeat it if the machine still needs
         // the same image.
-        if pull::is_repeated(&task.entry) {
+        if pull::awaits_retry(&task.entry) {
             return Ok(match software.installer() {
                 Ok(image) if task.entry.image.as_ref() == Some(&image) => {
-                    match pull::given_up(task) {
+                    match pull::fail_if_retried_too_long(task) {
                         Some(failure) => failure.into(),
                         None => pull_action(task, facts, image),
                     }
@@ -80,7 +83,7 @@ impl PlainStep for PullImage {
         require_stoppable(task, &facts.report, facts.etcd.as_ref())?;
         let image = software.installer().map_err(StepError::Fail)?;
         require_upgradable(task, software, &image)?;
-        if let Some(progress) = facts.baseline.progress(task) {
+        if let Some(progress) = facts.baseline.interim_progress(task) {
             return Ok(progress.into());
         }
         // Store the image in the status before the pull starts, because the pull may take minutes.
@@ -97,7 +100,7 @@ impl PlainStep for PullImage {
 /// Forgets the failed pulls, so that the step begins again with all its checks.
 fn start_over<F>(task: &Task) -> Progress<F> {
     let mut progress = task.unchanged(State::Advanced);
-    pull::forget(&mut progress.entry);
+    pull::restart_steps(&mut progress.entry);
     progress
 }
 
@@ -106,8 +109,8 @@ fn pull_action<F: Proof>(task: &Task, facts: Facts<F>, image: String) -> Action<
     let pull = Pull {
         fresh: facts.fresh,
         version: software.goal.version.clone(),
-        has_lifecycle: software.has_lifecycle(),
-        checked: task
+        uses_lifecycle_api: software.uses_lifecycle_api(),
+        schematics_to_check: task
             .terms
             .upgrade
             .iter()
@@ -127,20 +130,24 @@ fn require_upgradable(task: &Task, software: &Software, image: &str) -> Result<(
     // The preflight check of a downgrade has used the version in the machine's status. Its result
     // holds only if the machine really runs that minor release [go-back-one-minor].
     let in_status = task.machine.talos_version().and_then(Minor::of);
-    if let Some((current, target)) = Minor::of(running).zip(Minor::of(wanted))
+    if let Some(current) = Minor::of(running)
+        && let Some(target) = Minor::of(wanted)
         && (target < current || current.skips_minor(target))
-        && !(task.terms.may_go_back && target.next() == current && in_status == Some(current))
     {
-        return Err(StepError::Fail(format!(
-            "the machine runs {running}, so {wanted} is an older minor release or skips one. Cancel the operation"
-        )));
+        let is_allowed_downgrade =
+            task.terms.may_downgrade && target.next() == current && in_status == Some(current);
+        if !is_allowed_downgrade {
+            return Err(StepError::Fail(format!(
+                "the machine runs {running}, so {wanted} is an older minor release or skips one. Cancel the operation"
+            )));
+        }
     }
-    if task.terms.is_unasked && is_older(wanted, running) {
+    if task.terms.is_automatic && is_older(wanted, running) {
         return Err(StepError::Fail(format!(
             "the machine runs {running}, and the upgrade policy never downgrades. Cancel the operation"
         )));
     }
-    if let Some(record) = &software.installed
+    if let Some(record) = &software.installation
         && record.image != image
     {
         return Err(StepError::Fail(format!(
@@ -153,11 +160,11 @@ fn require_upgradable(task: &Task, software: &Software, image: &str) -> Result<(
 
 fn after_pull<F>(task: &Task, result: Result<(), Halt>) -> Progress<F> {
     if let Err(halt) = result {
-        return pull::failed(task, halt);
+        return pull::after_failure(task, halt);
     }
     // The repeated pull has skipped the checks and held no lock. Run the whole step again, now
     // that the machine has the image.
-    if pull::is_repeated(&task.entry) {
+    if pull::awaits_retry(&task.entry) {
         return start_over(task);
     }
     let mut progress = task.finished(None);

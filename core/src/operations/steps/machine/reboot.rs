@@ -3,15 +3,18 @@
 //! The step ends when the machine is back, and is as healthy as before. In an upgrade that must use
 //! Talos's older `Upgrade` call, the same request also installs the image.
 
-use super::returned::{after_return, await_health, has_returned};
+use super::returned::{await_health, has_already_rebooted, resume_after_reboot};
 use super::stop::{cycles_power, require_staged_boot, require_stoppable, required_boot_id};
-use super::upgrade::{IF_A_SERVICE_WAITS, IF_IT_HANGS, IF_IT_STAYS_DOWN, Software, install_order};
+use super::upgrade::{
+    ADVICE_IF_BOOT_STALLS, ADVICE_IF_MACHINE_STAYS_DOWN, ADVICE_IF_TALOS_HANGS, Software,
+    install_order,
+};
 use crate::cluster::etcd::Etcd;
 use crate::common::time::elapsed;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::baseline::Baseline;
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::effect::{LOST_CONFIGURATION, Pending, is_back};
+use crate::operations::steps::effect::{LOST_CONFIGURATION, WaitState, has_finished_reboot};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Contact, Proof, Reader, Report};
 use crate::operations::steps::rules::CallingStep;
@@ -31,7 +34,7 @@ pub(in crate::operations::steps) enum Facts<F> {
     /// read from the API server, because the machine's status may lag seconds behind a revert.
     Unwanted,
     /// The machine has already rebooted, while the operation was paused or had failed.
-    Returned { report: Report, is_healthy: bool },
+    AlreadyRebooted { report: Report, is_healthy: bool },
     /// The machine has yet to reboot.
     Running(Box<Machine<F>>),
 }
@@ -42,6 +45,7 @@ pub(in crate::operations::steps) struct Machine<F> {
     etcd: Option<Etcd>,
     /// `None` unless the task upgrades Talos.
     software: Option<Software>,
+    /// The proof that the machine was just read. It holds the connection for the call.
     fresh: F,
 }
 
@@ -55,7 +59,7 @@ pub(in crate::operations::steps) enum Evidence {
     /// text includes the remedy.
     Unusable(String),
     /// The machine is not back yet. The value says what responds at its address, if anything.
-    Awaited(Presence),
+    NotBack(Presence),
 }
 
 #[async_trait]
@@ -76,15 +80,17 @@ impl CallingStep for Reboot {
     ) -> Result<Self::Facts<F>, StepError> {
         let reader = reader.cluster()?;
         let is_first_request = task.entry.recorded_request.is_none();
-        if task.terms.staged.is_some() && is_first_request && !reader.is_staged_wanted(task).await?
+        if task.terms.staged.is_some()
+            && is_first_request
+            && !reader.is_staged_config_wanted(task).await?
         {
             return Ok(Facts::Unwanted);
         }
         let connection = reader.connect(task).await?.required()?;
         let report = connection.report().clone();
-        if has_returned(task, &report) {
-            let is_healthy = connection.problem().await?.is_none();
-            return Ok(Facts::Returned { report, is_healthy });
+        if has_already_rebooted(task, &report) {
+            let is_healthy = connection.health_problem().await?.is_none();
+            return Ok(Facts::AlreadyRebooted { report, is_healthy });
         }
         Ok(Facts::Running(Box::new(Machine {
             report,
@@ -103,8 +109,8 @@ impl CallingStep for Reboot {
                 CLUSTER_TRANSITIONING,
                 "its configuration or the reboot policy has just changed",
             )),
-            Facts::Returned { report, is_healthy } => {
-                Ok(after_return(task, &report, is_healthy)?.into())
+            Facts::AlreadyRebooted { report, is_healthy } => {
+                Ok(resume_after_reboot(task, &report, is_healthy)?.into())
             }
             Facts::Running(machine) => reboot(task, *machine),
         }
@@ -116,10 +122,10 @@ impl CallingStep for Reboot {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Evidence, StepError> {
         let reader = reader.cluster()?;
-        let presence = reader.sighting(task).await?.presence;
+        let presence = reader.probe_address(task).await?.presence;
         let effect = Call::from(&task.entry).judge(&presence);
         if effect == Effect::Unknown {
-            let contact = StepError::as_fact(reader.connect(task).await)?;
+            let contact = StepError::catch_halt(reader.connect(task).await)?;
             if let Ok(Contact::Failed(failure)) = contact
                 && matches!(failure.cause, Cause::InvalidAddress | Cause::Rejected)
             {
@@ -127,10 +133,10 @@ impl CallingStep for Reboot {
             }
         }
         let Effect::Rebooted { stage, .. } = effect else {
-            return Ok(Evidence::Awaited(presence));
+            return Ok(Evidence::NotBack(presence));
         };
         let problem = match reader.connect(task).await? {
-            Contact::Made(connection) => connection.problem().await?,
+            Contact::Made(connection) => connection.health_problem().await?,
             Contact::Failed(failure) => Some(failure.message),
         };
         if stage == Stage::Running {
@@ -138,11 +144,11 @@ impl CallingStep for Reboot {
         }
         Ok(match problem {
             Some(why) => Evidence::Booting(why),
-            None => Evidence::Awaited(presence),
+            None => Evidence::NotBack(presence),
         })
     }
 
-    fn has_booted(evidence: &Evidence) -> bool {
+    fn is_on_new_boot(evidence: &Evidence) -> bool {
         matches!(evidence, Evidence::Back { .. } | Evidence::Booting(_))
     }
 
@@ -159,27 +165,27 @@ impl CallingStep for Reboot {
                 return Ok(task.watching(&why));
             }
             Evidence::Unusable(why) => return Err(StepError::Fail(why)),
-            Evidence::Awaited(presence) => presence,
+            Evidence::NotBack(presence) => presence,
         };
-        let pending = match Call::from(&task.entry).judge(&presence) {
+        let wait_state = match Call::from(&task.entry).judge(&presence) {
             Effect::Wiped | Effect::StillInMaintenance => {
                 return Err(StepError::fail(LOST_CONFIGURATION));
             }
-            Effect::NotBegun => Pending::NotBegun,
-            Effect::Begun(_) => Pending::Stopping,
-            Effect::Away | Effect::Unknown => Pending::Away,
-            Effect::Rebooted { .. } => Pending::Starting,
+            Effect::NotBegun => WaitState::NotBegun,
+            Effect::Begun(_) => WaitState::Stopping,
+            Effect::Away | Effect::Unknown => WaitState::Away,
+            Effect::Rebooted { .. } => WaitState::Starting,
         };
         let remedy = if presence.is_silent() {
             remedy_for_silence(task)
         } else {
             String::new()
         };
-        pending.progress(task, &presence, &remedy)
+        wait_state.progress(task, &presence, &remedy)
     }
 
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, _: &Etcd) -> bool {
-        is_back(entry, presence)
+        has_finished_reboot(entry, presence)
     }
 }
 
@@ -200,11 +206,11 @@ fn reboot<F>(task: &Task, machine: Machine<F>) -> Decision<F> {
     }
     require_stoppable(task, &report, etcd.as_ref())?;
     let boot_id = required_boot_id(&report)?;
-    if let Some(progress) = baseline.progress(task) {
+    if let Some(progress) = baseline.interim_progress(task) {
         return Ok(progress.into());
     }
-    let uses_upgrade_call =
-        software.is_some_and(|software| software.installed.is_none() && !software.has_lifecycle());
+    let uses_upgrade_call = software
+        .is_some_and(|software| software.installation.is_none() && !software.uses_lifecycle_api());
     let order = if uses_upgrade_call {
         let voters = etcd
             .iter()
@@ -254,12 +260,12 @@ fn finish_when_settled<F>(task: &Task) -> Progress<F> {
 /// Waits for a machine that is on a new boot, but is not healthy yet because of `problem`.
 fn await_boot<F>(task: &Task, problem: &str) -> Result<Progress<F>, StepError> {
     let remedy = if task.terms.upgrade.is_some() {
-        IF_A_SERVICE_WAITS
+        ADVICE_IF_BOOT_STALLS
     } else {
         ""
     };
-    let general_text = Pending::Starting
-        .text(task, &format!(": {problem}{remedy}"))
+    let general_text = WaitState::Starting
+        .wait_message(task, &format!(": {problem}{remedy}"))
         .map_err(StepError::Fail)?;
     // During a normal boot, the problem changes every few seconds. Report it only if the boot
     // takes long.
@@ -274,10 +280,10 @@ fn await_boot<F>(task: &Task, problem: &str) -> Result<Progress<F>, StepError> {
 /// Returns the advice to append to the failure if the machine does not respond after its reboot.
 fn remedy_for_silence(task: &Task) -> String {
     if task.terms.upgrade.is_some() {
-        format!(". {IF_IT_STAYS_DOWN}. {IF_IT_HANGS}")
+        format!(". {ADVICE_IF_MACHINE_STAYS_DOWN}. {ADVICE_IF_TALOS_HANGS}")
     } else if cycles_power(task) {
         String::new()
     } else {
-        format!(". {IF_IT_STAYS_DOWN}")
+        format!(". {ADVICE_IF_MACHINE_STAYS_DOWN}")
     }
 }

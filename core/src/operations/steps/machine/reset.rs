@@ -3,12 +3,12 @@
 use super::leave_etcd::remove_member;
 use super::members::{has_rejoined, member_to_remove};
 use super::stop::{require_stage, required_boot_id};
-use super::wipe::{Recheck, Whereabouts, find, leaves_in_reset};
+use super::wipe::{VolumeRecheck, Whereabouts, leaves_in_reset, locate_machine};
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::effect::{Pending, has_booted};
-use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::effect::{WaitState, is_on_new_boot};
+use crate::operations::steps::error::{ReadResult, StepError};
 use crate::operations::steps::reader::{ClusterReader, Proof, Reader, Report};
 use crate::operations::steps::rules::CallingStep;
 use crate::operations::steps::task::{Progress, State, Task};
@@ -21,13 +21,13 @@ use ichor_crds::{MachineOperationStatus, NodeAddress};
 
 /// The advice for a wiped machine that does not come back. The user must enter its new address,
 /// because discovery does not follow a machine that had a configuration (record 0086, amendment).
-const MAY_HAVE_MOVED: &str = ". A wiped machine may get another address. If it is in maintenance mode there, set spec.endpoint of its TalosMachine to this address";
+const ADVICE_IF_ADDRESS_CHANGED: &str = ". A wiped machine may get another address. If it is in maintenance mode there, set spec.endpoint of its TalosMachine to this address";
 
 pub(in crate::operations::steps) struct Reset;
 
 pub(in crate::operations::steps) struct Facts<F> {
-    volumes: Recheck,
-    machine: Read<Machine<F>>,
+    volumes: VolumeRecheck,
+    machine: ReadResult<Machine<F>>,
 }
 
 enum Machine<F> {
@@ -45,6 +45,7 @@ struct Configured<F> {
     etcd: Option<Etcd>,
     /// The labels of the partitions to wipe together with EPHEMERAL [name-what-is-wiped].
     partitions: Vec<String>,
+    /// The proof that the machine was just read. It holds the connection for the call.
     fresh: F,
 }
 
@@ -72,14 +73,14 @@ impl CallingStep for Reset {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
         let reader = reader.cluster()?;
-        let volumes = Recheck::read(task, reader).await;
-        let machine = StepError::as_fact(Machine::read(task, reader).await)?;
+        let volumes = VolumeRecheck::read(task, reader).await;
+        let machine = StepError::catch_halt(Machine::read(task, reader).await)?;
         Ok(Facts { volumes, machine })
     }
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
         let Facts { volumes, machine } = facts;
-        volumes.guard(task, machine, |task, machine| match machine {
+        volumes.decide_if_confirmed(task, machine, |task, machine| match machine {
             Machine::Wiped(etcd) => already_wiped(task, &etcd),
             Machine::Moved(address) => Ok(task.unchanged(State::Moved(address)).into()),
             Machine::Running(machine) => wipe(task, *machine),
@@ -92,9 +93,9 @@ impl CallingStep for Reset {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Evidence, StepError> {
         let reader = reader.cluster()?;
-        let presence = reader.sighting(task).await?.presence;
+        let presence = reader.probe_address(task).await?.presence;
         if presence.is_silent()
-            && let Some(address) = reader.moved(task).await
+            && let Some(address) = reader.find_new_address(task).await
         {
             return Ok(Evidence::Moved(address));
         }
@@ -106,36 +107,36 @@ impl CallingStep for Reset {
             Evidence::AtAddress(presence) => presence,
             Evidence::Moved(address) => return Ok(task.unchanged(State::Moved(address))),
         };
-        let pending = match Call::from(&task.entry).judge(&presence) {
+        let wait_state = match Call::from(&task.entry).judge(&presence) {
             Effect::Wiped => return Ok(task.finished(None)),
             Effect::Rebooted { wiped, .. } => {
-                return Err(StepError::fail(explain_configured_return(wiped)));
+                return Err(StepError::fail(explain_remaining_configuration(wiped)));
             }
-            Effect::NotBegun => Pending::NotBegun,
-            Effect::Begun(_) => Pending::Stopping,
-            Effect::Away | Effect::Unknown | Effect::StillInMaintenance => Pending::Away,
+            Effect::NotBegun => WaitState::NotBegun,
+            Effect::Begun(_) => WaitState::Stopping,
+            Effect::Away | Effect::Unknown | Effect::StillInMaintenance => WaitState::Away,
         };
-        pending.progress(task, &presence, MAY_HAVE_MOVED)
+        wait_state.progress(task, &presence, ADVICE_IF_ADDRESS_CHANGED)
     }
 
     /// The reset has had its effect when the machine is on a new boot. A silent machine may have
     /// moved to another address, so it is enough that it has left etcd.
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, etcd: &Etcd) -> bool {
         let has_left = !etcd.members.is_empty() && etcd.own.is_none();
-        has_booted(entry, presence) || (presence.is_silent() && has_left)
+        is_on_new_boot(entry, presence) || (presence.is_silent() && has_left)
     }
 }
 
 impl<F> Machine<F> {
     async fn read(task: &Task, reader: &dyn ClusterReader<F>) -> Result<Self, StepError> {
-        Ok(match find(task, reader).await? {
+        Ok(match locate_machine(task, reader).await? {
             Whereabouts::Running(connection) => Self::Running(Box::new(Configured {
                 report: connection.report().clone(),
                 etcd: connection.etcd().await?,
                 partitions: connection.separate_partitions().await?,
                 fresh: connection.into_fresh(),
             })),
-            Whereabouts::Wiped => Self::Wiped(reader.etcd_without(task).await?),
+            Whereabouts::Wiped => Self::Wiped(reader.etcd_from_peers(task).await?),
             Whereabouts::Moved(address) => Self::Moved(address),
         })
     }
@@ -183,7 +184,7 @@ fn wipe<F>(task: &Task, machine: Configured<F>) -> Decision<F> {
 
 /// Returns the failure for a machine that has come back from its reset with a configuration.
 /// `wiped` says whether the machine was wiped in between; `None` if that is not known.
-fn explain_configured_return(wiped: Option<bool>) -> &'static str {
+fn explain_remaining_configuration(wiped: Option<bool>) -> &'static str {
     match wiped {
         Some(true) => {
             "the machine was wiped and came back with a configuration. A wiped machine configures itself if its kernel argument talos.config or the \

@@ -7,24 +7,25 @@ use crate::operations::steps::task::{Progress, Task};
 
 /// Whether the machine has already made the reboot that its task needs. That happens if the machine
 /// comes back while the operation is paused or has failed.
-pub(super) fn has_returned(task: &Task, report: &Report) -> bool {
-    let boots = task.entry.boot_id.as_ref().zip(report.boot_id.as_ref());
-    let is_new_boot = boots.is_some_and(|(recorded, current)| recorded != current);
+pub(super) fn has_already_rebooted(task: &Task, report: &Report) -> bool {
+    let (Some(recorded_boot), Some(current_boot)) = (&task.entry.boot_id, &report.boot_id) else {
+        return false;
+    };
     let needs_reboot = Step::Reboot.was_requested(&task.entry) || task.terms.upgrade.is_some();
-    is_new_boot && needs_reboot
+    needs_reboot && recorded_boot != current_boot
 }
 
 /// Decides how to continue after a resume, for a machine that has already rebooted.
 ///
 /// Outside a rollout, the resume accepts the machine even if it is unhealthy. In a rollout, other
 /// machines follow, so the machine must be as healthy as before its reboot.
-pub(super) fn after_return<F>(
+pub(super) fn resume_after_reboot<F>(
     task: &Task,
     report: &Report,
     is_healthy: bool,
 ) -> Result<Progress<F>, StepError> {
     if !task.terms.is_rollout || is_healthy {
-        return Ok(task.after(Step::Reboot.id(), None));
+        return Ok(task.continue_after(Step::Reboot.id(), None));
     }
     if !report.is_at("running") && task.waited < task.limits.overdue {
         return Ok(task.watching_at(Step::Reboot.id(), "the machine is starting"));
@@ -42,7 +43,7 @@ pub(super) fn after_return<F>(
 pub(super) fn await_health<F>(task: &Task, problem: &str) -> Result<Progress<F>, StepError> {
     if task.entry.was_healthy != Some(true) {
         let note = format!("It is not healthy yet: {problem}");
-        return Ok(task.after(Step::Reboot.id(), Some(&note)));
+        return Ok(task.continue_after(Step::Reboot.id(), Some(&note)));
     }
     if task.waited >= task.limits.overdue {
         return Err(StepError::Fail(format!(

@@ -91,7 +91,7 @@ fn require_quorum(task: &Task, etcd: &Etcd) -> Result<(), StepError> {
         // Only the refusal matters here. The step `LeaveEtcd` or `Reset` removes the member.
         member_to_remove(etcd, &task.terms)?;
     } else if task.reboots() {
-        may_reboot(etcd, task.terms.is_unasked, namespace)?;
+        may_reboot(etcd, task.terms.is_automatic, namespace)?;
     } else {
         may_power_off(etcd, namespace)?;
     }

@@ -184,7 +184,7 @@ fn a_wipe_whose_claims_cannot_be_listed_needs_a_confirmation_of_only_that() {
     };
     assert_eq!(look(&mut task.clone(), Some(&listed)), "waits");
     assert_eq!(look(&mut task, None), "goes on");
-    assert!(volumes::result(&task.entry).is_some_and(|text| text.contains("not known")));
+    assert!(volumes::describe_losses(&task.entry).is_some_and(|text| text.contains("not known")));
 }
 
 #[test]

@@ -2,8 +2,8 @@
 //!
 //! Talos has two boot slots, and an installation writes the slot that is not the default. A second
 //! installation on the same boot would overwrite the running version, which Talos needs as its
-//! fallback. To prevent that, the TalosMachine keeps a record of each installation, even after the
-//! operation is deleted.
+//! fallback. To prevent that, each installation is recorded in `status.installation` of the
+//! TalosMachine, where it outlives the operation.
 
 use crate::MachineExt as _;
 use crate::common::text::listed;
@@ -20,33 +20,33 @@ use ichor_crds::{BootImage, InstallationRecord};
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Time;
 
 /// The first version of Talos with the `LifecycleService`, which installs without a reboot.
-const LIFECYCLE: Minor = Minor::new(1, 13);
+const FIRST_WITH_LIFECYCLE_API: Minor = Minor::new(1, 13);
 /// The maximum number of kernel arguments that the status of an operation stores for a machine.
 const ARGUMENT_COUNT_MAX: usize = 64;
 /// The maximum length of a kernel argument in the status of an operation, in bytes.
 const ARGUMENT_LENGTH_MAX: usize = 256;
 
-/// Advice for a machine that hangs after kexec. Messages put it before [`IF_IT_HANGS`], because a
-/// power cycle keeps the upgrade, and a rollback does not.
-pub const IF_IT_STAYS_DOWN: &str = "If the machine stays down, switch it off and on. If that helps, set spec.powerCycle: true in its \
+/// Advice for a machine that hangs after kexec. Messages put it before [`ADVICE_IF_TALOS_HANGS`],
+/// because a power cycle keeps the upgrade, and a rollback does not.
+pub const ADVICE_IF_MACHINE_STAYS_DOWN: &str = "If the machine stays down, switch it off and on. If that helps, set spec.powerCycle: true in its \
                                     TalosMachine, because some boards hang after kexec";
 
 /// Advice for a new Talos version that hangs before it can fall back by itself.
 ///
 /// The slot of the new version is then still the default. Without a rollback, the next installation
 /// would overwrite the other slot, which has the version that works.
-pub const IF_IT_HANGS: &str = "If its console then shows that the new Talos hangs, restart the machine, and choose the previous entry of its boot menu. \
+pub const ADVICE_IF_TALOS_HANGS: &str = "If its console then shows that the new Talos hangs, restart the machine, and choose the previous entry of its boot menu. \
                                Then run talosctl rollback, which switches the default entry and reboots. Resume only when the machine boots \
                                the old version by itself, or the installer overwrites the Talos that works";
 
 /// Advice for a machine that starts its new image, but never finishes booting.
-pub(super) const IF_A_SERVICE_WAITS: &str = ". If an extension causes this, configure it, and resume the operation. Or revert the schematic, and cancel the operation, so that a \
+pub(super) const ADVICE_IF_BOOT_STALLS: &str = ". If an extension causes this, configure it, and resume the operation. Or revert the schematic, and cancel the operation, so that a \
     new upgrade removes it";
 
 /// Whether an upgrade from this version of Talos always drains the Node. Before v1.13, Talos has
 /// only the `Upgrade` call, which cannot skip the drain.
 pub fn always_drains(version: &str) -> bool {
-    Minor::of(version).is_some_and(|minor| minor < LIFECYCLE)
+    Minor::of(version).is_some_and(|minor| minor < FIRST_WITH_LIFECYCLE_API)
 }
 
 /// The Talos that a machine runs and has installed, and the Talos that it must run after the
@@ -59,11 +59,11 @@ pub(in crate::operations::steps) struct Software {
     /// The image that the machine runs.
     pub(super) image: BootImage,
     /// The record of an installation that was requested on the current boot, whatever its result.
-    pub(super) installed: Option<InstallationRecord>,
+    pub(super) installation: Option<InstallationRecord>,
     settings: InstallSettings,
     /// Whether the machine is still booting, and does not report its schematic yet. It would be
     /// mistaken for a machine without extensions.
-    lacks_extensions: bool,
+    is_extension_list_missing: bool,
     /// The command line of the running kernel. It is read only if there are arguments to look for.
     command_line: Option<String>,
     /// The kernel arguments that the machine must have after the upgrade, and lacks now.
@@ -103,10 +103,12 @@ impl Software {
         let mut software = Self {
             goal: goal.upgrade.clone(),
             version: report.version.clone(),
-            installed: last_installed
+            installation: last_installed
                 .filter(|record| record.boot_id == report.boot_id)
                 .cloned(),
-            lacks_extensions: report.is_at("booting") && image.schematic.is_none() && had_schematic,
+            is_extension_list_missing: report.is_at("booting")
+                && image.schematic.is_none()
+                && had_schematic,
             image,
             settings,
             command_line: None,
@@ -147,6 +149,7 @@ impl Software {
     /// out. Its absence must not fail the upgrade.
     pub(super) fn expected_arguments(&self, image: &str) -> Vec<String> {
         let exchange = self.goal.exchange(image, &self.image);
+        // An argument is new if the old schematic does not add it.
         let is_new = |argument: &String| {
             exchange.as_ref().is_some_and(|exchange| {
                 exchange
@@ -185,8 +188,8 @@ impl Software {
     }
 
     /// Waits while a booting machine does not report its extensions yet.
-    pub(super) fn require_extensions(&self) -> Result<(), StepError> {
-        if self.lacks_extensions {
+    pub(super) fn require_extension_list(&self) -> Result<(), StepError> {
+        if self.is_extension_list_missing {
             let text = "the machine is starting, and does not list its extensions yet";
             return Err(StepError::wait(NOT_READY, text));
         }
@@ -198,8 +201,8 @@ impl Software {
     /// Fails if the installer has failed on this boot, because the machine must reboot before it
     /// gets another installation.
     pub(super) fn is_up_to_date(&self) -> Result<bool, StepError> {
-        self.require_extensions()?;
-        match &self.installed {
+        self.require_extension_list()?;
+        match &self.installation {
             Some(record) if record.failed.is_some() => Err(StepError::fail(
                 "the installer has failed on this boot, and may have written a part of the image. Reboot the machine, and resume the operation",
             )),
@@ -220,10 +223,10 @@ impl Software {
         &self,
         task: &Task,
     ) -> Result<Option<Progress<F>>, StepError> {
-        self.require_extensions()?;
+        self.require_extension_list()?;
         let pulled = task.entry.image.as_ref();
         let is_outdated = pulled.is_some_and(|pulled| self.installer().as_ref() != Ok(pulled));
-        if self.installed.is_some() || !is_outdated {
+        if self.installation.is_some() || !is_outdated {
             return Ok(None);
         }
         Ok(Some(Progress {
@@ -244,7 +247,7 @@ impl Software {
     ///
     /// A machine with `machine.install.extraKernelArgs` needs the older call on any version,
     /// because only that call passes these arguments to the installer.
-    pub(super) fn has_lifecycle(&self) -> bool {
+    pub(super) fn uses_lifecycle_api(&self) -> bool {
         !self.settings.has_kernel_args && !always_drains(&self.version)
     }
 }

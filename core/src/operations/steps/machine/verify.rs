@@ -38,7 +38,7 @@ impl PlainStep for Verify {
     }
 
     fn decide<F: Proof>(&self, task: &Task, software: Software) -> Decision<F> {
-        software.require_extensions()?;
+        software.require_extension_list()?;
         let is_reached = match &task.entry.image {
             // Compare with the image that was installed, because the specs may name another
             // schematic by now.

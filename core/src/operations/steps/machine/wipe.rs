@@ -7,7 +7,7 @@ use super::members::leaves_by_itself;
 use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::{Fate, Impact, UNKNOWN, Wipe, unconfirmed};
 use crate::operations::steps::action::Decision;
-use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::error::{ReadResult, StepError};
 use crate::operations::steps::reader::{ClusterReader, Connection, Contact, Report};
 use crate::operations::steps::task::Task;
 use crate::operations::steps::{Step, volumes};
@@ -30,7 +30,7 @@ pub(super) enum Whereabouts<'a, F> {
 /// Connects to the machine, or finds it in maintenance mode.
 ///
 /// Maintenance mode is an error unless the task wipes the machine.
-pub(super) async fn find<'a, F>(
+pub(super) async fn locate_machine<'a, F>(
     task: &Task,
     reader: &'a dyn ClusterReader<F>,
 ) -> Result<Whereabouts<'a, F>, StepError> {
@@ -44,7 +44,7 @@ pub(super) async fn find<'a, F>(
     let is_away = matches!(failure.cause, Cause::Unreachable | Cause::NotReady);
     if task.wipes()
         && is_away
-        && let Some(address) = reader.moved(task).await
+        && let Some(address) = reader.find_new_address(task).await
     {
         return Ok(Whereabouts::Moved(address));
     }
@@ -54,7 +54,7 @@ pub(super) async fn find<'a, F>(
 /// Whether the machine is a booting control plane of a cluster in which etcd runs nowhere, as
 /// before the bootstrap. There is then no Kubernetes API to drain it. Only an operation with
 /// `force` wipes such a machine.
-pub(super) fn lacks_cluster(report: &Report, etcd: Option<&Etcd>) -> bool {
+pub(super) fn is_booting_without_etcd(report: &Report, etcd: Option<&Etcd>) -> bool {
     let is_silent =
         etcd.is_some_and(|etcd| etcd.answer == EtcdAnswer::Silent && etcd.members.is_empty());
     is_silent && report.is_at("booting")
@@ -70,7 +70,7 @@ pub(super) fn leaves_in_reset(task: &Task, etcd: &Etcd) -> bool {
 /// The second check of the volumes, just before a call that cannot be undone [name-lost-claims].
 ///
 /// Replicas on other machines may have failed since the first check, in the step `Evacuate`.
-pub(in crate::operations::steps) enum Recheck {
+pub(in crate::operations::steps) enum VolumeRecheck {
     /// There was no first check to repeat: the machine has no Node or is gone, or an earlier
     /// release of Ichor has started the task.
     NotDue,
@@ -78,7 +78,7 @@ pub(in crate::operations::steps) enum Recheck {
     Made(Option<Impact>),
 }
 
-impl Recheck {
+impl VolumeRecheck {
     pub(super) async fn read<F>(task: &Task, reader: &dyn ClusterReader<F>) -> Self {
         if task.entry.volumes.is_none() {
             return Self::NotDue;
@@ -94,18 +94,18 @@ impl Recheck {
     ///
     /// The result is stored even if the machine could not be read, because Kubernetes may not
     /// respond in the next reconcile.
-    pub(super) fn guard<M, F>(
+    pub(super) fn decide_if_confirmed<M, F>(
         self,
         task: &Task,
-        machine: Read<M>,
+        machine: ReadResult<M>,
         decide: impl FnOnce(&Task, M) -> Decision<F>,
     ) -> Decision<F> {
         let impact = match self {
             Self::NotDue => return decide(task, machine?),
-            Self::Made(impact) => impact.map(|impact| with_confirmed(task, impact)),
+            Self::Made(impact) => impact.map(|impact| with_confirmed_losses(task, impact)),
         };
-        let task = volumes::noted(task, impact.as_ref());
-        if let Some(wait) = volumes::awaited_confirmation(&task) {
+        let task = volumes::with_impact(task, impact.as_ref());
+        if let Some(wait) = volumes::wait_for_confirmation(&task) {
             return Ok(wait.into());
         }
         machine
@@ -117,7 +117,7 @@ impl Recheck {
 
 /// Adds to `impact` the PVCs that the first check has found, and that the user has confirmed. The
 /// second check can miss them, because only the first check asks the machine about its volumes.
-fn with_confirmed(task: &Task, mut impact: Impact) -> Impact {
+fn with_confirmed_losses(task: &Task, mut impact: Impact) -> Impact {
     let is_confirmed =
         |claim: &String| unconfirmed(from_ref(claim), &task.terms.confirmed_losses).is_empty();
     if let Some(first_check) = &task.entry.volumes {

@@ -1,8 +1,10 @@
-//! The reads that only the controller offers to steps: a task's machine, its cluster, and Ichor's
-//! own objects.
+//! The trait through which a step reads its machine, the machine's cluster and Ichor's own objects.
+//!
+//! Only the controller and the tests implement this trait. The restore on the command line cannot,
+//! because it runs without the API server that stores Ichor's objects.
 
 use super::machine::{Connection, Contact};
-use super::rotation::{Keychain, LastSnapshot, Pods};
+use super::rotation::{Keychain, LastSnapshot, NetworkWorkloads};
 use crate::cilium::{BeforeHelm, Found, HelmRun};
 use crate::cluster::etcd::Etcd;
 use crate::cluster::volumes::objects::LonghornNode;
@@ -17,7 +19,8 @@ use ichor_crds::{CaRotation, NodeAddress};
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
-/// Reads the machine of a task, and its cluster.
+/// Reads the machine of a task, and its cluster. `F` is the [`Proof`](super::Proof) that a
+/// connection returns when its reads are done.
 #[async_trait]
 pub trait ClusterReader<F>: Sync {
     /// Connects to the machine. A failure has the cause `Maintenance` only if the machine in
@@ -30,28 +33,29 @@ pub trait ClusterReader<F>: Sync {
     fn silent_for(&self, task: &Task) -> Duration;
 
     /// Checks what responds at the address of the machine.
-    async fn sighting(&self, task: &Task) -> Result<Sighting, StepError>;
+    async fn probe_address(&self, task: &Task) -> Result<AddressProbe, StepError>;
 
     /// Looks for the machine at the other addresses in its spec, and returns the address at which
     /// it is in maintenance mode [follow-moved-machines].
-    async fn moved(&self, task: &Task) -> Option<NodeAddress>;
+    async fn find_new_address(&self, task: &Task) -> Option<NodeAddress>;
 
     /// Checks whether a machine that the user has declared gone is still alive.
-    async fn absence(&self, task: &Task) -> Result<Absence, StepError>;
+    async fn signs_of_life(&self, task: &Task) -> Result<SignsOfLife, StepError>;
 
-    /// Reads the etcd members as the other control planes see them. The list is empty for a worker.
-    async fn etcd_without(&self, task: &Task) -> Result<Etcd, StepError>;
+    /// Reads the etcd members through the other control planes, so the task's machine may be down.
+    /// The list is empty for a worker.
+    async fn etcd_from_peers(&self, task: &Task) -> Result<Etcd, StepError>;
 
     /// Whether another control plane shows that this member has left etcd.
     async fn is_member_known_gone(&self, task: &Task, member: &str) -> bool;
 
-    /// Returns a wait as the error unless the endpoint and the API servers of the other control
-    /// planes work [ask-the-api-server].
+    /// Returns `StepError::Wait` unless the Kubernetes endpoint and the API servers of the other
+    /// control planes work [ask-the-api-server].
     async fn require_api_servers(&self, task: &Task) -> Result<(), StepError>;
 
     /// Whether Ichor's current objects still result in the configuration that is staged on the
     /// machine [read-live-before-acting].
-    async fn is_staged_wanted(&self, task: &Task) -> Result<bool, StepError>;
+    async fn is_staged_config_wanted(&self, task: &Task) -> Result<bool, StepError>;
 
     /// Determines which data of the cluster a wipe would destroy; `None` if Kubernetes does not
     /// respond.
@@ -66,8 +70,8 @@ pub trait ClusterReader<F>: Sync {
     /// Reads the workloads for which the operation with this ID waits, with their Pods.
     async fn rollouts(&self, operation: &str) -> Result<Vec<Rollout>, StepError>;
 
-    /// Reads the facts that decide whether a new Helm Job may start.
-    async fn before_helm(&self) -> Result<BeforeHelm, StepError>;
+    /// Reads the facts that decide whether a new Helm Job for Cilium may start.
+    async fn helm_preconditions(&self) -> Result<BeforeHelm, StepError>;
 
     /// Reads the Job with this name, which runs Helm.
     async fn helm_run(&self, name: &str) -> Result<HelmRun, StepError>;
@@ -80,9 +84,13 @@ pub trait ClusterReader<F>: Sync {
     async fn keychain(&self, rotation: &CaRotation)
     -> Result<Box<dyn Keychain<F> + '_>, StepError>;
 
-    /// Reads whether new Pods get the CA `certificate`, and whether the network workloads were
-    /// restarted with the time `restarted_at`.
-    async fn pods(&self, certificate: &str, restarted_at: Timestamp) -> Result<Pods, StepError>;
+    /// Reads which namespaces do not yet give the CA `certificate` to new Pods, and which network
+    /// workloads already have `restarted_at` in their restart annotation.
+    async fn network_workloads(
+        &self,
+        certificate: &str,
+        restarted_at: Timestamp,
+    ) -> Result<NetworkWorkloads, StepError>;
 
     /// Looks for an etcd snapshot of the cluster that was started at or after `since`.
     fn snapshot_since(&self, since: Timestamp) -> LastSnapshot;
@@ -90,7 +98,7 @@ pub trait ClusterReader<F>: Sync {
 
 /// The result of probing the address of a machine.
 #[derive(Clone, Debug)]
-pub struct Sighting {
+pub struct AddressProbe {
     /// What responds at the address.
     pub presence: Presence,
     /// How long the machine has not responded.
@@ -99,10 +107,10 @@ pub struct Sighting {
 
 /// The evidence on whether a machine that the user has declared gone is still alive.
 #[derive(Clone, Debug, Default, PartialEq)]
-pub struct Absence {
+pub struct SignsOfLife {
     /// A known address of the machine that still responds, either as this machine or without an
     /// identity.
-    pub answers_at: Option<String>,
+    pub responding_address: Option<String>,
     /// The name of the machine's Node, if the Node is ready.
     pub ready_node: Option<String>,
     /// The members of etcd, as the other control planes see them; empty for a worker.

@@ -51,7 +51,7 @@ pub trait Connection<F>: Send + Sync {
     fn cluster(&self) -> &TalosCluster;
 
     /// Runs the health check, and returns why the machine does not pass it [one-health-check].
-    async fn problem(&self) -> Result<Option<String>, StepError>;
+    async fn health_problem(&self) -> Result<Option<String>, StepError>;
 
     /// Reads the members of etcd; `None` for a worker.
     async fn etcd(&self) -> Result<Option<Etcd>, StepError>;
@@ -87,8 +87,9 @@ pub trait Connection<F>: Send + Sync {
     /// Reads what a control plane says about the network of its cluster.
     async fn control_plane(&self) -> Result<ControlPlane, StepError>;
 
-    /// Ends the reads, and returns the proof that the next call needs. The proof is valid only for
-    /// a short time, so a step must make the reads on which its call depends last.
+    /// Ends the reads, and returns the proof that the machine was just read, which every call that
+    /// changes the machine needs. The proof is valid only for a short time, so a step must make the
+    /// reads on which its call depends last.
     fn into_fresh(self: Box<Self>) -> F;
 }
 

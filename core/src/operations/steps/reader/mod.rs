@@ -8,18 +8,21 @@ mod machine;
 mod restore;
 mod rotation;
 
-pub use cluster::{Absence, ClusterReader, Sighting};
+pub use cluster::{AddressProbe, ClusterReader, SignsOfLife};
 pub use machine::{Components, Connection, Contact, Kubelet, Report};
 pub use restore::{EtcdData, EtcdHost, RestoreImpact, RestoreReader};
 pub use rotation::{
-    Credentials, Keychain, LastSnapshot, NewCa, NewCas, Pods, Workload, WorkloadKind,
+    Credentials, Keychain, LastSnapshot, NetworkWorkloads, NewCa, NewCas, Workload, WorkloadKind,
 };
 
 use super::error::StepError;
 use k8s_openapi::jiff::Timestamp;
 
-/// The proof that a machine was just read. It holds the connection for the next call
-/// [same-connection].
+/// The proof that a machine was just read. It holds the connection for the next call, so that the
+/// call reaches the machine that was checked [same-connection].
+///
+/// The type parameter for a proof is named `F`, and its values are named `fresh`. Steps only pass a
+/// proof on, so the trait has no methods, and tests can use `()`.
 pub trait Proof: Send + 'static {}
 
 impl<F: Send + 'static> Proof for F {}

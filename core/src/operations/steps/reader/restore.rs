@@ -18,7 +18,8 @@ pub trait RestoreReader<F>: Sync {
     /// Whether this process runs in the cluster that is restored.
     async fn is_own_cluster(&self) -> Result<bool, StepError>;
 
-    /// Reads the machine on the connection that will carry the next call [same-connection].
+    /// Reads the state of etcd on the machine. `F` holds the connection that was used, and that
+    /// must also carry the next call [same-connection].
     async fn etcd_host(&self, task: &Task) -> Result<Contact<(EtcdHost, F)>, StepError>;
 
     /// Fails unless this process has a verified copy of the snapshot [verify-before-wiping].

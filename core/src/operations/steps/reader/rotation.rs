@@ -25,8 +25,8 @@ pub trait Keychain<F>: Send + Sync {
     /// other cluster.
     async fn shared_ca(&self) -> Result<Option<(ClusterCa, String)>, StepError>;
 
-    /// Returns the credentials that the cluster would have if its status had the records in
-    /// `rotated`.
+    /// Returns the credentials that the cluster would have if `rotated` were the value of its
+    /// `status.rotatedCas`.
     async fn credentials(
         &self,
         rotated: RotatedCas,
@@ -74,7 +74,7 @@ pub struct NewCa {
 
 /// The facts that decide which Pods to restart after the API servers have got new certificates.
 #[derive(Clone, Debug)]
-pub struct Pods {
+pub struct NetworkWorkloads {
     /// The namespaces in which `kube-root-ca.crt` lacks the new CA.
     pub outdated_namespaces: Vec<String>,
     /// The network workloads, in order: each workload depends on the workloads before it.

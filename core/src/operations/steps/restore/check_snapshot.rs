@@ -4,7 +4,7 @@ use super::{IS_WORKER, fail, read_error, restore_reader};
 use crate::machines::is_joining;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::error::{ReadResult, StepError};
 use crate::operations::steps::reader::{Contact, EtcdData, EtcdHost, Proof, Reader, RestoreImpact};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, Task};
@@ -25,7 +25,7 @@ pub struct CheckSnapshot {
 pub struct Facts {
     impact: RestoreImpact,
     /// An error unless this process has a verified copy of the snapshot [verify-before-wiping].
-    snapshot: Read<()>,
+    snapshot: ReadResult<()>,
     contact: Contact<EtcdHost>,
 }
 
@@ -45,7 +45,7 @@ impl PlainStep for CheckSnapshot {
         let reader = restore_reader(reader).await?;
         Ok(Facts {
             impact: reader.restore_impact(&self.restore).await,
-            snapshot: StepError::as_fact(reader.require_snapshot(&self.restore).await)?,
+            snapshot: StepError::catch_halt(reader.require_snapshot(&self.restore).await)?,
             contact: reader.etcd_host(task).await?.map(|(host, _)| host),
         })
     }
@@ -66,12 +66,12 @@ impl PlainStep for CheckSnapshot {
                 }
             }
         };
-        let task = volumes::noted(task, impact.as_ref());
-        if let Some(wait) = volumes::awaited_confirmation(&task) {
+        let task = volumes::with_impact(task, impact.as_ref());
+        if let Some(wait) = volumes::wait_for_confirmation(&task) {
             return Ok(wait.into());
         }
         let result = check_control_plane(&task, facts.snapshot, facts.contact);
-        Ok(task.settle(result)?.into())
+        Ok(task.progress_from_result(result)?.into())
     }
 }
 
@@ -81,7 +81,7 @@ impl PlainStep for CheckSnapshot {
 /// that kept its data would never join the restored etcd, and could revive the old etcd.
 fn check_control_plane<F>(
     task: &Task,
-    snapshot: Read<()>,
+    snapshot: ReadResult<()>,
     contact: Contact<EtcdHost>,
 ) -> Result<Progress<F>, StepError> {
     snapshot?;

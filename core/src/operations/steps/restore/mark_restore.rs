@@ -1,7 +1,7 @@
 //! Marks the cluster as restored, as soon as its Kubernetes API is back.
 //!
-//! An Ichor that runs in the restored cluster finds the mark, and pauses the old requests that the
-//! snapshot has brought back [restores-start-nothing].
+//! An Ichor that runs in the restored cluster finds the mark, which is a Lease, and pauses the old
+//! requests that the snapshot has brought back [restores-start-nothing].
 
 use super::{restore_reader, wait_or_fail};
 use crate::operations::steps::action::{Action, Decision, RestoreAction};

@@ -38,9 +38,9 @@ pub const OWN_CLUSTER: &str = "Ichor runs in this cluster, so an operation would
                                restore --from URL";
 
 const IS_WORKER: &str = "the machine is a worker, and has no etcd";
-const UNLISTED: &str =
+const DATA_NOT_LISTABLE: &str =
     "the data folder of etcd cannot be listed; talosctl list /var/lib/etcd says why";
-const HAS_DATA: &str = "the machine has data of etcd again. A control plane that is not part of the restore may still run: switch it off, \
+const HAS_DATA_AGAIN: &str = "the machine has data of etcd again. A control plane that is not part of the restore may still run: switch it off, \
                         make sure that the store has the snapshot, delete this restore, and start another";
 
 /// Returns the reader for a restore. Fails if this process runs in the cluster to restore, because
@@ -67,7 +67,7 @@ fn read_error(task: &Task, failure: ReadFailure) -> StepError {
 
 /// Calls `decide` if the machine's etcd has no data, and so can start from the snapshot. In any
 /// other state, the step waits, fails or is skipped.
-fn when_blank<F>(
+fn decide_if_etcd_is_blank<F>(
     task: &Task,
     contact: Contact<(EtcdHost, F)>,
     decide: impl FnOnce(EtcdHost, F) -> Decision<F>,
@@ -81,11 +81,11 @@ fn when_blank<F>(
         // An earlier attempt has sent the Bootstrap, and etcd has started after that attempt gave
         // up.
         EtcdData::Voting if Step::RecoverEtcd.was_requested(&task.entry) => {
-            task.after(Step::RecoverEtcd.id(), None)
+            task.continue_after(Step::RecoverEtcd.id(), None)
         }
-        EtcdData::Voting | EtcdData::NotVoting => fail(task, HAS_DATA),
+        EtcdData::Voting | EtcdData::NotVoting => fail(task, HAS_DATA_AGAIN),
         EtcdData::Starting => wait_or_fail(task, "the machine is starting"),
-        EtcdData::Unlisted => wait_or_fail(task, UNLISTED),
+        EtcdData::Unlisted => wait_or_fail(task, DATA_NOT_LISTABLE),
         EtcdData::Worker => fail(task, IS_WORKER),
     };
     Ok(progress.into())

@@ -1,7 +1,7 @@
 //! Starts etcd on one control plane from the snapshot that was uploaded to it.
 
 use super::upload_snapshot::UploadSnapshot;
-use super::{fail, restore_reader, when_blank};
+use super::{decide_if_etcd_is_blank, fail, restore_reader};
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -37,7 +37,7 @@ impl CallingStep for RecoverEtcd {
     }
 
     fn decide<F: Proof>(&self, task: &Task, contact: Contact<(EtcdHost, F)>) -> Decision<F> {
-        when_blank(task, contact, |host, fresh| {
+        decide_if_etcd_is_blank(task, contact, |host, fresh| {
             let mut progress = self.record(task, Order::RecoverEtcd(fresh))?;
             progress.entry.boot_id = host.boot_id;
             Ok(progress.into())

@@ -7,7 +7,7 @@ use super::{restore_reader, wait_or_fail};
 use crate::common::text::listed;
 use crate::operations::steps::action::{Action, Decision, RestoreAction};
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::error::{Read, StepError};
+use crate::operations::steps::error::{ReadResult, StepError};
 use crate::operations::steps::reader::{Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::Task;
@@ -19,7 +19,7 @@ pub(in crate::operations::steps) struct RestartNetwork;
 #[async_trait]
 impl PlainStep for RestartNetwork {
     /// The Nodes whose kubelets have sent no heartbeat since the step began.
-    type Facts<F: Proof> = Read<Vec<String>>;
+    type Facts<F: Proof> = ReadResult<Vec<String>>;
 
     fn declaration(&self) -> Declaration {
         Declaration::new("restarting the pod network", RESTORING, Purpose::Change)
@@ -35,10 +35,10 @@ impl PlainStep for RestartNetwork {
             .started_at
             .as_ref()
             .map_or(task.now, |time| time.0);
-        StepError::as_fact(restore_reader(reader).await?.silent_nodes(since).await)
+        StepError::catch_halt(restore_reader(reader).await?.silent_nodes(since).await)
     }
 
-    fn decide<F: Proof>(&self, task: &Task, silent_nodes: Read<Vec<String>>) -> Decision<F> {
+    fn decide<F: Proof>(&self, task: &Task, silent_nodes: ReadResult<Vec<String>>) -> Decision<F> {
         let silent_nodes = match silent_nodes {
             Ok(silent_nodes) => silent_nodes,
             Err(halt) => return Ok(wait_or_fail(task, halt.text()).into()),

@@ -30,8 +30,8 @@ fn host(boot: &str, etcd: EtcdData) -> Fake<()> {
 #[rustfmt::skip]
 fn each_request_of_a_restore_is_sent_once_and_judged_by_its_effect() {
     let check = &Step::CheckSnapshot(CheckSnapshot { restore: restore().into() });
-    let wipe = &Step::WipeEtcd(WipeEtcd { restore: restore().into(), is_second: false });
-    let again = &Step::WipeEtcd(WipeEtcd { restore: restore().into(), is_second: true });
+    let wipe = &Step::WipeEtcd(WipeEtcd { restore: restore().into(), is_second_round: false });
+    let again = &Step::WipeEtcd(WipeEtcd { restore: restore().into(), is_second_round: true });
     let upload = &Step::UploadSnapshot(UploadSnapshot { restore: restore().into() });
     let recover = &Step::RecoverEtcd;
     let join = &Step::JoinRestored;

@@ -2,7 +2,7 @@
 //!
 //! An upload is safe to repeat, so the step does not record it first.
 
-use super::{fail, restore_reader, when_blank};
+use super::{decide_if_etcd_is_blank, fail, restore_reader};
 use crate::operations::steps::action::{Action, Decision, RestoreAction};
 use crate::operations::steps::declaration::{Declaration, Purpose};
 use crate::operations::steps::error::StepError;
@@ -43,7 +43,7 @@ impl PlainStep for UploadSnapshot {
     }
 
     fn decide<F: Proof>(&self, task: &Task, contact: Contact<(EtcdHost, F)>) -> Decision<F> {
-        when_blank(task, contact, |_, fresh| {
+        decide_if_etcd_is_blank(task, contact, |_, fresh| {
             let upload = RestoreAction::Upload(fresh, self.restore.clone());
             Ok(Action::Restore(upload, Box::new(after_upload)))
         })

@@ -1,10 +1,12 @@
 //! Wipes etcd's data on a control plane before a restore, and keeps the machine's configuration.
 
-use super::{HAS_DATA, IS_WORKER, UNLISTED, fail, read_error, restore_reader, wait_or_fail};
+use super::{
+    DATA_NOT_LISTABLE, HAS_DATA_AGAIN, IS_WORKER, fail, read_error, restore_reader, wait_or_fail,
+};
 use crate::cluster::etcd::Etcd;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::effect::{LOST_CONFIGURATION, Pending, has_booted};
+use crate::operations::steps::effect::{LOST_CONFIGURATION, WaitState, is_on_new_boot};
 use crate::operations::steps::error::StepError;
 use crate::operations::steps::reader::{Contact, EtcdData, EtcdHost, Proof, Reader};
 use crate::operations::steps::rules::{CallingStep, was_requested};
@@ -25,7 +27,7 @@ pub struct WipeEtcd {
     /// Whether this is the second round, which wipes only the machines that have etcd data again. A
     /// machine that comes back from the first round while the others still have a quorum rejoins
     /// the old etcd.
-    pub is_second: bool,
+    pub is_second_round: bool,
 }
 
 #[async_trait]
@@ -36,7 +38,7 @@ impl CallingStep for WipeEtcd {
     type Evidence = Contact<EtcdHost>;
 
     fn declaration(&self) -> Declaration {
-        let id = if self.is_second {
+        let id = if self.is_second_round {
             "checking that etcd is wiped"
         } else {
             "wiping etcd"
@@ -62,14 +64,14 @@ impl CallingStep for WipeEtcd {
         if host.etcd == EtcdData::Worker {
             return Ok(fail(task, IS_WORKER).into());
         }
-        if host.etcd == EtcdData::Unlisted && self.is_second {
-            return Ok(wait_or_fail(task, UNLISTED).into());
+        if host.etcd == EtcdData::Unlisted && self.is_second_round {
+            return Ok(wait_or_fail(task, DATA_NOT_LISTABLE).into());
         }
         // The first round resets a machine even if its etcd has no data. Talos stops trying to join
         // etcd after 30 minutes, and the reboot makes it try again.
         let has_rebooted =
             was_requested(Self::METHODS, &task.entry) && host.boot_id != task.entry.boot_id;
-        if host.etcd == EtcdData::Blank && (has_rebooted || self.is_second) {
+        if host.etcd == EtcdData::Blank && (has_rebooted || self.is_second_round) {
             return Ok(task.finished(None).into());
         }
         // At other stages, Talos ignores the request [reset-when-booting-or-running].
@@ -96,7 +98,7 @@ impl CallingStep for WipeEtcd {
             Contact::Failed(failure) if failure.cause == Cause::Maintenance => {
                 return Ok(fail(task, LOST_CONFIGURATION));
             }
-            Contact::Failed(_) => return Ok(await_reset(task, Pending::Away)),
+            Contact::Failed(_) => return Ok(await_reset(task, WaitState::Away)),
         };
         let presence = Presence::Running {
             boot_id: host.boot_id,
@@ -105,18 +107,18 @@ impl CallingStep for WipeEtcd {
         };
         Ok(match Call::from(&task.entry).judge(&presence) {
             Effect::Rebooted { .. } if host.etcd == EtcdData::Starting => {
-                await_reset(task, Pending::Starting)
+                await_reset(task, WaitState::Starting)
             }
-            Effect::Rebooted { .. } if self.is_second && host.etcd == EtcdData::Unlisted => {
-                wait_or_fail(task, UNLISTED)
+            Effect::Rebooted { .. } if self.is_second_round && host.etcd == EtcdData::Unlisted => {
+                wait_or_fail(task, DATA_NOT_LISTABLE)
             }
-            Effect::Rebooted { .. } if self.is_second && host.etcd != EtcdData::Blank => {
-                fail(task, HAS_DATA)
+            Effect::Rebooted { .. } if self.is_second_round && host.etcd != EtcdData::Blank => {
+                fail(task, HAS_DATA_AGAIN)
             }
             Effect::Rebooted { .. } => task.finished(None),
-            Effect::NotBegun => await_reset(task, Pending::NotBegun),
-            Effect::Begun(_) => await_reset(task, Pending::Stopping),
-            Effect::Away | Effect::Unknown => await_reset(task, Pending::Away),
+            Effect::NotBegun => await_reset(task, WaitState::NotBegun),
+            Effect::Begun(_) => await_reset(task, WaitState::Stopping),
+            Effect::Away | Effect::Unknown => await_reset(task, WaitState::Away),
             Effect::Wiped | Effect::StillInMaintenance => fail(task, LOST_CONFIGURATION),
         })
     }
@@ -124,13 +126,13 @@ impl CallingStep for WipeEtcd {
     /// A new boot is enough, because a wiped control plane stays at the stage `booting` until etcd
     /// runs again.
     fn has_had_effect(entry: &MachineOperationStatus, presence: &Presence, _: &Etcd) -> bool {
-        has_booted(entry, presence)
+        is_on_new_boot(entry, presence)
     }
 }
 
 /// Waits for the effect of the recorded reset, and fails when that takes too long.
-fn await_reset<F>(task: &Task, pending: Pending) -> Progress<F> {
-    match pending.text(task, "") {
+fn await_reset<F>(task: &Task, wait_state: WaitState) -> Progress<F> {
+    match wait_state.wait_message(task, "") {
         Ok(text) => task.watching(text),
         Err(why) => fail(task, &why),
     }

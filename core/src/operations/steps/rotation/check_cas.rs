@@ -3,7 +3,7 @@
 //! The step runs once for the whole cluster. If the control plane already uses a new CA, as after
 //! `talosctl rotate-ca`, the step records that in the status of the cluster.
 
-use super::{parse_trust, require_unshared};
+use super::{parse_trust, require_unique_cas};
 use crate::config::configuration::Rendered;
 use crate::operations::steps::action::Decision;
 use crate::operations::steps::declaration::{Declaration, Purpose};
@@ -43,12 +43,15 @@ impl PlainStep for CheckCas {
         reader: &dyn Reader<F>,
     ) -> Result<Self::Facts<F>, StepError> {
         let keychain = reader.cluster()?.keychain(&self.rotation).await?;
-        require_unshared(&*keychain).await?;
+        require_unique_cas(&*keychain).await?;
         let cas = keychain.new_cas().clone();
         // Try credentials from the new CAs first. After `talosctl rotate-ca`, the machine accepts
         // only the new CA, and the Secret of the last rotation may be gone. If the machine responds
         // but the connection fails, fall back to the current credentials.
-        let trusting_both = cas.records_with(cas.wanted().map(|wanted| (wanted.ca, wanted.both())));
+        let trusting_both = cas.records_with(
+            cas.wanted_rotations()
+                .map(|wanted| (wanted.ca, wanted.both())),
+        );
         let new_credentials = keychain.credentials(trusting_both).await?;
         let current_credentials;
         let contact = match new_credentials.connect(task).await? {
@@ -64,11 +67,11 @@ impl PlainStep for CheckCas {
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
         let mut taken_over = Vec::new();
-        for wanted in facts.cas.wanted() {
+        for wanted in facts.cas.wanted_rotations() {
             let (_, trust) = parse_trust(facts.configuration.as_ref(), wanted.ca)?;
             let record = wanted.check(&trust).map_err(StepError::Fail)?;
             taken_over.extend(record.map(|record| (wanted.ca, record)));
         }
-        Ok(facts.cas.store(taken_over, task.finished(None)))
+        Ok(facts.cas.store_records(taken_over, task.finished(None)))
     }
 }

@@ -54,9 +54,9 @@ impl PlainStep for FinishRotation {
             Facts::NotStarted(cas) => {
                 let mut final_records = Vec::new();
                 for new_ca in &cas.cas {
-                    final_records.push((new_ca.ca, cas.record_at(new_ca.ca, None)?));
+                    final_records.push((new_ca.ca, cas.record_for_pass(new_ca.ca, None)?));
                 }
-                cas.store(final_records, task.in_progress(State::Advanced))
+                cas.store_records(final_records, task.in_progress(State::Advanced))
             }
             Facts::Started(LastSnapshot::WithoutBackup) => task.finished(None).into(),
             Facts::Started(LastSnapshot::Taken(name)) => task
@@ -72,8 +72,8 @@ impl PlainStep for FinishRotation {
 
 /// Waits for the snapshot, and fails when the attempt is overdue.
 ///
-/// The step watches instead of pausing the operation. A pause would start the step again, and each
-/// start would require a newer snapshot.
+/// The step stays in progress meanwhile, instead of pausing the operation. A resume would start the
+/// step again, and each start would require a newer snapshot.
 fn await_snapshot<F>(task: &Task, why: &str) -> Progress<F> {
     if is_overdue(task) {
         return task.halted(Halt::Fail(format!("the CAs are rotated, but {why}")));

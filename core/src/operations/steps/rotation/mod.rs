@@ -1,4 +1,8 @@
 //! The steps that rotate the CAs of a cluster, and their shared helpers [rotate-in-passes].
+//!
+//! A CA is rotated in three passes over all machines: they accept the new CA, then issue from it,
+//! and then drop the old CA. The record of a CA is its entry in `status.rotatedCas` of the
+//! TalosCluster, which says what pass the rotation has reached.
 
 mod check_cas;
 mod finish_rotation;
@@ -26,7 +30,7 @@ use k8s_openapi::jiff::Timestamp;
 
 impl NewCas {
     /// Returns the requested rotation of each CA.
-    fn wanted(&self) -> impl Iterator<Item = Wanted<'_>> {
+    fn wanted_rotations(&self) -> impl Iterator<Item = Wanted<'_>> {
         self.cas.iter().map(|new| Wanted {
             ca: new.ca,
             certificate: &new.certificate,
@@ -38,9 +42,13 @@ impl NewCas {
 
     /// Returns the record that the cluster's status must have for `ca` during `pass`. With `None`,
     /// returns the record for the end of the rotation.
-    fn record_at(&self, ca: ClusterCa, pass: Option<RotationPass>) -> Result<RotatedCa, StepError> {
+    fn record_for_pass(
+        &self,
+        ca: ClusterCa,
+        pass: Option<RotationPass>,
+    ) -> Result<RotatedCa, StepError> {
         let wanted = self
-            .wanted()
+            .wanted_rotations()
             .find(|wanted| wanted.ca == ca)
             .ok_or_else(|| StepError::Fail(format!("the operation does not rotate the {ca}")))?;
         wanted.at(pass).map_err(StepError::Fail)
@@ -61,7 +69,11 @@ impl NewCas {
 
     /// Returns the action that writes `records` into the cluster's status, and then stores
     /// `progress`. If the status already has the records, the action only stores `progress`.
-    fn store<F>(self, records: Vec<(ClusterCa, RotatedCa)>, progress: Progress<F>) -> Action<F> {
+    fn store_records<F>(
+        self,
+        records: Vec<(ClusterCa, RotatedCa)>,
+        progress: Progress<F>,
+    ) -> Action<F> {
         let rotated = self.records_with(records);
         if rotated == *self.cluster.rotated_cas() {
             return progress.into();
@@ -76,7 +88,7 @@ impl NewCas {
 
 /// Fails if another cluster has one of the new CAs. A CA must be unique, because it decides to
 /// which cluster a machine belongs [ca-decides].
-async fn require_unshared<F>(keychain: &dyn Keychain<F>) -> Result<(), StepError> {
+async fn require_unique_cas<F>(keychain: &dyn Keychain<F>) -> Result<(), StepError> {
     let Some((ca, other)) = keychain.shared_ca().await? else {
         return Ok(());
     };

@@ -1,13 +1,14 @@
 //! Takes one machine through one pass of a CA rotation [rotate-in-passes].
 //!
-//! The step sends the machine the CAs of the pass. It then verifies that the machine accepts the
-//! credentials of the next pass. The status of the cluster records the pass before any machine gets
-//! it.
+//! A rotation has three passes: all machines accept the new CA, then issue from it, and then drop
+//! the old CA. Each pass is recorded in `status.rotatedCas` of the TalosCluster before it changes
+//! any machine. The step sends the machine the CAs of the pass, and then verifies that the machine
+//! accepts the credentials of the next pass.
 //!
 //! A pass changes only the CAs in the configuration that the machine runs. So it also works in a
 //! cluster whose configurations Ichor does not manage.
 
-use super::{is_overdue, parse_trust, require_unshared};
+use super::{is_overdue, parse_trust, require_unique_cas};
 use crate::MachineExt as _;
 use crate::cluster::etcd::Etcd;
 use crate::common::time::{elapsed, in_words};
@@ -41,7 +42,7 @@ use std::time::Duration;
 const APPLY_TIME: Duration = Duration::from_secs(10);
 
 /// The note for a machine on which Ichor could not test that the old Talos CA is refused.
-const UNTRIED: &str = "Ichor could not try whether it refuses the old Talos CA, which has expired or whose key is gone";
+const OLD_CA_UNTESTED_NOTE: &str = "Ichor could not try whether it refuses the old Talos CA, which has expired or whose key is gone";
 
 /// One pass of one CA on one machine.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -60,17 +61,18 @@ pub enum Facts<F> {
     Unrecorded(Box<NewCas>, RotatedCa),
     /// An earlier operation has finished this pass, so the step is skipped. Otherwise, it would
     /// send the CAs of a later pass, to the machines in an order that is wrong for that pass.
-    Past,
+    AlreadyFinished,
     /// The machine is in maintenance mode, and so has no CAs.
     Maintenance,
     /// The machine cannot be read, or its configuration cannot be changed.
     Unreadable(Halt),
     /// The machine already has the CAs of the pass.
-    Changed(Checks),
+    UpToDate(Checks),
     /// The machine lacks the CAs of the pass, and must get `configuration`.
     Outdated {
         configuration: Box<Rendered>,
         checks: Checks,
+        /// The proof that the machine was just read. It holds the connection for the call.
         fresh: F,
     },
 }
@@ -79,12 +81,12 @@ pub enum Facts<F> {
 pub struct Checks {
     /// Why the credentials of the next pass do not work on the machine; `None` if they work.
     credentials_problem: Option<String>,
-    api: Api,
+    ca_checks: CaChecks,
 }
 
 /// The checks that depend on whether the pass is for the Talos CA or the Kubernetes CA.
-enum Api {
-    Talos(OldClient),
+enum CaChecks {
+    Talos(OldCaTest),
     Kubernetes {
         is_control_plane: bool,
         /// For a healthy machine, the last heartbeat of its kubelet, if there is one. The error
@@ -94,12 +96,12 @@ enum Api {
 }
 
 /// How the machine responds to a client certificate from the old Talos CA.
-enum OldClient {
+enum OldCaTest {
     /// Not tested, because the machine must accept the old CA until the pass `Drop`.
     NotDue,
     /// Not tested, because the old CA has expired or its key is gone, so Ichor cannot issue a
     /// certificate from it.
-    Untried,
+    Untestable,
     /// The machine refuses the certificate, as it should.
     Refused,
     /// The machine still accepts the certificate.
@@ -145,19 +147,19 @@ impl CallingStep for Pass {
     fn decide<F: Proof>(&self, task: &Task, facts: Facts<F>) -> Decision<F> {
         match facts {
             Facts::Unrecorded(cas, record) => {
-                Ok(cas.store(vec![(self.ca, record)], task.unchanged(State::Advanced)))
+                Ok(cas.store_records(vec![(self.ca, record)], task.unchanged(State::Advanced)))
             }
-            Facts::Past => Ok(task.finished(None).into()),
-            Facts::Maintenance => Ok(when_in_maintenance(task)?.into()),
-            Facts::Unreadable(halt) => Ok(self.when_unreadable(task, halt)?.into()),
-            Facts::Changed(checks) => Ok(self.await_checks(task, &checks)?.into()),
+            Facts::AlreadyFinished => Ok(task.finished(None).into()),
+            Facts::Maintenance => Ok(skip_in_maintenance(task)?.into()),
+            Facts::Unreadable(halt) => Ok(self.handle_unreadable(task, halt)?.into()),
+            Facts::UpToDate(checks) => Ok(self.await_checks(task, &checks)?.into()),
             Facts::Outdated {
                 configuration,
                 checks,
                 fresh,
             } => {
                 require_no_try_mode(task)?;
-                if let Some(progress) = checks.api.baseline().progress(task) {
+                if let Some(progress) = checks.ca_checks.baseline().interim_progress(task) {
                     return Ok(progress.into());
                 }
                 // Store the start of the task before the call. From then on, Ichor sends no other
@@ -185,10 +187,10 @@ impl CallingStep for Pass {
             Facts::Unrecorded(..) => Err(StepError::fail(
                 "the status of the TalosCluster has lost the record of this pass. Resume the operation to write it again",
             )),
-            Facts::Past => Ok(task.finished(None)),
-            Facts::Maintenance => when_in_maintenance(task),
-            Facts::Unreadable(halt) => self.when_unreadable(task, halt),
-            Facts::Changed(checks) => self.await_checks(task, &checks),
+            Facts::AlreadyFinished => Ok(task.finished(None)),
+            Facts::Maintenance => skip_in_maintenance(task),
+            Facts::Unreadable(halt) => self.handle_unreadable(task, halt),
+            Facts::UpToDate(checks) => self.await_checks(task, &checks),
             Facts::Outdated { .. } => {
                 require_no_try_mode(task)?;
                 let is_ignored =
@@ -233,27 +235,27 @@ impl Pass {
         let ca = self.ca;
         let keychain = reader.keychain(&self.rotation).await?;
         let cas = keychain.new_cas();
-        let record = cas.record_at(ca, Some(self.pass))?;
+        let record = cas.record_for_pass(ca, Some(self.pass))?;
         // Build the credentials of this pass before the pass is recorded. That fails if Ichor lacks
         // a key, and a recorded pass cannot be taken back.
-        let current = keychain
+        let current_credentials = keychain
             .credentials(cas.records_with([(ca, record.clone())]))
             .await?;
         if cas.cluster.rotated_cas().get(ca) != Some(&record) {
             if record.pass == Some(Accept) {
-                require_unshared(&*keychain).await?;
+                require_unique_cas(&*keychain).await?;
             }
             if ca == Kubernetes {
                 // Test that the Kubernetes API accepts the credentials of this pass. Any request
                 // will do, so the Node does not have to exist.
-                current.heartbeat("any").await?;
+                current_credentials.heartbeat("any").await?;
             }
             return Ok(Facts::Unrecorded(Box::new(cas.clone()), record));
         }
         if self.pass != Drop && record.pass != Some(self.pass) {
-            return Ok(Facts::Past);
+            return Ok(Facts::AlreadyFinished);
         }
-        let next = keychain
+        let next_credentials = keychain
             .credentials(cas.records_with([(ca, next_pass(&record))]))
             .await?;
         let (issuing_certificate, _) = in_use(&record);
@@ -261,15 +263,25 @@ impl Pass {
             .key(ca, issuing_certificate)
             .ok_or_else(|| StepError::wait(NOT_READY, format!("the key of the {ca} is missing")))?;
         let machine = async {
-            let connection = match current.connect(task).await? {
+            let connection = match current_credentials.connect(task).await? {
                 Contact::Failed(failure) if failure.cause == Cause::Maintenance => {
                     return Ok(Facts::Maintenance);
                 }
                 contact => contact.required()?,
             };
             let checks = match ca {
-                Talos => Checks::of_talos(task, &*next, &*keychain, &record).await?,
-                Kubernetes => Checks::of_kubernetes(task, &*next, &*current, &*connection).await?,
+                Talos => {
+                    Checks::read_for_talos_ca(task, &*next_credentials, &*keychain, &record).await?
+                }
+                Kubernetes => {
+                    Checks::read_for_kubernetes_ca(
+                        task,
+                        &*next_credentials,
+                        &*current_credentials,
+                        &*connection,
+                    )
+                    .await?
+                }
             };
             // Read the configuration last, so that it is still current when its changed copy is
             // sent on this connection [same-connection].
@@ -277,7 +289,7 @@ impl Pass {
             let mut config = running.clone();
             config.set_trust(ca, &needed(&record, &trust), &key);
             if config == running {
-                return Ok(Facts::Changed(checks));
+                return Ok(Facts::UpToDate(checks));
             }
             require_unknown_settings_kept(&running, &config)?;
             let configuration = Box::new(Rendered::of_text(config.to_yaml()));
@@ -287,11 +299,11 @@ impl Pass {
                 fresh: finish(connection),
             })
         };
-        Ok(StepError::as_fact(machine.await)?.unwrap_or_else(Facts::Unreadable))
+        Ok(StepError::catch_halt(machine.await)?.unwrap_or_else(Facts::Unreadable))
     }
 
     /// Handles a machine that cannot be read. The pass cannot end without that machine.
-    fn when_unreadable<F>(&self, task: &Task, halt: Halt) -> Result<Progress<F>, StepError> {
+    fn handle_unreadable<F>(&self, task: &Task, halt: Halt) -> Result<Progress<F>, StepError> {
         // Just after the call, a failed read is expected: the machine's API restarts with the new
         // certificate.
         if self.is_recorded(task) && task.waited < task.limits.observe {
@@ -318,10 +330,10 @@ impl Pass {
                 "the credentials of the new {} do not work: {why}",
                 self.ca
             )),
-            None => checks.api.problem(task),
+            None => checks.ca_checks.problem(task),
         };
         let Some(why) = problem else {
-            return Ok(checks.api.finish_when_settled(task));
+            return Ok(checks.ca_checks.finish_when_settled(task));
         };
         if task.waited < task.limits.overdue {
             return Ok(task.watching(&why));
@@ -334,50 +346,50 @@ impl Pass {
 }
 
 impl Checks {
-    async fn of_talos<F>(
+    async fn read_for_talos_ca<F>(
         task: &Task,
-        next: &dyn Credentials<F>,
+        next_credentials: &dyn Credentials<F>,
         keychain: &dyn Keychain<F>,
         record: &RotatedCa,
     ) -> Result<Self, StepError> {
-        let credentials_problem = match next.connect(task).await? {
+        let credentials_problem = match next_credentials.connect(task).await? {
             Contact::Made(_) => None,
             Contact::Failed(failure) => Some(failure.message),
         };
-        let api = Api::Talos(OldClient::read(task, keychain, record).await?);
+        let ca_checks = CaChecks::Talos(OldCaTest::read(task, keychain, record).await?);
         Ok(Self {
             credentials_problem,
-            api,
+            ca_checks,
         })
     }
 
-    async fn of_kubernetes<F>(
+    async fn read_for_kubernetes_ca<F>(
         task: &Task,
-        next: &dyn Credentials<F>,
-        current: &dyn Credentials<F>,
+        next_credentials: &dyn Credentials<F>,
+        current_credentials: &dyn Credentials<F>,
         connection: &dyn Connection<F>,
     ) -> Result<Self, StepError> {
         let report = connection.report();
-        let credentials_problem = next.api_server_problem(task).await?;
-        let health = match (connection.problem().await?, &report.node_name) {
+        let credentials_problem = next_credentials.api_server_problem(task).await?;
+        let health = match (connection.health_problem().await?, &report.node_name) {
             (Some(problem), _) => Err(problem),
             (None, None) => Err("the machine does not report the name of its Node".to_owned()),
-            (None, Some(node)) => StepError::as_fact(current.heartbeat(node).await)?
+            (None, Some(node)) => StepError::catch_halt(current_credentials.heartbeat(node).await)?
                 .map_err(|halt| halt.text().to_owned()),
         };
         let is_control_plane = report.is_control_plane;
-        let api = Api::Kubernetes {
+        let ca_checks = CaChecks::Kubernetes {
             is_control_plane,
             health,
         };
         Ok(Self {
             credentials_problem,
-            api,
+            ca_checks,
         })
     }
 }
 
-impl OldClient {
+impl OldCaTest {
     async fn read<F>(
         task: &Task,
         keychain: &dyn Keychain<F>,
@@ -387,7 +399,7 @@ impl OldClient {
             return Ok(Self::NotDue);
         }
         if !keychain.can_issue(Talos, &record.previous) {
-            return Ok(Self::Untried);
+            return Ok(Self::Untestable);
         }
         // The credentials of the first pass are issued by the old CA.
         let first_pass = RotatedCa {
@@ -404,14 +416,14 @@ impl OldClient {
     }
 }
 
-impl Api {
+impl CaChecks {
     /// Returns the health of the machine before the change. A pass for the Talos CA needs no health
     /// check, because it restarts no Kubernetes component.
     fn baseline(&self) -> Baseline {
         match self {
             Self::Talos(_) => Baseline::Unneeded,
             Self::Kubernetes { health, .. } => {
-                Baseline::of(health.as_ref().err().map(String::as_str))
+                Baseline::from_problem(health.as_ref().err().map(String::as_str))
             }
         }
     }
@@ -427,7 +439,7 @@ impl Api {
             } if is_restarting => {
                 task.watching("Ichor watches the API server, which restarts with the new CAs")
             }
-            Self::Talos(OldClient::Untried) => task.finished(Some(UNTRIED)),
+            Self::Talos(OldCaTest::Untestable) => task.finished(Some(OLD_CA_UNTESTED_NOTE)),
             Self::Talos(_) | Self::Kubernetes { .. } => task.finished(None),
         }
     }
@@ -436,13 +448,14 @@ impl Api {
     /// pass work; `None` if it has finished.
     fn problem(&self, task: &Task) -> Option<String> {
         match self {
-            Self::Talos(OldClient::NotDue | OldClient::Untried | OldClient::Refused) => None,
-            Self::Talos(OldClient::Accepted) => Some(format!(
+            Self::Talos(OldCaTest::NotDue | OldCaTest::Untestable | OldCaTest::Refused) => None,
+            Self::Talos(OldCaTest::Accepted) => Some(format!(
                 "the machine still accepts the old {Talos}; a worker forgets it at its next boot"
             )),
-            Self::Talos(OldClient::Unknown(why)) => Some(format!(
+            Self::Talos(OldCaTest::Unknown(why)) => Some(format!(
                 "it is not known whether the machine refuses the old {Talos}: {why}"
             )),
+            // A machine that was not healthy before the pass need not be healthy afterwards.
             Self::Kubernetes { .. } if task.entry.was_healthy != Some(true) => None,
             Self::Kubernetes {
                 health: Err(problem),
@@ -491,7 +504,7 @@ fn require_unknown_settings_kept(running: &Config, changed: &Config) -> Result<(
 ///
 /// A machine that has just got its first configuration is not skipped, because that configuration
 /// may have the CAs of an earlier pass.
-fn when_in_maintenance<F>(task: &Task) -> Result<Progress<F>, StepError> {
+fn skip_in_maintenance<F>(task: &Task) -> Result<Progress<F>, StepError> {
     let applied_at = task.machine.applied_at();
     if applied_at.is_some_and(|time| elapsed(time, task.now) < task.limits.observe) {
         return Err(StepError::wait(

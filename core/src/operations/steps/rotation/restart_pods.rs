@@ -8,8 +8,8 @@ use crate::common::text::listed;
 use crate::common::time::in_words;
 use crate::operations::steps::action::{Action, Decision};
 use crate::operations::steps::declaration::{Declaration, Purpose};
-use crate::operations::steps::error::{Read, StepError};
-use crate::operations::steps::reader::{Pods, Proof, Reader};
+use crate::operations::steps::error::{ReadResult, StepError};
+use crate::operations::steps::reader::{NetworkWorkloads, Proof, Reader};
 use crate::operations::steps::rules::PlainStep;
 use crate::operations::steps::task::{Progress, State, Task};
 use crate::talos::halt::Halt;
@@ -34,7 +34,7 @@ pub enum Facts {
     /// The start time is stored, and is the value of `restarted_at`.
     Started {
         restarted_at: Timestamp,
-        pods: Read<Pods>,
+        network: ReadResult<NetworkWorkloads>,
     },
 }
 
@@ -59,15 +59,22 @@ impl PlainStep for RestartPods {
         let keychain = reader.keychain(&self.rotation).await?;
         let record = keychain
             .new_cas()
-            .record_at(ClusterCa::Kubernetes, Some(RotationPass::Issue))?;
+            .record_for_pass(ClusterCa::Kubernetes, Some(RotationPass::Issue))?;
         if record.pass.is_none() {
             return Ok(Facts::Rotated);
         }
         let Some(restarted_at) = started_at(task) else {
             return Ok(Facts::NotStarted);
         };
-        let pods = StepError::as_fact(reader.pods(&record.certificate, restarted_at).await)?;
-        Ok(Facts::Started { restarted_at, pods })
+        let network = StepError::catch_halt(
+            reader
+                .network_workloads(&record.certificate, restarted_at)
+                .await,
+        )?;
+        Ok(Facts::Started {
+            restarted_at,
+            network,
+        })
     }
 
     fn decide<F: Proof>(&self, task: &Task, facts: Facts) -> Decision<F> {
@@ -75,12 +82,12 @@ impl PlainStep for RestartPods {
             Facts::Rotated => task.finished(None).into(),
             Facts::NotStarted => task.in_progress(State::Advanced).into(),
             Facts::Started {
-                pods: Err(halt), ..
+                network: Err(halt), ..
             } => wait_or_fail(task, halt.text()).into(),
             Facts::Started {
                 restarted_at,
-                pods: Ok(pods),
-            } => restart(task, pods, restarted_at),
+                network: Ok(network),
+            } => restart_workloads(task, network, restarted_at),
         })
     }
 }
@@ -89,12 +96,17 @@ impl PlainStep for RestartPods {
 ///
 /// If that wait has failed and the user has resumed the operation, restarts all workloads at once,
 /// and waits for none.
-fn restart<F: Proof>(task: &Task, pods: Pods, restarted_at: Timestamp) -> Action<F> {
-    let mut workloads = pods.workloads;
+fn restart_workloads<F: Proof>(
+    task: &Task,
+    network: NetworkWorkloads,
+    restarted_at: Timestamp,
+) -> Action<F> {
+    let mut workloads = network.workloads;
     let mut unfinished = None;
-    if task.entry.warned.is_none() {
-        if !pods.outdated_namespaces.is_empty() {
-            let namespaces = listed(&pods.outdated_namespaces);
+    let is_resumed_after_failure = task.entry.warned.is_some();
+    if !is_resumed_after_failure {
+        if !network.outdated_namespaces.is_empty() {
+            let namespaces = listed(&network.outdated_namespaces);
             let why =
                 format!("kube-root-ca.crt still has the old CA in the namespaces {namespaces}");
             return wait_or_fail(task, &why).into();

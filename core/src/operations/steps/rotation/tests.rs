@@ -4,7 +4,9 @@ use super::{Pass, RestartPods};
 use crate::operations::steps::tests::{
     Fake, OLD_CA, configuration, decided, made, new_cas, outcome, succeeded, task, with_ca,
 };
-use crate::operations::steps::{Action, Pods, Step, Task, Workload, WorkloadKind, record};
+use crate::operations::steps::{
+    Action, NetworkWorkloads, Step, Task, Workload, WorkloadKind, record,
+};
 use crate::operations::tests::at;
 use crate::talos::calls::Cause;
 use ichor_crds::ClusterCa::{self, Kubernetes, Talos};
@@ -135,8 +137,8 @@ fn workloads_restart_one_at_a_time_and_pods_that_never_restart_need_a_person() {
     let workload = |name: &str, is_restarted, is_rolled_out| {
         Workload { kind: WorkloadKind::DaemonSet, namespace: "kube-system".to_owned(), name: name.to_owned(), is_restarted, is_rolled_out }
     };
-    let pods = |workloads: &[Workload]| Pods { outdated_namespaces: Vec::new(), workloads: workloads.to_vec() };
-    let old_ca = Pods { outdated_namespaces: vec!["shop".to_owned()], ..pods(&[workload("proxy", false, true), workload("flannel", false, true)]) };
+    let pods = |workloads: &[Workload]| NetworkWorkloads { outdated_namespaces: Vec::new(), workloads: workloads.to_vec() };
+    let old_ca = NetworkWorkloads { outdated_namespaces: vec!["shop".to_owned()], ..pods(&[workload("proxy", false, true), workload("flannel", false, true)]) };
     let rolling = pods(&[workload("flannel", true, false), workload("dns", false, true)]);
     for (now, is_resumed, pods, restarted, want) in [
         (110, false, old_ca.clone(), "", "watches: kube-root-ca.crt still has the old CA in the namespaces shop"),

@@ -11,9 +11,9 @@ use crate::config::configuration::Rendered;
 use crate::config::install_settings::InstallSettings;
 use crate::config::rotation::in_use;
 use crate::operations::steps::{
-    Absence, ClusterReader, Components, Connection, Contact, Credentials, EtcdData, EtcdHost, Halt,
-    Keychain, Kubelet, LastSnapshot, NewCa, NewCas, Pods, Presence, Proof, Reader, Report,
-    RestoreImpact, RestoreReader, Sighting, StepError, Task,
+    AddressProbe, ClusterReader, Components, Connection, Contact, Credentials, EtcdData, EtcdHost,
+    Halt, Keychain, Kubelet, LastSnapshot, NetworkWorkloads, NewCa, NewCas, Presence, Proof,
+    Reader, Report, RestoreImpact, RestoreReader, SignsOfLife, StepError, Task,
 };
 use crate::operations::tests::{at, snapshot};
 use crate::talos::calls::{Cause, ReadFailure, Stage};
@@ -52,7 +52,7 @@ pub(crate) struct Fake<F> {
     pub presence: Presence,
     pub silent_for: Duration,
     pub moved: Option<NodeAddress>,
-    pub absence: Absence,
+    pub absence: SignsOfLife,
     pub is_member_gone: bool,
     pub impact: Option<Impact>,
     pub removed_apis: Result<Vec<String>, Halt>,
@@ -64,7 +64,7 @@ pub(crate) struct Fake<F> {
     pub client: Option<(&'static str, Option<Cause>)>,
     pub expired_ca: Option<&'static str>,
     pub heartbeat: Option<Timestamp>,
-    pub pods: Pods,
+    pub pods: NetworkWorkloads,
     /// The ways in which the machine was looked at.
     pub looks: Arc<Mutex<Vec<&'static str>>>,
 }
@@ -133,7 +133,7 @@ impl<F> Fake<F> {
             },
             silent_for: Duration::ZERO,
             moved: None,
-            absence: Absence::default(),
+            absence: SignsOfLife::default(),
             is_member_gone: false,
             impact: None,
             removed_apis: Ok(Vec::new()),
@@ -150,7 +150,7 @@ impl<F> Fake<F> {
             client: None,
             expired_ca: None,
             heartbeat: None,
-            pods: Pods {
+            pods: NetworkWorkloads {
                 outdated_namespaces: Vec::new(),
                 workloads: Vec::new(),
             },
@@ -215,24 +215,24 @@ impl<F: Proof + Sync + Clone> ClusterReader<F> for Fake<F> {
         self.silent_for
     }
 
-    async fn sighting(&self, _: &Task) -> Result<Sighting, StepError> {
+    async fn probe_address(&self, _: &Task) -> Result<AddressProbe, StepError> {
         self.look("sighting");
-        Ok(Sighting {
+        Ok(AddressProbe {
             presence: self.presence.clone(),
             silent_for: self.silent_for,
         })
     }
 
-    async fn moved(&self, _: &Task) -> Option<NodeAddress> {
+    async fn find_new_address(&self, _: &Task) -> Option<NodeAddress> {
         self.moved
     }
 
-    async fn absence(&self, _: &Task) -> Result<Absence, StepError> {
+    async fn signs_of_life(&self, _: &Task) -> Result<SignsOfLife, StepError> {
         self.look("absence");
         Ok(self.absence.clone())
     }
 
-    async fn etcd_without(&self, _: &Task) -> Result<Etcd, StepError> {
+    async fn etcd_from_peers(&self, _: &Task) -> Result<Etcd, StepError> {
         Ok(self.etcd.clone().unwrap_or_default())
     }
 
@@ -245,7 +245,7 @@ impl<F: Proof + Sync + Clone> ClusterReader<F> for Fake<F> {
         Ok(())
     }
 
-    async fn is_staged_wanted(&self, _: &Task) -> Result<bool, StepError> {
+    async fn is_staged_config_wanted(&self, _: &Task) -> Result<bool, StepError> {
         Ok(true)
     }
 
@@ -270,7 +270,7 @@ impl<F: Proof + Sync + Clone> ClusterReader<F> for Fake<F> {
         Ok(Vec::new())
     }
 
-    async fn before_helm(&self) -> Result<BeforeHelm, StepError> {
+    async fn helm_preconditions(&self) -> Result<BeforeHelm, StepError> {
         Err(StepError::fail("the fake has no Helm"))
     }
 
@@ -286,7 +286,11 @@ impl<F: Proof + Sync + Clone> ClusterReader<F> for Fake<F> {
         Ok(Box::new(self))
     }
 
-    async fn pods(&self, _: &str, _: Timestamp) -> Result<Pods, StepError> {
+    async fn network_workloads(
+        &self,
+        _: &str,
+        _: Timestamp,
+    ) -> Result<NetworkWorkloads, StepError> {
         Ok(self.pods.clone())
     }
 
@@ -305,7 +309,7 @@ impl<F: Proof + Sync + Clone> Connection<F> for &Fake<F> {
         &self.cas.cluster
     }
 
-    async fn problem(&self) -> Result<Option<String>, StepError> {
+    async fn health_problem(&self) -> Result<Option<String>, StepError> {
         Ok(self.problem.clone())
     }
 

@@ -37,7 +37,11 @@ pub(crate) fn decided<F: Proof + Sync + Clone>(task: &Task, fake: &Fake<F>) -> A
     let Poll::Ready(result) = polled else {
         panic!("a fake read has waited");
     };
-    result.unwrap_or_else(|error| task.settle(Err(error)).expect("no retry").into())
+    result.unwrap_or_else(|error| {
+        task.progress_from_result(Err(error))
+            .expect("no retry")
+            .into()
+    })
 }
 
 /// Returns what follows if the action succeeds.
