@@ -26,7 +26,7 @@ pub trait Keychain<F>: Send + Sync {
     async fn shared_ca(&self) -> Result<Option<(ClusterCa, String)>, StepError>;
 
     /// Returns the credentials that the cluster would have if `rotated` were the value of its
-    /// `status.rotatedCas`.
+    /// `status.rotatedCAs`.
     async fn credentials(
         &self,
         rotated: RotatedCas,

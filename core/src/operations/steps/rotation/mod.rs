@@ -1,7 +1,7 @@
 //! The steps that rotate the CAs of a cluster, and their shared helpers [rotate-in-passes].
 //!
 //! A CA is rotated in three passes over all machines: they accept the new CA, then issue from it,
-//! and then drop the old CA. The record of a CA is its entry in `status.rotatedCas` of the
+//! and then drop the old CA. The record of a CA is its entry in `status.rotatedCAs` of the
 //! TalosCluster, which says what pass the rotation has reached.
 
 mod check_cas;

@@ -1,7 +1,7 @@
 //! Takes one machine through one pass of a CA rotation [rotate-in-passes].
 //!
 //! A rotation has three passes: all machines accept the new CA, then issue from it, and then drop
-//! the old CA. Each pass is recorded in `status.rotatedCas` of the TalosCluster before it changes
+//! the old CA. Each pass is recorded in `status.rotatedCAs` of the TalosCluster before it changes
 //! any machine. The step sends the machine the CAs of the pass, and then verifies that the machine
 //! accepts the credentials of the next pass.
 //!
