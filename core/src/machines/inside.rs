@@ -37,7 +37,7 @@ pub(super) fn set_lockout_condition(status: &mut TalosMachineStatus, facts: &Fac
 /// A person who has repaired the API server with talosctl can correct the objects only once Ichor's
 /// webhook runs again. Without this delay, Ichor would have undone the repair by then
 /// [repair-by-hand-wins].
-pub(super) fn spared_repair(facts: &Facts, again: Duration) -> Option<Hold> {
+pub(super) fn manual_repair_hold(facts: &Facts, again: Duration) -> Option<Hold> {
     let left = facts.leader.spares_repairs_for;
     let text = "the control plane was changed by hand, and Ichor or its API server has just returned. If that was a repair, correct the objects \
                 now, because Ichor undoes it in a few minutes";

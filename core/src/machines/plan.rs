@@ -11,7 +11,8 @@ use crate::machines::{Comparison, FirstRender, Settings, rules};
 use crate::talos::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 
-/// The connection on which a machine was read. It also carries the next call to the machine [same-connection].
+/// The connection on which a machine was read. It also carries the next call to the machine
+/// [same-connection].
 #[derive(Debug)]
 pub enum Connection<M, C> {
     /// The machine could not be read.
@@ -50,7 +51,7 @@ pub fn decide<M, C>(
         };
         return match confirmed {
             Some(plan) => Plan::Confirm(Box::new(plan)),
-            None => Plan::Report(Box::new(confirmation::wait(facts, settings))),
+            None => Plan::Report(Box::new(confirmation::report_open_try(facts, settings))),
         };
     }
     if let Some(hold) = rules::hold(facts, settings) {

@@ -1,5 +1,6 @@
-//! The rules that keep a machine from being ready, in the order in which they apply: approval, cluster, secrets, identity, versions, number
-//! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
+//! The rules that keep a machine from being ready, in the order in which they apply: approval,
+//! cluster, secrets, identity, versions, number of control planes, configuration, connection, and
+//! then the machine's next step. The reasons are those of record 0060.
 
 use crate::common::version::{Minor, too_old};
 use crate::config::encryption::{COMPLETE_BUNDLE, lacking};
@@ -9,7 +10,7 @@ use crate::machines::change::{acceptance, commit, gate, tries};
 use crate::machines::facts::Trial;
 use crate::machines::facts::identity::{compare, describe_new_hardware, has_new_uuid};
 use crate::machines::facts::{Facts, Reading, Stored, configures_machines};
-use crate::machines::health::readiness::pace;
+use crate::machines::health::readiness::polling_interval;
 use crate::machines::health::{member, readiness};
 use crate::machines::hold::{Hold, approve};
 use crate::machines::joining::hardware;
@@ -43,25 +44,28 @@ const RULES: [Rule; 29] = [
     encryption,
     unjudged_commit,
     configuration,
-    tries::lost,
+    tries::silent_after_try_hold,
     connection,
     certificate,
     once_per_boot,
     one_actor,
     disk,
-    hardware::installer,
-    hardware::link,
+    hardware::installer_image_hold,
+    hardware::link_mac_hold,
     turn,
     version,
-    |facts, settings| commit::pruned(facts, settings).filter(|_| facts.waiting().is_some()),
-    acceptance::of_new_machine,
-    acceptance::of_missing_vip,
-    gate::of_first,
+    |facts, settings| {
+        commit::pruned_patches_hold(facts, settings).filter(|_| facts.waiting().is_some())
+    },
+    acceptance::first_configuration_hold,
+    acceptance::missing_vip_hold,
+    gate::first_configuration_hold,
     pause,
-    |facts, _| commit::incomplete(facts).filter(|_| facts.waiting().is_some()),
+    |facts, _| commit::pending_edits_hold(facts).filter(|_| facts.waiting().is_some()),
 ];
 
-/// Returns the machine's hold; `None` if it is running, or if nothing blocks its first configuration.
+/// Returns the machine's hold; `None` if it is running, or if nothing blocks its first
+/// configuration.
 pub(super) fn hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     RULES.iter().find_map(|rule| rule(facts, settings))
 }
@@ -74,7 +78,7 @@ pub(super) fn health(facts: &Facts, settings: &Settings) -> Option<Hold> {
 /// Does the same without the trial of the machine's last change.
 pub(super) fn outage(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.running()?;
-    if let Some(hold) = installation::failing(facts, settings) {
+    if let Some(hold) = installation::failed_installation_hold(facts, settings) {
         return Some(hold);
     }
     let hold = etcd(facts, settings).or_else(|| stage(facts, settings));
@@ -85,11 +89,12 @@ pub(super) fn outage(facts: &Facts, settings: &Settings) -> Option<Hold> {
 
 /// Whether the machine answers, but is not healthy.
 pub fn responds_unhealthy(facts: &Facts, settings: &Settings) -> bool {
-    let is_unhealthy = readiness::unhealthy(facts, settings).is_some();
+    let is_unhealthy = readiness::unhealthy_hold(facts, settings).is_some();
     facts.running().is_some() && (is_unhealthy || health(facts, settings).is_some())
 }
 
-/// Whether a reason persists until a person changes an object or a disk. Ichor keeps retrying (record 0060), so the machine is not `Stalled`.
+/// Whether a reason persists until a person changes an object or a disk. Ichor keeps retrying
+/// (record 0060), so the machine is not `Stalled`.
 pub fn needs_edit(why: &str) -> bool {
     matches!(
         why,
@@ -135,7 +140,8 @@ fn unique(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::person(reason::CONFLICT, text).with_recheck(settings.probe))
 }
 
-/// `ClusterNotFound` and `SecretsBundleUnavailable`: "TalosCluster created later", "Secret created or synced later" (record 0060).
+/// `ClusterNotFound` and `SecretsBundleUnavailable`: "TalosCluster created later", "Secret created
+/// or synced later" (record 0060).
 fn cluster(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let failure = facts.cluster.as_ref().err()?;
     let reason = match failure.cause {
@@ -145,7 +151,8 @@ fn cluster(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(reason, &failure.message, settings.recheck))
 }
 
-/// The TalosCluster of a cluster that Ichor only watches may be incomplete, and a machine with such a configuration could harm the cluster.
+/// The TalosCluster of a cluster that Ichor only watches may be incomplete, and a machine with such
+/// a configuration could harm the cluster.
 fn existing_cluster(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok()?;
@@ -215,7 +222,8 @@ fn keys(facts: &Facts, settings: &Settings) -> Option<Hold> {
     keys_differ(facts.objects.keys.as_deref(), others).then_some(hold)
 }
 
-/// `BundleDiffers`: a new control plane must read the Secrets and accept the tokens of each one that responds [keys-never-change].
+/// `BundleDiffers`: a new control plane must read the Secrets and accept the tokens of each one
+/// that responds [keys-never-change].
 fn encryption(facts: &Facts, settings: &Settings) -> Option<Hold> {
     if facts.waiting().is_none() || !facts.is_control_plane() {
         return None;
@@ -244,7 +252,9 @@ fn encryption(facts: &Facts, settings: &Settings) -> Option<Hold> {
 fn unjudged_commit(facts: &Facts, _: &Settings) -> Option<Hold> {
     facts.waiting()?;
     match facts.objects.first {
-        FirstRender::Failed(_) | FirstRender::Rendered(_) => commit::unjudged(facts),
+        FirstRender::Failed(_) | FirstRender::Rendered(_) => {
+            commit::early_pending_edits_hold(facts)
+        }
         FirstRender::NotNeeded | FirstRender::AwaitsVersion => None,
     }
 }
@@ -258,7 +268,8 @@ fn configuration(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(reason::RENDER_FAILED, why, settings.recheck))
 }
 
-/// `CurrentConfigUnavailable` and `TalosConnectFailed`: "node down or booting", "node API not up yet" (record 0060).
+/// `CurrentConfigUnavailable` and `TalosConnectFailed`: "node down or booting", "node API not up
+/// yet" (record 0060).
 fn connection(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let Reading::Failed(failure) = &facts.reading else {
         return None;
@@ -278,7 +289,9 @@ fn connection(facts: &Facts, settings: &Settings) -> Option<Hold> {
             let text = "the machine is rebooting to use its new configuration";
             return Some(Hold::time(reason::REBOOTING, text, settings.watch));
         }
-        Cause::Unreachable if let Some(text) = installation::not_returned(facts, settings) => {
+        Cause::Unreachable
+            if let Some(text) = installation::silent_machine_advice(facts, settings) =>
+        {
             let reason = reason::CURRENT_CONFIG_UNAVAILABLE;
             return Some(Hold::time(reason, text, settings.recheck));
         }
@@ -316,15 +329,15 @@ fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::person(reason, text).with_recheck(settings.probe))
 }
 
-/// `MaintenanceCertificateChanged`: the configuration contains keys, and anybody can pretend to be this machine
-/// [pin-maintenance-certificate].
+/// `MaintenanceCertificateChanged`: the configuration contains keys, and anybody can pretend to be
+/// this machine [pin-maintenance-certificate].
 fn certificate(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let machine = &facts.machine;
     let seen = &facts.waiting()?.fingerprint;
     if machine.spec.maintenance_fingerprint.as_ref() == Some(seen) {
         return None;
     }
-    let cause = installation::returned_unconfigured(facts).unwrap_or(
+    let cause = installation::back_in_maintenance_advice(facts).unwrap_or(
         "the machine is in maintenance mode with a certificate that is not approved. Talos issues a new one at each boot, and when the \
          machine gets another address or host name",
     );
@@ -337,7 +350,8 @@ fn certificate(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(hold.with_recheck(settings.probe))
 }
 
-/// A configuration is sent at most once per boot [at-most-once]. A machine that accepted it leaves maintenance mode.
+/// A configuration is sent at most once per boot [at-most-once]. A machine that accepted it leaves
+/// maintenance mode.
 fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let (machine, seen) = (&facts.machine, facts.waiting()?);
     let status = machine.status.as_ref()?;
@@ -357,7 +371,8 @@ fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(hold.with_recheck(settings.recheck))
 }
 
-/// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine].
+/// `OperationInProgress`: nothing is sent while a request acts on the machine
+/// [one-actor-per-machine].
 fn one_actor(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let request = facts.requests.actor.as_ref()?;
     let needs_bootstrap = facts
@@ -380,7 +395,8 @@ fn disk(facts: &Facts, settings: &Settings) -> Option<Hold> {
     ))
 }
 
-/// `ClusterTransitioning`: etcd accepts one new member at a time. Workers wait for trustd on a control plane, which signs their certificates.
+/// `ClusterTransitioning`: etcd accepts one new member at a time. Workers wait for trustd on a
+/// control plane, which signs their certificates.
 fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let others = &facts.others.control_planes;
@@ -390,7 +406,8 @@ fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
         return waits.then(|| Hold::time(reason::AWAITING_CONTROL_PLANE, text, settings.recheck));
     }
     let joins = |other: &&Stored| is_joining(other, facts.now, settings.overdue);
-    // After a failed installation, the others still wait for this machine, so it must not wait for them.
+    // After a failed installation, the others still wait for this machine, so it must not wait for
+    // them.
     let has_turn = is_joining(&facts.machine, facts.now, settings.overdue);
     let is_before =
         |other: &&Stored| !has_turn && is_next(other) && precedes(other, &facts.machine);
@@ -407,7 +424,8 @@ fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
     ))
 }
 
-/// The machine gets the Kubernetes version of the control planes, which is not known yet after a restore.
+/// The machine gets the Kubernetes version of the control planes, which is not known yet after a
+/// restore.
 fn version(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let version = facts.kubernetes_version(facts.cluster.as_ref().ok()?);
@@ -438,7 +456,7 @@ fn etcd(facts: &Facts, settings: &Settings) -> Option<Hold> {
         Etcd::Unhealthy => control_plane(facts, settings)?,
     };
     if hold.reason == reason::NOT_RUNNING
-        && let Some(advice) = member::repair(facts, settings)
+        && let Some(advice) = member::repair_advice(facts, settings)
     {
         hold.message = format!("{}. {advice}", hold.message);
     }
@@ -450,7 +468,8 @@ fn control_plane(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let health = &facts.running()?.health;
     // It starts after the Bootstrap.
     let outage = health.outage().filter(|_| health.etcd != Etcd::Absent);
-    // For a machine that has joined, this is only a failed health check, so others do not wait for a silent kubelet.
+    // For a machine that has joined, this is only a failed health check, so others do not wait for
+    // a silent kubelet.
     let is_new = !has_joined(&facts.machine);
     let is_unseen = is_new && health.is_api_server_unseen();
     let mut text = outage.or_else(|| is_unseen.then(|| API_SERVER_UNSEEN.to_owned()))?;
@@ -459,7 +478,7 @@ fn control_plane(facts: &Facts, settings: &Settings) -> Option<Hold> {
         text = format!("{text}. {API_SERVER_LOG}");
     }
     let reason = etcd_reason(&facts.machine);
-    Some(Hold::time(reason, text, pace(facts, settings)))
+    Some(Hold::time(reason, text, polling_interval(facts, settings)))
 }
 
 fn stage(facts: &Facts, settings: &Settings) -> Option<Hold> {
@@ -476,7 +495,7 @@ fn stage(facts: &Facts, settings: &Settings) -> Option<Hold> {
         "installing" => reason::INSTALLING,
         _ => reason::NOT_RUNNING,
     };
-    Some(Hold::time(reason, text, pace(facts, settings)))
+    Some(Hold::time(reason, text, polling_interval(facts, settings)))
 }
 
 /// During a reboot, the machine is expected to be unready.
@@ -491,6 +510,6 @@ fn failed_trial(facts: &Facts, settings: &Settings) -> Option<Hold> {
     } else {
         format!("the machine is not ready, although it was ready before its last change{problem}")
     };
-    let hold = Hold::time(reason::NOT_RUNNING, text, pace(facts, settings));
+    let hold = Hold::time(reason::NOT_RUNNING, text, polling_interval(facts, settings));
     (facts.trial == Trial::Failed && !is_rebooting(facts, settings)).then_some(hold)
 }

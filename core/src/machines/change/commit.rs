@@ -14,7 +14,7 @@ use crate::talos::membership::ready;
 use ichor_crds::conditions::machine as reason;
 
 /// Holds a change with `ChangePending` while more edits may follow.
-pub(crate) fn incomplete(facts: &Facts) -> Option<Hold> {
+pub(crate) fn pending_edits_hold(facts: &Facts) -> Option<Hold> {
     let text = "the change begins when the objects of the cluster have stopped changing, and the machine has its turn";
     Some(Hold::time(
         reason::CHANGE_PENDING,
@@ -23,12 +23,12 @@ pub(crate) fn incomplete(facts: &Facts) -> Option<Hold> {
     ))
 }
 
-/// Like [`incomplete`], but runs before the rules that judge a configuration. Half of a commit may
-/// look invalid or risky, and Flux or Argo CD would report that as a failure.
+/// Like [`pending_edits_hold`], but runs before the rules that judge a configuration. Half of a
+/// commit may look invalid or risky, and Flux or Argo CD would report that as a failure.
 ///
 /// If the edits have not changed the machine's render, the machine keeps its current reason. An
 /// unrelated edit must not end its drain, or hide what a person has to do.
-pub(crate) fn unjudged(facts: &Facts) -> Option<Hold> {
+pub(crate) fn early_pending_edits_hold(facts: &Facts) -> Option<Hold> {
     let reported = ready(&facts.machine).map(|ready| ready.reason.as_str());
     let is_new = match facts.rendered() {
         Some(rendered) => facts.machine.config_hash() != Some(rendered.hash()),
@@ -38,7 +38,7 @@ pub(crate) fn unjudged(facts: &Facts) -> Option<Hold> {
         ),
     };
     if is_new || reported == Some(reason::CHANGE_PENDING) {
-        incomplete(facts)
+        pending_edits_hold(facts)
     } else {
         None
     }
@@ -46,7 +46,7 @@ pub(crate) fn unjudged(facts: &Facts) -> Option<Hold> {
 
 /// Holds a first configuration, or an update that takes settings away, after the cluster's patches
 /// were pruned. The reason is `AwaitingAcceptance` once the cluster has reported the loss.
-pub(crate) fn pruned(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn pruned_patches_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let cluster = facts.cluster.as_ref().ok()?;
     let scope = Scope::of(cluster);
     let cause = format!(
@@ -71,13 +71,14 @@ pub(crate) fn pruned(facts: &Facts, settings: &Settings) -> Option<Hold> {
             }
         }
     };
-    let would_lack_settings = facts.waiting().is_some() || takes_away(facts, facts.update()?);
+    let would_lack_settings =
+        facts.waiting().is_some() || removes_or_replaces_values(facts, facts.update()?);
     would_lack_settings.then_some(hold)
 }
 
 /// Whether an update removes or replaces a value, other than by reverting a failed change.
 /// Replacements count because a pruned setting may fall back to its default.
-fn takes_away(facts: &Facts, update: &Update) -> bool {
+fn removes_or_replaces_values(facts: &Facts, update: &Update) -> bool {
     let failed: Vec<_> = facts
         .others
         .unsettled

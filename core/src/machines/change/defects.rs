@@ -48,7 +48,7 @@ pub fn needs_name_servers(facts: &Facts) -> bool {
     let were_changed = unproven_content(&facts.machine)
         .is_some_and(|change| change.paths().iter().any(|path| is_of_name_servers(path)));
     is_own_reading(facts)
-        && ((were_changed && runs_unproven(facts)) || remembered(&facts.machine).name_servers)
+        && ((were_changed && runs_unproven(facts)) || stored_defects(&facts.machine).name_servers)
 }
 
 /// Whether the name servers must be checked before the machine gets a change of them. The result
@@ -111,7 +111,7 @@ pub(crate) fn may_keep_old_pods(facts: &Facts) -> bool {
 
 /// Names the controllers that Ichor's changes have broken, even if they work again.
 pub(super) fn describe_earlier(machine: &TalosMachine) -> Option<String> {
-    let names = Vec::from_iter(remembered(machine).controllers);
+    let names = Vec::from_iter(stored_defects(machine).controllers);
     (!names.is_empty()).then(|| controllers::describe_earlier(&names, machine))
 }
 
@@ -137,9 +137,9 @@ pub(crate) fn write_defects(status: &mut TalosMachineStatus, facts: &Facts) {
         if !is_own_reading(facts) {
             return;
         }
-        let is_open = last.has_verdict() || last.unproven().is_some();
-        last.checks.failed = failed_checks(facts, is_open);
-        if !is_open {
+        let is_change_unsettled = last.has_verdict() || last.unproven().is_some();
+        last.checks.failed = defects_to_store(facts, is_change_unsettled);
+        if !is_change_unsettled {
             last.checks.had_no_name_server = None;
         }
         update_warning(&mut last.checks, facts);
@@ -154,7 +154,7 @@ pub(super) fn write_baseline(
     follows_failure: bool,
 ) {
     LastChange::edit(status, |last| {
-        last.checks.failed = failed_checks(facts, follows_failure);
+        last.checks.failed = defects_to_store(facts, follows_failure);
         if needs_name_servers_first(facts) {
             let was_silent = facts.checks.name_servers == NameServers::Silent;
             last.checks.had_no_name_server = was_silent.then(|| Stated::new((), facts.stamp()));
@@ -164,9 +164,9 @@ pub(super) fn write_baseline(
 
 /// Returns the defects to store. The remembered defects stay in the result if `keeps_earlier` is
 /// set, or if the machine still has any defect.
-fn failed_checks(facts: &Facts, keeps_earlier: bool) -> Option<Stated<FailedChecks>> {
+fn defects_to_store(facts: &Facts, keeps_earlier: bool) -> Option<Stated<FailedChecks>> {
     let mut failed = if keeps_earlier || usability(facts) != Usability::Usable {
-        remembered(&facts.machine)
+        stored_defects(&facts.machine)
     } else {
         FailedChecks::default()
     };
@@ -229,9 +229,12 @@ pub(super) fn describe(facts: &Facts) -> Option<String> {
 /// Returns the failing controllers that the next boot needs and that a change of Ichor has broken.
 fn blamed_controllers(facts: &Facts) -> Vec<Failed> {
     let is_by_change = |failed: &&Failed| {
-        let has_begun_with_it = runs_unproven(facts) && !failed.is_older;
+        let began_with_change = runs_unproven(facts) && !failed.is_older;
         failed.breaks_boot()
-            && (has_begun_with_it || remembered(&facts.machine).controllers.contains(failed.name))
+            && (began_with_change
+                || stored_defects(&facts.machine)
+                    .controllers
+                    .contains(failed.name))
     };
     if is_accepted(facts) {
         return Vec::new();
@@ -247,12 +250,12 @@ fn blamed_controllers(facts: &Facts) -> Vec<Failed> {
 fn is_recovery_unread(facts: &Facts) -> bool {
     facts.checks.controller_log == ControllerLog::Unreadable
         && !is_accepted(facts)
-        && !remembered(&facts.machine).controllers.is_empty()
+        && !stored_defects(&facts.machine).controllers.is_empty()
 }
 
 /// Whether a change of Ichor has left the machine without a responding name server.
 fn has_lost_name_servers(facts: &Facts) -> bool {
-    let was_lost = remembered(&facts.machine).name_servers;
+    let was_lost = stored_defects(&facts.machine).name_servers;
     let is_lost = match facts.checks.name_servers {
         NameServers::Silent => {
             was_lost
@@ -302,6 +305,6 @@ fn is_of_name_servers(path: &str) -> bool {
 }
 
 /// Returns the defects that the machine's status remembers.
-fn remembered(machine: &TalosMachine) -> FailedChecks {
+fn stored_defects(machine: &TalosMachine) -> FailedChecks {
     LastChange::of(machine).checks.into_failed()
 }

@@ -1,5 +1,9 @@
 //! The gate keeps a change that has failed on one machine from all other machines [one-gate].
-//! Updates, first configurations and reboots all pass through the same function, `blocker`.
+//!
+//! Updates, first configurations and reboots all pass through `find_blocker`. Its result, a
+//! [`Blocker`], names the failed change that is in the way. An operation uses the blocker directly.
+//! For the reconcile of a machine, the blocker becomes a `Hold`, which adds the remedy and makes
+//! the machine wait with the condition `Ready` false.
 
 use super::contact::{Arrival, Contact, arrival};
 use super::reboot::next_hash;
@@ -19,7 +23,8 @@ use ichor_crds::{RiskyChange, TalosMachine, TalosMachineStatus};
 
 /// How a machine would get a configuration.
 enum Delivery<'a> {
-    /// The update is applied, tried or staged. The string identifies the state of the objects.
+    /// The update is applied, tried or staged. The string identifies the versions of the objects
+    /// from which the update was rendered.
     Update(&'a Update, &'a str),
     /// The machine gets its first configuration.
     First(&'a Rendered),
@@ -42,13 +47,13 @@ pub struct Blocker {
 pub fn concerns_others(machine: &TalosMachine) -> bool {
     ChangeState::of(machine).is_judged()
         || try_record(machine).is_some()
-        || held_trial(machine).is_some()
+        || failed_inherited_trial(machine).is_some()
 }
 
 /// Whether the gate holds the configuration that a machine would get now.
 pub fn is_held(facts: &Facts, settings: &Settings) -> bool {
-    of_update(facts, settings)
-        .or_else(|| of_first(facts, settings))
+    update_hold(facts, settings)
+        .or_else(|| first_configuration_hold(facts, settings))
         .is_some()
 }
 
@@ -56,42 +61,49 @@ pub fn is_held(facts: &Facts, settings: &Settings) -> bool {
 /// before the update is applied, tried or staged, and before the reboot policy may act on it.
 ///
 /// A machine that its own change has broken is not held, because any edit may be its repair.
-pub(crate) fn of_update(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn update_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let update = facts.update()?;
     let delivery = Delivery::Update(update, &facts.upkeep.as_ref()?.objects);
-    let blocker = blocker(&facts.machine, &delivery, others(facts))?;
+    let blocker = find_blocker(&facts.machine, &delivery, unsettled_others(facts))?;
     // A machine that was repaired by hand looks broken until it has recovered. It must be held
     // nevertheless, or it would get its failed change back.
     let was_repaired = ChangeState::of(&facts.machine).is_judged()
         && !has_staged_edit(facts)
-        && unproven_content(&facts.machine)
-            .is_some_and(|own| own.rest_in(&update.rendered).comes_with(update));
-    (was_repaired || !is_broken(facts)).then(|| hold(facts, blocker, settings))
+        && unproven_content(&facts.machine).is_some_and(|failed| would_resend(&failed, update));
+    (was_repaired || !is_broken(facts)).then(|| hold_for(facts, blocker, settings))
 }
 
-/// Holds a first configuration that has a part of a failed change. The machine's own record counts
-/// too, because the change may have failed on this machine before a person wiped it.
-pub(crate) fn of_first(facts: &Facts, settings: &Settings) -> Option<Hold> {
+/// Whether `update` would bring back a part of the `failed` change that the objects still declare,
+/// but the machine no longer runs.
+fn would_resend(failed: &Content, update: &Update) -> bool {
+    let still_declared = failed.rest_in(&update.rendered);
+    still_declared.comes_with(update)
+}
+
+/// Holds a first configuration that has a part of a failed change. The machine's own last change
+/// counts too, because it may have failed here before a person wiped the machine.
+pub(crate) fn first_configuration_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let has_failed_here = judged_state(facts, settings).failure().is_some();
     let own = has_failed_here.then_some(&facts.machine);
-    let blocker = blocker(
+    let blocker = find_blocker(
         &facts.machine,
         &Delivery::First(facts.rendered()?),
-        others(facts).chain(own),
+        unsettled_others(facts).chain(own),
     )?;
-    Some(hold(facts, blocker, settings))
+    Some(hold_for(facts, blocker, settings))
 }
 
 /// Returns why an operation must not reboot a machine: it has staged a failed change, or its status
 /// has the condition `UnsafeToReboot`.
-pub fn of_boot<'a>(
+pub fn boot_blocker<'a>(
     machine: &TalosMachine,
     others: impl IntoIterator<Item = &'a TalosMachine>,
 ) -> Option<Blocker> {
     let last = LastChange::of(machine);
     if let Some(staged) = last.newly_staged()
-        && let Some(blocker) = blocker(machine, &Delivery::Boot(staged.content.clone()), others)
+        && let Some(blocker) =
+            find_blocker(machine, &Delivery::Boot(staged.content.clone()), others)
     {
         return Some(blocker);
     }
@@ -105,10 +117,10 @@ pub fn of_boot<'a>(
 /// Whether the machine has staged a change that has failed elsewhere, and the objects no longer
 /// have all of that change. If the corrected configuration has to wait, the machine drops the
 /// staged one meanwhile.
-pub(crate) fn has_staged_too_much(facts: &Facts, update: &Update) -> bool {
+pub(crate) fn has_staged_outdated_failure(facts: &Facts, update: &Update) -> bool {
     ChangeState::of(&facts.machine) == ChangeState::Staged
         && arrival(facts) == Arrival::Pending
-        && of_boot(&facts.machine, others(facts)).is_some()
+        && boot_blocker(&facts.machine, unsettled_others(facts)).is_some()
         && unproven_content(&facts.machine).is_some_and(|staged| !staged.is_in(&update.rendered))
 }
 
@@ -126,16 +138,22 @@ pub(crate) fn write_boot_safety(
     if state == ChangeState::Staged
         && !is_broken(facts)
         && let Some(staged) = unproven_content(&facts.machine)
-        && let Some(blocker) = blocker(&facts.machine, &Delivery::Boot(staged), others(facts))
+        && let Some(blocker) = find_blocker(
+            &facts.machine,
+            &Delivery::Boot(staged),
+            unsettled_others(facts),
+        )
     {
         let cause = Stated::new(blocker.cause, facts.stamp());
         LastChange::edit(status, |last| last.unsafe_to_reboot = Some(cause));
         return;
     }
+    // The condition ends when the staged change is gone, or is what the objects declare now.
     let is_replaced_or_wanted = match facts.upkeep.as_ref().map(|upkeep| &upkeep.comparison) {
         Some(Comparison::Unchanged) => true,
         Some(Comparison::Update(update)) => {
-            [running_hash(facts), Some(update.rendered.hash())].contains(&next_hash(facts))
+            let next_boot = next_hash(facts);
+            next_boot == running_hash(facts) || next_boot == Some(update.rendered.hash())
         }
         Some(Comparison::Waits(_) | Comparison::Unreadable | Comparison::NotRendered(_)) | None => {
             Contact::of(facts) == Contact::Wiped
@@ -148,7 +166,7 @@ pub(crate) fn write_boot_safety(
 
 /// Returns why one of the `others` forbids this delivery. If several do, the first by name is
 /// reported, so that the message is the same in every reconcile.
-fn blocker<'a>(
+fn find_blocker<'a>(
     machine: &TalosMachine,
     delivery: &Delivery<'_>,
     others: impl IntoIterator<Item = &'a TalosMachine>,
@@ -159,14 +177,14 @@ fn blocker<'a>(
         .collect();
     others.sort_by_key(|other| &other.metadata.name);
     others.into_iter().find_map(|other| {
-        unconfirmed_network(machine, delivery, other)
-            .or_else(|| failed_change(machine, delivery, other))
-            .or_else(|| failed_trial(delivery, other))
+        unconfirmed_try_blocker(machine, delivery, other)
+            .or_else(|| failed_change_blocker(machine, delivery, other))
+            .or_else(|| inherited_trial_blocker(delivery, other))
     })
 }
 
 /// Blocks a delivery that has any part of the change that has failed on `other`.
-fn failed_change(
+fn failed_change_blocker(
     machine: &TalosMachine,
     delivery: &Delivery<'_>,
     other: &TalosMachine,
@@ -182,6 +200,7 @@ fn failed_change(
         Delivery::First(rendered) => failed.reaches(rendered, machine.spec.role == other.spec.role),
         Delivery::Boot(staged) => failed.overlaps(staged),
     };
+    // The message names only the parts that the objects still have.
     let rest = match delivery {
         Delivery::Update(update, _) if failed.remains_in(&update.rendered) => {
             failed.rest_in(&update.rendered)
@@ -205,13 +224,13 @@ fn failed_change(
 /// A failed try holds every change of the network, because addresses and links differ between
 /// machines, so that their parts cannot be compared. A first configuration cannot be sent in try
 /// mode, so it also waits for a try that is still open.
-fn unconfirmed_network(
+fn unconfirmed_try_blocker(
     machine: &TalosMachine,
     delivery: &Delivery<'_>,
     other: &TalosMachine,
 ) -> Option<Blocker> {
-    // A responding machine removes the record of its try in its own reconcile. A silent one keeps
-    // the record, so it is ignored here once the change is released.
+    // A responding machine removes `status.networkTry` in its own reconcile. A silent machine keeps
+    // that field, so the field is ignored here once the change is released.
     let is_released =
         matches!(ChangeState::of(other), ChangeState::Released(_)) && is_silent(other);
     if is_released || try_record(other).is_none() {
@@ -248,8 +267,10 @@ fn unconfirmed_network(
 
 /// Blocks an update whose trial has failed on `other` under Ichor 0.4.0 or earlier. Those releases
 /// recorded no parts, so only an update with exactly the same ID is held.
-fn failed_trial(delivery: &Delivery<'_>, other: &TalosMachine) -> Option<Blocker> {
-    let (Delivery::Update(update, objects), Some(recorded)) = (delivery, held_trial(other)) else {
+fn inherited_trial_blocker(delivery: &Delivery<'_>, other: &TalosMachine) -> Option<Blocker> {
+    let (Delivery::Update(update, objects), Some(recorded)) =
+        (delivery, failed_inherited_trial(other))
+    else {
         return None;
     };
     (recorded == update.old_id(objects)).then(|| Blocker {
@@ -264,18 +285,19 @@ fn failed_trial(delivery: &Delivery<'_>, other: &TalosMachine) -> Option<Blocker
 
 /// Returns the ID of the change in a trial that Ichor 0.4.0 or earlier began. Returns `None` once
 /// the machine is ready, or a person has accepted the change.
-fn held_trial(machine: &TalosMachine) -> Option<&str> {
+fn failed_inherited_trial(machine: &TalosMachine) -> Option<&str> {
     let change = inherited_trial(machine)?;
     let is_accepted = ChangeState::of(machine) == ChangeState::Released(Release::Accepted);
     (!is_ready(machine) && !is_accepted).then_some(change)
 }
 
-fn others(facts: &Facts) -> impl Iterator<Item = &TalosMachine> {
+fn unsettled_others(facts: &Facts) -> impl Iterator<Item = &TalosMachine> {
     facts.others.unsettled.iter().map(|other| other.object())
 }
 
-fn hold(facts: &Facts, blocker: Blocker, settings: &Settings) -> Hold {
-    let warning = if of_boot(&facts.machine, others(facts)).is_some() {
+/// Turns a blocker into the hold of a machine, by adding the remedy to its cause.
+fn hold_for(facts: &Facts, blocker: Blocker, settings: &Settings) -> Hold {
+    let warning = if boot_blocker(&facts.machine, unsettled_others(facts)).is_some() {
         " Do not reboot this machine, which has staged it."
     } else {
         ""

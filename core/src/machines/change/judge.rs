@@ -1,5 +1,6 @@
-//! Judges the last change of a machine after a reading. Missing information never changes its
-//! state.
+//! Decides, after each reading of a machine, whether its last change is proven, has failed, or is
+//! still open. The result is a new [`Record`] for the machine's status. If the reading lacks the
+//! information to decide, the change keeps its state.
 
 use super::blame::{has_staged_edit, has_stayed_healthy, is_blamed, is_down};
 use super::contact::{Arrival, Contact};
@@ -57,10 +58,10 @@ pub(super) fn judge(
     trial: Trial,
     settle: Duration,
 ) -> Judgement {
-    let transition = choose(last, seen, trial, settle);
+    let transition = choose_transition(last, seen, trial, settle);
     Judgement {
         transition,
-        record: record_in(transition.state_after(last.state()), last, seen, trial),
+        record: record_for_state(transition.state_after(last.state()), last, seen, trial),
     }
 }
 
@@ -82,7 +83,7 @@ impl ReadTransition {
 }
 
 /// Picks the transition. The first rule that applies wins, so their order matters.
-fn choose(
+fn choose_transition(
     last: &LastChange,
     seen: &Observation<'_>,
     trial: Trial,
@@ -123,7 +124,7 @@ fn choose(
             },
         )
     };
-    let stays = match state {
+    let keeps_state = match state {
         // A try is judged only after its confirmation or its deadline.
         ChangeState::Trying | ChangeState::Released(Release::Accepted) => true,
         // The hold returns when the failed change returns to the objects.
@@ -134,11 +135,11 @@ fn choose(
         | ChangeState::Settling
         | ChangeState::Failed(_) => false,
     };
-    if stays {
+    if keeps_state {
         return ReadTransition::Unchanged;
     }
 
-    match failure(last, change, seen, trial, settle) {
+    match find_failure(last, change, seen, trial, settle) {
         Some(_) if seen.is_commit_whole && is_declared() == Some(false) => {
             ReadTransition::Corrected
         }
@@ -207,7 +208,7 @@ fn has_recovered(
 
 /// Returns how the change has failed, if it has. An earlier failure stays even while the machine
 /// works, unless the reading shows that the change has never arrived.
-fn failure(
+fn find_failure(
     last: &LastChange,
     change: &Unproven,
     seen: &Observation<'_>,
@@ -289,7 +290,7 @@ fn is_undone(
 }
 
 /// Returns the record that says that the change is in this state.
-fn record_in(
+fn record_for_state(
     state: ChangeState,
     last: &LastChange,
     seen: &Observation<'_>,
@@ -323,14 +324,16 @@ fn record_in(
         ChangeState::Released(Release::Accepted) => Some(Verdict::Accepted),
     };
     Record {
-        change: last.unproven().map(|change| change_in(state, change, seen)),
+        change: last
+            .unproven()
+            .map(|change| change_for_state(state, change, seen)),
         verdict: verdict.map(|verdict| Stated::new(verdict, seen.stamp)),
         patches: (!patches.is_empty()).then(|| Stated::new(patches, seen.stamp)),
     }
 }
 
 /// Returns the stored change, updated for its new state and for what the reading shows.
-fn change_in(state: ChangeState, stored: &Unproven, seen: &Observation<'_>) -> Unproven {
+fn change_for_state(state: ChangeState, stored: &Unproven, seen: &Observation<'_>) -> Unproven {
     let mut change = stored.clone();
     change.is_undone = state == ChangeState::Failed(Failure::Undone);
     if seen.contact.arrival(Some(stored)) == Arrival::Arrived {

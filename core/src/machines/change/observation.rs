@@ -1,4 +1,5 @@
-//! The facts from which `judge` and `on_send` decide. None of them is a verdict on the change.
+//! Extracts from a reconcile's facts what `judge` and `on_send` need to decide about a machine's
+//! last change.
 
 use super::contact::Contact;
 use super::defects;

@@ -19,7 +19,7 @@ use k8s_openapi::jiff::Timestamp;
 use serde_json::Value;
 
 /// Returns the hash of the configuration that Ichor sent for the next boot.
-pub(crate) fn recorded_hash(facts: &Facts) -> Option<&str> {
+pub(crate) fn recorded_staged_hash(facts: &Facts) -> Option<&str> {
     staged_hash(&facts.machine)
 }
 
@@ -30,7 +30,7 @@ pub(crate) fn next_hash(facts: &Facts) -> Option<&str> {
         .upkeep
         .as_ref()
         .and_then(|upkeep| upkeep.staged.as_deref())
-        .or(recorded_hash(facts))
+        .or(recorded_staged_hash(facts))
         .or(running_hash(facts))
 }
 
@@ -62,24 +62,24 @@ pub(crate) fn was_requested(facts: &Facts) -> bool {
 pub(crate) fn is_rebooting(facts: &Facts, settings: &Settings) -> bool {
     match &facts.requests.policy_reboot {
         RebootProgress::Current { entry, .. } => entry.recorded_at.is_some(),
-        _ => awaits_inherited(facts, settings),
+        _ => awaits_inherited_reboot(facts, settings),
     }
 }
 
 /// Whether the machine has an inherited reboot, whether that has ended or not.
-pub(crate) fn has_inherited(facts: &Facts) -> bool {
+pub(crate) fn has_inherited_record(facts: &Facts) -> bool {
     has_inherited_reboot(&facts.machine)
 }
 
 /// Whether an inherited reboot is still in progress: the machine has yet to stop, to come back, or
 /// to pass its trial. An overdue reboot no longer counts [dead-machines-do-not-block].
-pub(crate) fn awaits_inherited(facts: &Facts, settings: &Settings) -> bool {
+pub(crate) fn awaits_inherited_reboot(facts: &Facts, settings: &Settings) -> bool {
     let has_ended = match facts.running() {
         Some(_) if was_requested(facts) => facts.ages.reboot >= settings.observe,
         Some(_) => facts.trial == Trial::Passed,
         None => false,
     };
-    has_inherited(facts) && !has_ended && facts.ages.reboot < settings.overdue
+    has_inherited_record(facts) && !has_ended && facts.ages.reboot < settings.overdue
 }
 
 /// Copies the progress of the reboot policy's operation into the record, or clears the progress
@@ -104,7 +104,7 @@ pub(crate) fn note_progress(last: &mut LastChange, facts: &Facts, settings: &Set
             record.recorded_at.clone_from(&entry.recorded_at);
             record.accepted_at.clone_from(&entry.accepted_at);
         }
-    } else if !awaits_inherited(facts, settings) {
+    } else if !awaits_inherited_reboot(facts, settings) {
         record.operation = None;
         record.drain_started_at = None;
         record.cordoned = None;

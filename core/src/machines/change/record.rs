@@ -1,5 +1,5 @@
-//! Runs `judge` and `on_send` on the facts of a reconcile, and writes the resulting records into
-//! the machine's status.
+//! Updates `status.unprovenChange` and the verdict on that change, after a reading and around a
+//! call. `judge` and `on_send` decide, and this file gives them the facts of a reconcile.
 
 use super::defects::write_baseline;
 use super::judge::judge;
@@ -38,7 +38,7 @@ pub(crate) fn record_update(
     mode: Mode,
     settings: &Settings,
 ) -> TalosMachineStatus {
-    let sent = send(facts, Call::Update(update, mode), settings);
+    let sent = records_for_call(facts, Call::Update(update, mode), settings);
     let mut announced = facts.machine.status.clone().unwrap_or_default();
     for status in [&mut *accepted, &mut announced] {
         write_baseline(status, facts, sent.transition.follows_failure());
@@ -64,7 +64,7 @@ pub(crate) fn record_unstaging(
     facts: &Facts,
     settings: &Settings,
 ) {
-    let sent = send(facts, Call::Unstage, settings);
+    let sent = records_for_call(facts, Call::Unstage, settings);
     LastChange::edit(status, |last| {
         last.record = sent.after;
         last.unsafe_to_reboot = None;
@@ -73,10 +73,10 @@ pub(crate) fn record_unstaging(
 
 /// Returns the record of a machine that gets its first configuration.
 pub(crate) fn first_record(facts: &Facts, settings: &Settings) -> Record {
-    send(facts, Call::First, settings).after
+    records_for_call(facts, Call::First, settings).after
 }
 
-fn send(facts: &Facts, call: Call<'_>, settings: &Settings) -> Sent {
+fn records_for_call(facts: &Facts, call: Call<'_>, settings: &Settings) -> Sent {
     let sent = on_send(
         &LastChange::of(&facts.machine),
         call,

@@ -1,4 +1,8 @@
-//! Decides what a call that sends a configuration does to the record of the machine's last change.
+//! Decides how sending a configuration alters a machine's [`Record`]: its last change
+//! (`status.unprovenChange`), and the verdict on that change (the condition `ChangeFailed`).
+//!
+//! A call or its response may be lost. So each call has two records: one to store before the call,
+//! and one to store after Talos has accepted it.
 
 use super::blame::{has_staged_edit, has_stayed_healthy, is_broken, is_down};
 use super::contact::Arrival;
@@ -67,8 +71,9 @@ pub(super) struct Sent {
     pub(super) after: Record,
 }
 
-/// Returns the records for before and after a call. The reading on which the call rests is judged
-/// first.
+/// Returns the records to store before and after a call. The last change is first judged by `seen`,
+/// the latest reading of the machine, because what an update means depends on whether that change
+/// has failed.
 pub(super) fn on_send(
     last: &LastChange,
     call: Call<'_>,
@@ -127,8 +132,8 @@ impl SendTransition {
     }
 }
 
-/// How an update relates to the recorded change. Each case begins the transition of the same name,
-/// or a revert if nothing remains to record.
+/// How an update relates to the recorded change. Each case leads to the [`SendTransition`] of the
+/// same name, unless the update reverts everything that was recorded.
 enum Relation {
     New,
     InRecovery,
@@ -138,16 +143,18 @@ enum Relation {
 
 /// An update, and what is known about its machine.
 struct Sending<'a> {
+    /// The last change as the machine's status has it.
     last: &'a LastChange,
+    /// The latest reading of the machine and its objects.
     seen: &'a Observation<'a>,
     trial: Trial,
     update: &'a Update,
     mode: Mode,
-    /// The record after the reading.
+    /// The stored record, updated by `judge` with the latest reading of the machine.
     judged: Record,
-    /// The failure in `judged`, if the change has failed.
+    /// How the machine's previous change has failed; `None` if it has not.
     failure: Option<Failure>,
-    /// The parts of the earlier change in `judged`.
+    /// What the machine's previous change sets or removes. Empty if no change is unproven.
     earlier: Content,
 }
 
@@ -159,28 +166,30 @@ impl Sending<'_> {
         }
         let rendered = &self.update.rendered;
         let is_down = is_down(&self.seen.contact, self.trial);
-        let keeps_part = self.earlier.remains_in(rendered);
+        let keeps_earlier_part = self.earlier.remains_in(rendered);
         match self.failure {
             None if !is_broken(self.last, self.seen, self.trial) => Relation::New,
             Some(Failure::Undone) if !self.earlier.is_in(rendered) => {
                 // The undone parts may have been harmless, and the parts that still run may be the
                 // cause. A new trial would not keep other machines from staging those.
                 let rest = self.earlier.rest_in(rendered);
-                let runs_some = rest.missing_before(self.update) != rest;
-                if self.mode == Mode::Apply && runs_some && is_down {
+                let runs_some_part = rest.missing_before(self.update) != rest;
+                if self.mode == Mode::Apply && runs_some_part && is_down {
                     Relation::BesideFailure
                 } else {
                     Relation::New
                 }
             }
-            // A record is either staged or on trial, so a staged update gets its record only when
-            // the verdict has ended.
+            // The record cannot describe a staged change and a running one at once. So a staged
+            // update is recorded only after the verdict on the running change has ended.
             Some(Failure::Lost | Failure::Unhealthy) if !is_down && self.mode != Mode::Stage => {
                 Relation::InRecovery
             }
-            Some(Failure::Unhealthy) if keeps_part => Relation::BesideFailure,
-            None if keeps_part && has_staged_edit(self.last, self.seen) => Relation::BesideFailure,
-            None | Some(_) if keeps_part && !self.earlier.comes_with(self.update) => {
+            Some(Failure::Unhealthy) if keeps_earlier_part => Relation::BesideFailure,
+            None if keeps_earlier_part && has_staged_edit(self.last, self.seen) => {
+                Relation::BesideFailure
+            }
+            None | Some(_) if keeps_earlier_part && !self.earlier.comes_with(self.update) => {
                 Relation::BesideFailure
             }
             None | Some(_) => Relation::Correction,
@@ -197,7 +206,7 @@ impl Sending<'_> {
         if content.is_empty() {
             return self.revert(SendTransition::Revert, None);
         }
-        self.restart(SendTransition::New, content, None)
+        self.start_new_record(SendTransition::New, content, None)
     }
 
     fn in_recovery(&self) -> Sent {
@@ -206,11 +215,11 @@ impl Sending<'_> {
         if content.is_empty() {
             return self.revert(SendTransition::InRecovery, None);
         }
-        let change = self.unproven(content);
+        let change = self.change_after_response(content);
         Sent {
             transition: SendTransition::InRecovery,
             before: Record {
-                change: Some(self.unanswered(&change)),
+                change: Some(self.change_before_response(&change)),
                 ..self.last.record.clone()
             },
             after: Record {
@@ -265,7 +274,7 @@ impl Sending<'_> {
         if content.is_empty() {
             return self.revert(SendTransition::RevertOfFailure, Some(Verdict::Corrected));
         }
-        self.restart(SendTransition::Correction, content, Some(Verdict::Retrying))
+        self.start_new_record(SendTransition::Correction, content, Some(Verdict::Retrying))
     }
 
     /// A revert ends the record only with Talos's response. If the record ended first and the call
@@ -275,25 +284,26 @@ impl Sending<'_> {
             transition,
             before: self.last.record.clone(),
             after: Record {
-                verdict: verdict.map(|verdict| Stated::anew(verdict, self.seen.stamp)),
+                verdict: verdict
+                    .map(|verdict| Stated::with_new_transition(verdict, self.seen.stamp)),
                 ..Record::default()
             },
         }
     }
 
-    /// Replaces both the change and its verdict, already before the call.
-    fn restart(
+    /// Starts a new record. Its change and its verdict replace the old ones even before the call.
+    fn start_new_record(
         &self,
         transition: SendTransition,
         content: Content,
         verdict: Option<Verdict>,
     ) -> Sent {
-        let change = self.unproven(content);
+        let change = self.change_after_response(content);
         let verdict = verdict.map(|verdict| Stated::new(verdict, self.seen.stamp));
         Sent {
             transition,
             before: Record {
-                change: Some(self.unanswered(&change)),
+                change: Some(self.change_before_response(&change)),
                 verdict: verdict.clone(),
                 patches: None,
             },
@@ -306,7 +316,7 @@ impl Sending<'_> {
     }
 
     /// Returns the change as it is recorded after Talos's response.
-    fn unproven(&self, content: Content) -> Unproven {
+    fn change_after_response(&self, content: Content) -> Unproven {
         let mut change = Unproven {
             content,
             recorded_at: Some(as_stored(self.seen.stamp.now)),
@@ -331,7 +341,7 @@ impl Sending<'_> {
 
     /// Returns the change as it is recorded before the call. It names the configuration that it
     /// replaces, because a lost call would otherwise look like a repair by hand.
-    fn unanswered(&self, change: &Unproven) -> Unproven {
+    fn change_before_response(&self, change: &Unproven) -> Unproven {
         let mut change = change.clone();
         if self.mode == Mode::Apply && change.content.comes_with(self.update) {
             change.replaces = self.seen.contact.revision().map(str::to_owned);

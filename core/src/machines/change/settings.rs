@@ -29,21 +29,21 @@ pub fn first_settings_record(config: &Config) -> SettingsRecord {
         .iter()
         .filter(|(minor, _)| *minor > KNOWN_WITHOUT_RECORD);
     SettingsRecord {
-        unknown: listed(unknown.map(|setting| setting.path)),
-        formerly_unknown: listed(learned.map(|(_, path)| path.clone())),
+        unknown: bounded_paths(unknown.map(|setting| setting.path)),
+        formerly_unknown: bounded_paths(learned.map(|(_, path)| path.clone())),
         minimum_talos: newest.map(|(minor, _)| format!("v1.{minor}")),
         newest: newest.map(|(_, path)| bounded(path, PATH_MAX)),
     }
 }
 
 /// Sorts and deduplicates paths, and cuts them to the limits of the status.
-fn listed(paths: impl Iterator<Item = String>) -> Vec<String> {
+fn bounded_paths(paths: impl Iterator<Item = String>) -> Vec<String> {
     let paths: BTreeSet<String> = paths.map(|path| bounded(&path, PATH_MAX)).collect();
     paths.into_iter().take(LISTED_MAX).collect()
 }
 
 /// Returns the new record of a machine; `None` if its configuration was not read.
-pub(crate) fn record(facts: &Facts) -> Option<SettingsRecord> {
+pub(crate) fn updated_record(facts: &Facts) -> Option<SettingsRecord> {
     let configuration = facts.running()?.configuration.as_ref()?;
     let mut record = configuration.settings.as_deref()?.clone();
     if let Some(status) = &facts.machine.status
@@ -54,7 +54,7 @@ pub(crate) fn record(facts: &Facts) -> Option<SettingsRecord> {
             .iter()
             .chain(&stored.formerly_unknown)
             .filter(|path| !record.unknown.contains(path));
-        record.formerly_unknown = listed(now_known.cloned());
+        record.formerly_unknown = bounded_paths(now_known.cloned());
     }
     let is_converged = facts
         .upkeep
@@ -72,8 +72,11 @@ pub(crate) fn record(facts: &Facts) -> Option<SettingsRecord> {
 
 /// Returns the differences that would remove a setting which an earlier release of Ichor did not
 /// know, and therefore left on the machine.
-pub(crate) fn learned<'a>(facts: &Facts, update: &'a Update) -> Vec<&'a Difference> {
-    let formerly_unknown = record(facts)
+pub(crate) fn formerly_unknown_removals<'a>(
+    facts: &Facts,
+    update: &'a Update,
+) -> Vec<&'a Difference> {
+    let formerly_unknown = updated_record(facts)
         .map(|record| record.formerly_unknown)
         .unwrap_or_default();
     update

@@ -56,7 +56,7 @@ pub fn tries_api_server(machine: &TalosMachine) -> bool {
 /// Whether the last try of the machine has changed the kubelet of the only control plane.
 pub fn tries_kubelet(machine: &TalosMachine) -> bool {
     try_record(machine).is_some_and(|record| record.api_server.is_some())
-        && changes_kubelet(&last_change(machine))
+        && changes_kubelet(&unproven_or_nothing(machine))
 }
 
 /// Whether a change could stop the only API server of the cluster in which Ichor runs. Ichor could
@@ -85,16 +85,16 @@ pub(crate) fn risks_only_kubelet(facts: &Facts, update: &Update) -> bool {
             .unmet
             .iter()
             .any(|unmet| unmet.contains("kubelet"))
-            || !has_node(facts)
+            || !has_ready_node(facts)
     });
-    let last = last_change(&facts.machine);
+    let last = unproven_or_nothing(&facts.machine);
     let was_undone = !last.missing_before(update).paths().is_empty();
-    let is_repair = is_down && !was_undone && facts.ages.stopped >= KUBELET_START;
+    let is_repair = is_down && !was_undone && facts.ages.unhealthy >= KUBELET_START;
     // A revert cancels out the last change, so it is not tried, and Talos never undoes it.
     !is_repair && changes_kubelet(&last.followed_by(update))
 }
 
-fn last_change(machine: &TalosMachine) -> Content {
+fn unproven_or_nothing(machine: &TalosMachine) -> Content {
     unproven_content(machine).unwrap_or(Content::NOTHING)
 }
 
@@ -108,7 +108,7 @@ fn changes_kubelet(change: &Content) -> bool {
 }
 
 /// Whether the Node is ready, or lacks only the first pod network.
-pub(crate) fn has_node(facts: &Facts) -> bool {
+pub(crate) fn has_ready_node(facts: &Facts) -> bool {
     facts
         .running()
         .is_some_and(|seen| seen.health.node == Node::Ready)
@@ -200,7 +200,7 @@ pub(crate) fn is_given_up(facts: &Facts) -> bool {
 
 /// Returns the hold `CurrentConfigUnavailable` for a machine that still does not respond after the
 /// deadline of a network try.
-pub(crate) fn lost(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn silent_after_try_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let Reading::Failed(failure) = &facts.reading else {
         return None;
     };

@@ -134,7 +134,7 @@ pub struct Ages {
     /// Time since this process first saw the cluster's unfinished `status.bootstrap`.
     pub bootstrap: Duration,
     /// For how long the machine has been responding without being healthy.
-    pub stopped: Duration,
+    pub unhealthy: Duration,
     /// Time since the latest step of the machine's reboot.
     pub reboot: Duration,
     /// The age of the machine's try, measured before Ichor connected to the machine.

@@ -110,6 +110,7 @@ mod tests {
         const MAC: &str = "02:00:00:00:00:07";
         let mut own = machine(UUID, "worker-7", "worker");
         own.spec.identity = identity(UUID, "5B5RF13", MAC);
+        // Columns: case, reported identity, result of `is_same`, result of `has_other_parts`.
         for (what, seen, is_own, has_parts) in [
             ("it", identity(UUID, "5B5RF13", MAC), true, false),
             (

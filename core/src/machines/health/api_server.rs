@@ -49,7 +49,7 @@ pub(crate) fn offer_acceptance(mut hold: Hold, facts: &Facts, settings: &Setting
     let (Some(seen), Ok(cluster)) = (facts.running(), &facts.cluster) else {
         return hold;
     };
-    if facts.ages.stopped < settings.settle * RESTART_SETTLE_TIMES || !hold.awaits.is_empty() {
+    if facts.ages.unhealthy < settings.settle * RESTART_SETTLE_TIMES || !hold.awaits.is_empty() {
         return hold;
     }
     hold.awaits = seen
@@ -74,7 +74,7 @@ pub(crate) fn offer_acceptance(mut hold: Hold, facts: &Facts, settings: &Setting
 }
 
 /// Adds the servers that Ichor cannot reach to the message of a ready machine.
-pub(crate) fn with_unchecked(text: &str, facts: &Facts) -> String {
+pub(crate) fn with_unchecked_servers(text: &str, facts: &Facts) -> String {
     let unchecked: Vec<String> = facts
         .running()
         .into_iter()

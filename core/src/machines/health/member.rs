@@ -8,8 +8,8 @@ use crate::talos::membership::{has_joined, is_running};
 /// Returns the advice, once etcd has had time to start. It suggests a reset only if the other
 /// members have a quorum, and if no change is unproven, because a reset does not repair a bad
 /// change.
-pub(crate) fn repair(facts: &Facts, settings: &Settings) -> Option<String> {
-    if facts.ages.stopped < settings.settle
+pub(crate) fn repair_advice(facts: &Facts, settings: &Settings) -> Option<String> {
+    if facts.ages.unhealthy < settings.settle
         || facts.requests.is_awaited
         || facts.running()?.health.is_corrupt()
     {

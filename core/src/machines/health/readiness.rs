@@ -21,7 +21,7 @@ pub const NO_POD_NETWORK: &str =
 
 /// Returns the hold `Unhealthy` if a health check fails. This hold blocks no change, because the
 /// change may be the repair.
-pub(crate) fn unhealthy(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn unhealthy_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let problem = facts.running()?.health.problem()?;
     if awaits_pod_network(facts) {
         return None;
@@ -29,7 +29,7 @@ pub(crate) fn unhealthy(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(
         reason::UNHEALTHY,
         problem,
-        pace(facts, settings),
+        polling_interval(facts, settings),
     ))
 }
 
@@ -109,8 +109,8 @@ pub fn needs_node(facts: &Facts) -> bool {
 /// Returns the polling interval for a machine that is not running yet. The interval is short while
 /// the machine joins, reboots or has just begun to respond, because it is then usually running
 /// within seconds.
-pub(crate) fn pace(facts: &Facts, settings: &Settings) -> Duration {
-    let may_be_starting = facts.ages.stopped < settings.settle && facts.trial != Trial::Failed;
+pub(crate) fn polling_interval(facts: &Facts, settings: &Settings) -> Duration {
+    let may_be_starting = facts.ages.unhealthy < settings.settle && facts.trial != Trial::Failed;
     if has_joined(&facts.machine) && !is_rebooting(facts, settings) && !may_be_starting {
         settings.recheck
     } else {

@@ -32,7 +32,7 @@ pub fn has_unready_volumes(facts: &Facts) -> bool {
 /// Returns how much longer unready volumes are tolerated before they are reported; `None` if there
 /// is nothing to wait for. After a boot or an edit, a volume fails until its disk or its key server
 /// appears, and formatting a large volume takes minutes.
-pub(crate) fn time_left(facts: &Facts, settings: &Settings) -> Option<Duration> {
+pub(crate) fn grace_period_left(facts: &Facts, settings: &Settings) -> Option<Duration> {
     if !has_unready_volumes(facts) || condition_of(&facts.machine, VOLUME_FAILED).is_some() {
         return None;
     }
@@ -58,7 +58,7 @@ pub(crate) fn set_volume_condition(
     facts: &Facts,
     settings: &Settings,
 ) {
-    if time_left(facts, settings).is_some() {
+    if grace_period_left(facts, settings).is_some() {
         return;
     }
     let failure = match &facts.checks.volumes {

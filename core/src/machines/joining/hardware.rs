@@ -12,7 +12,7 @@ use ichor_machineconfig::Config;
 /// Holds a first configuration if Ichor cannot choose an installer image, or if the image does not
 /// suit the machine [install-what-was-booted]. If a patch sets the image, Ichor need not choose
 /// one.
-pub(crate) fn installer(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn installer_image_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok()?;
     let config = Config::parse(facts.rendered()?.text()).ok()?;
@@ -36,7 +36,7 @@ pub(crate) fn installer(facts: &Facts, settings: &Settings) -> Option<Hold> {
 
 /// Holds a first configuration that selects a link by a permanent MAC address which the link lacks.
 /// Talos does not fall back to the current MAC address, so it would not find the link.
-pub(crate) fn link(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn link_mac_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let spec = &facts.machine.spec;
     let link = installation::link_with_current_mac(spec, &facts.waiting()?.hardware)?;
     let text = format!(

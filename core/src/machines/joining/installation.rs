@@ -22,7 +22,7 @@ pub const INSTALLER_HAS_RUN: &str = "exit code";
 const ERASE_FIRST: &str = "erase its disk with a rescue system, because Talos would use the configuration there and not install again. Then boot Talos";
 
 /// Returns the hold of a machine that responds, but whose installation has failed.
-pub(crate) fn failing(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn failed_installation_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let seen = facts.running()?;
     let text = match &seen.health.installation_error {
         Some(why) => describe(facts, why, seen.health.etcd),
@@ -65,7 +65,7 @@ fn describe(facts: &Facts, why: &str, etcd: Etcd) -> String {
     format!(
         "{}, and approve it again: {}",
         describe_failed_installation(why, etcd),
-        approve_again(facts)
+        approve_command(facts)
     )
 }
 
@@ -92,21 +92,21 @@ pub fn describe_failed_installation(why: &str, etcd: Etcd) -> String {
 
 /// Returns advice for a silent machine that has never reached the stage `running`. The stage
 /// `installing` would be too narrow, because with contract v1.14, Talos installs while `booting`.
-pub(crate) fn not_returned(facts: &Facts, settings: &Settings) -> Option<String> {
+pub(crate) fn silent_machine_advice(facts: &Facts, settings: &Settings) -> Option<String> {
     let stage = facts.machine.status.as_ref()?.stage.as_deref();
     (is_new(&facts.machine) && stage != Some("running")).then(|| {
         format!(
             "the machine does not respond, and has not finished its first installation within {}. If its console shows a failed installer or \
              a boot that hangs, {ERASE_FIRST}, and approve it again: {}. If it runs at another address, correct spec.endpoint",
             in_words(settings.overdue),
-            approve_again(facts)
+            approve_command(facts)
         )
     })
 }
 
 /// Returns advice for a machine that got its first configuration, has rebooted, and is in
 /// maintenance mode again.
-pub(crate) fn returned_unconfigured(facts: &Facts) -> Option<&'static str> {
+pub(crate) fn back_in_maintenance_advice(facts: &Facts) -> Option<&'static str> {
     let recorded_boot = facts.machine.status.as_ref()?.boot_id.as_deref();
     let has_rebooted = !facts.waiting()?.is_boot(recorded_boot);
     (is_new(&facts.machine) && has_rebooted).then_some(
@@ -115,6 +115,6 @@ pub(crate) fn returned_unconfigured(facts: &Facts) -> Option<&'static str> {
     )
 }
 
-fn approve_again(facts: &Facts) -> String {
+fn approve_command(facts: &Facts) -> String {
     approve(&facts.machine, !facts.others.control_planes.is_empty())
 }

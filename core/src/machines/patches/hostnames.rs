@@ -51,7 +51,7 @@ pub fn is_contested<'a>(
     mut patches: impl Iterator<Item = &'a TalosConfigPatch>,
 ) -> bool {
     let node = node_name(hostname).unwrap_or_default();
-    machine.spec.hostname.is_none() || patches.any(|patch| mentions(&patch.spec, &node))
+    machine.spec.hostname.is_none() || patches.any(|patch| may_assign_node_name(&patch.spec, &node))
 }
 
 /// Fails if `hostname` would give `machine` the same Node name as another approved machine of
@@ -69,7 +69,7 @@ pub fn check<'a, 'm>(
     })?;
     let is_same = |other: &str| node_name(other).as_ref() == Some(&node);
     let assigning: Vec<_> = patches
-        .filter(|patch| mentions(&patch.spec, &node))
+        .filter(|patch| may_assign_node_name(&patch.spec, &node))
         .filter(|patch| assigned(&patch.spec).is_some_and(|name| is_same(&name)))
         .collect();
     let others = machines.filter(|other| {
@@ -101,7 +101,7 @@ pub fn check<'a, 'm>(
 }
 
 /// Whether a patch may set a host name that results in this Node name. It only searches the text.
-fn mentions(spec: &TalosConfigPatchSpec, node: &str) -> bool {
+fn may_assign_node_name(spec: &TalosConfigPatchSpec, node: &str) -> bool {
     let text = || spec.patch.to_ascii_lowercase().replace('_', "-");
     may_assign(spec) && text().contains(node)
 }

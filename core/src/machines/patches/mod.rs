@@ -131,7 +131,7 @@ pub fn report(
     // The first report after an edit names no failure, because the failed machine has yet to judge
     // whether that edit corrects it.
     let failure = if status.observed_generation == generation {
-        failure(patch, seen)
+        describe_failure(patch, seen)
     } else {
         None
     };
@@ -143,7 +143,7 @@ pub fn report(
     }
     let mut pending: Vec<_> = seen
         .iter()
-        .filter(|target| !has_patch(target, patch))
+        .filter(|target| !is_ready_with_patch(target, patch))
         .map(|target| target.machine.label())
         .collect();
     pending.sort_unstable();
@@ -198,7 +198,7 @@ pub fn report(
     condition(conditions, READY, ready, reason, &text, generation, now);
     let waiting = seen
         .iter()
-        .filter(|target| is_current && reason == WAITING && !has_patch(target, patch))
+        .filter(|target| is_current && reason == WAITING && !is_ready_with_patch(target, patch))
         .map(|target| &target.machine);
     set_waiting_condition(conditions, waiting, generation, now);
     status
@@ -206,7 +206,7 @@ pub fn report(
 
 /// Describes the failure of a part of the patch on a machine. The patch repeats this failure
 /// because the TalosMachine may not be in Git, so that Flux and Argo CD would not see it there.
-fn failure(patch: &TalosConfigPatch, seen: &[Seen]) -> Option<String> {
+fn describe_failure(patch: &TalosConfigPatch, seen: &[Seen]) -> Option<String> {
     let name = patch.metadata.name.as_deref()?;
     let machine = seen
         .iter()
@@ -268,7 +268,7 @@ pub(super) fn set_waiting_condition<'a>(
 
 /// Whether a machine is known to have the current patch. The machine must be ready, because
 /// otherwise it may have drifted, or may still need a reboot.
-fn has_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
+fn is_ready_with_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
     let (Some(verified), Some(status)) = (&seen.verified, &seen.machine.status) else {
         return false;
     };
@@ -277,8 +277,8 @@ fn has_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
         && verified.revisions.contains(&revision(patch))
 }
 
-/// Whether a machine has run the current patch, and has not drifted since. Unlike [`has_patch`],
-/// this includes a machine that is unhealthy or waits for a later change.
+/// Whether a machine has run the current patch, and has not drifted since. Unlike
+/// [`is_ready_with_patch`], this includes a machine that is unhealthy or waits for a later change.
 fn runs_patch(seen: &Seen, patch: &TalosConfigPatch) -> bool {
     let has_drifted =
         ready(&seen.machine).is_some_and(|ready| ready.reason == reason::NODE_DRIFTED);

@@ -14,7 +14,7 @@ use crate::machines::facts::comparison::{Comparison, Upkeep};
 use crate::machines::facts::identity::is_same;
 use crate::machines::facts::pod_network::{awaits_pod_network, note_pod_network};
 use crate::machines::facts::{Facts, Reading, Running, Trial, configures_machines};
-use crate::machines::health::api_server::{record_answers, with_unchecked};
+use crate::machines::health::api_server::{record_answers, with_unchecked_servers};
 use crate::machines::health::links::set_link_condition;
 use crate::machines::health::readiness::{
     NO_POD_NETWORK, set_etcd_leader_condition, set_healthy_condition,
@@ -73,7 +73,7 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
             status.joined_at = Some(Time(facts.now));
         }
         update_image_status(&mut status, facts);
-        if let Some(record) = settings::record(facts) {
+        if let Some(record) = settings::updated_record(facts) {
             status.settings = Some(Box::new(record));
         }
         if let Some(address) = facts.moved_to {
@@ -86,13 +86,13 @@ pub(super) fn report(facts: &Facts, hold: Option<&Hold>, runs: bool) -> TalosMac
         (None, Some(changed), _) => (changed.reason.as_str(), changed.message.clone()),
         (None, None, Some(_)) => {
             let text = "the machine runs the rendered configuration";
-            (reason::CONVERGED, with_unchecked(text, facts))
+            (reason::CONVERGED, with_unchecked_servers(text, facts))
         }
         (None, None, None) if facts.cluster.as_ref().is_ok_and(configures_machines) => {
             let text = "the machine runs, and its configuration is compared next";
-            (reason::APPLIED, with_unchecked(text, facts))
+            (reason::APPLIED, with_unchecked_servers(text, facts))
         }
-        (None, None, None) => (reason::APPLIED, with_unchecked(ONLY_WATCHED, facts)),
+        (None, None, None) => (reason::APPLIED, with_unchecked_servers(ONLY_WATCHED, facts)),
     };
     let is_ready = hold.is_none();
     let lacks_cni = is_ready && awaits_pod_network(facts);
@@ -204,7 +204,7 @@ fn update_image_status(status: &mut TalosMachineStatus, facts: &Facts) {
                 .as_ref()
                 .and_then(|status| status.image_record.clone());
             if is_image_declared(facts, cluster) {
-                other_image(&updated, cluster)
+                describe_image_difference(&updated, cluster)
             } else {
                 None
             }
@@ -234,7 +234,7 @@ fn is_image_declared(facts: &Facts, cluster: &TalosCluster) -> bool {
 }
 
 /// Describes how the machine's running image differs from the declared one; `None` if they match.
-fn other_image(machine: &TalosMachine, cluster: &TalosCluster) -> Option<String> {
+fn describe_image_difference(machine: &TalosMachine, cluster: &TalosCluster) -> Option<String> {
     if !declares_versions(cluster) {
         return None;
     }

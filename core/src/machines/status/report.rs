@@ -34,7 +34,7 @@ pub struct Report {
 impl Report {
     /// Returns a report that writes `status` as it is, without judging the reading, and reconciles
     /// the machine again after `again`. The reboot policy leaves the machine alone meanwhile.
-    pub(crate) fn unread(mut status: TalosMachineStatus, again: Duration) -> Self {
+    pub(crate) fn without_judging(mut status: TalosMachineStatus, again: Duration) -> Self {
         LastChange::edit(&mut status, reboot::postpone);
         Self {
             needs_person: status
@@ -71,7 +71,7 @@ pub(crate) fn report(
     runs: bool,
     settings: &Settings,
 ) -> Report {
-    let unhealthy = readiness::unhealthy(facts, settings);
+    let unhealthy = readiness::unhealthy_hold(facts, settings);
     let hold = match (hold.cloned(), unhealthy) {
         // A change may wait for days, and must not hide a fault meanwhile.
         (Some(hold), Some(fault)) if runs && LONG_WAITS.contains(&hold.reason) => Some(Hold {
@@ -104,29 +104,30 @@ pub(crate) fn report(
     };
     // A hold, a verdict or the end of a try may be waiting for the edits to stop. If so, reconcile
     // again as soon as they have stopped.
-    let is_open = hold.is_some()
+    let may_await_edits = hold.is_some()
         || state != ChangeState::Settled
         || LastChange::decode(&status).tried.is_some();
-    let edits_end_in = if is_open {
+    let edits_end_in = if may_await_edits {
         facts.objects.edits_end_in
     } else {
         None
     };
-    let sooner = [edits_end_in, volumes::time_left(facts, settings)]
+    let earlier_deadlines = [edits_end_in, volumes::grace_period_left(facts, settings)]
         .into_iter()
         .flatten();
     let next = match hold.map_or(Next::After(again), |hold| hold.next) {
-        Next::After(later) => Next::After(sooner.fold(later, Duration::min)),
+        Next::After(later) => Next::After(earlier_deadlines.fold(later, Duration::min)),
         Next::OnEvent => Next::OnEvent,
     };
-    let known = facts
+    let stored_cluster_status = facts
         .cluster
         .as_ref()
         .ok()
         .and_then(|cluster| cluster.status.as_ref());
     Report {
         status,
-        cluster: bootstrap::report(facts, settings).filter(|new| Some(new) != known),
+        cluster: bootstrap::report(facts, settings)
+            .filter(|new| Some(new) != stored_cluster_status),
         removes_retry: bootstrap::is_retry_void(facts, runs, settings),
         needs_person: hold.is_some_and(|hold| hold.needs_person),
         is_settled: runs && !reboot::is_rebooting(facts, settings),

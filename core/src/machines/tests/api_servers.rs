@@ -74,7 +74,7 @@ fn a_closed_port_can_be_accepted_when_a_restart_would_be_over() {
     ask(&mut facts, refused(), refused());
     assert_eq!(reported(&facts).status.awaiting_acceptance, []);
 
-    facts.ages.stopped = SETTINGS.settle * 3;
+    facts.ages.unhealthy = SETTINGS.settle * 3;
     let status = reported(&facts).status;
     assert!(ready(&status).2.ends_with("ichor cluster accept prod"));
     let awaited = status.awaiting_acceptance.iter();

@@ -7,7 +7,7 @@ use crate::config::configuration::hash;
 use crate::config::sections::fingerprint;
 use crate::last_change::Content;
 use crate::last_change::{ChangeState, Failure, Release};
-use crate::machines::change::gate::of_boot;
+use crate::machines::change::gate::boot_blocker;
 use crate::talos::health::Node;
 use ichor_machineconfig::Config;
 
@@ -188,18 +188,18 @@ fn a_wipe_does_not_end_a_hold() {
 #[test]
 fn a_reboot_stays_unsafe_after_a_revert_until_the_staged_configuration_is_replaced() {
     let mut facts = member(changed(ENV), "", ENV);
-    assert!(of_boot(&facts.machine, []).is_none());
-    assert!(of_boot(&facts.machine, [&undone(ENV)]).is_some());
+    assert!(boot_blocker(&facts.machine, []).is_none());
+    assert!(boot_blocker(&facts.machine, [&undone(ENV)]).is_some());
     facts.others.unsettled = vec![stored(undone(ENV))];
     let mut reverted = member(judged(facts), "", "");
     spec(&mut reverted).paused = Some(true);
     for _ in 0..2 {
         reverted.machine = judged(reverted.clone());
-        assert!(of_boot(&reverted.machine, []).is_some());
+        assert!(boot_blocker(&reverted.machine, []).is_some());
     }
     spec(&mut reverted).paused = None;
     reverted.machine.status = Some(sent(&reverted).report.status);
-    assert!(of_boot(&reverted.machine, []).is_none());
+    assert!(boot_blocker(&reverted.machine, []).is_none());
 }
 
 #[test]

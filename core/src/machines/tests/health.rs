@@ -144,7 +144,7 @@ fn a_machine_that_is_stuck_in_its_first_boot_gets_a_correction() {
         let mut facts = member(machine, patch, "");
         spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
         running(&mut facts).stage = Some("booting".to_owned());
-        facts.ages.stopped = stopped_for;
+        facts.ages.unhealthy = stopped_for;
         assert_eq!(outcome(&facts), (want, reason::NOT_RUNNING.to_owned()));
     }
 }
@@ -173,7 +173,7 @@ fn another_bootstrap_is_suggested_only_if_etcd_cannot_be_expected() {
         let mut facts = without_etcd();
         facts.machine.status = configured(Duration::from_mins(5), node);
         facts.cluster = Ok(recorded(2, "boot-1", true));
-        (facts.others.control_planes, facts.ages.stopped) = (others, stopped_for);
+        (facts.others.control_planes, facts.ages.unhealthy) = (others, stopped_for);
         let status = reported(&facts).status;
         assert_eq!(ready(&status).2.contains(RETRY), want, "{what}");
     }
@@ -200,7 +200,7 @@ fn a_reboot_that_only_waits_for_health_lets_the_repair_through() {
 fn members_of_etcd_without_api_servers_are_repaired_one_at_a_time() {
     let mut facts = member(joined("controlplane"), SYSCTL, "");
     running(&mut facts).health.api_server = ApiServer::NotReady;
-    (facts.others.control_planes, facts.ages.stopped) = (vec![stopped(2)], SETTINGS.settle);
+    (facts.others.control_planes, facts.ages.unhealthy) = (vec![stopped(2)], SETTINGS.settle);
     let Plan::Apply(plan) = plan(&facts) else {
         panic!("nothing is sent");
     };
@@ -273,7 +273,7 @@ fn a_former_member_without_etcd_is_not_joining_and_is_wiped_only_beside_a_quorum
         spec.bootstrap = false;
         spec.manage = true;
         running(&mut facts).health.etcd = Etcd::Absent;
-        facts.ages.stopped = stopped_for;
+        facts.ages.unhealthy = stopped_for;
         let status = reported(&facts).status;
         let (_, why, text) = ready(&status);
         assert_eq!(

@@ -9,7 +9,7 @@ const FLAG: &str = "machine: {kubelet: {extraArgs: {max-podz: '200'}}}";
 
 fn break_kubelet(facts: &mut Facts, seconds: u64) {
     running(facts).health.node = Node::NotReady(None);
-    facts.ages.stopped = Duration::from_secs(seconds);
+    facts.ages.unhealthy = Duration::from_secs(seconds);
 }
 
 fn trying() -> Facts {

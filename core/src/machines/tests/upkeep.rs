@@ -347,7 +347,7 @@ fn a_member_that_boots_is_read_often_for_a_while() {
     let mut facts = member(joined("worker"), SYSCTL, SYSCTL);
     running(&mut facts).stage = Some("booting".to_owned());
     for (stopped_for, next) in [(Duration::ZERO, WATCH), (SETTINGS.settle, RECHECK)] {
-        facts.ages.stopped = stopped_for;
+        facts.ages.unhealthy = stopped_for;
         assert_eq!(reported(&facts).next, next, "{stopped_for:?}");
     }
 }
@@ -384,7 +384,7 @@ fn control_planes_without_a_quorum_get_a_correction() {
         let mut facts = member(joined("controlplane"), patch, "");
         spec(&mut facts).reboot_policy = Some(RebootPolicy::Rolling);
         facts.others.control_planes = vec![stopped(2), stopped(3)];
-        facts.ages.stopped = stopped_for;
+        facts.ages.unhealthy = stopped_for;
         running(&mut facts).health.etcd = Etcd::Unhealthy;
         // Others must not rely on the machine.
         let (plan, reason) = outcome(&facts);

@@ -16,7 +16,7 @@ use crate::machines::change::record::{record_unstaging, record_update};
 use crate::machines::change::send::Mode;
 use crate::machines::change::text::in_patches;
 use crate::machines::change::tries::{
-    has_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
+    has_ready_node, risks_only_api_server, risks_only_kubelet, running_hash, runs_tried,
     tries_api_server, tries_kubelet,
 };
 use crate::machines::health::readiness::set_healthy_condition;
@@ -46,7 +46,7 @@ pub struct ConfirmPlan<C> {
 }
 
 /// Returns the time after which Talos must revert a change; `None` if the change is not tried.
-pub(super) fn timeout(facts: &Facts, update: &Update, settings: &Settings) -> Option<Duration> {
+pub(super) fn try_timeout(facts: &Facts, update: &Update, settings: &Settings) -> Option<Duration> {
     if risks_only_kubelet(facts, update) {
         return Some(kubelet_timeout(settings));
     }
@@ -61,7 +61,7 @@ fn kubelet_timeout(settings: &Settings) -> Duration {
 
 /// Returns the reason of the condition `Ready` during this try, and a text that says what must work
 /// for the confirmation.
-fn describe(record: &TryRecord) -> (&'static str, &'static str) {
+fn reason_and_requirement(record: &TryRecord) -> (&'static str, &'static str) {
     match record.api_server {
         Some(true) => (
             reason::TRYING_API_SERVER,
@@ -77,7 +77,7 @@ fn describe(record: &TryRecord) -> (&'static str, &'static str) {
 
 /// Records the start of a try. Returns the status to store before the call, and the report to write
 /// after it.
-pub(super) fn begin(
+pub(super) fn begin_try(
     facts: &Facts,
     update: &Update,
     timeout: Duration,
@@ -112,7 +112,7 @@ pub(super) fn begin(
         last.tried = Some(record.clone());
         postpone(last);
     });
-    let (reason, condition) = describe(&record);
+    let (reason, condition) = reason_and_requirement(&record);
     LastChange::edit(&mut report.status, |last| last.tried = Some(record));
     let text = format!(
         "the machine is trying new settings{}, and Talos reverts them unless {condition}. Changed settings: {}",
@@ -157,7 +157,7 @@ fn has_new_kubelet(facts: &Facts, settings: &Settings) -> bool {
     // kubelet may be the old one, which has yet to stop.
     let tried_at = try_record(&facts.machine).and_then(|record| record.recorded_at.as_ref());
     let since = tried_at.map_or(healthy_since, |tried_at| healthy_since.max(tried_at.0));
-    elapsed(since, facts.now) >= needed && has_node(facts)
+    elapsed(since, facts.now) >= needed && has_ready_node(facts)
 }
 
 /// Plans to drop the staged configuration of a machine. Talos has no call for that, so Ichor sends
@@ -197,11 +197,11 @@ pub(in crate::machines) fn confirm<C>(
     let has_failed_before = !is_for_api_server
         && !is_for_kubelet
         && ChangeState::of(&facts.machine) == ChangeState::Failed(Failure::Unhealthy);
-    if (usability(facts) != Usability::Usable && !has_failed_before)
-        || (is_for_api_server && may_keep_old_pods(facts))
-        || (is_for_api_server && !has_new_api_server(facts))
-        || (is_for_kubelet && !has_new_kubelet(facts, settings))
-    {
+    let has_defect = usability(facts) != Usability::Usable && !has_failed_before;
+    let awaits_api_server =
+        is_for_api_server && (may_keep_old_pods(facts) || !has_new_api_server(facts));
+    let awaits_kubelet = is_for_kubelet && !has_new_kubelet(facts, settings);
+    if has_defect || awaits_api_server || awaits_kubelet {
         return None;
     }
     let machine = &facts.machine;
@@ -233,7 +233,7 @@ pub(in crate::machines) fn confirm<C>(
         None => set_ready(&mut status, machine, true, reason, text, now),
         Some(hold) => set_ready(&mut status, machine, false, hold.reason, &hold.message, now),
     }
-    let mut report = Report::unread(status, settings.watch);
+    let mut report = Report::without_judging(status, settings.watch);
     report.needs_person = false;
     Some(ConfirmPlan {
         connection,
@@ -244,7 +244,7 @@ pub(in crate::machines) fn confirm<C>(
 
 /// Builds the report for an open try that cannot be confirmed now. Marks the try as failed once
 /// Talos must have reverted it.
-pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
+pub(in crate::machines) fn report_open_try(facts: &Facts, settings: &Settings) -> Report {
     let mut status = facts.machine.status.clone().unwrap_or_default();
     // `Healthy` normally stays as it is during a try, because a change of the network can make a
     // healthy machine unreachable. But it must show a kubelet that is down, or a defect.
@@ -265,7 +265,7 @@ pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
         // The next reading shows what has become of the machine.
         record.failed = Some(true);
     }
-    let (reason, condition) = describe(&record);
+    let (reason, condition) = reason_and_requirement(&record);
     let guards_control_plane = record.api_server.is_some();
     LastChange::edit(&mut status, |last| last.tried = Some(Box::new(record)));
     if has_failed_try(&facts.machine) && runs_tried(facts) && guards_control_plane {
@@ -279,7 +279,7 @@ pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
             text,
             facts.now,
         );
-        let mut report = Report::unread(status, settings.recheck);
+        let mut report = Report::without_judging(status, settings.recheck);
         report.needs_person = true;
         return report;
     }
@@ -294,7 +294,7 @@ pub(in crate::machines) fn wait(facts: &Facts, settings: &Settings) -> Report {
         set_ready(&mut status, &facts.machine, false, reason, &text, facts.now);
     }
     let delay_left = settings.try_delay.checked_sub(facts.ages.tried);
-    let mut report = Report::unread(status, delay_left.unwrap_or(settings.watch));
+    let mut report = Report::without_judging(status, delay_left.unwrap_or(settings.watch));
     report.needs_person = false;
     report
 }

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 /// Reasons of `Ready` that are obsolete once a machine only waits for its turn, and so must be
 /// replaced at once.
-const RESOLVED: [&str; 4] = [
+const OBSOLETE_REASONS: [&str; 4] = [
     reason::AWAITING_ACCEPTANCE,
     reason::BUNDLE_DIFFERS,
     reason::CHANGE_UNDONE,
@@ -68,17 +68,18 @@ pub fn report_node_failure(
 /// Builds the report for a machine that waits for its turn. `waited` is the time since the machine
 /// before it began its change.
 pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Report {
-    if waited < settings.settle + settings.recheck
-        && rules::health(facts, settings).is_none()
+    let is_short_wait = waited < settings.settle + settings.recheck;
+    let works = rules::health(facts, settings).is_none()
         && is_running(&facts.machine)
-        && !ChangeState::of(&facts.machine).is_judged()
-        && facts
-            .machine
-            .status
-            .iter()
-            .all(|status| status.awaiting_acceptance.is_empty())
-        && ready(&facts.machine).is_some_and(|ready| !RESOLVED.contains(&ready.reason.as_str()))
-    {
+        && !ChangeState::of(&facts.machine).is_judged();
+    let is_status_current = facts
+        .machine
+        .status
+        .iter()
+        .all(|status| status.awaiting_acceptance.is_empty())
+        && ready(&facts.machine)
+            .is_some_and(|ready| !OBSOLETE_REASONS.contains(&ready.reason.as_str()));
+    if is_short_wait && works && is_status_current {
         // The wait is usually short, so the machine is not marked as not ready yet.
         let status = facts.machine.status.clone().unwrap_or_default();
         // The rollout wakes a machine when its turn comes, so this interval is only a fallback. It
@@ -89,7 +90,7 @@ pub fn report_turn(facts: &Facts, waited: Duration, settings: &Settings) -> Repo
             // The trials of the first machine and of the batch take this long.
             settings.settle + settings.settle.max(settings.recheck)
         };
-        return Report::unread(status, again);
+        return Report::without_judging(status, again);
     }
     // The other machine is not named, because the message would change too often.
     let text = "Ichor is changing another machine in the cluster first";

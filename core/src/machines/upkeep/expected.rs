@@ -1,5 +1,5 @@
-//! Runs the reconciler's rules on a configuration for a forecast. The reconciler reports only the
-//! first hold, but a forecast lists all of them.
+//! Finds everything that would keep a configuration from a machine, for a forecast of a change. The
+//! reconciler runs the same rules, but reports only the first that holds the machine.
 
 use super::reboot;
 use super::rules::{RULES_AFTER_DRY_RUN, RULES_BEFORE_DRY_RUN};
@@ -8,7 +8,7 @@ use crate::machines::change::{acceptance, commit};
 use crate::machines::{Comparison, Facts, FirstRender, Hold, Settings, Upkeep};
 
 /// Returns the holds of an update, and whether the reboot policy would reboot the machine for it.
-pub(crate) fn of_update(mut facts: Facts, update: Update) -> (Vec<Hold>, bool) {
+pub(crate) fn update_holds(mut facts: Facts, update: Update) -> (Vec<Hold>, bool) {
     let upkeep = Upkeep {
         comparison: Comparison::Update(Box::new(update)),
         state: String::new(),
@@ -28,12 +28,12 @@ pub(crate) fn of_update(mut facts: Facts, update: Update) -> (Vec<Hold>, bool) {
 }
 
 /// Returns the holds of a first configuration that ask for an acceptance.
-pub(crate) fn of_first(mut facts: Facts, first: Rendered) -> Vec<Hold> {
+pub(crate) fn first_configuration_holds(mut facts: Facts, first: Rendered) -> Vec<Hold> {
     facts.objects.first = FirstRender::Rendered(first);
     let rules = [
-        commit::pruned,
-        acceptance::of_new_machine,
-        acceptance::of_missing_vip,
+        commit::pruned_patches_hold,
+        acceptance::first_configuration_hold,
+        acceptance::missing_vip_hold,
     ];
     rules
         .iter()

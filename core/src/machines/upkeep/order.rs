@@ -1,4 +1,5 @@
-//! Determines the turn that a machine asks for in the rollout of its change [order-by-harm].
+//! Determines when a machine gets its change, relative to the other machines of its cluster
+//! [order-by-harm]. The result is a [`Turn`], with which the machine queues in the rollout.
 
 use super::rollout::{Rank, Turn, awaits_correction};
 use super::rules::needs_repair;

@@ -3,7 +3,7 @@
 use super::confirmation::{self, ConfirmPlan};
 use super::delay::{report_turn, with_health};
 use super::order::turn;
-use super::reboot::{awaited, is_automatic};
+use super::reboot::{awaited_reboot_hold, is_automatic};
 use super::rollout::{Rollout, Turn};
 use super::rules::{Step, converged, gives_way, step};
 use crate::Next;
@@ -11,10 +11,10 @@ use crate::common::time::as_stored;
 use crate::config::configuration::{Rendered, Update};
 use crate::last_change::LastChange;
 use crate::machines::change::contact::{Arrival, arrival};
-use crate::machines::change::reboot::{note_staged, recorded_hash, unstage};
+use crate::machines::change::reboot::{note_staged, recorded_staged_hash, unstage};
 use crate::machines::change::record::record_update;
 use crate::machines::change::send::Mode;
-use crate::machines::health::readiness::unhealthy;
+use crate::machines::health::readiness::unhealthy_hold;
 use crate::machines::hold::Hold;
 use crate::machines::hold::set_ready;
 use crate::machines::status::report::{Report, report};
@@ -37,15 +37,16 @@ pub enum Change<C> {
     Drop(Box<ConfirmPlan<C>>),
 }
 
-/// A changed configuration for a machine, with `C` as the connection on which the machine was just read [same-connection].
+/// A changed configuration for a machine, with `C` as the connection on which the machine was just
+/// read [same-connection].
 #[derive(Debug)]
 pub struct ApplyPlan<C> {
     /// The connection.
     pub connection: C,
     /// Whether the spec of the cluster is read again before the call [read-live-before-acting].
     pub checks_cluster: bool,
-    /// Whether the operations are read after the record is stored, and one on another control plane takes precedence
-    /// [one-control-plane-at-a-time].
+    /// Whether the operations are read after the record is stored, and one on another control plane
+    /// takes precedence [one-control-plane-at-a-time].
     pub gives_way: bool,
     /// The configuration.
     pub configuration: Rendered,
@@ -53,8 +54,9 @@ pub struct ApplyPlan<C> {
     pub staged: bool,
     /// The time after which Talos reverts it, if it is only tried.
     pub timeout: Option<Duration>,
-    /// The status to write before the call. The change may stop this process, and its successor must neither roll the change out to other
-    /// machines, nor send it again after a repair [repair-by-hand-wins].
+    /// The status to write before the call. The change may stop this process, and its successor
+    /// must neither roll the change out to other machines, nor send it again after a repair
+    /// [repair-by-hand-wins].
     pub announced: Option<TalosMachineStatus>,
     /// The turn that the machine needs for a change that takes effect at once.
     pub turn: Option<Turn>,
@@ -68,7 +70,8 @@ impl<C> ApplyPlan<C> {
         let Some(turn) = &self.turn else { return };
         // The others follow a machine that has checked it.
         self.checks_cluster = rollout.is_alone(&turn.machine);
-        // No machine waits for one of the thousands of workers that get a proven change. Only a try needs its record first, and an early check.
+        // No machine waits for one of the thousands of workers that get a proven change. Only a try
+        // needs its record first, and an early check.
         if rollout.is_follower(&turn.machine) && self.timeout.is_none() {
             self.announced = None;
             self.report.next = Next::After(settings.probe);
@@ -92,7 +95,8 @@ impl<C> ApplyPlan<C> {
     }
 }
 
-/// Decides the next action for a configured machine. `health` is the reason why it is not running as part of its cluster, if any.
+/// Decides the next action for a configured machine. `health` is the reason why it is not running
+/// as part of its cluster, if any.
 pub(in crate::machines) fn decide<C>(
     facts: &Facts,
     to: C,
@@ -106,7 +110,7 @@ pub(in crate::machines) fn decide<C>(
         Step::Nothing
     };
     match step {
-        Step::Apply(update) => match confirmation::timeout(facts, update, settings) {
+        Step::Apply(update) => match confirmation::try_timeout(facts, update, settings) {
             Some(timeout) => try_out(facts, to, update, timeout, health, settings),
             None => apply(facts, to, update, health, settings),
         },
@@ -125,7 +129,8 @@ pub(in crate::machines) fn decide<C>(
         }
         Step::Nothing => {
             let mut report = report(facts, health, runs, settings);
-            // From now on, a difference is a change, and not a patch that a restore has yet to bring [accept-risky-changes] [corrections-wait].
+            // From now on, a difference is a change, and not a patch that a restore has yet to
+            // bring [accept-risky-changes] [corrections-wait].
             if converged(facts).is_some() {
                 let now = Time(as_stored(facts.now));
                 report.status.matched_at.get_or_insert(now);
@@ -138,14 +143,16 @@ pub(in crate::machines) fn decide<C>(
     }
 }
 
-/// Whether a new configuration might repair an unhealthy machine. In its first boot, a machine is left alone until it is stuck.
+/// Whether a new configuration might repair an unhealthy machine. In its first boot, a machine is
+/// left alone until it is stuck.
 fn may_be_repaired(facts: &Facts, settings: &Settings) -> bool {
     let stage = facts.running().and_then(|seen| seen.stage.as_deref());
-    let is_joining = !has_joined(&facts.machine) && facts.ages.stopped < settings.settle;
+    let is_joining = !has_joined(&facts.machine) && facts.ages.unhealthy < settings.settle;
     !is_joining && matches!(stage, Some("running" | "booting"))
 }
 
-/// `Applied` and `DriftCorrected`. If the configuration is the one that was applied last, the machine has drifted.
+/// `Applied` and `DriftCorrected`. If the configuration is the one that was applied last, the
+/// machine has drifted.
 fn apply<C>(
     facts: &Facts,
     to: C,
@@ -196,7 +203,7 @@ fn try_out<C>(
     settings: &Settings,
 ) -> Change<C> {
     let report = report(facts, health, health.is_none(), settings);
-    let (announced, report) = confirmation::begin(facts, update, timeout, report, settings);
+    let (announced, report) = confirmation::begin_try(facts, update, timeout, report, settings);
     Change::Apply(Box::new(ApplyPlan {
         connection: to,
         checks_cluster: true,
@@ -219,7 +226,7 @@ fn stage<C>(
 ) -> Change<C> {
     let (mut status, report) = staged(facts, update, health, settings);
     let hash = update.rendered.hash();
-    let announced = (recorded_hash(facts) != Some(hash)
+    let announced = (recorded_staged_hash(facts) != Some(hash)
         || Some(&status) != facts.machine.status.as_ref())
     .then(|| {
         // Without a boot ID, the record does not mark the configuration as accepted.
@@ -239,14 +246,15 @@ fn stage<C>(
     }))
 }
 
-/// Returns the status with the record of a configuration for the next boot, and the report for after the machine has accepted it.
+/// Returns the status with the record of a configuration for the next boot, and the report for
+/// after the machine has accepted it.
 fn staged(
     facts: &Facts,
     update: &Update,
     health: Option<&Hold>,
     settings: &Settings,
 ) -> (TalosMachineStatus, Report) {
-    let hold = with_health(health, awaited(facts, update, settings));
+    let hold = with_health(health, awaited_reboot_hold(facts, update, settings));
     let mut report = report(facts, Some(&hold), health.is_none(), settings);
     let boot = facts.running().and_then(|seen| seen.boot_id.clone());
     let announced = record_update(&mut report.status, facts, update, Mode::Stage, settings);
@@ -260,7 +268,8 @@ fn staged(
 /// A machine that runs the desired configuration needs no reboot.
 fn settle(status: &mut TalosMachineStatus, facts: &Facts) {
     let rendered = facts.upkeep.as_ref().and_then(Upkeep::converged);
-    // After a revert, the record stays until the staged configuration is replaced. A pause or an operation may delay that.
+    // After a revert, the record stays until the staged configuration is replaced. A pause or an
+    // operation may delay that.
     let is_still_staged = converged(facts).is_none() && arrival(facts) == Arrival::Pending;
     if rendered.is_some() && !is_still_staged && !facts.is_with_reboot_policy() {
         LastChange::edit(status, unstage);

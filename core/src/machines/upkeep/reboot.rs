@@ -39,7 +39,7 @@ fn keeps_quorum(facts: &Facts) -> bool {
 }
 
 /// Returns the hold of a machine that has staged its configuration and waits for the reboot.
-pub(super) fn awaited(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
+pub(super) fn awaited_reboot_hold(facts: &Facts, update: &Update, settings: &Settings) -> Hold {
     if !is_automatic(facts) {
         return reboot_required(facts, update, settings);
     }

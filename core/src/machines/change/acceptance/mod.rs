@@ -14,8 +14,8 @@ use crate::config::configuration::{Update, hash};
 use crate::config::risks::{change, cluster_settings, of_difference, unknown_changes};
 use crate::config::untried::Untried;
 use crate::last_change::{ChangeState, Content, Failure, unproven_content};
-use crate::machines::change::reboot::recorded_hash;
-use crate::machines::change::settings::learned;
+use crate::machines::change::reboot::recorded_staged_hash;
+use crate::machines::change::settings::formerly_unknown_removals;
 use crate::machines::hold::Hold;
 use crate::machines::{Facts, Settings, Upkeep, keys_differ};
 use ichor_crds::conditions::machine as reason;
@@ -30,18 +30,18 @@ const LISTED_MAX: usize = 32;
 /// Whether Ichor knows that the objects describe the machine, because it has sent the machine a
 /// configuration or has found it running the rendered one. Otherwise, a difference may only mean
 /// that the objects are being restored, and that a patch is still missing.
-fn has_record(facts: &Facts) -> bool {
-    let is_known = facts
+fn has_known_configuration(facts: &Facts) -> bool {
+    let was_applied_or_matched = facts
         .machine
         .status
         .as_ref()
         .is_some_and(|status| status.applied_at.is_some() || status.matched_at.is_some());
-    is_known || recorded_hash(facts).is_some()
+    was_applied_or_matched || recorded_staged_hash(facts).is_some()
 }
 
 /// Whether the machine had the rendered configuration before, and somebody has changed it.
 pub(crate) fn is_drift(facts: &Facts, update: &Update) -> bool {
-    has_record(facts) && facts.machine.applied_hash() == Some(update.rendered.hash())
+    has_known_configuration(facts) && facts.machine.applied_hash() == Some(update.rendered.hash())
 }
 
 /// Holds an update that would replace keys on the machine, with the reason `BundleDiffers`. With
@@ -50,7 +50,7 @@ pub(crate) fn is_drift(facts: &Facts, update: &Update) -> bool {
 /// The exception is drift, which is corrected unless all control planes have left the keys of the
 /// bundle. Drift of the encryption keys or the token issuers is never corrected, because Secrets
 /// and tokens may already depend on the new values.
-pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+pub(crate) fn key_change_hold(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
     let others = facts
         .others
@@ -61,12 +61,12 @@ pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Optio
         facts.objects.keys.as_deref(),
         others.chain([&facts.machine]),
     );
-    let is_in_use = update
+    let protects_data = update
         .risks
         .keys
         .iter()
         .any(|field| Keys::protects_data(field));
-    if update.risks.keys.is_empty() || (is_drift(facts, update) && !is_rotated && !is_in_use) {
+    if update.risks.keys.is_empty() || (is_drift(facts, update) && !is_rotated && !protects_data) {
         return None;
     }
     let text = messages::other_keys(facts.cluster.as_ref().ok()?, &update.risks.keys);
@@ -76,7 +76,7 @@ pub(crate) fn keys(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Optio
 
 /// Holds an update until `spec.accept` has all entries that it requires. The reason is
 /// `AwaitingAcceptance`, or `NetworkTryFailed` or `ChangeUndone` if the change was sent before.
-pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
+pub(crate) fn update_hold(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let cluster = facts.cluster.as_ref().ok()?;
     let update = upkeep.update()?;
     let is_missing = |change: &RiskyChange| !cluster.spec.accept.contains(&change.acceptance());
@@ -91,29 +91,29 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
         None
     };
     // The `tryAgain` entry, if the update repeats a change. A failed try is asked about first.
-    let again = match &failed_try {
+    let try_again_entry = match &failed_try {
         Some(entry) if is_missing(entry) => Some(entry.clone()),
         _ => undone.or_else(|| failed_try.clone()),
     };
-    let mut required: Vec<RiskyChange> = again
+    let mut required: Vec<RiskyChange> = try_again_entry
         .iter()
         .cloned()
-        .chain(risky(facts, upkeep, update))
+        .chain(risky_changes(facts, upkeep, update))
         .collect();
     // Below, one combined entry replaces the changes that Talos cannot try. Accepting each of those
     // changes on its own is just as valid, so check that first.
-    if !within_limit(required.clone()).iter().any(is_missing) {
+    if !cut_to_limit(required.clone()).iter().any(is_missing) {
         return None;
     }
-    let untried =
-        untried(facts, upkeep, update).filter(|untried| untried.changes.iter().any(is_missing));
+    let untried = untriable_changes(facts, upkeep, update)
+        .filter(|untried| untried.changes.iter().any(is_missing));
     if let Some(untried) = untried {
         required.retain(|change| {
             !untried.changes.contains(change) || update.risks.unknown.contains(change)
         });
         required.push(untried.entry.clone());
     }
-    let required = within_limit(required);
+    let required = cut_to_limit(required);
     let entries: Vec<&RiskyChange> = required
         .iter()
         .filter(|change| is_missing(change))
@@ -123,13 +123,13 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
     }
     let (reason, cause) = if failed_try.as_ref().is_some_and(is_missing) {
         (reason::NETWORK_TRY_FAILED, Cause::FailedTry)
-    } else if again.as_ref().is_some_and(is_missing) {
+    } else if try_again_entry.as_ref().is_some_and(is_missing) {
         (reason::CHANGE_UNDONE, Cause::Undone)
     } else if update.risks.unknown.iter().any(is_missing) {
         (reason::AWAITING_ACCEPTANCE, Cause::UnknownSettings)
-    } else if !has_record(facts) {
+    } else if !has_known_configuration(facts) {
         (reason::AWAITING_ACCEPTANCE, Cause::UnknownMachine)
-    } else if update.corrections.is_empty() && learned(facts, update).is_empty() {
+    } else if update.corrections.is_empty() && formerly_unknown_removals(facts, update).is_empty() {
         (reason::AWAITING_ACCEPTANCE, Cause::Risky)
     } else {
         (reason::AWAITING_ACCEPTANCE, Cause::NewRelease)
@@ -148,7 +148,7 @@ pub(crate) fn acceptance(facts: &Facts, upkeep: &Upkeep, settings: &Settings) ->
 
 /// Holds a first configuration with `AwaitingAcceptance` if it has a setting that Ichor does not
 /// know, or an endpoint or a pod network that no control plane runs.
-pub(crate) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn first_configuration_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok()?;
     let running: Vec<_> = facts
@@ -167,7 +167,7 @@ pub(crate) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold>
             Some(change(&new.setting, &new.value, Some(&old.value)))
         });
     let unknown = unknown_changes(None, &first, facts.rendered()?.concealed());
-    let awaits = within_limit(differing.chain(unknown.clone()).collect());
+    let awaits = cut_to_limit(differing.chain(unknown.clone()).collect());
     let missing = awaits
         .iter()
         .find(|entry| !cluster.spec.accept.contains(&entry.acceptance()))?;
@@ -184,7 +184,7 @@ pub(crate) fn of_new_machine(facts: &Facts, settings: &Settings) -> Option<Hold>
 
 /// Holds the first configuration of a control plane with `AwaitingAcceptance` if the endpoint is a
 /// VIP, and the configuration lacks that VIP [endpoint-survives].
-pub(crate) fn of_missing_vip(facts: &Facts, settings: &Settings) -> Option<Hold> {
+pub(crate) fn missing_vip_hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     if facts.waiting().is_none() || !facts.is_control_plane() {
         return None;
     }
@@ -209,12 +209,12 @@ pub fn needs_subnet_check(facts: &Facts) -> bool {
         return false;
     };
     if update.risks.subnets.is_empty()
-        || recorded_hash(facts) == Some(update.rendered.hash())
+        || recorded_staged_hash(facts) == Some(update.rendered.hash())
         || is_drift(facts, update)
     {
         return false;
     }
-    let Some(new_parts) = beyond_reverts(facts, update) else {
+    let Some(new_parts) = parts_beyond_revert(facts, update) else {
         return true;
     };
     update
@@ -226,7 +226,7 @@ pub fn needs_subnet_check(facts: &Facts) -> bool {
 
 /// If an update reverts a part of an unproven change, returns the update's remaining parts. Returns
 /// `None` if the update reverts nothing.
-fn beyond_reverts<'a>(facts: &Facts, update: &'a Update) -> Option<Vec<&'a Part>> {
+fn parts_beyond_revert<'a>(facts: &Facts, update: &'a Update) -> Option<Vec<&'a Part>> {
     let mut unproven: Vec<_> = facts
         .others
         .unsettled
@@ -244,12 +244,14 @@ fn beyond_reverts<'a>(facts: &Facts, update: &'a Update) -> Option<Vec<&'a Part>
 }
 
 /// Returns the changes that require an acceptance.
-fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
+fn risky_changes(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     // A configuration that Ichor has staged takes effect at the next boot anyway.
-    if recorded_hash(facts) == Some(update.rendered.hash()) {
+    if recorded_staged_hash(facts) == Some(update.rendered.hash()) {
         return Vec::new();
     }
-    let learned = learned(facts, update).into_iter().map(of_difference);
+    let learned = formerly_unknown_removals(facts, update)
+        .into_iter()
+        .map(of_difference);
     let mut changes: Vec<RiskyChange> = update
         .risks
         .unknown
@@ -266,7 +268,8 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
         .map(|address| change(Acceptance::SHARED_ADDRESS, &address.to_string(), None));
     let guarded = update.risks.to_accept(upkeep.effect()).cloned();
     changes.extend(guarded.chain(shared));
-    let is_revert = || beyond_reverts(facts, update).is_some_and(|new_parts| new_parts.is_empty());
+    let is_revert =
+        || parts_beyond_revert(facts, update).is_some_and(|new_parts| new_parts.is_empty());
     changes.retain(|change| change.setting != Acceptance::OUTSIDE_SUBNETS || !is_revert());
     if let Some(addresses) = &upkeep.addresses {
         let outside = update
@@ -281,7 +284,7 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
     if upkeep.effect() != Effect::Immediate && tries::risks_only_api_server(facts, update) {
         changes.extend(update.risks.api_server.iter().cloned());
     }
-    let unexplained = if has_record(facts) {
+    let unexplained = if has_known_configuration(facts) {
         &update.corrections
     } else {
         &update.differences
@@ -292,18 +295,24 @@ fn risky(facts: &Facts, upkeep: &Upkeep, update: &Update) -> Vec<RiskyChange> {
         .filter(|entry| !changes.contains(entry))
         .collect();
     changes.extend(others);
-    if !has_record(facts) && changes.is_empty() {
+    if !has_known_configuration(facts) && changes.is_empty() {
         changes.push(change(Acceptance::NEXT_BOOT, "running", None));
     }
     changes
 }
 
-/// Returns the [`risky`] changes that Talos cannot try because they need a reboot, with the one
-/// entry that accepts them together. A machine without a record gets no such entry, because each of
-/// its differences needs an acceptance anyway.
-fn untried<'a>(facts: &Facts, upkeep: &Upkeep, update: &'a Update) -> Option<&'a Untried> {
-    let is_known = recorded_hash(facts) == Some(update.rendered.hash()) || is_drift(facts, update);
-    if is_known || upkeep.effect() == Effect::Immediate || !has_record(facts) {
+/// Returns the [`risky_changes`] changes that Talos cannot try because they need a reboot, with the
+/// one entry that accepts them together. A machine whose configuration Ichor has never known gets
+/// no such entry, because each of its differences needs an acceptance anyway.
+fn untriable_changes<'a>(
+    facts: &Facts,
+    upkeep: &Upkeep,
+    update: &'a Update,
+) -> Option<&'a Untried> {
+    let is_staged_or_drift =
+        recorded_staged_hash(facts) == Some(update.rendered.hash()) || is_drift(facts, update);
+    if is_staged_or_drift || upkeep.effect() == Effect::Immediate || !has_known_configuration(facts)
+    {
         None
     } else if tries::risks_only_api_server(facts, update) {
         update.risks.untried_with_api_server.as_ref()
@@ -314,7 +323,7 @@ fn untried<'a>(facts: &Facts, upkeep: &Upkeep, update: &'a Update) -> Option<&'a
 
 /// Shortens a list to `LISTED_MAX` entries. The last entry then stands for all changes that do not
 /// fit, and identifies them by their number and a hash.
-fn within_limit(mut changes: Vec<RiskyChange>) -> Vec<RiskyChange> {
+fn cut_to_limit(mut changes: Vec<RiskyChange>) -> Vec<RiskyChange> {
     if changes.len() > LISTED_MAX {
         let others = changes.split_off(LISTED_MAX - 1);
         let lines: Vec<String> = others.iter().map(describe).collect();
