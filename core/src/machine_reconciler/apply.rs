@@ -1,10 +1,14 @@
-//! Carries out the plan for a changed configuration: takes the turn, stores the record, sends the
-//! call, and writes its response.
+//! Sends a changed configuration to a machine, and confirms a configuration that was sent in try
+//! mode.
+//!
+//! The machine first waits until the rollout lets it change, which is called its turn. Then the
+//! change is recorded in the machine's status, so that Ichor knows of it even if the process dies
+//! during the call. Only then is the configuration sent, and Talos's response reported.
 
 use super::memory::Converged;
 use super::process::{Process, cluster_of, uid};
-use super::report::{report, with_trial};
-use super::timers::tried_for;
+use super::report::{report, with_trial_record};
+use super::timers::run_try_timer;
 use super::turns::{self, with_rollout};
 use super::writer::{Response, Writer};
 use crate::Next;
@@ -23,7 +27,8 @@ pub async fn apply<W: Writer>(
     mut plan: ApplyPlan<W::Running>,
 ) -> anyhow::Result<Next> {
     let settings = process.settings();
-    if let Some((turn, upkeep)) = plan.turn.clone().zip(facts.upkeep.as_ref())
+    if let Some(turn) = plan.turn.clone()
+        && let Some(upkeep) = &facts.upkeep
         && let Err(waited) = turns::begin(process, &facts.machine, turn, &upkeep.state)
     {
         return report(process, facts, report_turn(facts, waited, settings)).await;
@@ -35,28 +40,29 @@ pub async fn apply<W: Writer>(
     let sent = Box::pin(send(process, facts, &mut plan)).await;
     let answer = match &sent {
         Ok(Sent::Called(response)) => Some(&response.answer),
-        Ok(Sent::Outdated | Sent::GaveWay(_)) | Err(_) => None,
+        Ok(Sent::Outdated | Sent::BlockedByOperation(_)) | Err(_) => None,
     };
     with_rollout(process, &facts.machine, |rollout| {
         plan.note_answer(rollout, answer, process.instant());
     });
-    // Start the timer of a try now, because its time counts from Talos's response.
-    tried_for(process, &facts.machine);
+    // If the change was sent in try mode, its time counts from Talos's response, so the timer must
+    // start now.
+    run_try_timer(process, &facts.machine);
     // If the machine did not get the change, the report builds on the status from before the call.
-    // That takes the record of the change back.
-    let unrecorded = || {
-        let mut unrecorded = Box::new(facts.clone());
-        unrecorded.machine.status = status_before;
-        unrecorded
+    // Writing that report removes the recorded change from the status again.
+    let facts_before_call = || {
+        let mut before = Box::new(facts.clone());
+        before.machine.status = status_before;
+        before
     };
     let sent = sent?;
     if !matches!(sent, Sent::Outdated) {
-        turns::used(process, &facts.machine);
+        turns::mark_used(process, &facts.machine);
     }
     let response = match sent {
         Sent::Outdated => return Ok(Next::After(settings.watch)),
-        Sent::GaveWay(operation) => {
-            let waits = report_operation(&unrecorded(), &operation, settings);
+        Sent::BlockedByOperation(operation) => {
+            let waits = report_operation(&facts_before_call(), &operation, settings);
             return report(process, facts, waits).await;
         }
         Sent::Called(response) => response,
@@ -66,13 +72,13 @@ pub async fn apply<W: Writer>(
         .await;
     match response.answer {
         Answer::Accepted => {
-            remember_replaced(process, facts);
+            remember_staged_replaced(process, facts);
             report(process, facts, plan.report).await
         }
         // The response was lost. The next reading shows whether the change has arrived.
         Answer::Unknown => Ok(Next::After(settings.watch)),
         Answer::NotCarriedOut { why, .. } => {
-            let refused = report_refusal(&unrecorded(), &why, settings);
+            let refused = report_refusal(&facts_before_call(), &why, settings);
             report(process, facts, refused).await
         }
     }
@@ -83,45 +89,45 @@ enum Sent {
     /// Nothing was stored or sent, because the objects have changed since the decision.
     Outdated,
     /// Nothing was sent, because the operation with this name has begun on another control plane.
-    /// The record of the change is stored already.
-    GaveWay(String),
+    /// The change is already recorded in the status.
+    BlockedByOperation(String),
     /// The configuration was sent.
     Called(Response),
 }
 
-/// Stores the record of the change, and then sends the configuration.
+/// Records the change in the machine's status, and then sends the configuration.
 async fn send<W: Writer>(
     process: &W,
     facts: &mut Facts,
     plan: &mut ApplyPlan<W::Running>,
 ) -> anyhow::Result<Sent> {
-    if plan.checks_cluster && !is_cluster_current(process, facts).await? {
+    if plan.checks_cluster && !are_objects_current(process, facts).await? {
         return Ok(Sent::Outdated);
     }
     if let Some(mut status) = plan.announced.take() {
         record_answers(&mut status, facts);
-        let changed = with_trial(process, facts, status);
+        let changed = with_trial_record(process, facts, status);
         facts.machine = process.store_record(&facts.machine, changed).await?;
         with_rollout(process, &facts.machine, |rollout| {
             plan.note_record(rollout, &facts.machine);
         });
     }
-    // A change and an operation each store their own record first, and then read the other's
+    // A change and an operation each write their own status first, and then read the other's
     // [one-control-plane-at-a-time]. So an operation that began earlier is found here, and one that
-    // begins after this read sees the record and waits.
+    // begins after this read sees the recorded change and waits.
     if plan.gives_way && !facts.others.control_planes.is_empty() {
         let operation = process
             .live_operation_on(cluster_of(&facts.machine), &facts.others.control_planes)
             .await?;
         if let Some(operation) = operation {
-            return Ok(Sent::GaveWay(operation));
+            return Ok(Sent::BlockedByOperation(operation));
         }
     }
     Ok(Sent::Called(process.send(plan).await))
 }
 
-/// Makes the running configuration permanent. The call is safe to repeat, so the status keeps its
-/// record until Talos has accepted the call.
+/// Makes the running configuration permanent. The call is safe to repeat, so the status shows the
+/// try or the staged change until Talos has accepted the call.
 pub async fn confirm<W: Writer>(
     process: &W,
     facts: &mut Facts,
@@ -154,7 +160,7 @@ pub async fn confirm<W: Writer>(
 /// Whether the objects on which the decision rests are still those in the API server
 /// [read-live-before-acting]. Each kind has its own watch, so the stores may show a new patch
 /// before they show that the cluster was paused earlier.
-async fn is_cluster_current(process: &impl Writer, facts: &Facts) -> anyhow::Result<bool> {
+async fn are_objects_current(process: &impl Writer, facts: &Facts) -> anyhow::Result<bool> {
     let name = cluster_of(&facts.machine);
     let live = process.live_cluster(name).await?;
     let is_same = match (&facts.cluster, live) {
@@ -169,7 +175,7 @@ async fn is_cluster_current(process: &impl Writer, facts: &Facts) -> anyhow::Res
 
 /// Marks the machine as converged after a call that only replaced its staged configuration. Without
 /// this, Ichor would repeat the call if Talos returned that configuration with another text.
-fn remember_replaced(process: &impl Process, facts: &Facts) {
+fn remember_staged_replaced(process: &impl Process, facts: &Facts) {
     if let Some(upkeep) = &facts.upkeep
         && let Comparison::Update(update) = &upkeep.comparison
         && update.differences.is_empty()

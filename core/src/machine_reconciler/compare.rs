@@ -27,8 +27,8 @@ pub async fn add_upkeep<R: Reader>(
     cluster: &R::Cluster,
     connection: &R::Running,
 ) -> Result<(), Unread> {
-    let reported = process.objects_state(cluster);
-    let state = comparison_state(facts, &reported);
+    let objects_in_statuses = process.objects_state(cluster);
+    let state = comparison_state(facts, &objects_in_statuses);
     let compared = match remembered_comparison(process, facts, &state) {
         Some(comparison) => Compared {
             comparison,
@@ -36,11 +36,13 @@ pub async fn add_upkeep<R: Reader>(
         },
         None => process.compare(cluster, facts, connection).await?,
     };
-    let objects = compared.objects.unwrap_or_else(|| reported.clone());
+    let objects = compared
+        .objects
+        .unwrap_or_else(|| objects_in_statuses.clone());
     // The render may have read an edited Secret that the status of its patch does not show yet. The
     // other machines learn of the edit only from that status. This machine waits until then, or it
     // could get the change before machines that should go first [order-by-harm].
-    let is_ahead = objects != reported;
+    let has_unreported_secret_edit = objects != objects_in_statuses;
     let mut upkeep = Upkeep {
         comparison: compared.comparison,
         state: state.clone(),
@@ -94,7 +96,7 @@ pub async fn add_upkeep<R: Reader>(
     }
     facts.objects.edits_end_in = process
         .edits_end_in(cluster_of(&facts.machine), process.instant())
-        .or(is_ahead.then_some(process.settings().watch));
+        .or(has_unreported_secret_edit.then_some(process.settings().watch));
     if !needs_dry_run(facts, process.settings()) {
         return Ok(());
     }
@@ -158,7 +160,7 @@ fn remembered_comparison(process: &impl Process, facts: &Facts, state: &str) -> 
     if !may_wait || waits.state != state || waits.turn.rank == Rank::Last {
         return None;
     }
-    let waited = turns::wait(process, machine, &waits.turn, state)?;
+    let waited = turns::check_wait(process, machine, &waits.turn, state)?;
     Some(Comparison::Waits(waited))
 }
 

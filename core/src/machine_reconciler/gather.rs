@@ -51,7 +51,7 @@ pub async fn facts<R: Reader>(
     if let Err(error) = process.require_lease() {
         error.into_fact()?;
     }
-    observe(process, &mut facts);
+    add_trial_and_ages(process, &mut facts);
     if lacks_configuration(machine, &facts.reading) {
         match process.render_first(&cluster, &facts).await {
             Ok(first) => {
@@ -72,7 +72,7 @@ pub async fn facts<R: Reader>(
             facts.reading = Reading::Failed(error.into_fact()?);
         }
     }
-    add_change(process, &mut facts, &cluster, &connection).await;
+    add_change_checks(process, &mut facts, &cluster, &connection).await;
     match &connection {
         Connection::Running(running) if needs_evidence(&facts, process.settings()) => {
             let evidence = process.evidence(&cluster, machine, running).await?;
@@ -144,7 +144,7 @@ async fn add_health<R: Reader>(
 
 /// Adds the facts that need several readings: the state of the machine's trial, and for how long
 /// the machine or its volumes have been unhealthy.
-fn observe(process: &impl Process, facts: &mut Facts) {
+fn add_trial_and_ages(process: &impl Process, facts: &mut Facts) {
     if facts.requests.actor.is_some() {
         // Have the Node read again later: if the request is deleted, it may leave its cordon
         // behind.
@@ -158,10 +158,10 @@ fn observe(process: &impl Process, facts: &mut Facts) {
     facts.trial = with_rollout(process, &facts.machine, |rollout| {
         rollout.observe(facts, now, settings)
     });
-    facts.ages.stopped = if responds_unhealthy(facts, settings) {
-        timers::age(process, &facts.machine, Timer::Unwell, None)
+    facts.ages.unhealthy = if responds_unhealthy(facts, settings) {
+        timers::age(process, &facts.machine, Timer::Unhealthy, None)
     } else {
-        timers::stop(process, &facts.machine, Timer::Unwell);
+        timers::stop(process, &facts.machine, Timer::Unhealthy);
         Duration::ZERO
     };
     if has_unready_volumes(facts) {
@@ -178,7 +178,7 @@ fn observe(process: &impl Process, facts: &mut Facts) {
 
 /// Adds the renders and checks that are needed to judge the machine's last change and to warn about
 /// it.
-async fn add_change<R: Reader>(
+async fn add_change_checks<R: Reader>(
     process: &R,
     facts: &mut Facts,
     cluster: &R::Cluster,

@@ -31,7 +31,8 @@ pub struct SharedMemory {
     pub machines: Memory<Box<Remembered>>,
     /// The rollout of each cluster, by cluster name.
     pub(super) rollouts: Mutex<HashMap<String, Rollout>>,
-    /// Counts the events after which any machine may need a change, such as the edit of a patch.
+    /// The current epoch. A new epoch begins with each event after which any machine may need a
+    /// change, such as the edit of a patch.
     epoch: AtomicU32,
 }
 
@@ -64,17 +65,17 @@ pub struct Remembered {
     /// The last comparison that found the machine's configuration up to date.
     pub converged: Option<Converged>,
     /// The turn for which the machine is waiting.
-    pub waits: Option<Box<Waits>>,
+    pub waits: Option<Box<PendingTurn>>,
     /// The epoch in which the machine's last decision began; 0 if its last reconcile did not
     /// decide.
     pub decided: u32,
     /// The last reading of the machine's Kubernetes Node.
-    pub node: Option<Look>,
+    pub node: Option<NodeReading>,
     /// Identifies the schematic that was registered for the machine's first installation, together
     /// with the Image Factory and the Talos version.
     pub registered: Option<Box<str>>,
     /// The running timers, indexed by [`Timer`].
-    pub timers: [Option<Box<TimerStart>>; Timer::Unwell as usize + 1],
+    pub timers: [Option<Box<TimerStart>>; Timer::Unhealthy as usize + 1],
 }
 
 /// Measures for how long this process has known something about a machine.
@@ -92,12 +93,12 @@ pub enum Timer {
     Volumes,
     /// Runs while the machine responds but is not healthy. This variant must stay last, because it
     /// determines the length of `Remembered::timers`.
-    Unwell,
+    Unhealthy,
 }
 
 /// The state of a machine that waits for its turn in a rollout.
 #[derive(Clone, Debug)]
-pub struct Waits {
+pub struct PendingTurn {
     /// Identifies all inputs of the comparison that found the change.
     pub state: String,
     /// The turn that the machine needs.
@@ -128,10 +129,10 @@ impl Converged {
             return false;
         };
         let may_have_staged = LastChange::decode(status).reboot.is_some();
-        let is_known = status.applied_at.is_some() || status.matched_at.is_some();
+        let was_applied_or_matched = status.applied_at.is_some() || status.matched_at.is_some();
         // `configHash` may still be the hash of an edit that was reverted.
         let has_stale_hash = status.config_hash != status.applied_hash;
-        if may_have_staged || !is_known || has_stale_hash {
+        if may_have_staged || !was_applied_or_matched || has_stale_hash {
             return false;
         }
         status
@@ -143,7 +144,7 @@ impl Converged {
 
 /// The last reading of the Kubernetes Node of a machine.
 #[derive(Clone, Copy, Debug)]
-pub struct Look {
+pub struct NodeReading {
     /// Identifies the spec and the boot of the machine.
     pub state: Digest,
     /// When the Node was read.
@@ -152,7 +153,7 @@ pub struct Look {
     pub is_clean: bool,
 }
 
-impl Look {
+impl NodeReading {
     /// Whether the Node must be read again. `has_settings` says whether Ichor sets labels or taints
     /// on it.
     pub fn is_due(&self, state: Digest, has_settings: bool, now: Instant) -> bool {
@@ -187,6 +188,7 @@ mod tests {
             matched_at: None,
             ..applied("hash")
         };
+        // Columns: case, inputs of the comparison, status, whether the comparison is current.
         for (what, state, status, want) in [
             ("unchanged", "state", Some(applied("hash")), true),
             (
@@ -209,6 +211,8 @@ mod tests {
     #[test]
     fn a_node_is_read_after_a_change_and_otherwise_rarely() {
         let at = Instant::now();
+        // Columns: case, whether the Node had no leftover cordon, spec and boot now, whether Ichor
+        // sets labels or taints, time since the reading, whether the Node is read again.
         for (what, is_clean, state, has_settings, after, want) in [
             ("unchanged", true, "a", true, Duration::ZERO, false),
             ("a change", true, "b", true, Duration::ZERO, true),
@@ -232,13 +236,17 @@ mod tests {
                 true,
             ),
         ] {
-            let look = Look {
+            let reading = NodeReading {
                 state: digest("a"),
                 at,
                 is_clean,
             };
             let state = digest(state);
-            assert_eq!(look.is_due(state, has_settings, at + after), want, "{what}");
+            assert_eq!(
+                reading.is_due(state, has_settings, at + after),
+                want,
+                "{what}"
+            );
         }
     }
 

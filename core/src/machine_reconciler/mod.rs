@@ -17,7 +17,7 @@ mod timers;
 mod turns;
 mod writer;
 
-pub use memory::{Look, Remembered, SharedMemory, Timer};
+pub use memory::{NodeReading, Remembered, SharedMemory, Timer};
 pub use process::{Process, cluster_of, uid};
 pub use reader::{Compared, FirstConfiguration, ReadOn, Reader, Unread};
 pub use timers::age;
@@ -28,25 +28,29 @@ use crate::machines::decide;
 use ichor_crds::TalosMachine;
 use kube::ResourceExt as _;
 
+/// Stands for the epoch of a reconcile that has not decided. Real epochs start at 1.
+const UNDECIDED: u32 = 0;
+
 /// Reconciles a machine, and returns when to reconcile it next.
 pub async fn reconcile(process: &impl Writer, machine: &TalosMachine) -> anyhow::Result<Next> {
     let epoch_at_start = process.memory().epoch();
+    // An epoch is the time between two edits that may change any machine, such as edits of a patch.
     // Control planes wait until the workers have decided in the current epoch (see `turns`). If
-    // this reconcile fails to read its facts, or still waits for more edits, it reports epoch 0,
-    // which means "not decided". Otherwise, a control plane could get a change first.
-    let mut decided_in = 0;
+    // this reconcile fails to read its facts, or still waits for more edits, it reports
+    // `UNDECIDED`. Otherwise, a control plane could get a change before the workers.
+    let mut decision_epoch = UNDECIDED;
     let mut wants_turn = false;
     let next = async {
         let (mut facts, connection) = Box::pin(gather::facts(process, machine)).await?;
         let plan = decide(&facts, connection, process.settings());
         if facts.objects.edits_end_in.is_none() {
-            decided_in = epoch_at_start;
+            decision_epoch = epoch_at_start;
         }
         wants_turn = plan.wants_turn(&facts);
         Box::pin(execute::carry_out(process, &mut facts, plan)).await
     }
     .await;
-    turns::finish(process, machine, decided_in, wants_turn);
+    turns::note_decision(process, machine, decision_epoch, wants_turn);
     next
 }
 

@@ -14,13 +14,13 @@ pub async fn report(
     facts: &Facts,
     mut report: Report,
 ) -> anyhow::Result<Next> {
-    report.status = with_trial(process, facts, report.status);
+    report.status = with_trial_record(process, facts, report.status);
     process.store_report(facts, report).await
 }
 
 /// Adds the state of the machine's trial to a status, so that the next leader can resume the
 /// rollout.
-pub fn with_trial(
+pub fn with_trial_record(
     process: &impl Process,
     facts: &Facts,
     mut status: TalosMachineStatus,

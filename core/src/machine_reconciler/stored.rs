@@ -2,7 +2,7 @@
 
 use super::memory::Timer;
 use super::process::{Process, cluster_of};
-use super::timers::{age, tried_for};
+use super::timers::{age, run_try_timer};
 use crate::MachineExt as _;
 use crate::machines::{
     Ages, Declarations, ExtraChecks, Facts, Leader, Others, Reading, Requests, Stored, Trial,
@@ -44,7 +44,7 @@ pub fn facts(process: &impl Process, machine: &TalosMachine) -> Facts {
     let ages = Ages {
         applied: age_of(Timer::Applied, machine.applied_at()),
         reboot: age_of(Timer::Reboot, reboot_since(machine)),
-        tried: tried_for(process, machine),
+        tried: run_try_timer(process, machine),
         ..Ages::default()
     };
     let requests = Requests {

@@ -7,9 +7,9 @@ use ichor_crds::TalosMachine;
 use k8s_openapi::jiff::Timestamp;
 use std::time::Duration;
 
-/// Returns for how long this process has known of the machine's try. Without a try, stops the timer
-/// and returns zero.
-pub fn tried_for(process: &impl Process, machine: &TalosMachine) -> Duration {
+/// Starts the timer of the machine's try unless it runs already, and returns for how long it has
+/// run. If the machine has no configuration in try mode, stops the timer and returns zero.
+pub fn run_try_timer(process: &impl Process, machine: &TalosMachine) -> Duration {
     let Some(record) = try_record(machine) else {
         stop(process, machine, Timer::Try);
         return Duration::ZERO;

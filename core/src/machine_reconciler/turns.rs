@@ -6,7 +6,7 @@
 //! epoch of its last decision. The control plane wakes the workers that have not decided yet, and
 //! asks again later.
 
-use super::memory::Waits;
+use super::memory::PendingTurn;
 use super::process::{Process, cluster_of, uid};
 use crate::machines::{Intent, Rollout, Turn};
 use ichor_crds::TalosMachine;
@@ -17,7 +17,7 @@ use std::time::Duration;
 /// Returns `None` if the machine may change now. Otherwise, returns how long ago the machine that
 /// it waits for began its change, or zero if that machine has yet to begin. `state` identifies the
 /// comparison that found the change.
-pub fn wait(
+pub fn check_wait(
     process: &impl Process,
     machine: &TalosMachine,
     turn: &Turn,
@@ -27,6 +27,7 @@ pub fn wait(
     let waited = with_rollout(process, machine, |rollout| {
         rollout.wait(turn, process.instant(), overdue)
     });
+    // Even if no change is in progress, the machine may have to let less important ones go first.
     let may_yield =
         waited.is_none() && with_rollout(process, machine, |rollout| rollout.may_yield(turn));
     let yields_since = process.memory().machines.note(uid(machine), |known| {
@@ -36,28 +37,29 @@ pub fn wait(
             .filter(|waits| waits.state == state)
             .and_then(|waits| waits.yields_since);
         let yields_since = may_yield.then(|| since.unwrap_or_else(|| process.memory().epoch()));
-        known.waits = Some(Box::new(Waits {
+        known.waits = Some(Box::new(PendingTurn {
             state: state.to_owned(),
             turn: turn.clone(),
             yields_since,
         }));
         yields_since
     });
-    if yields_since.is_some_and(|epoch| wake_earlier(process, machine, turn, epoch)) {
+    if yields_since.is_some_and(|epoch| wake_predecessors(process, machine, turn, epoch)) {
         with_rollout(process, machine, |rollout| rollout.note_yield(turn));
         return Some(Duration::ZERO);
     }
     waited
 }
 
-/// Gives the machine its turn. If it must wait, the error is the duration that [`wait`] returns.
+/// Gives the machine its turn. If it must wait, the error is the duration that [`check_wait`]
+/// returns.
 pub fn begin(
     process: &impl Process,
     machine: &TalosMachine,
     turn: Turn,
     state: &str,
 ) -> Result<(), Duration> {
-    if let Some(waited) = wait(process, machine, &turn, state) {
+    if let Some(waited) = check_wait(process, machine, &turn, state) {
         return Err(waited);
     }
     let overdue = process.settings().overdue;
@@ -68,7 +70,7 @@ pub fn begin(
 
 /// Notes that a machine has used its turn. This is not called if the record of its change cannot be
 /// stored, for example because of a conflict, so the machine keeps its place in that case.
-pub fn used(process: &impl Process, machine: &TalosMachine) {
+pub fn mark_used(process: &impl Process, machine: &TalosMachine) {
     process
         .memory()
         .machines
@@ -76,7 +78,7 @@ pub fn used(process: &impl Process, machine: &TalosMachine) {
 }
 
 /// Notes the `epoch` in which a reconcile has decided, and forgets a turn that is no longer wanted.
-pub fn finish(process: &impl Process, machine: &TalosMachine, epoch: u32, wants_turn: bool) {
+pub fn note_decision(process: &impl Process, machine: &TalosMachine, epoch: u32, wants_turn: bool) {
     // There may be thousands of machines that await approval, so nothing is remembered about them.
     if machine.is_approved() {
         process.memory().machines.note(uid(machine), |known| {
@@ -121,17 +123,25 @@ pub fn with_rollout<T>(
 
 /// Wakes the machines that must get the change first, including those that may have to but have not
 /// decided since `epoch`. Returns whether there are any.
-fn wake_earlier(process: &impl Process, machine: &TalosMachine, turn: &Turn, epoch: u32) -> bool {
+fn wake_predecessors(
+    process: &impl Process,
+    machine: &TalosMachine,
+    turn: &Turn,
+    epoch: u32,
+) -> bool {
     let mut others = process.machines(cluster_of(machine));
     others.retain(|other| other.is_complete() && other.is_approved() && uid(other) != uid(machine));
     others.retain(|other| {
-        let known = process.memory().machines.known(uid(other), |known| {
-            (known.decided >= epoch, known.waits.clone())
-        });
+        let known = process
+            .memory()
+            .machines
+            .known(uid(other), |known| (known.decided, known.waits.clone()));
         let intent = match &known {
-            None | Some((false, _)) => Intent::Unknown,
-            Some((true, Some(waits))) => Intent::Waits(&waits.turn),
-            Some((true, None)) => Intent::Nothing,
+            Some((decided_in, waits)) if *decided_in >= epoch => match waits {
+                Some(waits) => Intent::Waits(&waits.turn),
+                None => Intent::Nothing,
+            },
+            Some(_) | None => Intent::Unknown,
         };
         with_rollout(process, machine, |rollout| {
             rollout.yields(turn, other, intent)
