@@ -17,7 +17,7 @@ use std::collections::BTreeSet;
 
 /// Separates the entries in the messages of `FailedPatches` and `FailedChecks`.
 const SEPARATOR: &str = ", ";
-/// The entry of `FailedChecks` that is no controller.
+/// The entry of `FailedChecks` for the name servers. All other entries name controllers of Talos.
 const NAME_SERVERS: &str = "nameServers";
 
 impl LastChange {
@@ -29,18 +29,22 @@ impl LastChange {
             is_on_staging_boot: staged_on.is_some() && staged_on == status.boot_id.as_ref(),
             record: Record {
                 change,
-                verdict: read(status, CHANGE_FAILED, decode_verdict),
-                patches: read(status, FAILED_PATCHES, entries),
+                verdict: read_condition(status, CHANGE_FAILED, decode_verdict),
+                patches: read_condition(status, FAILED_PATCHES, split_entries),
             },
             checks: Checks {
-                failed: read(status, FAILED_CHECKS, decode_checks),
-                had_no_name_server: read(status, HAD_NO_NAME_SERVER, |_| ()),
-                controller_warning: read(status, CONTROLLER_WARNING, |warning| ControllerWarning {
-                    reason: warning.reason.clone(),
-                    message: warning.message.clone(),
+                failed: read_condition(status, FAILED_CHECKS, decode_checks),
+                had_no_name_server: read_condition(status, HAD_NO_NAME_SERVER, |_| ()),
+                controller_warning: read_condition(status, CONTROLLER_WARNING, |warning| {
+                    ControllerWarning {
+                        reason: warning.reason.clone(),
+                        message: warning.message.clone(),
+                    }
                 }),
             },
-            unsafe_to_reboot: read(status, UNSAFE_TO_REBOOT, |cause| cause.message.clone()),
+            unsafe_to_reboot: read_condition(status, UNSAFE_TO_REBOOT, |cause| {
+                cause.message.clone()
+            }),
             tried: status.network_try.clone(),
             reboot: status.reboot.clone(),
             trial: status.trial.clone(),
@@ -66,7 +70,7 @@ impl LastChange {
             &mut status.conditions,
             UNSAFE_TO_REBOOT,
             unsafe_to_reboot.as_ref(),
-            |cause| true_because(CHANGE_FAILED, cause),
+            |cause| true_condition(CHANGE_FAILED, cause),
         );
         status.network_try = tried;
         status.reboot = reboot;
@@ -89,7 +93,7 @@ impl Record {
             encode_verdict,
         );
         write(conditions, FAILED_PATCHES, self.patches.as_ref(), |names| {
-            true_because(CHANGE_FAILED, &names.join(SEPARATOR))
+            true_condition(CHANGE_FAILED, &names.join(SEPARATOR))
         });
     }
 }
@@ -108,19 +112,19 @@ impl Checks {
             self.had_no_name_server.as_ref(),
             |()| {
                 let text = "no name server of the machine responded before its last change of them";
-                true_because(HAD_NO_NAME_SERVER, text)
+                true_condition(HAD_NO_NAME_SERVER, text)
             },
         );
         write(
             conditions,
             CONTROLLER_WARNING,
             self.controller_warning.as_ref(),
-            |warning| true_because(&warning.reason, &warning.message),
+            |warning| true_condition(&warning.reason, &warning.message),
         );
     }
 }
 
-fn read<T>(
+fn read_condition<T>(
     status: &TalosMachineStatus,
     kind: &str,
     decode: impl FnOnce(&Condition) -> T,
@@ -132,11 +136,11 @@ fn read<T>(
     Some(Stated::stored(decode(condition)))
 }
 
-fn entries(list: &Condition) -> Vec<String> {
+fn split_entries(list: &Condition) -> Vec<String> {
     list.message.split(SEPARATOR).map(str::to_owned).collect()
 }
 
-fn true_because(reason: &str, message: &str) -> Wording {
+fn true_condition(reason: &str, message: &str) -> Wording {
     Wording {
         is_true: true,
         reason: reason.to_owned(),
@@ -208,7 +212,7 @@ fn encode_verdict(verdict: &Verdict) -> Wording {
                 Failure::Unhealthy => reason::UNHEALTHY,
                 Failure::Lost => reason::LOST,
             };
-            return true_because(reason, message);
+            return true_condition(reason, message);
         }
         Verdict::Corrected => (
             reason::CORRECTED,
@@ -232,7 +236,7 @@ fn encode_verdict(verdict: &Verdict) -> Wording {
 }
 
 fn decode_checks(list: &Condition) -> FailedChecks {
-    let mut controllers = BTreeSet::from_iter(entries(list));
+    let mut controllers = BTreeSet::from_iter(split_entries(list));
     let name_servers = controllers.remove(NAME_SERVERS);
     FailedChecks {
         controllers,
@@ -245,5 +249,5 @@ fn encode_checks(failed: &FailedChecks) -> Wording {
     if failed.name_servers {
         names.insert(NAME_SERVERS);
     }
-    true_because(FAILED_CHECKS, &Vec::from_iter(names).join(SEPARATOR))
+    true_condition(FAILED_CHECKS, &Vec::from_iter(names).join(SEPARATOR))
 }

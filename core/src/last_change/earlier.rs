@@ -18,7 +18,8 @@ pub fn has_inherited_reboot(machine: &TalosMachine) -> bool {
     })
 }
 
-/// Does the same as [`has_inherited_reboot`] for a status that cannot be parsed.
+/// Whether a machine may have been rebooted without a TalosOperation. This is
+/// [`has_inherited_reboot`] for a status that cannot be parsed.
 pub fn may_have_inherited_reboot(status: &Value) -> bool {
     let reboot = &status["reboot"];
     reboot["operation"].is_null()
@@ -45,7 +46,8 @@ pub fn inherited_trial(machine: &TalosMachine) -> Option<&str> {
     (id.len() > ID_LENGTH).then_some(id)
 }
 
-/// Whether a try has failed, and no change is recorded beside it, as with releases up to 0.4.0.
+/// Whether `status.networkTry` has a failed try, but `status.unprovenChange` is missing. Releases
+/// up to 0.4.0 left such a status.
 pub fn has_only_failed_try(machine: &TalosMachine) -> bool {
     has_failed_try(machine) && ChangeState::of(machine) == ChangeState::Settled
 }

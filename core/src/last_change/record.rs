@@ -1,4 +1,5 @@
-//! The typed parts of a machine's last change.
+//! The types that describe a machine's last change: what it consists of, the verdict on it, and
+//! what it has broken.
 
 use super::{Failure, Stated};
 use ichor_crds::conditions::controller::BREAKS_NEXT_BOOT;
@@ -9,7 +10,7 @@ use std::collections::BTreeSet;
 /// A change and its verdict. The default is the record of a machine at rest.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Record {
-    /// `status.unprovenChange`
+    /// The field `status.unprovenChange`.
     pub change: Option<Unproven>,
     /// The condition `ChangeFailed`.
     pub verdict: Option<Stated<Verdict>>,

@@ -1,4 +1,5 @@
-//! The states of a change.
+//! Derives from a machine's status where its last change stands: on its way, proven, failed or
+//! released.
 
 use super::{LastChange, Verdict, is_open};
 use ichor_crds::TalosMachine;

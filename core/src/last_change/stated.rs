@@ -1,4 +1,4 @@
-//! A value that is stored in a condition, and whether that condition must be written.
+//! Wraps a value that is stored in a condition, and tracks whether that condition must be written.
 
 use ichor_crds::condition;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
@@ -15,8 +15,9 @@ pub struct Stamp {
 
 /// The value of a condition.
 ///
-/// A decoded value is never written back, so its condition keeps every byte, including a reason or
-/// a message of another release. A value that is stated again gets the current generation.
+/// A value that was read from the status is never written back, so its condition keeps every byte,
+/// including a reason or a message of another release. A value from [`Stated::new`] is written, and
+/// gets the current generation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stated<T> {
     value: T,
@@ -25,8 +26,11 @@ pub struct Stated<T> {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Write {
+    /// The condition stays as it is.
     Nothing,
+    /// The condition keeps its transition time unless its status changes.
     Update(Stamp),
+    /// The condition gets a new transition time.
     Replace(Stamp),
 }
 
@@ -47,7 +51,7 @@ impl<T> Stated<T> {
     }
 
     /// States a value in a new condition, whose transition time is now.
-    pub fn anew(value: T, stamp: Stamp) -> Self {
+    pub fn with_new_transition(value: T, stamp: Stamp) -> Self {
         Self {
             value,
             write: Write::Replace(stamp),
@@ -72,7 +76,7 @@ pub(super) fn write<T>(
     conditions: &mut Vec<Condition>,
     kind: &str,
     stated: Option<&Stated<T>>,
-    word: impl FnOnce(&T) -> Wording,
+    to_wording: impl FnOnce(&T) -> Wording,
 ) {
     let remove = |conditions: &mut Vec<Condition>| conditions.retain(|other| other.type_ != kind);
     let Some(stated) = stated else {
@@ -86,7 +90,7 @@ pub(super) fn write<T>(
             stamp
         }
     };
-    let wording = word(&stated.value);
+    let wording = to_wording(&stated.value);
     condition(
         conditions,
         kind,

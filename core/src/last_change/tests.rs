@@ -208,7 +208,10 @@ fn a_stated_verdict_gets_the_generation_and_only_a_new_one_gets_the_time() {
     };
     for (verdict, since) in [
         (Stated::new(Verdict::Corrected, STAMP), earlier.now),
-        (Stated::anew(Verdict::Corrected, STAMP), STAMP.now),
+        (
+            Stated::with_new_transition(Verdict::Corrected, STAMP),
+            STAMP.now,
+        ),
     ] {
         let mut status = TalosMachineStatus::default();
         for stated in [Stated::new(Verdict::Retrying, earlier), verdict] {
