@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Time that a machine gets to start its services after a boot or a change. An API server may need
 /// minutes.
-pub(super) const RESTART: SignedDuration = SignedDuration::from_mins(5);
+pub(super) const RESTART_PERIOD: SignedDuration = SignedDuration::from_mins(5);
 
 /// What an operation does or has done to machines.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -120,7 +120,7 @@ impl Activities {
                 .into_iter()
                 .filter(|class| holds_back(operation, *class))
                 .collect(),
-            passes_pause: passes_pause(operation),
+            passes_pause: machines_ignoring_pause(operation),
         }
     }
 
@@ -146,7 +146,7 @@ impl Activities {
     }
 }
 
-fn passes_pause(operation: &TalosOperation) -> BTreeSet<String> {
+fn machines_ignoring_pause(operation: &TalosOperation) -> BTreeSet<String> {
     if is_over(operation) || wipe::stops_for_pause(operation) {
         return BTreeSet::new();
     }
@@ -193,7 +193,7 @@ fn activity_of(
             } else {
                 POWERED_OFF
             },
-            unnoticed_until: time.0.checked_add(RESTART).ok()?,
+            unnoticed_until: time.0.checked_add(RESTART_PERIOD).ok()?,
             message,
         });
     }
@@ -224,7 +224,7 @@ fn activity_of(
         return None;
     }
     let returned = entry.completed_at.as_ref()?;
-    let until = returned.0.checked_add(RESTART).ok()?;
+    let until = returned.0.checked_add(RESTART_PERIOD).ok()?;
     let from = entry.boot_id.clone();
     (now < until).then_some(Activity::Returned { from, until })
 }

@@ -67,7 +67,7 @@ struct Work {
     stops_policies: bool,
     /// The position of the operation in the queue: its creation time and its name. `None` for a
     /// backup, and for an operation that does not exist yet.
-    place: Option<(Option<Timestamp>, String)>,
+    queue_position: Option<(Option<Timestamp>, String)>,
 }
 
 /// The upcoming work of one cluster, and the settings that delay it.
@@ -95,7 +95,7 @@ impl Agenda {
             subject,
             due: Due::InWindow,
             stops_policies: false,
-            place: None,
+            queue_position: None,
         }));
     }
 
@@ -126,7 +126,7 @@ impl Agenda {
             subject,
             due,
             stops_policies: due == Due::AfterPerson && !is_policy_reboot(operation),
-            place: Some(place(operation)),
+            queue_position: Some(place(operation)),
         });
     }
 
@@ -144,7 +144,7 @@ impl Agenda {
             subject: format!("Backup {}", backup.name_any()),
             due: Due::At(next.0),
             stops_policies: false,
-            place: None,
+            queue_position: None,
         });
     }
 
@@ -158,8 +158,8 @@ impl Agenda {
         queue.sort_by_key(|work| {
             (
                 work.due != Due::Running,
-                work.place.is_none(),
-                work.place.clone(),
+                work.queue_position.is_none(),
+                work.queue_position.clone(),
             )
         });
         let mut appointments = Vec::new();
@@ -168,17 +168,17 @@ impl Agenda {
         for work in queue {
             // The policies create no operation while another one is unfinished. So their work
             // cannot start before any existing operation.
-            let is_blocked = are_policies_stopped && work.place.is_none();
-            let (when, mut not_before) = calendar.time(work.due, is_blocked, now);
+            let is_blocked = are_policies_stopped && work.queue_position.is_none();
+            let (when, mut not_before) = calendar.due_time(work.due, is_blocked, now);
             are_policies_stopped |= work.stops_policies;
-            if work.place.is_some() {
+            if work.queue_position.is_some() {
                 latest_operation_start = latest_operation_start.max(not_before);
             } else if work.due == Due::InWindow {
                 not_before = not_before.max(latest_operation_start);
             }
             appointments.push(Appointment {
                 subject: work.subject.clone(),
-                operation: work.place.clone().map(|(_, name)| name),
+                operation: work.queue_position.clone().map(|(_, name)| name),
                 when,
                 not_before,
             });
@@ -190,7 +190,7 @@ impl Agenda {
 
 impl Calendar {
     /// Returns when work is due, in words and as its earliest time.
-    fn time(&self, due: Due, is_blocked: bool, now: Timestamp) -> (String, Option<Timestamp>) {
+    fn due_time(&self, due: Due, is_blocked: bool, now: Timestamp) -> (String, Option<Timestamp>) {
         let is_closed = window::closed(&self.windows, now).is_some();
         let words = match due {
             Due::At(time) => return (minute(time), Some(time)),

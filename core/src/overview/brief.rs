@@ -1,4 +1,5 @@
-//! Turns items into what `ichor status` prints: a cause and its next steps.
+//! Groups the objects that need attention into what `ichor status` prints: one cause with its next
+//! steps for each group.
 
 use super::{Assessment, Inventory, Item, Level, SCHEDULED, Step};
 use k8s_openapi::jiff::Timestamp;

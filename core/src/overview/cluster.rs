@@ -35,7 +35,7 @@ pub(super) const QUORUM_LOST: &str = "QuorumLost";
 pub(super) const ROTATION_UNFINISHED: &str = "RotationUnfinished";
 
 /// How long before its expiry a CA is reported. The alert uses the same period.
-const CA_WARNING: SignedDuration = SignedDuration::from_hours(90 * 24);
+const CA_WARNING_PERIOD: SignedDuration = SignedDuration::from_hours(90 * 24);
 /// The reasons of the condition `Cilium` that need a decision by a person.
 const CILIUM_DECISIONS: [&str; 3] = [
     reason::CILIUM_DIFFERS,
@@ -301,7 +301,7 @@ impl ClusterDigest {
         if has_leader || !lacks_leader {
             return None;
         }
-        let names = listed(&not_ready(machines));
+        let names = listed(&labels_of_unready(machines));
         let text = format!("etcd has lost its quorum. Not ready: {names}");
         Some(Assessment::new(Level::Broken, QUORUM_LOST, text))
     }
@@ -316,7 +316,7 @@ impl ClusterDigest {
         let mut advice = Vec::from_iter(self.power.clone());
         if let Some((end, authority)) = &self.first_ca_expiry
             && now < *end
-            && now.duration_until(*end) < CA_WARNING
+            && now.duration_until(*end) < CA_WARNING_PERIOD
         {
             let text = format!(
                 "its {authority} CA expires on {}, and the cluster then stops working",
@@ -333,7 +333,7 @@ impl ClusterDigest {
         }
         advice.extend(surroundings.pause_advice());
         advice.extend(warnings::advice(&surroundings.warnings));
-        let behind = || {
+        let differing_machines = || {
             surroundings
                 .machines
                 .iter()
@@ -359,7 +359,9 @@ impl ClusterDigest {
         };
         advice.extend(self.differences.iter().filter(remains).cloned());
         // The versions need no action if the only outdated machines are off on purpose.
-        if behind().next().is_some() && behind().all(|machine| machine.is_left_off) {
+        if differing_machines().next().is_some()
+            && differing_machines().all(|machine| machine.is_left_off)
+        {
             advice.retain(|entry| entry.reason != reason::VERSIONS_DIFFER);
         }
         if surroundings.has_unfinished_operation {
@@ -495,8 +497,11 @@ pub(super) fn assess_by_machines(machines: &[MachineLevel<'_>]) -> Assessment {
     let groups = [
         ("Not healthy", labels(sick.iter())),
         ("Health not known", labels(unread.iter())),
-        ("Not up to date", not_ready(&healthy_others)),
-        ("Waiting for the maintenance window", not_ready(&scheduled)),
+        ("Not up to date", labels_of_unready(&healthy_others)),
+        (
+            "Waiting for the maintenance window",
+            labels_of_unready(&scheduled),
+        ),
     ];
     let mut sentences = vec![format!(
         "{} of {} machines healthy",
@@ -515,7 +520,7 @@ pub(super) fn assess_by_machines(machines: &[MachineLevel<'_>]) -> Assessment {
     assessment
 }
 
-fn not_ready(machines: &[MachineLevel<'_>]) -> Vec<String> {
+fn labels_of_unready(machines: &[MachineLevel<'_>]) -> Vec<String> {
     labels(
         machines
             .iter()

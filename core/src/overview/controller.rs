@@ -14,10 +14,10 @@ use std::time::Duration;
 pub const LEADER_LEASE: &str = "ichor-controller";
 
 /// Time that another replica or a new Pod gets to take an expired Lease.
-const TAKEOVER: Duration = Duration::from_secs(45);
+const TAKEOVER_PERIOD: Duration = Duration::from_secs(45);
 /// Time that the controller may need to return after a restart of the only control plane.
 /// Kubernetes delays the restart of a failed Pod by up to five minutes.
-const RETURN: Duration = Duration::from_mins(10);
+const RETURN_PERIOD: Duration = Duration::from_mins(10);
 
 /// The state of Ichor's own controller and webhook.
 #[derive(Clone, Debug)]
@@ -74,7 +74,7 @@ pub(super) fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp)
     };
     let seconds = spec.and_then(|spec| spec.lease_duration_seconds);
     let lease_duration = Duration::from_secs(seconds.unwrap_or_default().unsigned_abs().into());
-    if elapsed(renewed.0, now) < lease_duration + TAKEOVER {
+    if elapsed(renewed.0, now) < lease_duration + TAKEOVER_PERIOD {
         return Assessment::new(Level::Working, "Running", "");
     }
     let text = format!(
@@ -82,7 +82,7 @@ pub(super) fn controller(lease: Option<&Lease>, namespace: &str, now: Timestamp)
         minute(renewed.0)
     );
     Assessment {
-        is_recent: elapsed(renewed.0, now) < RETURN,
+        is_recent: elapsed(renewed.0, now) < RETURN_PERIOD,
         ..Assessment::new(Level::Broken, "NotRunning", text)
     }
 }

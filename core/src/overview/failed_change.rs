@@ -62,13 +62,13 @@ impl Inventory {
         parts.sort_by_key(|item| (&item.cluster, item.assessment.level));
         parts
             .chunk_by(|left, right| left.cluster == right.cluster)
-            .map(|cluster_parts| self.failed_change(cluster_parts, now))
+            .map(|cluster_parts| self.combine_items(cluster_parts, now))
             .collect()
     }
 
     /// Builds the report for one cluster. `parts` must have at least one item, and be sorted with
     /// the most urgent first.
-    fn failed_change(&self, parts: &[&Item], now: Timestamp) -> FailedChange {
+    fn combine_items(&self, parts: &[&Item], now: Timestamp) -> FailedChange {
         let cluster = &parts[0].cluster;
         let (failed, others): (Vec<_>, Vec<_>) = self
             .members(cluster)
@@ -76,7 +76,7 @@ impl Inventory {
         let mut paragraphs: Vec<String> = failed
             .iter()
             .take(CAUSES_MAX)
-            .flat_map(|(name, machine)| self.cause(name, machine, now))
+            .flat_map(|(name, machine)| self.cause_paragraphs(name, machine, now))
             .collect();
         if let Some(names) = labels(&others, |other| other.awaits == Awaits::FailedChange) {
             paragraphs.push(format!("These machines wait: {names}"));
@@ -110,7 +110,7 @@ impl Inventory {
 
     /// Returns the paragraphs about one machine: the verdict on the change, which names the
     /// settings, and the machine's current state.
-    fn cause(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<String> {
+    fn cause_paragraphs(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<String> {
         let state = self.machine(name, now);
         let verdict = machine
             .verdict

@@ -199,6 +199,7 @@ impl Inventory {
 
     /// Returns the versions of Talos and of Kubernetes that a machine runs.
     pub fn machine_versions(&self, name: &str) -> [Option<&str>; 2] {
+        // `MachineDigest::versions` has Talos at index 0, and Kubernetes at index 1.
         [0, 1].map(|product| self.machines.get(name)?.versions[product].as_deref())
     }
 
@@ -290,7 +291,7 @@ impl Inventory {
     }
 
     /// Returns the name of an operation that continues on a paused machine of a cluster.
-    fn passes_pause(&self, cluster: &str) -> Option<&str> {
+    fn operation_ignoring_pause(&self, cluster: &str) -> Option<&str> {
         let is_paused = |name: &String| {
             let machine = self.machines.get(name);
             machine.is_some_and(|machine| machine.is_paused && machine.cluster == cluster)
@@ -325,7 +326,7 @@ impl Inventory {
     pub(super) fn degradation(&self, machine: &MachineDigest) -> Option<Warning> {
         self.warnings(machine)
             .into_iter()
-            .find(|warning| warning.in_lists().is_some())
+            .find(|warning| warning.degraded_label().is_some())
     }
 
     /// Returns the warnings about the machines of a cluster, each with the label of its machine.
@@ -352,7 +353,7 @@ impl Inventory {
 
     /// Returns the name of an operation that must end before the cluster accepts a new operation of
     /// this class.
-    pub(super) fn blocker(&self, cluster: &str, class: Class) -> Option<&String> {
+    pub(super) fn blocking_operation(&self, cluster: &str, class: Class) -> Option<&String> {
         let blocks = |(name, activities): &(&String, &Activities)| {
             let item = self.others.get(&(OPERATION, (*name).clone()));
             activities.holds_back.contains(&class)
@@ -403,7 +404,7 @@ impl Inventory {
         if self.cluster(cluster, now).level == Level::NotKnown {
             return "Unknown".to_owned();
         }
-        let machines = self.levels(cluster, now);
+        let machines = self.machine_levels(cluster, now);
         let healthy = machines.iter().filter(|machine| machine.is_healthy());
         format!("{}/{}", healthy.count(), machines.len())
     }
@@ -416,7 +417,7 @@ impl Inventory {
         if self.forbidden.contains(MACHINE) {
             return not_read(MACHINE);
         }
-        let machines = self.levels(name, now);
+        let machines = self.machine_levels(name, now);
         let whole = cluster.assess_whole(&machines, now);
         let mut state = whole.unwrap_or_else(|| assess_by_machines(&machines));
         let degraded: Vec<String> = machines
@@ -439,6 +440,7 @@ impl Inventory {
 
     /// Returns the versions of Talos and of Kubernetes that the members of a cluster run.
     pub fn versions(&self, cluster: &str) -> [Vec<String>; 2] {
+        // `MachineDigest::versions` has Talos at index 0, and Kubernetes at index 1.
         [0, 1].map(|product| {
             let versions: BTreeSet<_> = self
                 .members(cluster)
@@ -471,7 +473,7 @@ impl Inventory {
         let surroundings = Surroundings {
             machines: self.members(name).map(|(_, machine)| machine).collect(),
             broken: self
-                .levels(name, now)
+                .machine_levels(name, now)
                 .into_iter()
                 .filter(|machine| machine.level == Level::Broken)
                 .map(|machine| machine.digest)
@@ -479,7 +481,7 @@ impl Inventory {
             warnings: self.warnings_in(name),
             has_backup: (!self.forbidden.contains(BACKUP)).then_some(has_backup),
             has_unfinished_operation: has_item(OPERATION, |level| level < Level::Working),
-            passes_pause: self.passes_pause(name),
+            passes_pause: self.operation_ignoring_pause(name),
         };
         let mut advice = cluster.advise(&surroundings, now);
         let orphans = self.orphans(name);
@@ -521,7 +523,7 @@ impl Inventory {
             let whole = if self.forbidden.contains(MACHINE) {
                 None
             } else {
-                cluster.assess_whole(&self.levels(name, now), now)
+                cluster.assess_whole(&self.machine_levels(name, now), now)
             };
             for assessment in whole.into_iter().chain(self.advice(name, now)) {
                 items.push(Item {
@@ -592,7 +594,11 @@ impl Inventory {
     }
 
     /// Returns the approved machines of a cluster, each with the level of its state.
-    pub(super) fn levels<'a>(&'a self, cluster: &'a str, now: Timestamp) -> Vec<MachineLevel<'a>> {
+    pub(super) fn machine_levels<'a>(
+        &'a self,
+        cluster: &'a str,
+        now: Timestamp,
+    ) -> Vec<MachineLevel<'a>> {
         self.members(cluster)
             .map(|(name, digest)| MachineLevel {
                 digest,

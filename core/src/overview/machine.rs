@@ -1,6 +1,6 @@
 //! Assesses a machine by its conditions `Healthy` and `Ready`, and by what operations do to it.
 
-use super::activities::{Activities, Activity, RESTART};
+use super::activities::{Activities, Activity, RESTART_PERIOD};
 use super::warnings::Warning;
 use super::{Assessment, Level, SCHEDULED, minute};
 use crate::cluster::access::is_control_plane;
@@ -35,7 +35,7 @@ pub(super) const UNREPORTED: &str = "Unknown";
 
 /// The reasons of `Ready` that mean that Ichor is changing the machine, or that the machine waits
 /// for its turn.
-const IN_PROGRESS: [&str; 12] = [
+const IN_PROGRESS_REASONS: [&str; 12] = [
     reason::AWAITING_CONTROL_PLANE,
     reason::CHANGE_PENDING,
     reason::CLUSTER_LOCK_HELD,
@@ -51,7 +51,7 @@ const IN_PROGRESS: [&str; 12] = [
 ];
 /// The reasons of `Ready` that need a decision by a person. Any other reason for which a machine is
 /// stalled is a fault.
-const DECISIONS: [&str; 10] = [
+const DECISION_REASONS: [&str; 10] = [
     reason::AWAITING_ACCEPTANCE,
     reason::CHANGE_UNDONE,
     reason::EXISTING_CLUSTER,
@@ -64,22 +64,22 @@ const DECISIONS: [&str; 10] = [
     reason::UNSUPPORTED_TALOS_VERSION,
 ];
 /// The reasons of `Ready` that are normal for a while after a change or a boot.
-const STARTING: [&str; 3] = [
+const STARTING_REASONS: [&str; 3] = [
     reason::CONFIG_DIFF_FAILED,
     reason::NOT_RUNNING,
     reason::UNHEALTHY,
 ];
-/// The reasons of `Ready` that are reported as progress until `PATIENCE` has passed. Nothing else
-/// ends these states if the machine is stuck.
-const SLOW: [&str; 5] = [
+/// The reasons of `Ready` that are reported as progress until `SLOW_STATE_LIMIT` has passed.
+/// Nothing else ends these states if the machine is stuck.
+const SLOW_REASONS: [&str; 5] = [
     reason::AWAITING_BOOTSTRAP,
     reason::BOOTSTRAPPING,
     reason::HEALTH_CHECK_FAILED,
     reason::INSTALLING,
     reason::JOINING,
 ];
-/// Time that a machine gets to leave a `SLOW` state, or to boot on slow hardware.
-const PATIENCE: SignedDuration = SignedDuration::from_mins(30);
+/// Time that a machine gets to leave a `SLOW_REASONS` state, or to boot on slow hardware.
+const SLOW_STATE_LIMIT: SignedDuration = SignedDuration::from_mins(30);
 
 /// The facts about a TalosMachine that determine its state, and the state of its cluster.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -189,7 +189,7 @@ impl MachineDigest {
             versions: [running.talos, running.kubernetes].map(|version| version.map(str::to_owned)),
             is_member: Running::joined(machine).is_some(),
             etcd: read_etcd(machine),
-            deadline: deadline(machine, &own.reason),
+            deadline: startup_deadline(machine, &own.reason),
             is_left_off: is_left_off(machine),
             stops_upgrades: own.reason == UNREACHABLE
                 && !is_left_off(machine)
@@ -200,7 +200,7 @@ impl MachineDigest {
             failed_patches: failed_patches(machine),
             verdict: condition_of(machine, CHANGE_FAILED).map(|verdict| verdict.message.clone()),
             is_unsafe_to_reboot: LastChange::of(machine).unsafe_to_reboot.is_some(),
-            awaits: awaits(machine),
+            awaits: what_change_awaits(machine),
             offers_try_again: offers_try_again(machine),
             has_role: spec.role.is_some(),
             has_upgrade_hold: machine.has_upgrade_hold(),
@@ -246,7 +246,7 @@ impl MachineDigest {
         let mut own = self.own.clone();
         let is_silent = self.is_silent();
         let is_down = is_silent || own.reason == reason::TALOS_CONNECT_FAILED;
-        let is_slow = SLOW.contains(&own.reason.as_str());
+        let is_slow = SLOW_REASONS.contains(&own.reason.as_str());
         let needs_reboot = own.reason == reason::REBOOT_REQUIRED;
         let mut explanation = None;
         let mut deadline = self.deadline;
@@ -287,7 +287,8 @@ impl MachineDigest {
                 Activity::Returned { until, .. } => deadline = deadline.max(Some(*until)),
             }
         }
-        if !is_down && !is_slow && !needs_reboot && !STARTING.contains(&own.reason.as_str()) {
+        if !is_down && !is_slow && !needs_reboot && !STARTING_REASONS.contains(&own.reason.as_str())
+        {
             return own;
         }
         if let Some(message) = explanation {
@@ -359,7 +360,7 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         return Assessment::new(Level::Working, READY, &ready.message);
     }
     if LONG_WAITS.contains(&ready.reason.as_str())
-        && let Some(fault) = fault(machine)
+        && let Some(fault) = unhealthy_condition(machine)
     {
         return Assessment::new(Level::Broken, reason::UNHEALTHY, &ready.message)
             .because(&fault.message);
@@ -370,7 +371,7 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         reason::CLUSTER_TRANSITIONING,
     ];
     if waits_its_turn.contains(&ready.reason.as_str())
-        && let Some(fault) = fault(machine)
+        && let Some(fault) = unhealthy_condition(machine)
     {
         return Assessment::new(Level::Broken, reason::UNHEALTHY, &fault.message);
     }
@@ -380,16 +381,20 @@ fn assess_by_status(machine: &TalosMachine) -> Assessment {
         {
             return Assessment::new(Level::Broken, LOCKED_OUT, &cause.message);
         }
-        reason::CURRENT_CONFIG_UNAVAILABLE => return unreachable(ready),
-        why if DECISIONS.contains(&why) => Level::Waiting,
-        reason::CLUSTER_TRANSITIONING if awaits(machine) != Awaits::Nothing => Level::Waiting,
+        reason::CURRENT_CONFIG_UNAVAILABLE => return assess_unreachable(ready),
+        why if DECISION_REASONS.contains(&why) => Level::Waiting,
+        reason::CLUSTER_TRANSITIONING if what_change_awaits(machine) != Awaits::Nothing => {
+            Level::Waiting
+        }
         // A network change has failed in try mode on another machine, so this machine only waits.
         reason::NETWORK_TRY_FAILED if !has_failed_change(machine) => Level::Waiting,
-        why if IN_PROGRESS.contains(&why) && !is_true(machine, STALLED) => Level::InProgress,
+        why if IN_PROGRESS_REASONS.contains(&why) && !is_true(machine, STALLED) => {
+            Level::InProgress
+        }
         _ => Level::Broken,
     };
     let assessment = Assessment {
-        cause: cause(machine, &ready.reason),
+        cause: cause_without_remedy(machine, &ready.reason),
         ..Assessment::new(level, &ready.reason, &ready.message)
     };
     if level == Level::InProgress && ready.reason == reason::OUTSIDE_WINDOW {
@@ -410,7 +415,7 @@ fn offers_try_again(machine: &TalosMachine) -> bool {
     changes.any(|change| change.setting == Acceptance::TRY_AGAIN)
 }
 
-fn awaits(machine: &TalosMachine) -> Awaits {
+fn what_change_awaits(machine: &TalosMachine) -> Awaits {
     let why = ready(machine).map(|ready| ready.reason.as_str());
     if why == Some(reason::NETWORK_TRY_FAILED) || offers_try_again(machine) {
         Awaits::FailedChange
@@ -427,7 +432,7 @@ fn awaits(machine: &TalosMachine) -> Awaits {
 
 /// Returns the cause alone, for the reasons whose message also contains a command or a date.
 /// Returns `None` if the whole message should be shown.
-fn cause(machine: &TalosMachine, why: &str) -> Option<String> {
+fn cause_without_remedy(machine: &TalosMachine, why: &str) -> Option<String> {
     match why {
         // The machine has ignored a reboot request. Only the whole message says so.
         reason::REBOOT_REQUIRED
@@ -463,13 +468,13 @@ fn awaits_policy_reboot(machine: &TalosMachine) -> bool {
 }
 
 /// Returns the condition `Healthy` of a machine that runs, but fails the health check.
-fn fault(machine: &TalosMachine) -> Option<&Condition> {
+fn unhealthy_condition(machine: &TalosMachine) -> Option<&Condition> {
     health(machine).filter(|healthy| healthy.reason == UNHEALTHY)
 }
 
 /// Returns the state of an unreachable machine. The text says "not ready since", because the
 /// condition does not record when the machine stopped responding, which may have been later.
-fn unreachable(ready: &Condition) -> Assessment {
+fn assess_unreachable(ready: &Condition) -> Assessment {
     let since = minute(ready.last_transition_time.0);
     let text = format!(
         "Unreachable, and not ready since {since}: {}",
@@ -480,9 +485,9 @@ fn unreachable(ready: &Condition) -> Assessment {
 
 /// Returns the time until which a machine that is not ready for the reason `why` is reported as in
 /// progress. The period starts with the last thing that Ichor did to the machine.
-fn deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
-    let is_slow = SLOW.contains(&why);
-    if (!is_slow && !STARTING.contains(&why)) || is_true(machine, STALLED) {
+fn startup_deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
+    let is_slow = SLOW_REASONS.contains(&why);
+    if (!is_slow && !STARTING_REASONS.contains(&why)) || is_true(machine, STALLED) {
         return None;
     }
     let status = machine.status.as_ref()?;
@@ -498,16 +503,16 @@ fn deadline(machine: &TalosMachine, why: &str) -> Option<Timestamp> {
     let applied = status.applied_at.as_ref();
     let joined = applied.and(status.joined_at.as_ref());
     // A change cannot explain a fault that began before it was applied.
-    let sick_since = fault(machine).map(|fault| &fault.last_transition_time);
+    let sick_since = unhealthy_condition(machine).map(|fault| &fault.last_transition_time);
     let applied_before_fault = applied.filter(|time| sick_since.is_none_or(|since| since >= *time));
     let times = [applied_before_fault, joined, rebooted, unready];
     let last = times.into_iter().flatten().max()?;
     let is_booting =
         !has_joined(machine) || reboot.is_some_and(|reboot| reboot.drain_started_at.is_some());
     let limit = if is_slow || is_booting {
-        PATIENCE
+        SLOW_STATE_LIMIT
     } else {
-        RESTART
+        RESTART_PERIOD
     };
     last.0.checked_add(limit).ok()
 }

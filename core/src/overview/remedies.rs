@@ -94,7 +94,7 @@ impl Inventory {
         let may_hang =
             machine.is_some_and(|machine| machine.boots_new_talos && machine.is_silent());
         if steps.is_empty() && may_hang {
-            return vec![if_it_hangs()];
+            return vec![hanging_boot_step()];
         }
         steps
     }
@@ -104,7 +104,7 @@ impl Inventory {
     /// steps for the cluster's advice, and for the most urgent of its other objects.
     pub fn cluster_steps(&self, name: &str, now: Timestamp) -> Vec<Step> {
         let mut members = self.members(name);
-        if let Some(step) = members.find_map(|(machine, _)| self.before_power_on(machine, now)) {
+        if let Some(step) = members.find_map(|(machine, _)| self.cancel_wipe_step(machine, now)) {
             return vec![step];
         }
         let own = self.cluster_row(name, &self.cluster(name, now));
@@ -149,8 +149,12 @@ impl Inventory {
             }
             _ => None,
         };
-        let show =
-            purpose.map(|text| Step::ichor(text, format!("machine show {}", self.words(name))));
+        let show = purpose.map(|text| {
+            Step::ichor(
+                text,
+                format!("machine show {}", self.machine_arguments(name)),
+            )
+        });
         show.into_iter()
             .chain(self.machine_row(name, state, now))
             .collect()
@@ -160,12 +164,12 @@ impl Inventory {
         let Some(machine) = self.machines.get(name) else {
             return Vec::new();
         };
-        let words = self.words(name);
+        let words = self.machine_arguments(name);
         let cluster = &machine.cluster;
         let needs_person = state.level <= Level::Waiting;
         let step = match state.reason.as_str() {
-            _ if let Some(step) = self.before_power_on(name, now) => step,
-            _ if state.level == Level::NotKnown => not_known(),
+            _ if let Some(step) = self.cancel_wipe_step(name, now) => step,
+            _ if state.level == Level::NotKnown => not_known_step(),
             _ if state.level == Level::PoweredOff => Step::say("To use it again, power it on"),
             STEP_FAILED => Step::ichor(
                 "To see why the operation has failed, and how to go on",
@@ -180,13 +184,13 @@ impl Inventory {
                     .collect();
             }
             UNREPORTED => unreported(),
-            AWAITS_APPROVAL => self.approval(name, COMPARE_AND_APPROVE),
-            reason::REJECTED => self.approval(
+            AWAITS_APPROVAL => self.approve_step(name, COMPARE_AND_APPROVE),
+            reason::REJECTED => self.approve_step(
                 name,
                 "Ichor does nothing with this machine. To approve it after all",
             ),
             LOCKED_OUT => Step::say(REPAIR_FIREWALL),
-            reason::PAUSED => self.unpause(name, machine),
+            reason::PAUSED => self.unpause_step(name, machine),
             CONTROL_PLANE_OFF => {
                 Step::say("Power on that control plane, or remove it if it is gone for good")
             }
@@ -203,7 +207,7 @@ impl Inventory {
             reason::REBOOT_REQUIRED if state.cause.is_some() => {
                 let reboot =
                     Step::ichor("To reboot", format!("cluster reboot {cluster} --required"));
-                self.request(cluster, Class::Rollout, reboot.opens(Dialog::Reboot))
+                self.unless_blocked(cluster, Class::Rollout, reboot.opens(Dialog::Reboot))
             }
             reason::NODE_DRIFTED | reason::INSTALL_TIME_ONLY_CHANGE | reason::APPLY_FAILED => {
                 Step::ichor("To see the change", format!("config diff {words}"))
@@ -220,7 +224,7 @@ impl Inventory {
                 "To see how to request another bootstrap",
                 format!("cluster show {cluster}"),
             ),
-            UNREACHABLE if machine.boots_new_talos => if_it_hangs(),
+            UNREACHABLE if machine.boots_new_talos => hanging_boot_step(),
             UNREACHABLE => return self.unreachable_row(name, machine, now),
             _ => return Vec::new(),
         };
@@ -308,7 +312,7 @@ impl Inventory {
     /// comes last.
     fn acceptance_row(&self, name: &str) -> Vec<Step> {
         let Some(cluster) = self.clusters.get(name).filter(|cluster| cluster.is_pruned) else {
-            return vec![accept(name)];
+            return vec![accept_step(name)];
         };
         let restore = match cluster.tool {
             Some(_) => Step::say("To keep the settings, restore the deleted objects in Git"),
@@ -318,14 +322,14 @@ impl Inventory {
             "To see what the machines would lose",
             format!("config diff --cluster {name}"),
         );
-        vec![restore, diff, accept(name)]
+        vec![restore, diff, accept_step(name)]
     }
 
     fn unreachable_row(&self, name: &str, machine: &MachineDigest, now: Timestamp) -> Vec<Step> {
         let mut steps = vec![Step::say(
             "If the machine is off, for example after a shutdown, power it on",
         )];
-        let levels = self.levels(&machine.cluster, now);
+        let levels = self.machine_levels(&machine.cluster, now);
         // A removal needs a working control plane. It is also not offered if the user cannot read
         // operations, because an operation may be rebooting the machine.
         let can_remove = levels
@@ -335,16 +339,19 @@ impl Inventory {
         if can_remove {
             let remove = Step::ichor(
                 "Only if it is gone for good",
-                format!("machine remove {} --unreachable", self.words(name)),
+                format!(
+                    "machine remove {} --unreachable",
+                    self.machine_arguments(name)
+                ),
             );
-            steps.push(self.request(&machine.cluster, Class::Direct, remove));
+            steps.push(self.unless_blocked(&machine.cluster, Class::Direct, remove));
         }
         steps
     }
 
     /// Returns the step that cancels a pending wipe of a machine that is down. The wipe would start
     /// when the machine is powered on, so the user must learn of it first.
-    fn before_power_on(&self, name: &str, now: Timestamp) -> Option<Step> {
+    fn cancel_wipe_step(&self, name: &str, now: Timestamp) -> Option<Step> {
         let operation = self.waiting_wipe(name, now)?;
         let text = format!(
             "An operation waits to wipe {}. To keep the machine, cancel that before you power it on",
@@ -355,7 +362,7 @@ impl Inventory {
 
     /// Returns the step that approves a machine. If the machine has no role yet, the command
     /// suggests one: control plane if the cluster has none, and otherwise worker.
-    fn approval(&self, name: &str, text: &str) -> Step {
+    fn approve_step(&self, name: &str, text: &str) -> Step {
         let role = match self.machines.get(name) {
             Some(machine) if !machine.has_role => {
                 let mut members = self.members(&machine.cluster);
@@ -370,7 +377,7 @@ impl Inventory {
         Step::ichor(text, format!("machine approve {name}{role}")).opens(Dialog::AddMachine)
     }
 
-    fn unpause(&self, name: &str, machine: &MachineDigest) -> Step {
+    fn unpause_step(&self, name: &str, machine: &MachineDigest) -> Step {
         let cluster = self.clusters.get(&machine.cluster);
         let (kind, tool) = if machine.is_paused {
             (MACHINE, machine.tool)
@@ -389,13 +396,14 @@ impl Inventory {
 
     /// Returns `step`, which requests an operation of this class. If an unfinished operation would
     /// make Ichor refuse the request, returns a step that shows that operation instead.
-    fn request(&self, cluster: &str, class: Class, step: Step) -> Step {
-        self.blocker(cluster, class).map_or(step, |other| {
-            Step::ichor(
-                "Another operation must end first. To see it",
-                format!("operation show {other}"),
-            )
-        })
+    fn unless_blocked(&self, cluster: &str, class: Class, step: Step) -> Step {
+        self.blocking_operation(cluster, class)
+            .map_or(step, |other| {
+                Step::ichor(
+                    "Another operation must end first. To see it",
+                    format!("operation show {other}"),
+                )
+            })
     }
 
     fn cluster_row(&self, name: &str, state: &Assessment) -> Vec<Step> {
@@ -403,7 +411,7 @@ impl Inventory {
             return Vec::new();
         };
         let step = match state.reason.as_str() {
-            _ if state.level == Level::NotKnown => not_known(),
+            _ if state.level == Level::NotKnown => not_known_step(),
             UNREPORTED => unreported(),
             cause::SECRETS_BUNDLE_UNAVAILABLE | cause::BUNDLE_DIFFERS => {
                 return bundle_row(cluster);
@@ -440,12 +448,12 @@ impl Inventory {
                     "To release unused space, and end the alarm if there is one",
                     format!("etcd defragment --cluster {name}"),
                 );
-                self.request(name, Class::Direct, defragment.opens(Dialog::Defragment))
+                self.unless_blocked(name, Class::Direct, defragment.opens(Dialog::Defragment))
             }
             POWERED_OFF | PARTLY_POWERED_OFF => {
                 Step::say("To use the machines that are off, power them on")
             }
-            NO_MACHINES | NO_CONTROL_PLANE => self.first_machines(name, cluster),
+            NO_MACHINES | NO_CONTROL_PLANE => self.first_machines_step(name, cluster),
             NO_BACKUP => {
                 Step::ichor("To create a backup", "backup create --help").opens(Dialog::Backup)
             }
@@ -466,10 +474,10 @@ impl Inventory {
                 let Some((machine, member)) = paused else {
                     return Vec::new();
                 };
-                self.unpause(machine, member)
+                self.unpause_step(machine, member)
             }
             cause::VERSIONS_DIFFER | IMAGES_DIFFER => return self.versions_row(name, cluster),
-            cause::MANIFESTS_DIFFER => upgrade(
+            cause::MANIFESTS_DIFFER => upgrade_step(
                 "To update the manifests",
                 OperationKind::ApplyManifests,
                 "manifests",
@@ -496,7 +504,7 @@ impl Inventory {
     }
 
     /// Returns the step for a cluster that has no approved machine or control plane yet.
-    fn first_machines(&self, name: &str, cluster: &ClusterDigest) -> Step {
+    fn first_machines_step(&self, name: &str, cluster: &ClusterDigest) -> Step {
         const BOOT: &str = "The cluster needs a control plane. Boot a machine with Talos, and";
         let has_pending = self
             .machines
@@ -585,14 +593,14 @@ impl Inventory {
             };
             if running.clone().any(skips_minor) {
                 let text = "An upgrade cannot skip a minor release. To list the versions that fit";
-                return vec![upgrade(text, kind, product, "", name)];
+                return vec![upgrade_step(text, kind, product, "", name)];
             }
             if running.any(|version| version != newest) {
-                return vec![upgrade("To upgrade", kind, product, newest, name)];
+                return vec![upgrade_step("To upgrade", kind, product, newest, name)];
             }
         }
         if members.iter().any(|member| member.has_other_image) {
-            return vec![upgrade(
+            return vec![upgrade_step(
                 "To review and install the image",
                 OperationKind::TalosUpgrade,
                 "talos",
@@ -605,7 +613,7 @@ impl Inventory {
 
     /// Returns the arguments that select a machine in a command. A host name is followed by
     /// `--cluster`, because another cluster may have a machine with the same host name.
-    pub fn words(&self, name: &str) -> String {
+    pub fn machine_arguments(&self, name: &str) -> String {
         let label = self.label(name);
         match self.machines.get(name) {
             Some(machine) if machine.is_approved && is_plain(label) => {
@@ -624,7 +632,7 @@ pub fn revert(patch: &TalosConfigPatch) -> Step {
     match &patch.spec.secret_ref {
         Some(secret) => Step::say(format!("{text} in Secret {}{}", secret.name, in_git(tool))),
         None if tool.is_some() => Step::say(format!("{text}{}", in_git(tool))),
-        None if is_new(patch) => Step::kubectl(
+        None if has_never_worked(patch) => Step::kubectl(
             if is_applied(patch) {
                 format!("Revert patch {name}, and correct its file before the next apply")
             } else {
@@ -643,7 +651,7 @@ pub fn revert(patch: &TalosConfigPatch) -> Step {
 
 /// Whether no machine has ever worked with this patch. Only such a patch is reverted by deleting
 /// it. Deleting an older patch would also remove the settings that work.
-fn is_new(patch: &TalosConfigPatch) -> bool {
+fn has_never_worked(patch: &TalosConfigPatch) -> bool {
     /// Time within which a patch gets its first status. No machine proves a change that fast, so a
     /// patch that became unready within this time was never ready.
     const FIRST_REPORT: SignedDuration = SignedDuration::from_secs(30);
@@ -687,7 +695,7 @@ pub fn operation_steps(state: State<'_>, object: &TalosOperation) -> Vec<Step> {
         None => step("After fixing the cause", "resume"),
     };
     let after_failure = if wipe::is_ahead(object) {
-        vec![cancel(object), resume]
+        vec![cancel_step(object), resume]
     } else {
         vec![resume]
     };
@@ -799,7 +807,7 @@ fn by_hand_row(object: &TalosOperation) -> Vec<Step> {
         format!("operation cancel {}", object.name_any()),
     );
     let by_hand = if let Request::TalosUpgrade(block) = Request::of(&object.spec) {
-        upgrade(
+        upgrade_step(
             "After the cancellation, upgrade by hand. Kubernetes is down while a control plane reboots",
             OperationKind::TalosUpgrade,
             "talos",
@@ -821,7 +829,7 @@ fn paused_row(kind: &str, object: &TalosOperation) -> Vec<Step> {
     let unpause = format!("remove spec.paused from the {kind}");
     match wipe::of_resume(object) {
         Some(effect) if wipe::is_ahead(object) => vec![
-            cancel(object),
+            cancel_step(object),
             Step::say(format!("To continue, and {effect}, {unpause}")),
         ],
         Some(_) | None => vec![Step::say(format!("To continue, {unpause}"))],
@@ -830,7 +838,7 @@ fn paused_row(kind: &str, object: &TalosOperation) -> Vec<Step> {
 
 /// Returns the step that cancels an operation. An operation from Git must be deleted there, because
 /// Flux or Argo CD would create it again.
-fn cancel(operation: &TalosOperation) -> Step {
+fn cancel_step(operation: &TalosOperation) -> Step {
     const TEXT: &str = "It has destroyed nothing so far. To cancel it";
     match Tool::of(&operation.metadata) {
         Some(tool) => Step::say(format!("{TEXT}, delete it{}", in_git(Some(tool)))),
@@ -872,7 +880,7 @@ fn bundle_row(cluster: &ClusterDigest) -> Vec<Step> {
     ]
 }
 
-fn accept(cluster: &str) -> Step {
+fn accept_step(cluster: &str) -> Step {
     Step::ichor(
         "To review the change that waits, and accept it",
         format!("cluster accept {cluster}"),
@@ -880,13 +888,13 @@ fn accept(cluster: &str) -> Step {
     .opens(Dialog::Accept)
 }
 
-fn if_it_hangs() -> Step {
+fn hanging_boot_step() -> Step {
     Step::say(format!(
         "It has been unreachable since it installed another Talos. {IF_IT_STAYS_DOWN}. {IF_IT_HANGS}"
     ))
 }
 
-fn not_known() -> Step {
+fn not_known_step() -> Step {
     Step::ichor("To see why its state is not known", "status")
 }
 
@@ -896,7 +904,7 @@ fn not_known() -> Step {
 /// undo that upgrade, so the first step is to update the spec.
 fn cilium_row(name: &str, cluster: &ClusterDigest) -> Vec<Step> {
     let wanted = &cluster.cilium_version;
-    let apply = |text| upgrade(text, OperationKind::CiliumUpgrade, "cilium", wanted, name);
+    let apply = |text| upgrade_step(text, OperationKind::CiliumUpgrade, "cilium", wanted, name);
     match cluster.running_cilium.as_deref() {
         Some(running) if is_plain(running) && is_older(wanted, running) => {
             let mut steps = vec![Step::say(format!(
@@ -912,7 +920,13 @@ fn cilium_row(name: &str, cluster: &ClusterDigest) -> Vec<Step> {
     }
 }
 
-fn upgrade(text: &str, kind: OperationKind, product: &str, version: &str, cluster: &str) -> Step {
+fn upgrade_step(
+    text: &str,
+    kind: OperationKind,
+    product: &str,
+    version: &str,
+    cluster: &str,
+) -> Step {
     let subject = format!("{product} {version}");
     Step::ichor(
         text,

@@ -67,7 +67,7 @@ impl Inventory {
     pub fn machine_standing(&self, name: &str, now: Timestamp) -> Standing {
         let state = self.machine(name, now);
         let machine = self.machines.get(name);
-        let degradation = machine.and_then(|machine| self.degradation(machine)?.in_lists());
+        let degradation = machine.and_then(|machine| self.degradation(machine)?.degraded_label());
         let health = match self.is_healthy(name, now) {
             _ if state.reason == UNREACHABLE => "unreachable",
             _ if state.level == Level::PoweredOff => "powered off",
@@ -81,7 +81,7 @@ impl Inventory {
             (progress(&state), Level::Waiting)
         } else if state.level == Level::Working {
             degradation.map_or_else(
-                || at_rest(self.spec_match(name)),
+                || progress_of_spec_match(self.spec_match(name)),
                 |words| (words.to_owned(), Level::Waiting),
             )
         } else if state.level == Level::Broken
@@ -112,7 +112,7 @@ impl Inventory {
         if self.cluster(name, now).level == Level::NotKnown {
             return Standing::not_known();
         }
-        let machines = self.levels(name, now);
+        let machines = self.machine_levels(name, now);
         let healthy = machines
             .iter()
             .filter(|machine| machine.is_healthy())
@@ -120,7 +120,7 @@ impl Inventory {
         let whole = cluster.assess_whole(&machines, now);
         let degradation = machines
             .iter()
-            .find_map(|machine| self.degradation(machine.digest)?.in_lists());
+            .find_map(|machine| self.degradation(machine.digest)?.degraded_label());
         let is_broken_by_change = whole.is_none()
             && machines
                 .iter()
@@ -151,8 +151,9 @@ impl Inventory {
         let members = self
             .members(name)
             .map(|(member, _)| (self.machine(member, now), None));
-        // Each cause has its item if it is an operation. Among causes of the same level, the first
-        // one is shown, so the most informative causes come first.
+        // Each cause is paired with the item of its operation, or with `None` if the cause is not
+        // an operation. Among causes of the same level, the first one is shown, so the most
+        // informative causes come first.
         let most_urgent = whole
             .into_iter()
             .chain(power)
@@ -189,7 +190,7 @@ impl Inventory {
             }
             (_, Some(difference)) => return (progress(difference), difference.level),
             _ if self.forbidden.contains(OPERATION) => (OPERATIONS_NOT_KNOWN, Level::NotKnown),
-            (Some(worst), None) => return at_rest(worst),
+            (Some(worst), None) => return progress_of_spec_match(worst),
             (None, None) => (NOT_KNOWN, Level::NotKnown),
         };
         (words.to_owned(), level)
@@ -208,7 +209,7 @@ impl Item {
 }
 
 /// Returns the progress and the level of a machine that has no work left.
-fn at_rest(spec_match: SpecMatch) -> (String, Level) {
+fn progress_of_spec_match(spec_match: SpecMatch) -> (String, Level) {
     let (words, level) = match spec_match {
         SpecMatch::OtherVersions | SpecMatch::OtherImage => {
             ("differs from the spec", Level::Waiting)

@@ -64,7 +64,7 @@ impl Warning {
 
     /// Returns the words that lists show instead of "up to date". Returns `None` if the warning
     /// does not make the machine degraded.
-    pub fn in_lists(&self) -> Option<&'static str> {
+    pub fn degraded_label(&self) -> Option<&'static str> {
         match (self.kind, self.reason.as_str()) {
             (CONTROLLER_WARNING, BREAKS_NEXT_BOOT) | (OUTSIDE_SUBNETS, _) => Some("may not boot"),
             (VOLUME_FAILED, VOLUMES_NOT_READ) => Some("volumes not known"),
