@@ -11,8 +11,7 @@ use crate::machines::{Comparison, FirstRender, Settings, rules};
 use crate::talos::health::Etcd;
 use ichor_crds::conditions::machine::CURRENT_CONFIG_UNAVAILABLE;
 
-/// The connection on which a machine was read. It also carries the next call to the machine
-/// [same-connection].
+/// The connection on which a machine was read. It also carries the next call to the machine [same-connection].
 #[derive(Debug)]
 pub enum Connection<M, C> {
     /// The machine could not be read.

@@ -1,6 +1,5 @@
-//! The rules that keep a machine from being ready, in the order in which they apply: approval,
-//! cluster, secrets, identity, versions, number of control planes, configuration, connection, and
-//! then the machine's next step. The reasons are those of record 0060.
+//! The rules that keep a machine from being ready, in the order in which they apply: approval, cluster, secrets, identity, versions, number
+//! of control planes, configuration, connection, and then the machine's next step. The reasons are those of record 0060.
 
 use crate::common::version::{Minor, too_old};
 use crate::config::encryption::{COMPLETE_BUNDLE, lacking};
@@ -64,8 +63,7 @@ const RULES: [Rule; 29] = [
     |facts, _| commit::pending_edits_hold(facts).filter(|_| facts.waiting().is_some()),
 ];
 
-/// Returns the machine's hold; `None` if it is running, or if nothing blocks its first
-/// configuration.
+/// Returns the machine's hold; `None` if it is running, or if nothing blocks its first configuration.
 pub(super) fn hold(facts: &Facts, settings: &Settings) -> Option<Hold> {
     RULES.iter().find_map(|rule| rule(facts, settings))
 }
@@ -93,8 +91,7 @@ pub fn responds_unhealthy(facts: &Facts, settings: &Settings) -> bool {
     facts.running().is_some() && (is_unhealthy || health(facts, settings).is_some())
 }
 
-/// Whether a reason persists until a person changes an object or a disk. Ichor keeps retrying
-/// (record 0060), so the machine is not `Stalled`.
+/// Whether a reason persists until a person changes an object or a disk. Ichor keeps retrying (record 0060), so the machine is not `Stalled`.
 pub fn needs_edit(why: &str) -> bool {
     matches!(
         why,
@@ -140,8 +137,7 @@ fn unique(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::person(reason::CONFLICT, text).with_recheck(settings.probe))
 }
 
-/// `ClusterNotFound` and `SecretsBundleUnavailable`: "TalosCluster created later", "Secret created
-/// or synced later" (record 0060).
+/// `ClusterNotFound` and `SecretsBundleUnavailable`: "TalosCluster created later", "Secret created or synced later" (record 0060).
 fn cluster(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let failure = facts.cluster.as_ref().err()?;
     let reason = match failure.cause {
@@ -151,8 +147,7 @@ fn cluster(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(reason, &failure.message, settings.recheck))
 }
 
-/// The TalosCluster of a cluster that Ichor only watches may be incomplete, and a machine with such
-/// a configuration could harm the cluster.
+/// The TalosCluster of a cluster that Ichor only watches may be incomplete, and a machine with such a configuration could harm the cluster.
 fn existing_cluster(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let cluster = facts.cluster.as_ref().ok()?;
@@ -222,8 +217,7 @@ fn keys(facts: &Facts, settings: &Settings) -> Option<Hold> {
     keys_differ(facts.objects.keys.as_deref(), others).then_some(hold)
 }
 
-/// `BundleDiffers`: a new control plane must read the Secrets and accept the tokens of each one
-/// that responds [keys-never-change].
+/// `BundleDiffers`: a new control plane must read the Secrets and accept the tokens of each one that responds [keys-never-change].
 fn encryption(facts: &Facts, settings: &Settings) -> Option<Hold> {
     if facts.waiting().is_none() || !facts.is_control_plane() {
         return None;
@@ -268,8 +262,7 @@ fn configuration(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::time(reason::RENDER_FAILED, why, settings.recheck))
 }
 
-/// `CurrentConfigUnavailable` and `TalosConnectFailed`: "node down or booting", "node API not up
-/// yet" (record 0060).
+/// `CurrentConfigUnavailable` and `TalosConnectFailed`: "node down or booting", "node API not up yet" (record 0060).
 fn connection(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let Reading::Failed(failure) = &facts.reading else {
         return None;
@@ -329,8 +322,8 @@ fn identity(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(Hold::person(reason, text).with_recheck(settings.probe))
 }
 
-/// `MaintenanceCertificateChanged`: the configuration contains keys, and anybody can pretend to be
-/// this machine [pin-maintenance-certificate].
+/// `MaintenanceCertificateChanged`: the configuration contains keys, and anybody can pretend to be this machine
+/// [pin-maintenance-certificate].
 fn certificate(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let machine = &facts.machine;
     let seen = &facts.waiting()?.fingerprint;
@@ -350,8 +343,7 @@ fn certificate(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(hold.with_recheck(settings.probe))
 }
 
-/// A configuration is sent at most once per boot [at-most-once]. A machine that accepted it leaves
-/// maintenance mode.
+/// A configuration is sent at most once per boot [at-most-once]. A machine that accepted it leaves maintenance mode.
 fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let (machine, seen) = (&facts.machine, facts.waiting()?);
     let status = machine.status.as_ref()?;
@@ -371,8 +363,7 @@ fn once_per_boot(facts: &Facts, settings: &Settings) -> Option<Hold> {
     Some(hold.with_recheck(settings.recheck))
 }
 
-/// `OperationInProgress`: nothing is sent while a request acts on the machine
-/// [one-actor-per-machine].
+/// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine].
 fn one_actor(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let request = facts.requests.actor.as_ref()?;
     let needs_bootstrap = facts
@@ -395,8 +386,7 @@ fn disk(facts: &Facts, settings: &Settings) -> Option<Hold> {
     ))
 }
 
-/// `ClusterTransitioning`: etcd accepts one new member at a time. Workers wait for trustd on a
-/// control plane, which signs their certificates.
+/// `ClusterTransitioning`: etcd accepts one new member at a time. Workers wait for trustd on a control plane, which signs their certificates.
 fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let others = &facts.others.control_planes;
@@ -406,8 +396,7 @@ fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
         return waits.then(|| Hold::time(reason::AWAITING_CONTROL_PLANE, text, settings.recheck));
     }
     let joins = |other: &&Stored| is_joining(other, facts.now, settings.overdue);
-    // After a failed installation, the others still wait for this machine, so it must not wait for
-    // them.
+    // After a failed installation, the others still wait for this machine, so it must not wait for them.
     let has_turn = is_joining(&facts.machine, facts.now, settings.overdue);
     let is_before =
         |other: &&Stored| !has_turn && is_next(other) && precedes(other, &facts.machine);
@@ -424,8 +413,7 @@ fn turn(facts: &Facts, settings: &Settings) -> Option<Hold> {
     ))
 }
 
-/// The machine gets the Kubernetes version of the control planes, which is not known yet after a
-/// restore.
+/// The machine gets the Kubernetes version of the control planes, which is not known yet after a restore.
 fn version(facts: &Facts, settings: &Settings) -> Option<Hold> {
     facts.waiting()?;
     let version = facts.kubernetes_version(facts.cluster.as_ref().ok()?);
@@ -468,8 +456,7 @@ fn control_plane(facts: &Facts, settings: &Settings) -> Option<Hold> {
     let health = &facts.running()?.health;
     // It starts after the Bootstrap.
     let outage = health.outage().filter(|_| health.etcd != Etcd::Absent);
-    // For a machine that has joined, this is only a failed health check, so others do not wait for
-    // a silent kubelet.
+    // For a machine that has joined, this is only a failed health check, so others do not wait for a silent kubelet.
     let is_new = !has_joined(&facts.machine);
     let is_unseen = is_new && health.is_api_server_unseen();
     let mut text = outage.or_else(|| is_unseen.then(|| API_SERVER_UNSEEN.to_owned()))?;

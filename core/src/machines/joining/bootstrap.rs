@@ -1,6 +1,5 @@
-//! Decides when a control plane bootstraps etcd. A Bootstrap creates an etcd cluster without data,
-//! so each cluster gets only one, and none if it already has etcd. Talos may accept a Bootstrap and
-//! lose it. Then a person decides whether Ichor sends another one.
+//! Decides when a control plane bootstraps etcd. A Bootstrap creates an etcd cluster without data, so each cluster gets only one, and none if it
+//! already has etcd. Talos may accept a Bootstrap and lose it. Then a person decides whether Ichor sends another one.
 
 use crate::cluster::deleted_restore;
 use crate::machines::Settings;
@@ -54,8 +53,7 @@ fn record(cluster: &TalosCluster) -> Option<&BootstrapRecord> {
     cluster.status.as_ref()?.bootstrap.as_ref()
 }
 
-/// Whether a recorded Bootstrap did not start etcd in time, or its machine rebooted before etcd
-/// started. The record may be older than this process.
+/// Whether a recorded Bootstrap did not start etcd in time, or its machine rebooted before etcd started. The record may be older than this process.
 fn is_lost(
     record: &BootstrapRecord,
     cluster: &TalosCluster,
@@ -69,8 +67,7 @@ fn is_lost(
     let boot = facts.running().and_then(|seen| seen.boot_id.as_ref());
     let boots = record.boot_id.as_ref().zip(boot);
     let is_own = record.machine == facts.machine.name_any();
-    // Only a new boot leads back to maintenance mode, where older versions of Talos report no boot
-    // ID.
+    // Only a new boot leads back to maintenance mode, where older versions of Talos report no boot ID.
     let is_new_boot = facts.waiting().is_some() || boots.is_some_and(|(then, now)| then != now);
     let has_rebooted = is_own && answers && is_new_boot;
     let is_late = facts.ages.bootstrap >= settings.bootstrap;
@@ -147,8 +144,7 @@ pub(crate) fn wait(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -
     }
 }
 
-/// Whether etcd can be expected to start: another control plane runs, or a member has only just
-/// booted.
+/// Whether etcd can be expected to start: another control plane runs, or a member has only just booted.
 fn is_expected(facts: &Facts, settings: &Settings) -> bool {
     let has_booted = has_joined(&facts.machine) && facts.ages.unhealthy < settings.settle;
     has_booted
@@ -199,8 +195,7 @@ fn obstacle(facts: &Facts, cluster: &TalosCluster, settings: &Settings) -> Optio
     wait(text.or_else(|| old_secrets(evidence, cluster))?)
 }
 
-/// Describes a control plane whose disk may have etcd data. A request for another Bootstrap does
-/// not override this.
+/// Describes a control plane whose disk may have etcd data. A request for another Bootstrap does not override this.
 fn etcd_data_message(name: &str) -> String {
     format!(
         "{name} may have etcd data: /var/lib/etcd is not empty, or cannot be read yet. If this does not change, repair the machine, or delete its \
@@ -208,8 +203,7 @@ fn etcd_data_message(name: &str) -> String {
     )
 }
 
-/// If the machine is not new, its etcd may still be starting. Talos refuses a Bootstrap only if the
-/// etcd data is on the same machine.
+/// If the machine is not new, its etcd may still be starting. Talos refuses a Bootstrap only if the etcd data is on the same machine.
 fn own_data(facts: &Facts, cluster: &TalosCluster) -> Option<String> {
     let is_certain = is_new(&facts.machine) || has_retry(cluster);
     (!is_certain).then(|| {
@@ -220,8 +214,7 @@ fn own_data(facts: &Facts, cluster: &TalosCluster) -> Option<String> {
     })
 }
 
-/// Finds a control plane without a TalosMachine among those that Talos has discovered. Discovery
-/// takes a few seconds after a boot.
+/// Finds a control plane without a TalosMachine among those that Talos has discovered. Discovery takes a few seconds after a boot.
 fn undeclared(facts: &Facts, evidence: &Evidence, settings: &Settings) -> Option<String> {
     let mut discovered = evidence.discovered.iter();
     let other = discovered.find(|it| !is_itself(facts, it) && !is_declared(evidence, it));
@@ -235,8 +228,8 @@ fn undeclared(facts: &Facts, evidence: &Evidence, settings: &Settings) -> Option
     is_early.then(|| "Talos is looking for other control planes of the cluster".to_owned())
 }
 
-/// Whether the discovered control plane is this machine. Behind NAT or a virtual address, only the
-/// name identifies it. Talos lists one machine per Node name.
+/// Whether the discovered control plane is this machine. Behind NAT or a virtual address, only the name identifies it. Talos lists one machine per
+/// Node name.
 fn is_itself(facts: &Facts, other: &Discovered) -> bool {
     let known = facts.machine.dial_endpoint();
     let address = facts.moved_to.or_else(|| known?.parse().ok());
@@ -245,8 +238,7 @@ fn is_itself(facts: &Facts, other: &Discovered) -> bool {
         || node.is_some_and(|name| other.has_node(name))
 }
 
-/// Whether a discovered control plane has a TalosMachine. One in maintenance mode cannot be
-/// discovered, so another machine may have its name.
+/// Whether a discovered control plane has a TalosMachine. One in maintenance mode cannot be discovered, so another machine may have its name.
 fn is_declared(evidence: &Evidence, other: &Discovered) -> bool {
     evidence.control_planes.iter().any(|(machine, trace)| {
         let node = named_node(machine).filter(|_| *trace == Trace::Idle);
@@ -255,11 +247,10 @@ fn is_declared(evidence: &Evidence, other: &Discovered) -> bool {
     })
 }
 
-/// After a restore, control planes may be missing their TalosMachines. A restored cluster is
-/// recognized by secrets that are much older than its TalosCluster.
+/// After a restore, control planes may be missing their TalosMachines. A restored cluster is recognized by secrets that are much older than its
+/// TalosCluster.
 fn old_secrets(evidence: &Evidence, cluster: &TalosCluster) -> Option<String> {
-    /// Maximum time between the creation of the secrets and of the TalosCluster of a new cluster,
-    /// in either order.
+    /// Maximum time between the creation of the secrets and of the TalosCluster of a new cluster, in either order.
     const APART: SignedDuration = SignedDuration::from_hours(1);
     let created = cluster.metadata.creation_timestamp.as_ref();
     let times = created.zip(evidence.secrets_since);
@@ -274,8 +265,7 @@ fn old_secrets(evidence: &Evidence, cluster: &TalosCluster) -> Option<String> {
     })
 }
 
-/// Finds a control plane that has etcd, or may have its data. One that does not answer is assumed
-/// to have data.
+/// Finds a control plane that has etcd, or may have its data. One that does not answer is assumed to have data.
 fn peer_with_etcd(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Option<String> {
     evidence.control_planes.iter().find_map(|(machine, trace)| {
         let name = machine.name_any();
@@ -298,8 +288,7 @@ fn peer_with_etcd(evidence: &Evidence, record: Option<&BootstrapRecord>) -> Opti
     })
 }
 
-/// Returns the status of the cluster if a control plane shows that its etcd runs, or that its
-/// Bootstrap was lost.
+/// Returns the status of the cluster if a control plane shows that its etcd runs, or that its Bootstrap was lost.
 pub(crate) fn report(facts: &Facts, settings: &Settings) -> Option<TalosClusterStatus> {
     let cluster = facts.cluster.as_ref().ok()?;
     if matches!(facts.reading, Reading::Nothing) || !facts.is_control_plane() {
@@ -354,8 +343,8 @@ fn retry(cluster: &TalosCluster) -> String {
     format!("kubectl annotate taloscluster {name} -n {namespace} {RETRY}={YES}")
 }
 
-/// Whether a request for another Bootstrap has no effect, because etcd runs or the last Bootstrap
-/// is recent. It is removed, so that it does not apply later.
+/// Whether a request for another Bootstrap has no effect, because etcd runs or the last Bootstrap is recent. It is removed, so that it does not
+/// apply later.
 pub(crate) fn is_retry_void(facts: &Facts, is_ready: bool, settings: &Settings) -> bool {
     let requested = facts.cluster.as_ref().ok().filter(|it| has_retry(it));
     let runs = facts.is_control_plane() && facts.running().is_some();

@@ -37,16 +37,15 @@ pub enum Change<C> {
     Drop(Box<ConfirmPlan<C>>),
 }
 
-/// A changed configuration for a machine, with `C` as the connection on which the machine was just
-/// read [same-connection].
+/// A changed configuration for a machine, with `C` as the connection on which the machine was just read [same-connection].
 #[derive(Debug)]
 pub struct ApplyPlan<C> {
     /// The connection.
     pub connection: C,
     /// Whether the spec of the cluster is read again before the call [read-live-before-acting].
     pub checks_cluster: bool,
-    /// Whether the operations are read after the record is stored, and one on another control plane
-    /// takes precedence [one-control-plane-at-a-time].
+    /// Whether the operations are read after the record is stored, and one on another control plane takes precedence
+    /// [one-control-plane-at-a-time].
     pub gives_way: bool,
     /// The configuration.
     pub configuration: Rendered,
@@ -54,9 +53,8 @@ pub struct ApplyPlan<C> {
     pub staged: bool,
     /// The time after which Talos reverts it, if it is only tried.
     pub timeout: Option<Duration>,
-    /// The status to write before the call. The change may stop this process, and its successor
-    /// must neither roll the change out to other machines, nor send it again after a repair
-    /// [repair-by-hand-wins].
+    /// The status to write before the call. The change may stop this process, and its successor must neither roll the change out to other
+    /// machines, nor send it again after a repair [repair-by-hand-wins].
     pub announced: Option<TalosMachineStatus>,
     /// The turn that the machine needs for a change that takes effect at once.
     pub turn: Option<Turn>,
@@ -70,8 +68,7 @@ impl<C> ApplyPlan<C> {
         let Some(turn) = &self.turn else { return };
         // The others follow a machine that has checked it.
         self.checks_cluster = rollout.is_alone(&turn.machine);
-        // No machine waits for one of the thousands of workers that get a proven change. Only a try
-        // needs its record first, and an early check.
+        // No machine waits for one of the thousands of workers that get a proven change. Only a try needs its record first, and an early check.
         if rollout.is_follower(&turn.machine) && self.timeout.is_none() {
             self.announced = None;
             self.report.next = Next::After(settings.probe);
@@ -95,8 +92,7 @@ impl<C> ApplyPlan<C> {
     }
 }
 
-/// Decides the next action for a configured machine. `health` is the reason why it is not running
-/// as part of its cluster, if any.
+/// Decides the next action for a configured machine. `health` is the reason why it is not running as part of its cluster, if any.
 pub(in crate::machines) fn decide<C>(
     facts: &Facts,
     to: C,
@@ -129,8 +125,7 @@ pub(in crate::machines) fn decide<C>(
         }
         Step::Nothing => {
             let mut report = report(facts, health, runs, settings);
-            // From now on, a difference is a change, and not a patch that a restore has yet to
-            // bring [accept-risky-changes] [corrections-wait].
+            // From now on, a difference is a change, and not a patch that a restore has yet to bring [accept-risky-changes] [corrections-wait].
             if converged(facts).is_some() {
                 let now = Time(as_stored(facts.now));
                 report.status.matched_at.get_or_insert(now);
@@ -143,16 +138,14 @@ pub(in crate::machines) fn decide<C>(
     }
 }
 
-/// Whether a new configuration might repair an unhealthy machine. In its first boot, a machine is
-/// left alone until it is stuck.
+/// Whether a new configuration might repair an unhealthy machine. In its first boot, a machine is left alone until it is stuck.
 fn may_be_repaired(facts: &Facts, settings: &Settings) -> bool {
     let stage = facts.running().and_then(|seen| seen.stage.as_deref());
     let is_joining = !has_joined(&facts.machine) && facts.ages.unhealthy < settings.settle;
     !is_joining && matches!(stage, Some("running" | "booting"))
 }
 
-/// `Applied` and `DriftCorrected`. If the configuration is the one that was applied last, the
-/// machine has drifted.
+/// `Applied` and `DriftCorrected`. If the configuration is the one that was applied last, the machine has drifted.
 fn apply<C>(
     facts: &Facts,
     to: C,
@@ -246,8 +239,7 @@ fn stage<C>(
     }))
 }
 
-/// Returns the status with the record of a configuration for the next boot, and the report for
-/// after the machine has accepted it.
+/// Returns the status with the record of a configuration for the next boot, and the report for after the machine has accepted it.
 fn staged(
     facts: &Facts,
     update: &Update,
@@ -268,8 +260,7 @@ fn staged(
 /// A machine that runs the desired configuration needs no reboot.
 fn settle(status: &mut TalosMachineStatus, facts: &Facts) {
     let rendered = facts.upkeep.as_ref().and_then(Upkeep::converged);
-    // After a revert, the record stays until the staged configuration is replaced. A pause or an
-    // operation may delay that.
+    // After a revert, the record stays until the staged configuration is replaced. A pause or an operation may delay that.
     let is_still_staged = converged(facts).is_none() && arrival(facts) == Arrival::Pending;
     if rendered.is_some() && !is_still_staged && !facts.is_with_reboot_policy() {
         LastChange::edit(status, unstage);

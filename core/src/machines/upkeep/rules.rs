@@ -1,5 +1,4 @@
-//! The rules for the configuration of a running machine, in the order in which they apply. Most
-//! reasons come from record 0060.
+//! The rules for the configuration of a running machine, in the order in which they apply. Most reasons come from record 0060.
 
 use super::confirmation;
 use crate::common::text::{LINE_MAX, listed, shorten};
@@ -118,8 +117,8 @@ fn change<'a>(facts: &'a Facts, settings: &Settings) -> Step<'a> {
     }
 }
 
-/// `ConfigDiffFailed`: "node returned unreadable config, possibly mid-boot"; `RenderFailed`:
-/// "patch, cluster or registry Secret edited" (record 0060).
+/// `ConfigDiffFailed`: "node returned unreadable config, possibly mid-boot"; `RenderFailed`: "patch, cluster or registry Secret edited" (record
+/// 0060).
 fn compared<'a>(upkeep: &'a Upkeep, settings: &Settings) -> Result<Option<&'a Update>, Hold> {
     let wait = |reason, text: &str| Err(Hold::time(reason, text, settings.recheck));
     match &upkeep.comparison {
@@ -163,16 +162,15 @@ fn obstacle(rules: &[Rule], facts: &Facts, upkeep: &Upkeep, settings: &Settings)
     rules.iter().find_map(|rule| rule(facts, upkeep, settings))
 }
 
-/// Whether the configuration of the machine must be compared. It contains secrets, so the machine
-/// must be the right one.
+/// Whether the configuration of the machine must be compared. It contains secrets, so the machine must be the right one.
 pub fn needs_comparison(facts: &Facts, settings: &Settings) -> bool {
     let cluster = facts.cluster.as_ref();
     let is_kept = facts.running().is_some() && cluster.is_ok_and(configures_machines);
     is_kept && !tries::is_open(facts) && rules::hold(facts, settings).is_none()
 }
 
-/// Whether the configuration for the next boot must be read: the machine may need it, or may have
-/// one that was reverted. Its record may have been lost.
+/// Whether the configuration for the next boot must be read: the machine may need it, or may have one that was reverted. Its record may have been
+/// lost.
 pub fn needs_staged(facts: &Facts) -> bool {
     facts.upkeep.as_ref().is_some_and(|upkeep| {
         let needs_boot = upkeep.effect() == Effect::Reboot;
@@ -180,8 +178,7 @@ pub fn needs_staged(facts: &Facts) -> bool {
     })
 }
 
-/// Returns the rendered configuration if the machine runs it now and after its next boot. Then it
-/// is compared again only if something changes.
+/// Returns the rendered configuration if the machine runs it now and after its next boot. Then it is compared again only if something changes.
 pub fn converged(facts: &Facts) -> Option<&Rendered> {
     let upkeep = facts.upkeep.as_ref()?;
     let rendered = upkeep.converged()?;
@@ -202,8 +199,7 @@ pub fn needs_dry_run(facts: &Facts, settings: &Settings) -> bool {
         && obstacle(&RULES_BEFORE_DRY_RUN, facts, upkeep, settings).is_none()
 }
 
-/// Whether the machine uses the rendered configuration at its next boot. Talos 1.9 does not return
-/// that configuration.
+/// Whether the machine uses the rendered configuration at its next boot. Talos 1.9 does not return that configuration.
 fn is_staged(facts: &Facts, upkeep: &Upkeep, update: &Update) -> bool {
     let hash = Some(update.rendered.hash());
     let next = upkeep.staged.as_deref();
@@ -216,14 +212,12 @@ fn has_accepted(facts: &Facts) -> bool {
     boot.is_some_and(|boot| is_staged_on(&facts.machine, boot))
 }
 
-/// Whether the machine runs the rendered configuration, but has a different one staged for its next
-/// boot.
+/// Whether the machine runs the rendered configuration, but has a different one staged for its next boot.
 fn waits_for_boot(facts: &Facts, rendered: &Rendered) -> bool {
     ![tries::running_hash(facts), Some(rendered.hash())].contains(&next_hash(facts))
 }
 
-/// Whether Ichor may replace the configuration for the next boot. If Ichor has not sent it, this
-/// corrects drift.
+/// Whether Ichor may replace the configuration for the next boot. If Ichor has not sent it, this corrects drift.
 fn may_replace_staged(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> bool {
     let is_own = recorded_staged_hash(facts).is_some();
     (is_own || obstacle(&[drift_policy, repair_by_hand], facts, upkeep, settings).is_none())
@@ -262,9 +256,8 @@ fn paused(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     Some(Hold::person(reason::PAUSED, text).with_recheck(settings.probe))
 }
 
-/// `OperationInProgress`: nothing is sent while a request acts on the machine
-/// [one-actor-per-machine]. A reboot that only waits for the health of the machine must not hold
-/// back its repair.
+/// `OperationInProgress`: nothing is sent while a request acts on the machine [one-actor-per-machine]. A reboot that only waits for the health of
+/// the machine must not hold back its repair.
 fn one_actor(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     // Nothing is sent to it, and it must stay due.
     let is_staged = upkeep
@@ -330,8 +323,8 @@ fn installation(_: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold>
     (!paths.is_empty()).then(|| hold.with_recheck(settings.probe))
 }
 
-/// `ChangePending`: a try that locked Ichor out may have broken a controller, too. Until that
-/// restarts, its failure would count as older than the next change, and hide the same fault in it.
+/// `ChangePending`: a try that locked Ichor out may have broken a controller, too. Until that restarts, its failure would count as older than
+/// the next change, and hide the same fault in it.
 fn fault_of_try(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
     let text = "the change begins when Talos has restarted a controller that failed before the rollback, within about 90 seconds";
     (has_failed_try(&facts.machine) && defects::has_undecided_fault(facts))
@@ -354,8 +347,7 @@ fn dry_run(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> 
     Some(Hold::time(reason::DRY_RUN_FAILED, text, settings.recheck))
 }
 
-/// `ChangePending`: no dry run is made while a rule holds the change, and that hold may end before
-/// the decision.
+/// `ChangePending`: no dry run is made while a rule holds the change, and that hold may end before the decision.
 fn unchecked(upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let text = "the change begins when Talos has checked it";
     let hold = Hold::time(reason::CHANGE_PENDING, text, settings.watch);
@@ -374,9 +366,8 @@ fn unread_boot(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Ho
         .then(|| Hold::time(reason::CONFIG_DIFF_FAILED, text, settings.recheck))
 }
 
-/// `ClusterTransitioning`: a record is either staged or on trial. If both were mixed, a repair by
-/// hand would look like a missing reboot. A try waits, too: if Talos undid it, the earlier change
-/// would be blamed for its aftermath.
+/// `ClusterTransitioning`: a record is either staged or on trial. If both were mixed, a repair by hand would look like a missing reboot. A try
+/// waits, too: if Talos undid it, the earlier change would be blamed for its aftermath.
 fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let update = upkeep.update()?;
     let last = unproven_content(&facts.machine)?;
@@ -392,8 +383,7 @@ fn own_trial(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold
     waits.then(|| Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.watch))
 }
 
-/// `ClusterTransitioning`: an operation has another control plane in progress
-/// [one-control-plane-at-a-time].
+/// `ClusterTransitioning`: an operation has another control plane in progress [one-control-plane-at-a-time].
 fn operation_beside(facts: &Facts, upkeep: &Upkeep, settings: &Settings) -> Option<Hold> {
     let operation = facts.requests.operation_beside.as_ref()?;
     let waits =
@@ -406,9 +396,8 @@ pub(super) fn awaited_operation(operation: &str, settings: &Settings) -> Hold {
     Hold::time(reason::CLUSTER_TRANSITIONING, text, settings.recheck)
 }
 
-/// Whether an update waits for the operations on other control planes. A revert never does. Nor
-/// does the repair of a control plane that is out of service, because the operation may be waiting
-/// for it.
+/// Whether an update waits for the operations on other control planes. A revert never does. Nor does the repair of a control plane that is out of
+/// service, because the operation may be waiting for it.
 pub(super) fn gives_way(facts: &Facts, update: &Update, settings: &Settings) -> bool {
     let others = facts.others.unsettled.iter().map(|other| &***other);
     let mut unproven = others.chain([&facts.machine]).filter_map(unproven_content);
@@ -421,8 +410,7 @@ pub(super) fn gives_way(facts: &Facts, update: &Update, settings: &Settings) -> 
         && rules::outage(facts, settings).is_none()
 }
 
-/// `ClusterTransitioning`: etcd loses its quorum if two of three control planes stop, and a change
-/// may have unexpected effects.
+/// `ClusterTransitioning`: etcd loses its quorum if two of three control planes stop, and a change may have unexpected effects.
 fn control_planes(facts: &Facts, _: &Upkeep, settings: &Settings) -> Option<Hold> {
     let stopped = stopped_control_plane(facts).filter(|_| !needs_repair(facts, settings))?;
     if let Some(operation) = &facts.requests.operation_beside {
@@ -438,8 +426,7 @@ pub(super) fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
     let mut others = facts.others.control_planes.iter();
     // After a restore, nothing is known about it.
     let may_run = |other: &TalosMachine| is_configured(other) || ready(other).is_none();
-    // If all control planes lock the leader out, it could otherwise repair none of them, wherever
-    // it runs.
+    // If all control planes lock the leader out, it could otherwise repair none of them, wherever it runs.
     let opens = facts
         .update()
         .is_some_and(|update| update.risks.opens_to_pods);
@@ -448,9 +435,8 @@ pub(super) fn stopped_control_plane(facts: &Facts) -> Option<&Stored> {
     stopped.filter(|_| facts.is_control_plane())
 }
 
-/// Whether this control plane has been down for a while, and another one is down too. Both may need
-/// the change to recover, and would otherwise wait for each other. In a restore, the others run
-/// only after the endpoint does.
+/// Whether this control plane has been down for a while, and another one is down too. Both may need the change to recover, and would otherwise wait
+/// for each other. In a restore, the others run only after the endpoint does.
 pub(super) fn needs_repair(facts: &Facts, settings: &Settings) -> bool {
     let is_down =
         facts.ages.unhealthy >= settings.settle && rules::health(facts, settings).is_some();

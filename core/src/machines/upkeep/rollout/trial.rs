@@ -1,5 +1,4 @@
-//! Tracks a changed machine until it has stayed ready for the settle time. Another process can
-//! resume from `status.trial`.
+//! Tracks a changed machine until it has stayed ready for the settle time. Another process can resume from `status.trial`.
 
 use super::turn::Turn;
 use crate::common::time::{as_stored, elapsed};
@@ -21,8 +20,7 @@ use std::time::{Duration, Instant};
 
 /// A reboot is attributed to a change only if the machine goes down within this time.
 const AT_ONCE: Duration = Duration::from_secs(15);
-/// Number of settle times in which the static Pods restart. The API server needs about a minute,
-/// and the other two then wait in a back-off.
+/// Number of settle times in which the static Pods restart. The API server needs about a minute, and the other two then wait in a back-off.
 const STATIC_PODS_SETTLES: u32 = 4;
 
 /// A machine that is being changed.
@@ -43,15 +41,13 @@ pub(super) struct Current {
     pub(super) ready_since: Option<Instant>,
     /// Whether something other than the change, such as a request, would explain a reboot.
     is_rebooted: bool,
-    /// Whether the change may not have been sent: another process began it, or the next attempt was
-    /// withdrawn.
+    /// Whether the change may not have been sent: another process began it, or the next attempt was withdrawn.
     pub(super) may_be_unsent: bool,
     /// Whether its trial has failed, and its status tells the gate all that follows from this.
     pub(super) is_judged: bool,
     /// The record of its try, until the store shows it.
     pub(super) unseen_try: Option<TryRecord>,
-    /// Whether the store may lack the record of the trial. Without it, nothing reads whether Talos
-    /// can use the change.
+    /// Whether the store may lack the record of the trial. Without it, nothing reads whether Talos can use the change.
     pub(super) awaits_record: bool,
     /// The machine's previous change, kept until this one is sent.
     pub(super) replaced: Option<Box<Self>>,
@@ -108,8 +104,7 @@ impl Current {
         })
     }
 
-    /// Returns the record for a status of the machine. For a worker in a batch it never changes, so
-    /// it needs no write of its own.
+    /// Returns the record for a status of the machine. For a worker in a batch it never changes, so it needs no write of its own.
     pub(super) fn to_record(&self, last: &LastChange, at: Timestamp) -> TrialRecord {
         let turn = &self.turn;
         let change = Some(turn.change.clone());
@@ -140,8 +135,7 @@ impl Current {
         self.boot != self.turn.boot && self.would_explain_reboot()
     }
 
-    /// Whether a reboot would be attributed to the change. In a batch, a reboot may be a
-    /// coincidence.
+    /// Whether a reboot would be attributed to the change. In a batch, a reboot may be a coincidence.
     fn would_explain_reboot(&self) -> bool {
         let ran_for = self.ran_until.saturating_duration_since(self.last);
         self.turn.alone && !self.is_rebooted && ran_for < AT_ONCE
@@ -149,8 +143,7 @@ impl Current {
 
     /// Updates the trial with the latest reading.
     pub(super) fn observe(&mut self, facts: &Facts, now: Instant, settings: &Settings) -> Trial {
-        // The trial begins with the confirmation of a tried change, and a reverted one proves
-        // nothing.
+        // The trial begins with the confirmation of a tried change, and a reverted one proves nothing.
         (self.unseen_try).take_if(|sent| Some(&*sent) == try_record(&facts.machine));
         self.awaits_record &= !self.is_recorded(facts);
         if self.unseen_try.is_some() || is_trying(&facts.machine) {
@@ -222,8 +215,7 @@ impl Current {
     }
 }
 
-/// Whether a control plane runs a change of its static Pods that has no verdict yet. With its only
-/// API server, Ichor restarts, too.
+/// Whether a control plane runs a change of its static Pods that has no verdict yet. With its only API server, Ichor restarts, too.
 fn restarts_static_pods(facts: &Facts) -> bool {
     let paths = unproven_content(&facts.machine).map(|change| change.paths());
     let mut paths = paths.into_iter().flatten();
