@@ -93,12 +93,13 @@ impl Assessment {
         if differences == by_table.differences && config == by_table.config && !depends_on_version {
             return by_table;
         }
+        // Ichor 0.6.0 held the removal of EPHEMERAL's size limit for a wipe.
         let was_held = was_assessed_by_0_6_0(machine, &by_table.config)
             && by_table
                 .differences
                 .iter()
                 .any(|difference| removes_ephemeral_limit(difference, current, &config));
-        if was_held || is_inherited(machine, last, &by_table.config) {
+        if was_held || may_be_held_by_older_ichor(machine, last, &by_table.config) {
             by_table.basis = Basis::Inherited;
             return by_table;
         }
@@ -112,14 +113,15 @@ impl Assessment {
 }
 
 /// Returns the differences to show to a user, with the effects that they have on this machine.
-pub fn shown(
+pub fn differences_to_show(
     machine: &TalosMachine,
     last: &LastChange,
     current: &Config,
     rendered: &Config,
     concealed: &Concealed,
 ) -> Vec<Difference> {
-    if (is_inherited(machine, last, rendered) || was_assessed_by_0_6_0(machine, rendered))
+    if (may_be_held_by_older_ichor(machine, last, rendered)
+        || was_assessed_by_0_6_0(machine, rendered))
         && Assessment::of(machine, last, current, rendered.clone(), concealed).basis
             == Basis::Inherited
     {
@@ -157,7 +159,11 @@ pub(crate) fn is_ephemeral(path: &str) -> bool {
 /// In that case the status already has the hash of the configuration, but the machine is not ready
 /// and has no condition `ChangeAssessed`. The reason of `Ready` alone is no proof, because a lost
 /// connection overwrites it.
-fn is_inherited(machine: &TalosMachine, last: &LastChange, declared: &Config) -> bool {
+fn may_be_held_by_older_ichor(
+    machine: &TalosMachine,
+    last: &LastChange,
+    declared: &Config,
+) -> bool {
     let conditions = machine.conditions();
     let is_true = |kind: &str| {
         conditions
@@ -172,11 +178,14 @@ fn is_inherited(machine: &TalosMachine, last: &LastChange, declared: &Config) ->
     let is_drift = machine.applied_hash() == machine.config_hash()
         && last.reboot.is_none()
         && !awaits_wipe_or_reboot;
-    !is_true(READY) && !is_drift && !is_true(CHANGE_ASSESSED) && is_in_status(machine, declared)
+    !is_true(READY)
+        && !is_drift
+        && !is_true(CHANGE_ASSESSED)
+        && has_config_hash_of(machine, declared)
 }
 
 /// Whether `status.configHash` of the machine is the hash of this configuration.
-fn is_in_status(machine: &TalosMachine, config: &Config) -> bool {
+fn has_config_hash_of(machine: &TalosMachine, config: &Config) -> bool {
     machine
         .config_hash()
         .is_some_and(|recorded| recorded == hash(&config.to_yaml()))
@@ -206,7 +215,7 @@ fn lower_effects(
         // Talos does not reload udev when its last rule is removed.
         let removes_last_udev_rule = difference.path.starts_with("machine.udev")
             && find(rendered, MAIN, "/machine/udev/rules/0").is_none();
-        if detail.is_live_since_1_14 && runs_1_14(machine) && !removes_last_udev_rule {
+        if detail.is_live_since_1_14 && runs_1_14_or_later(machine) && !removes_last_udev_rule {
             difference.effect = Effect::Immediate;
         } else if needs_wipe && is_install_disk(&difference.path) {
             if is_revert(last, current, rendered, is_install_disk) {
@@ -250,20 +259,20 @@ fn was_assessed_without_features(machine: &TalosMachine, rendered: &Config) -> b
         condition.type_ == CHANGE_ASSESSED
             && Some(condition.reason.as_str()) != Basis::MachineWithFeatures.reason()
     });
-    has_old_reason && is_in_status(machine, rendered)
+    has_old_reason && has_config_hash_of(machine, rendered)
 }
 
 /// Whether the machine is known to run Talos 1.14 or later. Alphas and betas of 1.14.0 do not
 /// count, because they may lack a controller that applies a setting without a reboot.
-fn runs_1_14(machine: &TalosMachine) -> bool {
+fn runs_1_14_or_later(machine: &TalosMachine) -> bool {
     machine.talos_version().is_some_and(|version| {
         let is_early = version.starts_with("v1.14.0-alpha") || version.starts_with("v1.14.0-beta");
         Minor::of(version) >= Some(Minor::new(1, 14)) && !is_early
     })
 }
 
-/// Whether the settings that `includes` selects by path only return to the values that they had
-/// before the machine's unproven change.
+/// Whether the settings that `selects_path` selects by path only return to the values that they had
+/// before the machine's last change, while that change is unproven (not yet known to work).
 ///
 /// Talos ignores the old disk or the smaller size in such a revert. If Ichor held the revert for a
 /// wipe, its other settings would not reach the machine either.
@@ -271,10 +280,10 @@ fn is_revert(
     last: &LastChange,
     current: &Config,
     rendered: &Config,
-    includes: fn(&str) -> bool,
+    selects_path: fn(&str) -> bool,
 ) -> bool {
-    // Staging a revert ends the record of the unproven change, so the comparison below would no
-    // longer recognize the revert.
+    // Once a revert is staged, `last` no longer has the unproven change, so the comparison below
+    // would not recognize the revert.
     let staged = last
         .reboot
         .as_ref()
@@ -286,7 +295,7 @@ fn is_revert(
         return false;
     };
     let mut parts = Inventory::of(rendered).since(&Inventory::of(current));
-    parts.retain(|part| includes(&part.path));
+    parts.retain(|part| selects_path(&part.path));
     !parts.is_empty()
         && parts.iter().all(|new| {
             change
@@ -366,7 +375,7 @@ fn was_assessed_by_0_6_0(machine: &TalosMachine, declared: &Config) -> bool {
         .conditions()
         .iter()
         .any(|condition| condition.reason == CHANGE_ASSESSED)
-        && is_in_status(machine, declared)
+        && has_config_hash_of(machine, declared)
 }
 
 fn provisioning<'a>(config: &'a Config, volume: &str) -> Option<&'a Value> {

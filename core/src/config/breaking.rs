@@ -155,7 +155,7 @@ pub fn new_release(machine: &TalosMachine, version: &str) -> Option<Minor> {
 }
 
 /// Whether Ichor knows of anything that a release breaks.
-pub fn has_rows(release: Minor) -> bool {
+pub fn has_known_breakage(release: Minor) -> bool {
     TABLE.iter().any(|row| row.release == release)
 }
 

@@ -1,5 +1,8 @@
 //! Lists the IP addresses that a configuration gives a machine, and decides which of them two
 //! machines may share [unique-rendered-addresses].
+//!
+//! Ichor "dials" the address at which it connects to the Talos API of a machine. An address on that
+//! link must be unique. Other links may be isolated, so their addresses may repeat.
 
 use crate::MachineExt as _;
 use ichor_crds::{Acceptance, TalosCluster, TalosMachine};

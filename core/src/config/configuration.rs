@@ -121,8 +121,9 @@ pub struct Update {
     pub parts: Vec<Part>,
     /// What is risky about the differences.
     pub risks: Risks,
-    /// The addresses that the machine does not have yet. [`crate::config::fleet::Fleet::shared`]
-    /// compares them with the addresses of other machines.
+    /// The addresses that the machine does not have yet.
+    /// [`crate::config::fleet::Fleet::check_added_addresses`] compares them with the addresses of
+    /// other machines.
     pub added: Vec<Claim>,
     /// The `added` addresses that other machines also have, on links that may be isolated.
     pub shared: Vec<IpAddr>,
@@ -232,7 +233,7 @@ impl Objects {
         secrets: &Secrets,
     ) -> Result<Config, ConfigurationError> {
         let config = self.render(current, secrets)?;
-        self.refuse(
+        self.refuse_new_finding(
             |finding| finding.weight == Weight::Incomplete,
             current,
             &config,
@@ -252,23 +253,27 @@ impl Objects {
         secrets: &Secrets,
     ) -> Result<(), ConfigurationError> {
         let repeats = ichor_machineconfig::repeated_items(config);
-        self.refuse(|finding| repeats.contains(finding), None, config, secrets)
+        self.refuse_new_finding(|finding| repeats.contains(finding), None, config, secrets)
     }
 
     /// Renders the first configuration of the machine. Fails if a patch selects a different
     /// installation disk than the disk that a person has confirmed.
     pub fn render_first(&self, secrets: &Secrets) -> Result<Rendered, ConfigurationError> {
-        self.first(secrets).map(|(rendered, _)| rendered)
+        self.render_first_with_claims(secrets)
+            .map(|(rendered, _)| rendered)
     }
 
     /// Like [`Self::render_first`], but also returns the machine's addresses, so that the caller
     /// can compare them with the addresses of other machines.
-    pub fn first(&self, secrets: &Secrets) -> Result<(Rendered, Vec<Claim>), ConfigurationError> {
+    pub fn render_first_with_claims(
+        &self,
+        secrets: &Secrets,
+    ) -> Result<(Rendered, Vec<Claim>), ConfigurationError> {
         let config = self.render(None, secrets)?;
         if install_disk(&config) != install_disk(&self.render_unpatched(None, secrets)?) {
             return Err(ConfigurationError::Disk);
         }
-        let added = self.check(None, &config, secrets)?;
+        let added = self.check_render(None, &config, secrets)?;
         let concealed = self.concealed().with_digests(secrets);
         Ok((Rendered::new(&config, concealed), added))
     }
@@ -295,9 +300,9 @@ impl Objects {
             .render_using(Some(current), secrets, tested)?
             .keep_unknown(current);
         let is_control_plane = self.machine.is_control_plane();
-        rotation::keep_order(&self.cluster, is_control_plane, current, &mut config);
+        rotation::keep_cas_if_served_last(&self.cluster, is_control_plane, current, &mut config);
         Ok(Update {
-            added: self.check(Some(current), &config, secrets)?,
+            added: self.check_render(Some(current), &config, secrets)?,
             ..self.compare(current, config, secrets, tested)
         })
     }
@@ -314,7 +319,7 @@ impl Objects {
         let concealed = self.concealed();
         // Give each hidden value its own digest. Otherwise, accepting one hidden value would also
         // accept every other [accept-risky-changes].
-        let keyed = concealed.clone().with_digests(secrets);
+        let concealed_with_digests = concealed.clone().with_digests(secrets);
         let Assessment {
             config,
             differences,
@@ -325,7 +330,7 @@ impl Objects {
             &LastChange::of(&self.machine),
             current,
             declared,
-            &keyed,
+            &concealed_with_digests,
         );
         let mut risks = Risks::of(
             &self.cluster,
@@ -333,10 +338,10 @@ impl Objects {
             current,
             &config,
             &differences,
-            &keyed,
+            &concealed_with_digests,
         );
-        let rotated = rotation::replaceable(&self.cluster, current);
-        risks.keys.retain(|field| !rotated.contains(field));
+        let rotated_fields = rotation::replaceable_fields(&self.cluster, current);
+        risks.keys.retain(|field| !rotated_fields.contains(field));
         let mut rendered = Rendered::new(&config, concealed);
         let mut parts = Vec::new();
         if !differences.is_empty() {
@@ -462,7 +467,7 @@ impl Objects {
     ) -> Result<Vec<(Option<String>, Config)>, ConfigurationError> {
         let patches = self.parse_patches(&TestedPatches::default())?;
         let layers = (0..=patches.len()).filter_map(|count| {
-            let applied = patches.split_at(count).0;
+            let (applied, _) = patches.split_at(count);
             let config = self.render_with(None, secrets, applied).ok()?;
             Some((applied.last().map(|(stored, _)| stored.name_any()), config))
         });
@@ -480,24 +485,24 @@ impl Objects {
 
     /// Fails if `config` has a problem that `current` does not have [check-the-render]. Returns the
     /// addresses that `config` adds.
-    fn check(
+    fn check_render(
         &self,
         current: Option<&Config>,
         config: &Config,
         secrets: &Secrets,
     ) -> Result<Vec<Claim>, ConfigurationError> {
-        self.refuse(
+        self.refuse_new_finding(
             |finding| finding.weight > Weight::Advice,
             current,
             config,
             secrets,
         )?;
         self.refuse_deleted_key(current, config, secrets)?;
-        let known = current
+        let preexisting = current
             .map(|current| claims(&self.machine, current))
             .unwrap_or_default();
         Ok(claims(&self.machine, config)
-            .difference(&known)
+            .difference(&preexisting)
             .copied()
             .collect())
     }
@@ -519,38 +524,38 @@ impl Objects {
             return Ok(());
         }
         let problem = "it deletes a key with which Kubernetes reads its Secrets; delete the patch, or this part of it";
-        Err(self.blame(problem, has_problem, current, secrets))
+        Err(self.blame_patch(problem, has_problem, current, secrets))
     }
 
     /// Fails with the first finding in `config` that `is_refused` selects and that `current` does
     /// not have. The error names the patch that causes the finding.
-    fn refuse(
+    fn refuse_new_finding(
         &self,
         is_refused: impl Fn(&Finding) -> bool,
         current: Option<&Config>,
         config: &Config,
         secrets: &Secrets,
     ) -> Result<(), ConfigurationError> {
-        let known: HashSet<_> = current
+        let preexisting: HashSet<_> = current
             .into_iter()
             .flat_map(findings)
             .map(|finding| finding.text)
             .collect();
         let new = findings_allowing(config, &patch_text::allowed_by(&self.patches))
             .into_iter()
-            .find(|finding| is_refused(finding) && !known.contains(&finding.text));
+            .find(|finding| is_refused(finding) && !preexisting.contains(&finding.text));
         let Some(new) = new else {
             return Ok(());
         };
         let has_problem =
             |config: &Config| findings(config).iter().any(|found| found.text == new.text);
         let problem = patch_text::with_file_sources(&new, config, &self.patches);
-        Err(self.conceal(self.blame(&problem, has_problem, current, secrets)))
+        Err(self.conceal(self.blame_patch(&problem, has_problem, current, secrets)))
     }
 
     /// Returns an error that names the patch with which `problem` first appears. It names no patch
     /// if the unpatched configuration already has the problem.
-    fn blame(
+    fn blame_patch(
         &self,
         problem: &str,
         has_problem: impl Fn(&Config) -> bool,
@@ -562,11 +567,13 @@ impl Objects {
             .unwrap_or_default();
         // Bisect for the smallest number of patches that gives the problem.
         let counts: Vec<_> = (0..patches.len()).collect();
-        let needed = counts.partition_point(|count| {
-            let config = self.render_with(current, secrets, patches.split_at(*count).0);
+        let patch_count = counts.partition_point(|count| {
+            let (applied, _) = patches.split_at(*count);
+            let config = self.render_with(current, secrets, applied);
             !config.is_ok_and(|config| has_problem(&config))
         });
-        match patches.split_at(needed).0.last() {
+        let (applied, _) = patches.split_at(patch_count);
+        match applied.last() {
             Some((stored, _)) => ConfigurationError::Patch {
                 name: stored.name_any(),
                 reason: problem.to_owned(),

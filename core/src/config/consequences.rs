@@ -1,5 +1,8 @@
 //! Warns about what a new cluster endpoint or a new Node name breaks, before a person accepts the
 //! change [accept-risky-changes].
+//!
+//! By default, the endpoint is also the issuer and the audience of service account tokens. To "pin"
+//! them means to set them in a patch, so that existing tokens stay valid with a new endpoint.
 
 use super::lookup::{MAIN, find};
 use super::patch_text::SPLIT_CONTRACT;
@@ -15,10 +18,10 @@ const TOKEN_ARGUMENTS: [&str; 2] = [ISSUER, AUDIENCES];
 const AUDIENCES: &str = "api-audiences";
 const ISSUER: &str = "service-account-issuer";
 const API_SERVER: &str = "KubeAPIServerConfig";
-const ACCOUNTS: &str = "KubeServiceAccountConfig";
+const SERVICE_ACCOUNT_KIND: &str = "KubeServiceAccountConfig";
 /// The warning for a change that drops the issuer or all audiences of existing tokens. It quotes
 /// neither, because they may come from a Secret.
-const UNPINNED: &str = "The API server loses its issuer or audience, so every Pod's token becomes invalid, and Ichor's too if it runs in this \
+const LOST_ISSUER_WARNING: &str = "The API server loses its issuer or audience, so every Pod's token becomes invalid, and Ichor's too if it runs in this \
     cluster. Keep the patch that pins service-account-issuer and api-audiences, or list the old value beside the new one";
 
 /// Where a configuration has the arguments of the API server.
@@ -72,10 +75,11 @@ pub(super) fn token_warning(current: &Config, rendered: &Config) -> Option<Strin
     if rendered.is_worker() {
         return None;
     }
-    let stays = |argument: &str, value: &str| argument_values(rendered, argument).contains(&value);
+    let keeps_value =
+        |argument: &str, value: &str| argument_values(rendered, argument).contains(&value);
     let mut lost = TOKEN_ARGUMENTS.to_vec();
     lost.retain(|argument| {
-        argument_values(current, argument).contains(&old) && !stays(argument, old)
+        argument_values(current, argument).contains(&old) && !keeps_value(argument, old)
     });
     if network::endpoint(rendered)? != old && !lost.is_empty() {
         let format = find(rendered, API_SERVER, "").map_or(Format::Legacy, |_| Format::Document);
@@ -85,10 +89,12 @@ pub(super) fn token_warning(current: &Config, rendered: &Config) -> Option<Strin
     // one of the audiences remain.
     let issuer = argument_values(current, ISSUER).first().copied()?;
     let audiences = argument_values(current, AUDIENCES);
-    let keeps_audience =
-        audiences.is_empty() || audiences.iter().any(|audience| stays(AUDIENCES, audience));
-    let stays_valid = keeps_audience && stays(ISSUER, issuer);
-    (!stays_valid).then(|| UNPINNED.to_owned())
+    let keeps_audience = audiences.is_empty()
+        || audiences
+            .iter()
+            .any(|audience| keeps_value(AUDIENCES, audience));
+    let stays_valid = keeps_audience && keeps_value(ISSUER, issuer);
+    (!stays_valid).then(|| LOST_ISSUER_WARNING.to_owned())
 }
 
 /// Returns what the API server gets in one of the [`TOKEN_ARGUMENTS`].
@@ -98,7 +104,7 @@ fn argument_values<'a>(config: &'a Config, argument: &str) -> Vec<&'a str> {
     if let Some(value) = extra.and_then(|arguments| arguments.get(argument)) {
         return list_items(value);
     }
-    let Some(accounts) = find(config, ACCOUNTS, "") else {
+    let Some(accounts) = find(config, SERVICE_ACCOUNT_KIND, "") else {
         return network::endpoint(config).into_iter().collect();
     };
     let issuer = list_items(&accounts["issuer"]["issuerURL"]);

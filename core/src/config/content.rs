@@ -1,7 +1,27 @@
 //! Compares the content of a change with configurations, updates and other changes [one-gate].
 //!
-//! The content consists of parts: the settings and list items that the change sets or removes, with
-//! digests of their values. A change that is too large to list is recorded as whole sections.
+//! Ichor remembers the [`Content`] of a machine's last change, so that it can keep a failed change
+//! from other machines, and can recognize a correction or a revert. The content consists of parts:
+//! the settings and list items that the change sets or removes. Each part has digests of its place
+//! (its full path), and of its value before and after the change. A change that is too large to
+//! list is recorded as whole sections, such as `machine.kubelet`.
+//!
+//! A configuration "has" a part if its value at that place is the value after the change. Three
+//! methods compare a change with one configuration:
+//!
+//! - [`Content::is_fully_in`]: the configuration has every part.
+//! - [`Content::is_partly_in`]: the configuration has at least one part.
+//! - [`Content::parts_still_in`] returns the parts that the configuration has.
+//!
+//! An [`Update`] leads from what a machine runs to a new configuration. Two methods look only at
+//! the differences between the two:
+//!
+//! - [`Content::is_newly_delivered_by`]: the update gives the machine a part that it lacks now.
+//! - [`Content::is_touched_by`]: the update changes the place of a part, to whatever value.
+//!
+//! For example, a change sets A and B, and a person then removes B from the patch. The new render
+//! has the change partly, and only A is still in it. The update to that render newly delivers A
+//! only to the machines that do not run A yet.
 
 use super::configuration::{ConfigurationError, Objects, Rendered, Update, hash};
 use super::sections;
@@ -9,42 +29,43 @@ use crate::last_change::{Content, ID_LENGTH};
 use ichor_machineconfig::{Config, Part, Secrets, sample};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Maximum number of parts or sections in the record of a change.
+/// Maximum number of parts or sections in a [`Content`].
 const ENTRIES_MAX: usize = 128;
 
 /// Renders what the objects declare for a machine whose configuration cannot be read.
 ///
-/// A normal render follows the machine's configuration in where it puts keys and networks, and in
-/// whether it has the encryption provider `identity`. Here that form is unknown. In the wrong form,
-/// a failed setting would look corrected although nobody has edited it, and would then reach the
-/// other machines. So this function returns the form that has the most parts of `last_change`.
-pub fn declared(
+/// The same objects can be rendered in several forms. The forms differ in which documents have the
+/// cluster's secrets and networks, and in whether they have the encryption provider `identity`. A
+/// normal render takes the form of the machine's configuration, which is unknown here. In the wrong
+/// form, a failed setting would look corrected although nobody has edited it, and would then reach
+/// the other machines. So this function returns the form that has the most parts of `last_change`.
+pub fn render_for_unread_machine(
     objects: &Objects,
     secrets: &Secrets,
     last_change: Option<&Content>,
 ) -> Result<Rendered, ConfigurationError> {
     let plain = objects.render(None, secrets)?;
     let usual = Rendered::of_text(plain.to_yaml());
-    let Some(change) = last_change.filter(|change| !change.is_in(&usual)) else {
+    let Some(change) = last_change.filter(|change| !change.is_fully_in(&usual)) else {
         return Ok(usual);
     };
-    let models = ["v1.13", "v1.14"]
+    let samples = ["v1.13", "v1.14"]
         .into_iter()
         .filter_map(|contract| sample(contract, !plain.is_worker()));
-    let mut forms: Vec<Config> = models
-        .map(|model| plain.clone().placed_like(&model))
+    let mut forms: Vec<Config> = samples
+        .map(|sample| plain.clone().placed_like(&sample))
         .collect();
     forms.push(objects.render(None, &secrets.with_identity())?);
     // Count only the parts that set a value. A removed part is absent from the other forms too, so
     // it does not show which form the machine has.
-    let values_in = |form: &Rendered| match change.rest_in(form) {
+    let count_set_parts = |form: &Rendered| match change.parts_still_in(form) {
         Content::Parts(parts) => parts.iter().filter_map(|part| part.after).count(),
         Content::Sections { .. } => 1,
     };
     let mut best = usual;
     for form in &forms {
         let candidate = Rendered::of_text(form.to_yaml());
-        if values_in(&candidate) > values_in(&best) {
+        if count_set_parts(&candidate) > count_set_parts(&best) {
             best = candidate;
         }
     }
@@ -69,7 +90,7 @@ pub fn patches_of_change(
     for (patch, config) in objects.layers(secrets)? {
         let layer = Rendered::of_text(config.to_yaml());
         for (index, piece) in pieces.iter().enumerate() {
-            if piece.is_in(&layer) {
+            if piece.is_fully_in(&layer) {
                 sources.entry(index).or_insert_with(|| patch.clone());
             } else {
                 sources.remove(&index);
@@ -84,6 +105,7 @@ impl Content {
     /// value is left out, so nothing remains after a revert.
     #[must_use]
     pub fn followed_by(&self, update: &Update) -> Self {
+        // An update with differences but without parts cannot be described part by part.
         let is_listed = update.differences.is_empty() || !update.parts.is_empty();
         if let Self::Parts(earlier) = self
             && is_listed
@@ -113,7 +135,7 @@ impl Content {
     /// Keeps only the parts that are in the sections of `other`. If this change consists of whole
     /// sections, nothing is kept, because sections do not show whether they revert `other`.
     #[must_use]
-    pub fn within(self, other: &Self) -> Self {
+    pub fn limited_to_sections_of(self, other: &Self) -> Self {
         let Self::Parts(mut parts) = self else {
             return Self::Parts(Vec::new());
         };
@@ -123,7 +145,7 @@ impl Content {
     }
 
     /// Whether a configuration has all of this change.
-    pub fn is_in(&self, rendered: &Rendered) -> bool {
+    pub fn is_fully_in(&self, rendered: &Rendered) -> bool {
         match self {
             Self::Parts(parts) => parts.iter().all(|part| rendered.value(part) == part.after),
             Self::Sections { names, hash } => {
@@ -138,7 +160,7 @@ impl Content {
     /// Returns the parts of this change that a configuration still has. A change that consists of
     /// whole sections remains either completely or not at all.
     #[must_use]
-    pub fn rest_in(&self, rendered: &Rendered) -> Self {
+    pub fn parts_still_in(&self, rendered: &Rendered) -> Self {
         match self {
             Self::Parts(parts) => {
                 let rest = parts
@@ -146,15 +168,15 @@ impl Content {
                     .filter(|part| rendered.value(part) == part.after);
                 Self::Parts(rest.cloned().collect())
             }
-            Self::Sections { .. } if self.is_in(rendered) => self.clone(),
+            Self::Sections { .. } if self.is_fully_in(rendered) => self.clone(),
             Self::Sections { .. } => Self::Parts(Vec::new()),
         }
     }
 
     /// Whether a configuration has any part of this change. One part is enough, because Ichor does
     /// not know which part made a change fail.
-    pub fn remains_in(&self, rendered: &Rendered) -> bool {
-        self.rest_in(rendered) != Self::Parts(Vec::new())
+    pub fn is_partly_in(&self, rendered: &Rendered) -> bool {
+        self.parts_still_in(rendered) != Self::Parts(Vec::new())
     }
 
     /// Gives each part its edited value from `update`, if the machine already runs that value. A
@@ -173,12 +195,13 @@ impl Content {
         let Self::Parts(mut parts) = self else {
             return self;
         };
-        let mut known = BTreeSet::new();
+        let mut seen = BTreeSet::new();
         parts.retain_mut(|part| {
             if selects(part) {
                 part.after = rendered.value(part);
             }
-            part.before != part.after && known.insert((part.place, part.after))
+            let is_reverted = part.before == part.after;
+            !is_reverted && seen.insert((part.place, part.after))
         });
         Self::Parts(parts)
     }
@@ -204,11 +227,11 @@ impl Content {
                 .iter()
                 .find(|part| part.place == new.place)
                 .map_or(new.before, |part| part.before);
-            let is_known = before == new.after
-                || parts
-                    .iter()
-                    .any(|part| part.place == new.place && part.after == new.after);
-            if parts.len() < ENTRIES_MAX && !is_known {
+            let is_revert = before == new.after;
+            let is_duplicate = parts
+                .iter()
+                .any(|part| part.place == new.place && part.after == new.after);
+            if parts.len() < ENTRIES_MAX && !is_revert && !is_duplicate {
                 let mut added = new.clone();
                 added.before = before;
                 parts.push(added);
@@ -226,7 +249,7 @@ impl Content {
                     .filter(|part| rendered.value(part) != part.after);
                 edited.map(|part| part.path.clone()).collect()
             }
-            Self::Sections { .. } if self.is_in(rendered) => BTreeSet::new(),
+            Self::Sections { .. } if self.is_fully_in(rendered) => BTreeSet::new(),
             Self::Sections { .. } => self.paths(),
         }
     }
@@ -246,19 +269,19 @@ impl Content {
     /// Whether the first configuration of a new machine has any part of this change. A removal
     /// counts only if the new machine has the same role as the changed one, because a machine of
     /// another role may never have had the setting.
-    pub fn reaches(&self, first: &Rendered, has_same_role: bool) -> bool {
-        let is_there = |part: &Part| {
+    pub fn is_partly_in_first_config(&self, first: &Rendered, has_same_role: bool) -> bool {
+        let has_part = |part: &Part| {
             first.value(part) == part.after && (part.after.is_some() || has_same_role)
         };
         match self {
-            Self::Parts(parts) => parts.iter().any(is_there),
-            Self::Sections { .. } => has_same_role || self.is_in(first),
+            Self::Parts(parts) => parts.iter().any(has_part),
+            Self::Sections { .. } => has_same_role || self.is_fully_in(first),
         }
     }
 
     /// Whether `update` would give its machine a part of this change that the machine does not run
     /// yet.
-    pub fn comes_with(&self, update: &Update) -> bool {
+    pub fn is_newly_delivered_by(&self, update: &Update) -> bool {
         match self {
             Self::Parts(parts) => share_a_part(parts, &update.parts),
             Self::Sections { .. } => self.shares_section(update),
@@ -325,25 +348,28 @@ impl Update {
 
     /// Returns a digest for each part of the update. A part has the same digest on every machine
     /// that gets it.
-    pub fn marks(&self) -> impl Iterator<Item = u64> {
+    pub fn part_digests(&self) -> impl Iterator<Item = u64> {
         self.parts.iter().map(part_digest)
     }
 
     /// Returns a short ID of the change. Every machine that gets exactly this change has the same
     /// ID.
     pub fn id(&self) -> String {
-        let marks: Vec<String> = self.marks().map(|mark| mark.to_string()).collect();
-        let long = if marks.is_empty() {
-            self.old_id("")
+        let digests: Vec<String> = self
+            .part_digests()
+            .map(|digest| digest.to_string())
+            .collect();
+        let long = if digests.is_empty() {
+            self.legacy_id("")
         } else {
-            hash(&marks.join(" "))
+            hash(&digests.join(" "))
         };
         format!("{long:.ID_LENGTH$}")
     }
 
-    /// Returns the ID in the form that releases up to 0.4.0 stored. `objects` identifies the state
+    /// Returns the ID in the form that Ichor stored up to 0.4.0. `objects` identifies the state
     /// of the objects.
-    pub fn old_id(&self, objects: &str) -> String {
+    pub fn legacy_id(&self, objects: &str) -> String {
         let differences: Vec<_> = self
             .differences
             .iter()

@@ -8,7 +8,7 @@ use ichor_crds::{Acceptance, TalosMachine};
 use ichor_machineconfig::{Config, Encryption, Issuers, Secrets};
 use std::borrow::Cow;
 
-/// How to get a bundle that has all that a cluster needs.
+/// Advice on how to get a complete secrets bundle, for messages about an incomplete one.
 pub const COMPLETE_BUNDLE: &str =
     "ichor config bundle writes it from a control plane or its saved configuration";
 
@@ -27,17 +27,18 @@ const VALUE_MAX: usize = 512;
 pub fn report(config: &Config) -> Vec<Acceptance> {
     let encryption = Encryption::of(config);
     let mut entries = Vec::new();
-    for (setting, mut words) in [
+    for (setting, mut items) in [
         (KEYS, encryption.key_digests()),
         (RESOURCES, encryption.resources()),
     ] {
+        // Keep as many items as fit into one entry, with a space after each.
         let mut length = 0;
-        words.retain(|word| {
+        items.retain(|word| {
             length += word.len() + 1;
             length <= VALUE_MAX
         });
-        if !words.is_empty() {
-            entries.push(Acceptance::new(setting, words.join(" ")));
+        if !items.is_empty() {
+            entries.push(Acceptance::new(setting, items.join(" ")));
         }
     }
     if encryption.has_identity() {
@@ -58,17 +59,19 @@ pub fn lacking(new: &Config, reported: &[Acceptance]) -> Option<&'static str> {
     let issuers = Issuers::of(new).map(|issuers| issuers.digest());
     // The API server encrypts with its first key. If the new control plane had a different first
     // key, the other control planes could not read what it writes.
-    let writes_alike = words(reported, KEYS)
+    let has_same_first_key = reported_items(reported, KEYS)
         .next()
         .is_none_or(|first| keys.as_slice().first().is_some_and(|own| own == first));
     // `keys.any` continues after the previous match, so the keys must also be in the same order.
-    if !writes_alike || !words(reported, KEYS).all(|wanted| keys.any(|own| own == wanted)) {
+    let has_keys_in_order =
+        reported_items(reported, KEYS).all(|wanted| keys.any(|own| own == wanted));
+    if !has_same_first_key || !has_keys_in_order {
         Some("the encryption keys, with their names and their order")
-    } else if !words(reported, RESOURCES).all(|wanted| covers(&resources, wanted)) {
+    } else if !reported_items(reported, RESOURCES).all(|wanted| covers(&resources, wanted)) {
         Some("the encrypted resources")
-    } else if words(reported, IDENTITY).next().is_some() && !encryption.has_identity() {
+    } else if reported_items(reported, IDENTITY).next().is_some() && !encryption.has_identity() {
         Some("the encryption provider identity")
-    } else if !words(reported, ISSUERS).all(|wanted| issuers.as_deref() == Some(wanted)) {
+    } else if !reported_items(reported, ISSUERS).all(|wanted| issuers.as_deref() == Some(wanted)) {
         Some("the issuers of service account tokens")
     } else {
         None
@@ -78,7 +81,7 @@ pub fn lacking(new: &Config, reported: &[Acceptance]) -> Option<&'static str> {
 /// Returns the secrets for a new machine that joins these control planes. They include the
 /// encryption provider `identity` if a control plane reports it. No secrets bundle records that
 /// provider, because the old encryption fields only imply it.
-pub fn beside<'a, 'm>(
+pub fn secrets_for_joining<'a, 'm>(
     secrets: &'a Secrets,
     control_planes: impl Iterator<Item = &'m TalosMachine>,
 ) -> Cow<'a, Secrets> {
@@ -100,7 +103,7 @@ pub fn lacks_key(config: &Config, wanted: &Encryption) -> bool {
 }
 
 /// Returns the items of an entry in a [`report`].
-pub(crate) fn words<'a>(
+pub(crate) fn reported_items<'a>(
     reported: &'a [Acceptance],
     setting: &'a str,
 ) -> impl Iterator<Item = &'a str> {
@@ -135,6 +138,7 @@ mod tests {
             Config::parse(&document.to_string()).expect("a configuration")
         };
         let reported = report(&config("secretbox"));
+        // The providers of the new control plane, and whether it lacks something.
         for (new, want) in [
             ("secretbox", false),
             ("secretbox aesgcm", false),

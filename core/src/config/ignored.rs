@@ -210,9 +210,9 @@ fn is_label(text: &str) -> bool {
 /// Whether a text is a MAC address in lower case, or a pattern with `*`. A whole address has at
 /// least six bytes: Ethernet has six, and other link types have up to twenty.
 fn is_mac_pattern(text: &str) -> bool {
-    let is_known = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f' | b':' | b'*');
+    let is_allowed = |byte: u8| matches!(byte, b'0'..=b'9' | b'a'..=b'f' | b':' | b'*');
     let is_whole = text.split(':').count() >= 6 && text.split(':').all(|part| part.len() == 2);
-    text.bytes().all(is_known) && (is_whole || text.contains('*'))
+    text.bytes().all(is_allowed) && (is_whole || text.contains('*'))
 }
 
 #[cfg(test)]

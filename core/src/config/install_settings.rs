@@ -32,7 +32,7 @@ impl InstallSettings {
                 .find(|document| document["kind"].as_str().unwrap_or("v1alpha1") == kind)
         };
         let install = of_kind("v1alpha1").map_or(&Value::Null, |main| &main["machine"]["install"]);
-        let uses_image = install["grubUseUKICmdline"] == true;
+        let grub_uses_image_args = install["grubUseUKICmdline"] == true;
         let image = INSTALL_IMAGE
             .iter()
             .filter_map(|(kind, field)| of_kind(kind)?.pointer(field)?.as_str())
@@ -46,8 +46,8 @@ impl InstallSettings {
         Some(Self {
             kernel_args: arguments.map(hash).collect(),
             image: image.map(str::to_owned),
-            has_kernel_args: install["extraKernelArgs"].get(0).is_some() && !uses_image,
-            has_image_args: uses_image || of_kind("UnattendedInstallConfig").is_some(),
+            has_kernel_args: install["extraKernelArgs"].get(0).is_some() && !grub_uses_image_args,
+            has_image_args: grub_uses_image_args || of_kind("UnattendedInstallConfig").is_some(),
         })
     }
 
@@ -56,16 +56,17 @@ impl InstallSettings {
         self.has_kernel_args && self.kernel_args.contains(&hash(argument))
     }
 
-    /// Whether an upgrade would ignore the kernel arguments of the new image. `version` and `runs`
-    /// are the Talos version and the image that the machine runs now.
+    /// Whether an upgrade would ignore the kernel arguments of the new image. `version` and
+    /// `running` are the Talos version and the image that the machine runs now.
     ///
     /// From Talos 1.14 on, the newer upgrade calls always use the arguments of the image
     /// (`lifecycle.go`). But if the configuration has kernel arguments of its own, Ichor upgrades
     /// with the older call, because only that call passes them to the installer.
-    pub fn ignores_image_args(&self, version: &str, runs: &BootImage) -> bool {
-        let is_forced = !self.has_kernel_args
+    pub fn ignores_image_args(&self, version: &str, running: &BootImage) -> bool {
+        let always_uses_image_args = !self.has_kernel_args
             && Minor::of(version).is_some_and(|minor| minor >= Minor::new(1, 14));
-        runs.uki != Some(true) && !self.has_image_args && !is_forced
+        // A unified kernel image (UKI) contains its arguments, so only GRUB can ignore them.
+        running.uki != Some(true) && !self.has_image_args && !always_uses_image_args
     }
 }
 
@@ -104,13 +105,13 @@ mod tests {
             ),
         ] {
             let settings = InstallSettings::of(text).expect("YAML");
-            let runs = BootImage {
+            let running = BootImage {
                 uki: Some(uki),
                 ..BootImage::default()
             };
             let found = (
                 settings.has_kernel_args,
-                settings.ignores_image_args(version, &runs),
+                settings.ignores_image_args(version, &running),
             );
             assert_eq!(
                 (settings.adds("quiet"), settings.adds("other")),

@@ -34,7 +34,7 @@ impl Lifetime {
 
 /// Returns the most similar known setting if the setting of an entry is misspelt. Returns `None` if
 /// the setting is a known name or a path in the configuration.
-pub fn meant_setting(entry: &Acceptance) -> Option<&'static str> {
+pub fn spelling_suggestion(entry: &Acceptance) -> Option<&'static str> {
     let known = [
         Acceptance::ENDPOINT,
         Acceptance::REMOVE_ADDRESS,
@@ -85,7 +85,7 @@ mod tests {
             ("cni", None),
             ("machine.env.A", None),
         ] {
-            assert_eq!(meant_setting(&Acceptance::new(setting, "x")), want);
+            assert_eq!(spelling_suggestion(&Acceptance::new(setting, "x")), want);
         }
     }
 

@@ -81,7 +81,7 @@ pub fn other_contract(spec: &TalosConfigPatchSpec, cluster: &TalosClusterSpec) -
 /// Returns a message if a machine must wait before it moves to contract v1.14, because fewer
 /// patches for that contract exist than `spec.contractPatches` announces [contract-with-patches].
 /// `patches` are all patches of the cluster.
-pub fn awaited<'a>(
+pub fn wait_for_contract_patches<'a>(
     cluster: &TalosClusterSpec,
     patches: impl Iterator<Item = &'a TalosConfigPatchSpec>,
     current: &Config,

@@ -1,5 +1,8 @@
 //! Finds network changes that would pass try mode, but cut off Pods, etcd or the kubelet
 //! [accept-risky-changes].
+//!
+//! In try mode, Talos undoes a change unless Ichor confirms it. That shows only that Ichor still
+//! reaches the machine at the "dialled" address, which is the address that Ichor connects to.
 
 use ichor_crds::{Acceptance, AccessMode, TalosCluster, subnets_select};
 use ichor_machineconfig::{Config, firewall, network};
@@ -52,7 +55,7 @@ pub fn runs_ichor(cluster: &TalosCluster) -> bool {
 /// Try mode does not catch this. A Pod reaches other machines from the address of its Node, and
 /// uses its own address only for its own machine. So the try succeeds on every machine except the
 /// one on which Ichor's leader runs at that moment.
-pub(super) fn closed_to_pods(config: &Config, dialled: Option<IpAddr>) -> Option<IpNet> {
+pub(super) fn blocked_pod_network(config: &Config, dialled: Option<IpAddr>) -> Option<IpNet> {
     let is_used =
         |pods: &IpNet| dialled.is_none_or(|address| address.is_ipv4() == pods.addr().is_ipv4());
     pod_networks(config)
@@ -64,7 +67,7 @@ pub(super) fn closed_to_pods(config: &Config, dialled: Option<IpAddr>) -> Option
 /// Returns the required acceptance for each list of subnets that selects an address of the machine
 /// now, but none after the change. The dialled addresses are passed separately, because they may
 /// come from DHCP, and then no configuration shows them.
-pub(super) fn left_subnets(
+pub(super) fn subnets_losing_address(
     current: &Config,
     rendered: &Config,
     dialled_before: Option<IpAddr>,
@@ -81,7 +84,7 @@ pub(super) fn left_subnets(
             .chain(dialled)
             .any(|address| subnets.is_empty() || subnets_select(subnets.iter().copied(), address))
     };
-    let left = SUBNET_FIELDS.into_iter().filter(|(_, places)| {
+    let cut_off = SUBNET_FIELDS.into_iter().filter(|(_, places)| {
         // Skip a list that was not set before. It may refer to another link with DHCP, whose
         // address no configuration shows. `subnets.rs` checks such a list against the live
         // addresses.
@@ -90,7 +93,8 @@ pub(super) fn left_subnets(
             && has_address(current, *places, dialled_before)
             && !has_address(rendered, *places, dialled_after)
     });
-    left.map(|(field, places)| outside_subnets(field, &subnets_at(rendered, places)))
+    cut_off
+        .map(|(field, places)| outside_subnets(field, &subnets_at(rendered, places)))
         .collect()
 }
 

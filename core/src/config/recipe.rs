@@ -1,5 +1,8 @@
 //! Finds the patches with which `talosctl gen config` reproduces the configuration of a machine,
 //! for users who leave Ichor [a-way-out].
+//!
+//! "The generator" is that command. Ichor renders what the generator would make, derives a first
+//! patch from the differences, and checks that applying the patches gives the configuration.
 
 use super::configuration::{ConfigurationError, Objects};
 use super::patch_text;
@@ -11,7 +14,7 @@ use ichor_machineconfig::{
 use serde_json::json;
 
 /// The placeholder disk that Talos's generator gets. A patch replaces it with the real disk.
-const DISK: &str = "/dev/sda";
+const PLACEHOLDER_DISK: &str = "/dev/sda";
 /// The kind of the document that selects the installation disk under contract v1.14. If a patch of
 /// this document names no disk, talosctl drops the disk, whereas Ichor keeps it.
 const INSTALL: &str = "UnattendedInstallConfig";
@@ -34,12 +37,18 @@ pub struct Recipe<'a> {
 /// Returns the recipe for a configuration of the machine in `objects`, or `None` if the generator
 /// cannot reproduce that configuration.
 pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Option<Recipe<'a>> {
-    // The generator omits or renames an AES-CBC key, and then the API server cannot read the
-    // Secrets. The generator also ignores the optional entries of the secrets bundle.
-    if !config.unknown_settings().is_empty()
-        || (secrets.has_entries() && !config.is_worker())
-        || config.to_yaml().contains("aescbc")
-    {
+    // Ichor cannot check what talosctl does with a setting that Ichor does not know.
+    if !config.unknown_settings().is_empty() {
+        return None;
+    }
+    // The generator ignores the optional entries of the secrets bundle, which a control plane
+    // needs.
+    if secrets.has_entries() && !config.is_worker() {
+        return None;
+    }
+    // The generator omits or renames an AES-CBC encryption key. The API server could then no longer
+    // read the Secrets that are encrypted with that key.
+    if config.to_yaml().contains("aescbc") {
         return None;
     }
     let version = without_variant(kubernetes_version(config)?);
@@ -50,7 +59,9 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
         secrets,
     )
     .ok()?;
-    let mut disk = DISK;
+    // If the generator makes an `UnattendedInstallConfig`, leave that document out, so that the
+    // first patch gets all of it.
+    let mut disk = PLACEHOLDER_DISK;
     if generated
         .documents()
         .iter()
@@ -62,17 +73,18 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
         generated = deletion.ok()?.apply(&generated).ok()?;
         disk = "";
     }
-    // The keys must be where the generator puts them. A patch that moved a key would have to
-    // contain that secret.
-    let has_generated_keys = |other: &Config| {
-        !protected_changes(&generated, other)
+    // The values from the secrets bundle, such as private keys and tokens, must be in the fields
+    // where the generator puts them. Otherwise a patch would have to contain these secrets in order
+    // to move them, whereas they should come only from the bundle.
+    let has_secrets_in_place = |other: &Config| {
+        protected_changes(&generated, other)
             .iter()
-            .any(|field| field.is_from_bundle())
+            .all(|field| !field.is_from_bundle())
     };
-    if !has_generated_keys(config) {
+    if !has_secrets_in_place(config) {
         return None;
     }
-    let recipe = |first: &Config, patches| Recipe {
+    let recipe_for = |first: &Config, patches| Recipe {
         kubernetes_version: version.to_owned(),
         disk,
         own: ichor_machineconfig::patch_text(&derive(
@@ -86,16 +98,16 @@ pub fn of<'a>(objects: &'a Objects, config: &Config, secrets: &Secrets) -> Optio
     let unpatched = objects.render_unpatched(Some(config), secrets).ok();
     let keeps_disk = !objects.patches.iter().any(may_drop_disk);
     let with_patches = unpatched
-        .filter(|first| keeps_disk && has_generated_keys(first))
-        .map(|first| recipe(&first, ordered));
+        .filter(|first| keeps_disk && has_secrets_in_place(first))
+        .map(|first| recipe_for(&first, ordered));
     // Prefer the recipe that keeps the user's patches. Otherwise put everything into one patch.
     with_patches
         .into_iter()
-        .chain([recipe(config, Vec::new())])
+        .chain([recipe_for(config, Vec::new())])
         .find(|candidate| {
             candidate
                 .apply_to(&generated)
-                .is_some_and(|made| diff(&made, config).is_empty())
+                .is_some_and(|patched| diff(&patched, config).is_empty())
         })
 }
 
@@ -137,7 +149,7 @@ pub(crate) fn generated(
     cluster.spec.control_plane = None;
     cluster.spec.install_image = None;
     cluster.spec.network = None;
-    let spec = json!({"approval": "Approved", "identity": {"uuid": ""}, "role": role, "install": {"disk": DISK}});
+    let spec = json!({"approval": "Approved", "identity": {"uuid": ""}, "role": role, "install": {"disk": PLACEHOLDER_DISK}});
     let spec = serde_json::from_value(spec)
         .map_err(|error| ConfigurationError::Unusable(error.to_string()))?;
     let plain = Objects {

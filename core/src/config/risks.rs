@@ -3,7 +3,7 @@
 
 use super::consequences::{node_warning, old_node, token_warning};
 use super::lookup::{MAIN, find};
-use super::reach::{closed_to_pods, left_subnets, runs_ichor};
+use super::reach::{blocked_pod_network, runs_ichor, subnets_losing_address};
 use super::subnets::SubnetList;
 use super::untried::Untried;
 use crate::MachineExt as _;
@@ -111,7 +111,7 @@ impl Risks {
             return Self::default();
         }
         let dialled = dialled_address(machine);
-        let moves_to = dialled.and_then(|dialled| successor(dialled, current, rendered));
+        let moves_to = dialled.and_then(|dialled| replacement_address(dialled, current, rendered));
 
         let mut guarded = replaced_cluster_settings(current, rendered);
         for address in removed_addresses(current, rendered, dialled, moves_to) {
@@ -127,13 +127,13 @@ impl Risks {
             // A forecast that does not know the name of the Node assumes the name of the
             // TalosMachine. The warning must not tell a person to delete a Node by that guess.
             let assumed = machine.metadata.name.as_deref();
-            let known = old_node(&renaming).filter(|name| Some(*name) != assumed);
-            warnings.push(node_warning(known));
+            let known_name = old_node(&renaming).filter(|name| Some(*name) != assumed);
+            warnings.push(node_warning(known_name));
             guarded.push(renaming);
         }
         guarded.extend(kube_prism_change(current, rendered, concealed));
 
-        let cut_off = left_subnets(current, rendered, dialled, moves_to.or(dialled));
+        let cut_off = subnets_losing_address(current, rendered, dialled, moves_to.or(dialled));
         let mut subnets = Vec::new();
         for list in subnet_lists(machine, current, rendered) {
             let entry = list.acceptance();
@@ -147,8 +147,8 @@ impl Risks {
                 .map(|entry| masked_change(entry, concealed)),
         );
 
-        let was_closed = closed_to_pods(current, dialled).is_some();
-        let closed = closed_to_pods(rendered, dialled);
+        let was_closed = blocked_pod_network(current, dialled).is_some();
+        let closed = blocked_pod_network(rendered, dialled);
         if let Some(pods) = closed
             && !was_closed
             && runs_ichor(cluster)
@@ -165,13 +165,13 @@ impl Risks {
             network_changes.push(change(Acceptance::OTHER_SETTINGS, &network, None));
         }
         let api_server = api_server_changes(differences);
-        let both = [network_changes.as_slice(), api_server.as_slice()].concat();
-        let exact = if both.is_empty() {
+        let network_and_api_server = [network_changes.as_slice(), api_server.as_slice()].concat();
+        let exact = if network_and_api_server.is_empty() {
             Vec::new()
         } else {
             exact_changes(current, rendered, concealed)
         };
-        let of_network = exact
+        let exact_network_changes = exact
             .iter()
             .filter(|difference| !is_of_api_server(difference));
         Self {
@@ -179,8 +179,8 @@ impl Risks {
             subnets,
             keys: replaced_keys(current, rendered),
             network: (!network_changes.is_empty()).then_some(network),
-            untried_network: Untried::of(network_changes, of_network),
-            untried_with_api_server: Untried::of(both, exact.iter()),
+            untried_network: Untried::of(network_changes, exact_network_changes),
+            untried_with_api_server: Untried::of(network_and_api_server, exact.iter()),
             api_server,
             unknown: unknown_changes(Some(current), rendered, concealed),
             moves_to,
@@ -204,8 +204,8 @@ impl Risks {
 /// Returns the lists of subnets that must select an address when a machine gets the `next`
 /// configuration.
 fn subnet_lists(machine: &TalosMachine, running: &Config, next: &Config) -> Vec<SubnetList> {
-    let replaced =
-        dialled_address(machine).filter(|address| successor(*address, running, next).is_some());
+    let replaced = dialled_address(machine)
+        .filter(|address| replacement_address(*address, running, next).is_some());
     SubnetList::all(running, next, replaced)
 }
 
@@ -423,7 +423,7 @@ fn linked_addresses(config: &Config) -> BTreeSet<(IpAddr, String)> {
     let links = network::links(config);
     links
         .iter()
-        .flat_map(|link| reachable(link).map(|address| (address, link.name.clone())))
+        .flat_map(|link| reachable_addresses(link).map(|address| (address, link.name.clone())))
         .chain(network::virtual_links(config))
         .collect()
 }
@@ -436,7 +436,7 @@ fn addresses(config: &Config) -> BTreeSet<IpAddr> {
 }
 
 /// Returns the static addresses of a link that other machines can reach.
-fn reachable(link: &Link) -> impl Iterator<Item = IpAddr> {
+fn reachable_addresses(link: &Link) -> impl Iterator<Item = IpAddr> {
     let is_local = link.is_local();
     link.addresses
         .iter()
@@ -474,7 +474,7 @@ fn removed_addresses(
 /// If the dialled address comes from DHCP, no configuration says which link has it. The candidates
 /// are then the link of `spec.network`, and after it any link that gets an address in the same
 /// network.
-fn successor(dialled: IpAddr, current: &Config, rendered: &Config) -> Option<IpAddr> {
+fn replacement_address(dialled: IpAddr, current: &Config, rendered: &Config) -> Option<IpAddr> {
     if addresses(rendered).contains(&dialled) {
         return None;
     }
@@ -483,7 +483,7 @@ fn successor(dialled: IpAddr, current: &Config, rendered: &Config) -> Option<IpA
     let old_links = network::links(current);
     let dialled_link = old_links
         .iter()
-        .find(|link| reachable(link).any(|address| address == dialled));
+        .find(|link| reachable_addresses(link).any(|address| address == dialled));
     let is_same_link = |link: &&Link| match dialled_link {
         Some(old) => old.name == link.name,
         None => link.is_from_spec(),
@@ -505,7 +505,7 @@ fn successor(dialled: IpAddr, current: &Config, rendered: &Config) -> Option<IpA
     candidates()
         .filter(is_same_link)
         .chain(candidates().filter(is_in_same_network))
-        .flat_map(reachable)
+        .flat_map(reachable_addresses)
         .find(|address| !old_addresses.contains(address) && address.is_ipv4() == dialled.is_ipv4())
 }
 

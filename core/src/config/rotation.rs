@@ -2,6 +2,7 @@
 //! machines get in each pass [rotate-in-passes].
 //!
 //! A rotation has three passes: accept the new CA, issue from the new CA, and drop the old CA.
+//! A "record" is the [`RotatedCa`] in the cluster's status, which names both CAs and the pass.
 
 use ichor_crds::RotationPass::{Accept, Drop, Issue};
 use ichor_crds::{ClusterCa, RotatedCa, RotationPass, TalosCluster};
@@ -80,8 +81,8 @@ pub fn secret_names(cluster: &TalosCluster) -> Vec<&str> {
 /// Returns the fields of the secrets bundle whose values may change on a machine, as an exception
 /// to [keys-never-change]. They are the certificate and key of each CA that the cluster has
 /// replaced, but from which the machine still issues.
-pub fn replaceable(cluster: &TalosCluster, current: &Config) -> Vec<&'static str> {
-    let is_behind = |(ca, rotation): &(ClusterCa, &RotatedCa)| {
+pub fn replaceable_fields(cluster: &TalosCluster, current: &Config) -> Vec<&'static str> {
+    let issues_from_old_ca = |(ca, rotation): &(ClusterCa, &RotatedCa)| {
         rotation.pass != Some(Accept)
             && current
                 .trust(*ca)
@@ -94,7 +95,7 @@ pub fn replaceable(cluster: &TalosCluster, current: &Config) -> Vec<&'static str
     cluster
         .rotated_cas()
         .all()
-        .filter(is_behind)
+        .filter(issues_from_old_ca)
         .flat_map(fields)
         .collect()
 }
@@ -105,7 +106,7 @@ pub fn replaceable(cluster: &TalosCluster, current: &Config) -> Vec<&'static str
 /// For the Talos CA, workers come last, because a worker learns from a control plane which Talos
 /// CAs to accept. When the old Kubernetes CA is dropped, control planes come last, because the API
 /// servers must accept that CA as long as a kubelet uses it.
-pub fn keep_order(
+pub fn keep_cas_if_served_last(
     cluster: &TalosCluster,
     is_control_plane: bool,
     current: &Config,
@@ -116,23 +117,24 @@ pub fn keep_order(
             ClusterCa::Talos => rotation.pass.is_some() && !is_control_plane,
             ClusterCa::Kubernetes => rotation.pass == Some(Drop) && is_control_plane,
         };
-        if comes_last
-            && current
-                .trust(ca)
-                .is_some_and(|trust| trust.has(in_use(rotation).0))
-        {
+        let (issuing, _) = in_use(rotation);
+        if comes_last && current.trust(ca).is_some_and(|trust| trust.has(issuing)) {
             rendered.copy_trust(ca, current);
         }
     }
 }
 
-/// Returns the certificates that a machine needs for the current pass. `runs` is what the machine
-/// trusts now. Accepted CAs that are not part of the rotation are kept.
-pub fn needed(rotation: &RotatedCa, runs: &Trust) -> Trust {
+/// Returns the certificates that a machine needs for the current pass. `machine_trust` is what the
+/// machine trusts now. Accepted CAs that are not part of the rotation are kept.
+pub fn needed(rotation: &RotatedCa, machine_trust: &Trust) -> Trust {
     let (issuing, other) = in_use(rotation);
     let is_rotated =
         |pem: &str| is_same_pem(pem, &rotation.certificate) || is_same_pem(pem, &rotation.previous);
-    let kept = runs.accepted.iter().filter(|pem| !is_rotated(pem)).cloned();
+    let kept = machine_trust
+        .accepted
+        .iter()
+        .filter(|pem| !is_rotated(pem))
+        .cloned();
     Trust {
         issuing: issuing.to_owned(),
         accepted: other.map(str::to_owned).into_iter().chain(kept).collect(),
@@ -144,7 +146,7 @@ impl Wanted<'_> {
     /// the end of the rotation. The record never goes back and never skips a pass. The error says
     /// why the request is refused.
     pub fn at(&self, pass: Option<RotationPass>) -> Result<RotatedCa, String> {
-        let Some(last) = self.continued() else {
+        let Some(last) = self.continued_rotation() else {
             return match pass {
                 Some(Accept) => self.begin(),
                 _ => Err(self.wrong_pass_message()),
@@ -163,24 +165,30 @@ impl Wanted<'_> {
         }
     }
 
-    /// Compares the request with the CAs that a control plane `runs`. Usually returns `None`.
+    /// Compares the request with the CAs that a control plane trusts. Usually returns `None`.
     /// Returns a record if the control plane already issues from the new CA, as after
     /// `talosctl rotate-ca`.
-    pub fn check(&self, runs: &Trust) -> Result<Option<RotatedCa>, String> {
-        let both = self.both();
-        if is_same_pem(&runs.issuing, self.certificate)
-            && !is_same_pem(&both.previous, self.certificate)
+    pub fn check(&self, machine_trust: &Trust) -> Result<Option<RotatedCa>, String> {
+        let trusting_both = self.trusting_both_cas();
+        if is_same_pem(&machine_trust.issuing, self.certificate)
+            && !is_same_pem(&trusting_both.previous, self.certificate)
         {
-            let pass = Some(if runs.has(&both.previous) {
+            let pass = Some(if machine_trust.has(&trusting_both.previous) {
                 Issue
             } else {
                 Drop
             });
-            return Ok(Some(RotatedCa { pass, ..both }));
+            return Ok(Some(RotatedCa {
+                pass,
+                ..trusting_both
+            }));
         }
         let rotation = self.at(Some(Accept))?;
         let known = [&rotation.previous, &rotation.certificate];
-        if known.iter().any(|pem| is_same_pem(pem, &runs.issuing)) {
+        if known
+            .iter()
+            .any(|pem| is_same_pem(pem, &machine_trust.issuing))
+        {
             return Ok(None);
         }
         Err(format!(
@@ -193,21 +201,19 @@ impl Wanted<'_> {
 
     /// Returns a record that issues from the new CA, and also trusts the CA from which Ichor issues
     /// now.
-    pub fn both(&self) -> RotatedCa {
+    pub fn trusting_both_cas(&self) -> RotatedCa {
+        let (issuing, _) = self.last.map_or((self.in_bundle, None), in_use);
         RotatedCa {
             pass: Some(Issue),
             certificate: self.certificate.to_owned(),
             secret: self.secret.to_owned(),
-            previous: self
-                .last
-                .map_or(self.in_bundle, |last| in_use(last).0)
-                .to_owned(),
+            previous: issuing.to_owned(),
             previous_secret: None,
         }
     }
 
     /// Returns the last rotation if it has the same new CA, so that this request continues it.
-    fn continued(&self) -> Option<&RotatedCa> {
+    fn continued_rotation(&self) -> Option<&RotatedCa> {
         self.last
             .filter(|last| is_same_pem(&last.certificate, self.certificate))
     }
@@ -249,14 +255,14 @@ impl Wanted<'_> {
 
 /// Returns the record that a restored cluster needs if its objects are older than the CAs of its
 /// machines, or `None` if the objects are up to date. `wanted` is the CA that the machines accept.
-pub fn after_restore(wanted: &Wanted<'_>, runs: &Trust) -> Option<RotatedCa> {
+pub fn after_restore(wanted: &Wanted<'_>, machine_trust: &Trust) -> Option<RotatedCa> {
     let (issuing, also_accepted) = wanted.last.map_or((wanted.in_bundle, None), in_use);
     let previous = if is_same_pem(issuing, wanted.certificate) {
         // The objects already issue from the right CA. They are outdated only if they are still in
         // the pass `Issue`, while the machines have dropped the old CA.
         let old = also_accepted?;
         let is_in_issue_pass = wanted.last.is_some_and(|last| last.pass == Some(Issue));
-        if !is_in_issue_pass || runs.has(old) {
+        if !is_in_issue_pass || machine_trust.has(old) {
             return None;
         }
         old
@@ -264,9 +270,9 @@ pub fn after_restore(wanted: &Wanted<'_>, runs: &Trust) -> Option<RotatedCa> {
         issuing
     };
     Some(RotatedCa {
-        pass: runs.has(previous).then_some(Issue),
+        pass: machine_trust.has(previous).then_some(Issue),
         previous: previous.to_owned(),
-        ..wanted.both()
+        ..wanted.trusting_both_cas()
     })
 }
 

@@ -177,7 +177,7 @@ fn a_correction_leaves_the_machines_that_come_last_to_the_operation() {
         });
         let status = cluster.status.get_or_insert_default();
         status.rotated_cas.get_or_insert_default().set(ca, record);
-        keep_order(&cluster, is_control_plane, &current, &mut rendered);
+        keep_cas_if_served_last(&cluster, is_control_plane, &current, &mut rendered);
         assert_eq!(
             rendered.trust(ca),
             Some(trust(want)),
@@ -206,6 +206,10 @@ fn a_key_is_replaced_only_forwards() {
         } else {
             &[]
         };
-        assert_eq!(replaceable(&cluster, &config), want, "{last}: {runs}");
+        assert_eq!(
+            replaceable_fields(&cluster, &config),
+            want,
+            "{last}: {runs}"
+        );
     }
 }

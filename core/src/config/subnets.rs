@@ -55,21 +55,23 @@ impl SubnetList {
             .iter()
             .flat_map(|(_, subnets)| subnets)
             .any(|subnet| subnet.contains(':'));
-        if adds_dhcp(&old_links, &links) || (has_ipv6 && adds_bare_link(&old_links, &links)) {
+        if adds_dhcp(&old_links, &links)
+            || (has_ipv6 && adds_link_without_address(&old_links, &links))
+        {
             return Vec::new();
         }
         let assigned = StaticAddress::all(running, next);
-        let earlier = static_addresses(&old_links)
+        let old_addresses = static_addresses(&old_links)
             .chain(network::virtual_addresses(running))
             .chain(replaced);
-        let lost = earlier.filter(|address| assigned.iter().all(|kept| kept.ip != *address));
+        let lost = old_addresses.filter(|address| assigned.iter().all(|kept| kept.ip != *address));
         let mut excluded: Vec<IpNet> = lost
             .chain(network::virtual_addresses(next))
             .map(IpNet::from)
             .collect();
         excluded.extend(kubernetes_networks(next));
         let old_lists = used_lists(running);
-        let judged = lists.iter().map(|list @ (field, subnets)| Self {
+        let checked_lists = lists.iter().map(|list @ (field, subnets)| Self {
             field,
             is_new: !old_lists.contains(list)
                 || (needs_routed(next, field) && !needs_routed(running, field)),
@@ -78,17 +80,17 @@ impl SubnetList {
             assigned: assigned.clone(),
             excluded: excluded.clone(),
         });
-        judged.collect()
+        checked_lists.collect()
     }
 
     /// Whether the list will select an address after the change, on a machine whose network is
     /// `live` now.
     pub fn selects_any(&self, live: &Network) -> bool {
-        let has_present = live
+        let selects_live_address = live
             .addresses
             .iter()
             .any(|address| self.is_usable(address, live) && self.selects(address.ip));
-        has_present
+        selects_live_address
             || self
                 .assigned
                 .iter()
@@ -178,7 +180,7 @@ fn adds_dhcp(old_links: &[Link], links: &[Link]) -> bool {
 
 /// Whether the change adds a link without an address. Such a link may get an IPv6 address from a
 /// router.
-fn adds_bare_link(old_links: &[Link], links: &[Link]) -> bool {
+fn adds_link_without_address(old_links: &[Link], links: &[Link]) -> bool {
     links
         .iter()
         .any(|link| link.addresses.is_empty() && old_links.iter().all(|old| old.name != link.name))

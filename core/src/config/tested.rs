@@ -64,8 +64,8 @@ impl TestedPatches {
             is_secret: stored.spec.secret_ref.is_some(),
             control_plane,
         };
-        if let Some(known) = self.0.borrow().get(&inputs) {
-            return Ok(Rc::clone(known));
+        if let Some(cached) = self.0.borrow().get(&inputs) {
+            return Ok(Rc::clone(cached));
         }
         let allowed = patch_text::allowed(stored.annotations());
         let mut patch = patch_text::parse(&stored.spec, &allowed).map_err(Refusal::Patch)?;

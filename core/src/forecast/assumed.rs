@@ -4,7 +4,7 @@
 use super::Side;
 use crate::MachineExt as _;
 use crate::cluster::vip;
-use crate::config::image::{Installer, Origin, Source, update_record};
+use crate::config::image::{EMPTY_SCHEMATIC, Installer, Origin, Source, update_record};
 use crate::config::install_settings::InstallSettings;
 use crate::git::pruned;
 use crate::talos::membership::node_of;
@@ -74,7 +74,7 @@ pub fn running_status(machine: &TalosMachine, cluster: &TalosClusterSpec) -> Tal
 /// machine may run any schematic, so the result has a placeholder ID.
 fn image_in_specs(machine: &TalosMachine, cluster: &TalosClusterSpec) -> BootImage {
     let mut image = BootImage {
-        schematic: Some("0".repeat(64)),
+        schematic: Some("0".repeat(EMPTY_SCHEMATIC.len())),
         platform: Some("metal".to_owned()),
         secure_boot: Some(false),
         ..BootImage::default()

@@ -8,7 +8,7 @@ use super::{Change, Membership, Setting, Side, assumed, released};
 use crate::Parsed;
 use crate::common::text::listed;
 use crate::config::configuration::{ConfigurationError, Objects};
-use crate::config::fleet::{Fleet, are_contested, may_delete};
+use crate::config::fleet::{Fleet, may_conflict, may_delete};
 use crate::config::patch_text::concealed_from_reader;
 use crate::config::tested::TestedPatches;
 use crate::machines::patches::checked::Among;
@@ -23,7 +23,7 @@ use std::sync::Arc;
 
 /// The warning for a commit that deletes the file of a machine together with its patches or
 /// storages.
-const LEAVES_LATER: &str = "The machine loses these settings while it still runs. Delete its patches and TalosStorages in a later commit, after ichor machine remove";
+const UNLISTED_MACHINE_WARNING: &str = "The machine loses these settings while it still runs. Delete its patches and TalosStorages in a later commit, after ichor machine remove";
 
 /// The two states of a cluster, and the data that the predictions for all its machines share.
 pub(super) struct Commit<'a> {
@@ -88,7 +88,9 @@ impl<'a> Commit<'a> {
                 .unknown
                 .extend(self.describe_unread_edits(old_machine, machine));
             change.error = self.predict_update(&mut change, old_machine, machine).err();
-            change.settings.extend(node_settings(old_machine, machine));
+            change
+                .settings
+                .extend(node_label_changes(old_machine, machine));
         }
         change
     }
@@ -114,11 +116,19 @@ impl<'a> Commit<'a> {
         let (first, added) = match self.among().first(&objects) {
             Ok(first) => first,
             Err(why) => {
-                let may_be_solved = objects.first(&self.secrets).is_err();
-                return fail_unless_unread_patch(change, self.new, machine, may_be_solved, why);
+                // An unread patch may complete a render that fails. It cannot solve a conflict
+                // with other objects.
+                let patch_may_solve_it = objects.render_first_with_claims(&self.secrets).is_err();
+                return fail_unless_unread_patch(
+                    change,
+                    self.new,
+                    machine,
+                    patch_may_solve_it,
+                    why,
+                );
             }
         };
-        if are_contested(machine, &added, &self.new.patches.iter()) {
+        if may_conflict(machine, &added, &self.new.patches.iter()) {
             self.fleet
                 .check_first(machine, &added)
                 .map_err(|error| concealed_message(&objects, &error))?;
@@ -150,12 +160,12 @@ impl<'a> Commit<'a> {
         let current = match before.render_using(None, &self.secrets, &self.tested) {
             Ok(current) => current,
             Err(error) => {
-                let may_be_solved = matches!(error, ConfigurationError::Render(_));
+                let patch_may_solve_it = matches!(error, ConfigurationError::Render(_));
                 return fail_unless_unread_patch(
                     change,
                     self.old,
                     old_machine,
-                    may_be_solved,
+                    patch_may_solve_it,
                     format!("in the old objects, {error}"),
                 );
             }
@@ -163,13 +173,19 @@ impl<'a> Commit<'a> {
         let mut update = match after.update_using(&current, &self.secrets, &self.tested) {
             Ok(update) => self.among().check(&after, &current, update)?,
             Err(error) => {
-                return fail_unless_unread_patch(change, self.new, machine, true, error.to_string());
+                return fail_unless_unread_patch(
+                    change,
+                    self.new,
+                    machine,
+                    true,
+                    error.to_string(),
+                );
             }
         };
         if update.differences.is_empty() {
             return Ok(());
         }
-        if are_contested(machine, &update.added, &self.new.patches.iter()) {
+        if may_conflict(machine, &update.added, &self.new.patches.iter()) {
             update.shared = self
                 .fleet
                 .check_update(machine, &update)
@@ -191,7 +207,7 @@ impl<'a> Commit<'a> {
         }
         omit_sample_keys(&mut change.settings);
         if change.membership == Membership::Unlisted && loses_objects(&before, &after) {
-            change.warnings.push(LEAVES_LATER.to_owned());
+            change.warnings.push(UNLISTED_MACHINE_WARNING.to_owned());
         }
         self.predictor.predict(change, machine, &edit, update);
         Ok(())
@@ -239,10 +255,10 @@ fn fail_unless_unread_patch(
     change: &mut Change,
     side: &Side,
     machine: &TalosMachine,
-    may_be_solved: bool,
+    patch_may_solve_it: bool,
     why: String,
 ) -> Result<(), String> {
-    if !may_be_solved || side.unread_patches(machine).is_empty() {
+    if !patch_may_solve_it || side.unread_patches(machine).is_empty() {
         return Err(why);
     }
     change
@@ -283,7 +299,7 @@ fn loses_objects(before: &Objects, after: &Objects) -> bool {
 
 /// Returns the changes of the labels that Ichor sets on the Node of a worker. These labels are not
 /// part of the machine configuration, so comparing the renders misses them.
-fn node_settings(old_machine: &TalosMachine, machine: &TalosMachine) -> Vec<Setting> {
+fn node_label_changes(old_machine: &TalosMachine, machine: &TalosMachine) -> Vec<Setting> {
     let old = NodeSettings::of(&old_machine.spec).labels;
     let new = NodeSettings::of(&machine.spec).labels;
     let edited: BTreeSet<&String> = old

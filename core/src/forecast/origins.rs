@@ -49,7 +49,7 @@ impl Origins {
                 .concealed
                 .details(current, next)
                 .into_iter()
-                .map(setting)
+                .map(to_setting)
                 .collect(),
             edited_patches: edited_names(&before.patches, &after.patches, |left, right| {
                 left.spec == right.spec
@@ -60,7 +60,7 @@ impl Origins {
         };
         let find_sources = |key: &CacheKey| {
             let mut settings = key.settings.clone();
-            let mut blame = |source: String, reverted: Objects| {
+            let mut attribute_to = |source: String, reverted: Objects| {
                 // The render fails if other objects need the reverted edit. The differences are
                 // then still listed, but without this source.
                 if let Ok(config) = reverted.render_using(Some(current), secrets, tested) {
@@ -71,12 +71,12 @@ impl Origins {
             for name in &key.edited_patches {
                 let mut reverted = after.clone();
                 reverted.patches = revert_edit(&before.patches, &after.patches, name);
-                blame(format!("patch {name}"), reverted);
+                attribute_to(format!("patch {name}"), reverted);
             }
             for name in &key.edited_storages {
                 let mut reverted = after.clone();
                 reverted.storages = revert_edit(&before.storages, &after.storages, name);
-                blame(format!("storage {name}"), reverted);
+                attribute_to(format!("storage {name}"), reverted);
             }
             settings
         };
@@ -111,7 +111,7 @@ fn without_indexes(path: &str) -> impl Iterator<Item = &str> {
     path.split(['[', ']']).step_by(2)
 }
 
-fn setting(detail: Detail) -> Setting {
+fn to_setting(detail: Detail) -> Setting {
     let difference = detail.difference;
     Setting {
         path: difference.path,

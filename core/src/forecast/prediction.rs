@@ -17,9 +17,9 @@ use ichor_crds::{Acceptance, RiskyChange, TalosCluster, TalosMachine};
 use ichor_machineconfig::{Config, Difference, Effect, Secrets, effect};
 use std::sync::Arc;
 
-const SAME_DISK: &str = "whether the installation disk is exactly the one that Talos runs from. If so, it holds nothing. If not, all these \
+const UNKNOWN_INSTALL_DISK: &str = "whether the installation disk is exactly the one that Talos runs from. If so, it holds nothing. If not, all these \
     settings wait until you revert the disk or wipe the machine";
-const UNTRIED_KUBELET: &str = "Talos cannot try the kubelet's settings on the only control plane together with a change that needs a reboot, so it \
+const UNTRIED_KUBELET_WARNING: &str = "Talos cannot try the kubelet's settings on the only control plane together with a change that needs a reboot, so it \
     would not undo a mistake. Make two commits, and merge the second when the machine runs the first";
 
 /// Runs the controller's rules for a cluster, assuming that all its machines are healthy.
@@ -59,7 +59,7 @@ impl Predictor {
         let running: Vec<_> = machines
             .iter()
             .filter(|machine| machine.is_control_plane())
-            .map(|machine| as_running(machine, cluster))
+            .map(|machine| with_running_status(machine, cluster))
             .collect();
         // The rules use these counts to detect that all patches and storages were pruned. A preview
         // prunes nothing, so any number other than zero works.
@@ -81,7 +81,7 @@ impl Predictor {
         if !update.differences.is_empty() {
             self.predict(
                 &mut change,
-                &as_running(&after.machine, &self.cluster),
+                &with_running_status(&after.machine, &self.cluster),
                 edit,
                 update,
             );
@@ -104,7 +104,7 @@ impl Predictor {
         let accepted = &after.cluster.spec.accept;
         let may_reinstall = update.unconfirmed_disk.take().is_some();
         if may_reinstall {
-            change.unknown.push(SAME_DISK.to_owned());
+            change.unknown.push(UNKNOWN_INSTALL_DISK.to_owned());
         }
         change.warnings.extend_from_slice(&update.risks.warnings);
         change
@@ -117,8 +117,9 @@ impl Predictor {
         };
         let mut facts = self.facts(machine, Reading::Running(Box::new(running)));
         // The predictor's cluster lacks the entries that the commit adds to `spec.accept`, so that
-        // the rules ask for them. But the rules never ask for the entry of a single untried
-        // setting, so those entries are put back here.
+        // the rules ask for them. A setting that cannot use try mode may also be accepted by an
+        // entry of its own. The rules honour such entries but never ask for them, so they are put
+        // back here.
         if let (Some(untried), Ok(cluster)) =
             (&update.risks.untried_with_api_server, &mut facts.cluster)
         {
@@ -136,15 +137,15 @@ impl Predictor {
             first.effect = first.effect.max(Effect::Reboot);
         }
         if effect(&update.differences) == Effect::Reboot && risks_only_kubelet(&facts, &update) {
-            change.warnings.push(UNTRIED_KUBELET.to_owned());
+            change.warnings.push(UNTRIED_KUBELET_WARNING.to_owned());
         }
         let (holds, is_automatic) = expected::of_update(facts, update);
-        let missing: Vec<_> = holds
+        let unaccepted: Vec<_> = holds
             .iter()
             .flat_map(|hold| &hold.awaits)
             .filter(|risk| !accepted.contains(&risk.acceptance()))
             .collect();
-        if missing
+        if unaccepted
             .iter()
             .any(|risk| risk.setting == Acceptance::WITHOUT_TRY)
         {
@@ -153,7 +154,9 @@ impl Predictor {
                 .push(format!("{ADVICE}, or accept {}", Acceptance::WITHOUT_TRY));
         }
         let effect = effect(&differences);
-        let delivery = if !missing.is_empty() || holds.iter().any(|hold| hold.awaits.is_empty()) {
+        // A hold that awaits no acceptance cannot be ended by an entry in `spec.accept`.
+        let has_other_hold = holds.iter().any(|hold| hold.awaits.is_empty());
+        let delivery = if !unaccepted.is_empty() || has_other_hold {
             Delivery::Held
         } else if effect == Effect::Immediate && edit.staged.is_none() {
             Delivery::AtOnce
@@ -183,7 +186,7 @@ impl Predictor {
         edit: &Edit<'_>,
         differences: &[Difference],
     ) -> Vec<String> {
-        let order = timing::order(upgrades, delivery, edit.configs, differences);
+        let order = timing::order_note(upgrades, delivery, edit.configs, differences);
         let reboot_wait = match effect(differences) {
             Effect::Immediate => edit.staged.map(|why| {
                 format!(
@@ -191,7 +194,7 @@ impl Predictor {
                     self.reboot_window()
                 )
             }),
-            Effect::Reboot => timing::behind_reboot(differences),
+            Effect::Reboot => timing::waiting_for_reboot_note(differences),
             Effect::Installation => None,
         };
         let notes = timing::notes(Topic::Time, edit.objects, differences);
@@ -241,7 +244,7 @@ pub(super) fn add_holds(change: &mut Change, holds: Vec<Hold>) {
     }
 }
 
-fn as_running(machine: &TalosMachine, cluster: &TalosCluster) -> TalosMachine {
+fn with_running_status(machine: &TalosMachine, cluster: &TalosCluster) -> TalosMachine {
     TalosMachine {
         status: Some(running_status(machine, &cluster.spec)),
         ..machine.clone()

@@ -15,21 +15,21 @@ pub(super) fn by_cluster_edits(
     new: &TalosClusterSpec,
     needed: &BTreeSet<Acceptance>,
 ) -> Vec<String> {
-    let ends = |holds: fn(&TalosClusterSpec) -> bool| holds(old) && !holds(new);
-    let mut unknown = describe([
-        ("paused", ends(|spec| spec.paused == Some(true))),
-        ("manage", ends(|spec| !spec.is_managed())),
+    let stops_holding = |holds: fn(&TalosClusterSpec) -> bool| holds(old) && !holds(new);
+    let mut unknown = describe_releasing_edits([
+        ("paused", stops_holding(|spec| spec.paused == Some(true))),
+        ("manage", stops_holding(|spec| !spec.is_managed())),
         (
             "rebootPolicy",
-            ends(|spec| spec.reboot_policy != Some(RebootPolicy::Rolling)),
+            stops_holding(|spec| spec.reboot_policy != Some(RebootPolicy::Rolling)),
         ),
         (
             "upgradePolicy",
-            ends(|spec| spec.upgrade_policy != Some(UpgradePolicy::Automatic)),
+            stops_holding(|spec| spec.upgrade_policy != Some(UpgradePolicy::Automatic)),
         ),
         (
             "waitForStorage",
-            ends(|spec| spec.wait_for_storage != Some(false)),
+            stops_holding(|spec| spec.wait_for_storage != Some(false)),
         ),
         (
             "maintenanceWindows",
@@ -63,21 +63,24 @@ pub(super) fn by_machine_edits(
     new: &TalosMachine,
     new_cluster: &TalosClusterSpec,
 ) -> Vec<String> {
-    let ends = |holds: fn(&TalosMachine, &TalosClusterSpec) -> bool| {
+    let stops_holding = |holds: fn(&TalosMachine, &TalosClusterSpec) -> bool| {
         holds(old, old_cluster) && !holds(new, new_cluster)
     };
-    describe([
+    describe_releasing_edits([
         (
             "paused",
-            ends(|machine, _| machine.spec.paused == Some(true)),
+            stops_holding(|machine, _| machine.spec.paused == Some(true)),
         ),
         (
             "driftPolicy",
-            ends(|machine, cluster| {
+            stops_holding(|machine, cluster| {
                 machine.spec.drift_policy.or(cluster.drift_policy) == Some(DriftPolicy::WarnOnly)
             }),
         ),
-        ("upgradeHold", ends(|machine, _| machine.has_upgrade_hold())),
+        (
+            "upgradeHold",
+            stops_holding(|machine, _| machine.has_upgrade_hold()),
+        ),
         (
             "maintenanceFingerprint",
             old.spec.maintenance_fingerprint != new.spec.maintenance_fingerprint,
@@ -87,7 +90,7 @@ pub(super) fn by_machine_edits(
 
 /// Returns a text for each field whose edit may release work. Each pair has the name of a field in
 /// the spec, and whether its edit may do so.
-fn describe(edits: impl IntoIterator<Item = (&'static str, bool)>) -> Vec<String> {
+fn describe_releasing_edits(edits: impl IntoIterator<Item = (&'static str, bool)>) -> Vec<String> {
     edits
         .into_iter()
         .filter(|(_, releases)| *releases)

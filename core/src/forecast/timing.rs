@@ -137,7 +137,7 @@ pub(super) fn notes(
 }
 
 /// Names the settings that are staged only because others need a reboot.
-pub(super) fn behind_reboot(differences: &[Difference]) -> Option<String> {
+pub(super) fn waiting_for_reboot_note(differences: &[Difference]) -> Option<String> {
     let with_effect = |effect: Effect| -> BTreeSet<String> {
         differences
             .iter()
@@ -167,7 +167,7 @@ pub(super) enum Delivery {
 
 /// Explains whether the settings or the upgrades of a commit take effect first. Usually neither
 /// waits for the other. The exception is a configuration that only the new Talos accepts.
-pub(super) fn order(
+pub(super) fn order_note(
     upgrades: &[Upgrade],
     delivery: Delivery,
     [current, next]: [&Config; 2],

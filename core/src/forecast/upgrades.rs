@@ -48,7 +48,7 @@ impl<'a> Upgrades<'a> {
             let mut upgrade = self.upgrade(Product::Talos, machine, &new.talos_version);
             if let Some(release) = breaking::new_release(machine, &new.talos_version) {
                 upgrade.notes = Some(breaking::release_notes(release));
-                if self.new.is_managed() && breaking::has_rows(release) {
+                if self.new.is_managed() && breaking::has_known_breakage(release) {
                     match self.new_side.objects(machine).render(None, secrets) {
                         Ok(config) => upgrade.warnings = breaking::warnings(release, &config),
                         Err(_) => change
@@ -57,11 +57,11 @@ impl<'a> Upgrades<'a> {
                     }
                 }
             }
-            let is_needed = !policy::has_talos(self.new, machine, &new.talos_version);
-            if let Err(why) = self.compare_images(change, &mut upgrade, machine, is_needed) {
+            let needs_upgrade = !policy::has_talos(self.new, machine, &new.talos_version);
+            if let Err(why) = self.compare_images(change, &mut upgrade, machine, needs_upgrade) {
                 change.unknown.push(why);
             }
-            if is_needed {
+            if needs_upgrade {
                 change.upgrades.push(upgrade);
             }
         }
@@ -98,10 +98,10 @@ impl<'a> Upgrades<'a> {
             .upcoming
             .iter()
             .any(|operation| operation.kind == kind);
-        let runs = Running::of(machine).version(product).unwrap_or_default();
+        let running = Running::of(machine).version(product).unwrap_or_default();
         Upgrade {
             product: product.name(),
-            old: runs.to_owned(),
+            old: running.to_owned(),
             new: version.to_owned(),
             image: Vec::new(),
             warnings: Vec::new(),
@@ -109,7 +109,7 @@ impl<'a> Upgrades<'a> {
             automatic: (starts_now || starts_later) && !machine.has_upgrade_hold(),
             reboots: product == Product::Talos
                 && !machine.has_upgrade_hold()
-                && !is_older(version, runs),
+                && !is_older(version, running),
         }
     }
 
@@ -121,7 +121,7 @@ impl<'a> Upgrades<'a> {
         change: &mut Change,
         upgrade: &mut Upgrade,
         machine: &TalosMachine,
-        is_needed: bool,
+        needs_upgrade: bool,
     ) -> Result<(), String> {
         let unusable = |why: String| format!("which image the machine gets: {why}");
         let wanted =
@@ -131,23 +131,23 @@ impl<'a> Upgrades<'a> {
         if !wanted.is_requested() {
             return Ok(());
         }
-        let runs = machine
+        let running = machine
             .running_image()
             .ok_or("which image the machine runs")?;
-        let installer = wanted.choose(runs).map_err(unusable)?.image;
-        if !is_needed {
-            change.waits.extend(wanted.difference(runs));
+        let installer = wanted.choose(running).map_err(unusable)?.image;
+        if !needs_upgrade {
+            change.waits.extend(wanted.difference(running));
             return Ok(());
         }
-        let Some(exchange) = wanted.exchange(&installer, runs) else {
+        let Some(image_change) = wanted.image_change(&installer, running) else {
             return Ok(());
         };
         upgrade.image = wanted
-            .changes(&installer, runs)
+            .changes(&installer, running)
             .into_iter()
             .map(conceal)
             .collect();
-        if let (Some(old), Some(new)) = (&exchange.old, &exchange.new)
+        if let (Some(old), Some(new)) = (&image_change.old, &image_change.new)
             && upgrade.old == upgrade.new
             && upgrade.image.is_empty()
             && is_reordered(old, new)
@@ -157,13 +157,17 @@ impl<'a> Upgrades<'a> {
         }
         // If only the new schematic is known here, the needed acceptances cannot be predicted. The
         // controller will compare it with the schematic that the machine reports.
-        if upgrade.automatic && (exchange.old.is_some() || exchange.new.is_none()) {
-            let (entries, _) =
-                preflight::consent(&preflight::of_exchange(&exchange, &installer, runs, true));
+        if upgrade.automatic && (image_change.old.is_some() || image_change.new.is_none()) {
+            let (entries, _) = preflight::consent(&preflight::of_exchange(
+                &image_change,
+                &installer,
+                running,
+                true,
+            ));
             change.accept.extend(entries);
         }
-        if exchange.old.is_none() {
-            let parts = exchange.new.iter().flat_map(image::Schematic::parts);
+        if image_change.old.is_none() {
+            let parts = image_change.new.iter().flat_map(image::Schematic::parts);
             upgrade.image = parts
                 .map(|part| format!("the new image has {}", conceal(part)))
                 .collect();

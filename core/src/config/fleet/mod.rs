@@ -31,7 +31,7 @@ use std::collections::HashMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-/// The cost of a render without patches, in bytes of patch text (see [`Fleet::limited`]).
+/// The cost of a render without patches, in bytes of patch text (see [`Fleet::with_work_budget`]).
 const BASE_RENDER_COST: usize = 8 << 10;
 
 /// The machines, patches and storages of a cluster. Clones share the parsed patches and the work
@@ -87,7 +87,7 @@ impl<'a> Fleet<'a> {
     /// Sets the work budget to the cost of rendering `bytes` bytes of patches. Checks beyond the
     /// budget are skipped, and [`Verdict::is_partial`] reports that.
     #[must_use]
-    pub fn limited(self, bytes: usize) -> Self {
+    pub fn with_work_budget(self, bytes: usize) -> Self {
         self.budget.set(Some(bytes));
         self
     }
@@ -111,7 +111,7 @@ impl<'a> Fleet<'a> {
     /// Returns a fleet for checking a machine that does not exist yet. The new fleet has no
     /// machines, and only the patches and storages whose target `includes` accepts.
     #[must_use]
-    pub fn assuming(&self, includes: impl Fn(Option<&MachineTarget>) -> bool) -> Self {
+    pub fn for_future_machine(&self, includes: impl Fn(Option<&MachineTarget>) -> bool) -> Self {
         let mut fleet = self.clone();
         fleet
             .patches
@@ -132,14 +132,14 @@ impl<'a> Fleet<'a> {
     /// Checks the addresses that an update adds to a machine. Returns the addresses that another
     /// machine also has, on links that may be isolated from each other. Any other conflict is an
     /// error.
-    pub fn shared(
+    pub fn check_added_addresses(
         &self,
         machine: &TalosMachine,
         added: &[Claim],
     ) -> Result<Vec<IpAddr>, ConfigurationError> {
         added
             .iter()
-            .filter_map(|claim| self.conflict(machine, *claim))
+            .filter_map(|claim| self.find_conflict(machine, *claim))
             .map(|conflict| {
                 if conflict.is_acceptable() {
                     Ok(conflict.address)
@@ -150,15 +150,15 @@ impl<'a> Fleet<'a> {
             .collect()
     }
 
-    /// Like [`Self::shared`], but stricter if a shared address comes from a Secret. The machine's
-    /// status must not show such an address, so it cannot ask for an acceptance. Every shared
-    /// address must then be in `spec.accept` already.
+    /// Like [`Self::check_added_addresses`], but stricter if a shared address comes from a Secret.
+    /// The machine's status must not show such an address, so it cannot ask for an acceptance.
+    /// Every shared address must then be in `spec.accept` already.
     pub fn check_update(
         &self,
         machine: &TalosMachine,
         update: &Update,
     ) -> Result<Vec<IpAddr>, ConfigurationError> {
-        let shared = self.shared(machine, &update.added)?;
+        let shared = self.check_added_addresses(machine, &update.added)?;
         let concealed = update.rendered.concealed();
         if shared
             .iter()
@@ -178,7 +178,7 @@ impl<'a> Fleet<'a> {
     ) -> Result<(), ConfigurationError> {
         let refused = added
             .iter()
-            .filter_map(|claim| self.conflict(machine, *claim))
+            .filter_map(|claim| self.find_conflict(machine, *claim))
             .find(|conflict| !conflict.is_accepted(self.cluster));
         match refused {
             Some(conflict) => Err(ConfigurationError::Conflict(conflict)),
@@ -189,9 +189,10 @@ impl<'a> Fleet<'a> {
     /// Finds another machine that has the claimed address. If there are several, a conflict that
     /// `spec.accept` cannot allow is returned first. Also returns `None` if the work budget is used
     /// up.
-    fn conflict(&self, machine: &TalosMachine, claim: Claim) -> Option<Conflict> {
+    fn find_conflict(&self, machine: &TalosMachine, claim: Claim) -> Option<Conflict> {
         let bytes: usize = self.patches.iter().map(|patch| patch.text().len()).sum();
-        self.spend(self.machines.len() + bytes / 64)?;
+        // Searching the texts is much cheaper than rendering them, so it costs only a fraction.
+        self.spend_budget(self.machines.len() + bytes / 64)?;
         let address = claim.address;
         let written = address.to_string();
         let mentioning: Vec<_> = self
@@ -214,7 +215,7 @@ impl<'a> Fleet<'a> {
                 .map(|patch| patch.name())
                 .min()
         };
-        let conflict = |other: &TalosMachine, usage| Conflict {
+        let conflict_with = |other: &TalosMachine, usage| Conflict {
             address,
             machines: [(machine.label(), claim.usage), (other.label(), usage)],
             patch: source_patch.map(str::to_owned),
@@ -228,7 +229,7 @@ impl<'a> Fleet<'a> {
         // cause needless status writes [steady-state-writes-nothing].
         let declared = others.clone().filter(|other| is_declared(other, claim));
         if let Some(other) = declared.min_by_key(|other| &other.metadata.name) {
-            return Some(conflict(other, Usage::Dialled));
+            return Some(conflict_with(other, Usage::Dialled));
         }
         let usages = self
             .candidates(others, &mentioning)
@@ -245,11 +246,12 @@ impl<'a> Fleet<'a> {
         let mut acceptable = None;
         for (other, usage) in usages {
             match (claim.usage, usage) {
+                // Machines are meant to share a virtual IP.
                 (Usage::Virtual, Usage::Virtual) => {}
                 (Usage::Other, Usage::Other) => {
-                    acceptable.get_or_insert_with(|| conflict(other, usage));
+                    acceptable.get_or_insert_with(|| conflict_with(other, usage));
                 }
-                _ => return Some(conflict(other, usage)),
+                _ => return Some(conflict_with(other, usage)),
             }
         }
         acceptable
@@ -313,7 +315,7 @@ impl<'a> Fleet<'a> {
     ) -> Option<Result<(Config, Vec<Skipped>), RenderError>> {
         let entries: Vec<_> = self.patches_of(machine).collect();
         let bytes: usize = entries.iter().map(|entry| entry.text().len()).sum();
-        self.spend(BASE_RENDER_COST + bytes)?;
+        self.spend_budget(BASE_RENDER_COST + bytes)?;
         let converted: Vec<_> = entries
             .into_iter()
             .filter_map(|entry| {
@@ -370,7 +372,7 @@ impl<'a> Fleet<'a> {
     }
 
     /// Subtracts `work` from the budget and returns the rest; `None` if the budget is used up.
-    fn spend(&self, work: usize) -> Option<usize> {
+    fn spend_budget(&self, work: usize) -> Option<usize> {
         self.budget.update(|left| left?.checked_sub(work));
         self.budget.get()
     }
@@ -394,7 +396,7 @@ impl<'a> LazyPatch<'a> {
 /// Whether another machine may have one of the `added` addresses, so that a [`Fleet`] must check
 /// them. An address that is in the spec of the machine and in no patch needs no such check, because
 /// admission keeps the addresses in specs unique [unique-approved-machines].
-pub fn are_contested<'p>(
+pub fn may_conflict<'p>(
     machine: &TalosMachine,
     added: &[Claim],
     patches: &(impl Iterator<Item = &'p TalosConfigPatch> + Clone),
@@ -418,8 +420,8 @@ pub fn may_delete(patch: &str) -> bool {
 /// has only that spelling, so a substring search rules out most patches. An IPv6 address has
 /// several spellings, so the words of the patch are always parsed.
 fn mentions(patch: &str, address: IpAddr, written: &str) -> bool {
-    let is_part =
+    let is_address_character =
         |character: char| character.is_ascii_hexdigit() || character == '.' || character == ':';
-    let mut words = patch.split(|character| !is_part(character));
+    let mut words = patch.split(|character| !is_address_character(character));
     (address.is_ipv6() || patch.contains(written)) && words.any(|word| word.parse() == Ok(address))
 }

@@ -14,12 +14,12 @@ pub(super) struct Problem {
     pub is_refused: bool,
 }
 
-/// Checks each component whose image changes its minor release from `before` to `after`. `runs` is
-/// the Kubernetes release of the oldest control plane.
-pub(super) fn problems(before: &Config, after: &Config, runs: Minor) -> Vec<Problem> {
+/// Checks each component whose image changes its minor release from `before` to `after`.
+/// `running_release` is the Kubernetes release of the oldest control plane.
+pub(super) fn problems(before: &Config, after: &Config, running_release: Minor) -> Vec<Problem> {
     Component::ALL
         .into_iter()
-        .filter_map(|component| check_component(component, before, after, runs))
+        .filter_map(|component| check_component(component, before, after, running_release))
         .collect()
 }
 
@@ -27,12 +27,12 @@ fn check_component(
     component: Component,
     before: &Config,
     after: &Config,
-    runs: Minor,
+    running_release: Minor,
 ) -> Option<Problem> {
     let name = component.name();
     let image = component.image(after)?;
-    let old = component.image(before).and_then(minor);
-    let Some(new) = minor(image) else {
+    let old = component.image(before).and_then(minor_of_image);
+    let Some(new) = minor_of_image(image) else {
         // Warn only about the change that removes the version from the tag.
         return old.is_some().then(|| Problem {
             text: format!(
@@ -44,21 +44,24 @@ fn check_component(
     if old == Some(new) {
         return None;
     }
+    // The newest release that the skew policy allows for this component.
     let newest = match component {
-        Component::ApiServer => runs.next(),
-        Component::Kubelet => runs,
+        Component::ApiServer => running_release.next(),
+        Component::Kubelet => running_release,
         _ => {
-            let own_api_server = Component::ApiServer.image(after).and_then(minor);
-            own_api_server.unwrap_or(runs).max(runs)
+            let own_api_server = Component::ApiServer.image(after).and_then(minor_of_image);
+            own_api_server
+                .unwrap_or(running_release)
+                .max(running_release)
         }
     };
     // The render raises an older tag to the running version, so an older tag is usually harmless.
     // It cannot raise a tag that has a digest or lacks the `v`.
     let is_pinned = image_version(image).is_none();
     let from = if component == Component::Kubelet {
-        old.unwrap_or(runs)
+        old.unwrap_or(running_release)
     } else {
-        runs
+        running_release
     };
     let why = if from.skips_minor(new) {
         format!("would go from {from} to {new}, which skips a minor release")
@@ -79,7 +82,7 @@ fn check_component(
 
 /// Reads the minor release from the tag of an image. The tag may lack the `v`, and a digest may
 /// follow it.
-fn minor(image: &str) -> Option<Minor> {
+fn minor_of_image(image: &str) -> Option<Minor> {
     let tag = Installer::parse(image).tag?;
     Minor::of(&format!("v{}", tag.trim_start_matches('v')))
 }
@@ -97,6 +100,8 @@ mod tests {
             Config::parse(&text).expect("a configuration")
         };
         let same = ":v1.33.1";
+        // The tags of the kubelet and the API server before and after the change, a part of the
+        // expected problem (empty for none), and whether the problem is a refusal.
         for (before, after, want, is_refused) in [
             ([same; 2], [":v1.33.4@sha256:ab", same], "", false),
             (

@@ -68,7 +68,7 @@ fn objects(machine: &TalosMachine, patches: &[TalosConfigPatch]) -> Objects {
 /// Judges the last patch for the machines that it targets.
 fn judged(machines: &[TalosMachine], patches: &[TalosConfigPatch]) -> Verdict {
     let (cluster, last) = (cluster(), patches.last().expect("a patch"));
-    let new = Fleet::new(&cluster, machines, patches, []).limited(1 << 20);
+    let new = Fleet::new(&cluster, machines, patches, []).with_work_budget(1 << 20);
     let old = new.clone().with_patch(&last.name_any(), None);
     let targeted = machines
         .iter()
@@ -185,7 +185,10 @@ fn two_machines_do_not_get_the_same_address() {
             said.first(),
             "{text}"
         );
-        let shared = fleet.shared(&machines[0], &added).ok().map(|it| it.len());
+        let shared = fleet
+            .check_added_addresses(&machines[0], &added)
+            .ok()
+            .map(|it| it.len());
         let expected =
             (want.is_empty() || want == isolated).then_some(usize::from(want == isolated));
         assert_eq!(shared, expected, "{text}");
@@ -208,7 +211,7 @@ fn only_an_address_on_other_links_can_be_accepted() {
             &link("LinkConfig", "eth1", &format!("{address}/24")),
         )];
         let (_, added) = objects(&machines[0], &patches)
-            .first(&secrets())
+            .render_first_with_claims(&secrets())
             .expect("rendered");
         let fleet = Fleet::new(&cluster, &machines, &patches, []);
         assert_eq!(
@@ -249,7 +252,7 @@ fn what_a_machine_runs_blocks_no_other_change() {
     );
     for want in ["/opt/a", "10.5.0.40"] {
         assert!(
-            verdict.known.iter().any(|it| it.contains(want)),
+            verdict.preexisting.iter().any(|it| it.contains(want)),
             "{verdict:?}"
         );
     }

@@ -30,7 +30,7 @@ pub struct Verdict {
     /// Deletions in patches that have no effect on any machine.
     pub skipped: Vec<String>,
     /// Problems that existed before the change.
-    pub known: Vec<String>,
+    pub preexisting: Vec<String>,
     /// Whether some machines were not checked, because they cannot be rendered or the work budget
     /// was used up.
     pub is_partial: bool,
@@ -45,7 +45,7 @@ impl Verdict {
         all.extend(self.skipped.iter().cloned().map(Warning::from));
         all.sort_by_key(|warning| warning.kind == WarningKind::Lasting);
         all.extend(
-            self.known
+            self.preexisting
                 .iter()
                 .map(|text| Warning::new(WarningKind::AsBefore, text)),
         );
@@ -61,21 +61,21 @@ impl Verdict {
     /// because a deletion that one machine skips may have an effect on another.
     pub fn merge(&mut self, other: Self) {
         for text in other.refusals {
-            add(&mut self.refusals, text);
+            push_unique(&mut self.refusals, text);
         }
-        for text in other.known {
-            add(&mut self.known, text);
+        for text in other.preexisting {
+            push_unique(&mut self.preexisting, text);
         }
         for warning in other.warnings {
-            add(&mut self.warnings, warning);
+            push_unique(&mut self.warnings, warning);
         }
         self.is_partial |= other.is_partial;
     }
 
     /// Records a problem. A problem that existed before the change never refuses the change.
-    fn note(&mut self, text: String, is_known: bool, is_refused: bool) {
-        if is_known {
-            add(&mut self.known, text);
+    fn add_problem(&mut self, text: String, is_preexisting: bool, is_refused: bool) {
+        if is_preexisting {
+            push_unique(&mut self.preexisting, text);
         } else if is_refused {
             self.refuse(text);
         } else {
@@ -84,16 +84,16 @@ impl Verdict {
     }
 
     fn refuse(&mut self, text: String) {
-        add(&mut self.refusals, text);
+        push_unique(&mut self.refusals, text);
     }
 
     fn warn(&mut self, text: String) {
-        add(&mut self.warnings, text.into());
+        push_unique(&mut self.warnings, text.into());
     }
 }
 
 /// Appends a problem, unless the list is full or already has it.
-fn add<T: PartialEq>(all: &mut Vec<T>, problem: T) {
+fn push_unique<T: PartialEq>(all: &mut Vec<T>, problem: T) {
     if all.len() < MESSAGES_MAX && !all.contains(&problem) {
         all.push(problem);
     }
@@ -101,7 +101,7 @@ fn add<T: PartialEq>(all: &mut Vec<T>, problem: T) {
 
 /// Returns a warning if a change drops `configuration.anonymous` from the API server's
 /// authentication configuration. That field limits the paths that anonymous requests may use.
-fn opens_anonymous(before: &Config, after: &Config) -> Option<String> {
+fn anonymous_access_warning(before: &Config, after: &Config) -> Option<String> {
     let has = |config, pointer| find(config, "KubeAuthenticationConfig", pointer).is_some();
     let is_lost = has(before, "/configuration/anonymous")
         && has(after, "/configuration")
@@ -113,13 +113,13 @@ fn opens_anonymous(before: &Config, after: &Config) -> Option<String> {
 
 impl Fleet<'_> {
     /// Judges the change of one machine's configuration from `before` to `after`. A new finding
-    /// refuses the change if its weight is at least `refused`, and is a warning otherwise.
+    /// refuses the change if its weight is at least `refusal_weight`, and is a warning otherwise.
     pub fn judge(
         &self,
         machine: &TalosMachine,
         before: &Config,
         after: &Config,
-        refused: Weight,
+        refusal_weight: Weight,
     ) -> Verdict {
         let mut verdict = Verdict::default();
         let concealed = self.concealed(machine);
@@ -128,25 +128,28 @@ impl Fleet<'_> {
         let has_unread_patch = self
             .patches_of(machine)
             .any(|patch| is_unread(&patch.object.spec));
-        let refused = if has_unread_patch {
+        let refusal_weight = if has_unread_patch {
             Weight::Invalid
         } else {
-            refused
+            refusal_weight
         };
-        let known: HashSet<_> = findings(before)
+        let old_findings: HashSet<_> = findings(before)
             .into_iter()
             .map(|finding| finding.text)
             .collect();
         let allowed = allowed_by(self.patches_of(machine).map(|patch| patch.object));
         for finding in findings_allowing(after, &allowed) {
-            let is_known = known.contains(&finding.text);
+            let is_preexisting = old_findings.contains(&finding.text);
             let patches = self.patches_of(machine).map(|patch| patch.object);
             let text = concealed.message(&with_file_sources(&finding, after, patches));
-            verdict.note(text, is_known, finding.weight >= refused);
+            verdict.add_problem(text, is_preexisting, finding.weight >= refusal_weight);
         }
         let merged = self.merge_warnings(machine, before, after).into_iter();
-        for text in opens_anonymous(before, after).into_iter().chain(merged) {
-            add(
+        for text in anonymous_access_warning(before, after)
+            .into_iter()
+            .chain(merged)
+        {
+            push_unique(
                 &mut verdict.warnings,
                 Warning::new(WarningKind::Lasting, concealed.message(&text)),
             );
@@ -154,7 +157,7 @@ impl Fleet<'_> {
         for patch in self.patches_of(machine) {
             if let Some(typo) = typo_warning(&patch.object.spec) {
                 let text = format!("TalosConfigPatch {} {typo}", patch.name());
-                add(&mut verdict.known, text);
+                push_unique(&mut verdict.preexisting, text);
             }
         }
         if let Some(text) = crate::config::etcd_quota::quota_below_size(machine, before, after) {
@@ -166,9 +169,9 @@ impl Fleet<'_> {
         for text in self.too_new_settings(machine, before, after) {
             verdict.warn(concealed.message(&text));
         }
-        if let Some(runs) = self.kubernetes_release() {
+        if let Some(runs) = self.oldest_kubernetes_release() {
             for problem in skew::problems(before, after, runs) {
-                verdict.note(problem.text, false, problem.is_refused);
+                verdict.add_problem(problem.text, false, problem.is_refused);
             }
         }
         let old_claims = claims(machine, before);
@@ -176,10 +179,10 @@ impl Fleet<'_> {
         // The work budget may end the search early, so check the added addresses first.
         new_claims.sort_by_key(|claim| old_claims.contains(claim));
         for claim in new_claims {
-            if let Some(conflict) = self.conflict(machine, claim)
+            if let Some(conflict) = self.find_conflict(machine, claim)
                 && !conflict.is_accepted(self.cluster)
             {
-                verdict.note(
+                verdict.add_problem(
                     concealed.message(&conflict.to_string()),
                     old_claims.contains(&claim),
                     !conflict.is_acceptable(),
@@ -231,11 +234,11 @@ impl Fleet<'_> {
         let Some(runs) = Minor::of(machine.talos_version().unwrap_or(&spec.talos_version)) else {
             return Vec::new();
         };
-        // Settings up to the version contract count as known, because another rule reports a
+        // Settings up to the version contract count as supported, because another rule reports a
         // contract that is too new for the machine.
-        let known = Some(runs).max(Minor::of(&format!("{}.0", contract_of(spec))));
+        let newest_supported = Some(runs).max(Minor::of(&format!("{}.0", contract_of(spec))));
         let mut added = after.newer_settings();
-        added.retain(|(since, _)| Minor::of(&format!("v1.{since}.0")) > known);
+        added.retain(|(since, _)| Minor::of(&format!("v1.{since}.0")) > newest_supported);
         if !added.is_empty() {
             let earlier = before.newer_settings();
             added.retain(|setting| !earlier.contains(setting));
@@ -273,7 +276,7 @@ impl Fleet<'_> {
 
     /// Returns the oldest Kubernetes release among the control planes. If none reports a version,
     /// returns the release in the cluster's spec.
-    fn kubernetes_release(&self) -> Option<Minor> {
+    fn oldest_kubernetes_release(&self) -> Option<Minor> {
         self.control_planes()
             .filter_map(|machine| Minor::of(machine.kubernetes_version()?))
             .min()
@@ -293,7 +296,7 @@ impl Fleet<'_> {
     }
 
     /// Judges the change from the fleet `old` to this fleet. `machines` has each affected machine
-    /// before and after the change. `refused` is passed to [`Self::judge`].
+    /// before and after the change. `refusal_weight` is passed to [`Self::judge`].
     ///
     /// Machines with the same role, versions, routes, patches and storages form a group, and only
     /// the first machine of each group is rendered. The first machine with a refusal ends the
@@ -302,13 +305,13 @@ impl Fleet<'_> {
         &self,
         old: &Self,
         machines: impl IntoIterator<Item = (&'m TalosMachine, &'m TalosMachine)>,
-        refused: Weight,
+        refusal_weight: Weight,
     ) -> Verdict {
         let mut verdict = Verdict::default();
         let mut judged_groups = Vec::new();
         // The deletions that every machine so far has skipped. A deletion that has an effect on any
         // machine is not reported.
-        let mut useless: Option<Vec<Skipped>> = None;
+        let mut skipped_everywhere: Option<Vec<Skipped>> = None;
         for (old_machine, machine) in machines {
             let patches: Vec<_> = self.patches_of(machine).map(LazyPatch::name).collect();
             let storages: Vec<_> = self
@@ -328,29 +331,35 @@ impl Fleet<'_> {
                 continue;
             }
             judged_groups.push(group);
-            match old.render(old_machine).zip(self.render(machine)) {
+            let (Some(old_render), Some(new_render)) =
+                (old.render(old_machine), self.render(machine))
+            else {
                 // The work budget is used up.
-                None => break,
-                Some((Ok((before, skipped_before)), Ok((after, mut skipped)))) => {
-                    verdict.merge(self.judge(machine, &before, &after, refused));
+                break;
+            };
+            match (old_render, new_render) {
+                (Ok((before, skipped_before)), Ok((after, mut skipped))) => {
+                    verdict.merge(self.judge(machine, &before, &after, refusal_weight));
                     skipped.retain(|deletion| {
                         !skipped_before.contains(deletion)
-                            && useless.as_ref().is_none_or(|all| all.contains(deletion))
+                            && skipped_everywhere
+                                .as_ref()
+                                .is_none_or(|all| all.contains(deletion))
                     });
-                    useless = Some(skipped);
+                    skipped_everywhere = Some(skipped);
                 }
                 // The old objects could not be rendered, so there is nothing to compare with. Treat
                 // all problems as if they existed before.
-                Some((Err(_), Ok((after, _)))) => {
-                    verdict.merge(self.judge(machine, &after, &after, refused));
+                (Err(_), Ok((after, _))) => {
+                    verdict.merge(self.judge(machine, &after, &after, refusal_weight));
                 }
-                Some((before, Err(error))) => {
+                (before, Err(error)) => {
                     verdict.is_partial = true;
                     if before.is_ok() {
                         let error = self.concealed(machine).message(&error.to_string());
                         let text =
                             format!("machine {} gets no configuration: {error}", machine.label());
-                        add(
+                        push_unique(
                             &mut verdict.warnings,
                             Warning::new(WarningKind::BreaksOther, text),
                         );
@@ -361,12 +370,12 @@ impl Fleet<'_> {
                 return verdict;
             }
         }
-        for Skipped { patch, path } in useless.into_iter().flatten() {
+        for Skipped { patch, path } in skipped_everywhere.into_iter().flatten() {
             let path = bounded(&path, 128);
             let text = format!(
                 "TalosConfigPatch {patch} has nothing to delete at {path}; this is skipped unless an earlier patch sets it"
             );
-            add(&mut verdict.skipped, text);
+            push_unique(&mut verdict.skipped, text);
         }
         if self.budget.get().is_none() {
             verdict.is_partial = true;

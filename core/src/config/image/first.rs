@@ -3,8 +3,8 @@
 //! [same-input-same-bytes].
 
 use super::installer::{
-    Installer, Origin, check_signed, on_platform, other_platform, running_schematic, same_image,
-    with_schematic,
+    Installer, Origin, check_signed, installer_like_running, on_platform, other_platform,
+    running_schematic, with_schematic,
 };
 use super::schematic::{EMPTY_SCHEMATIC, Schematic};
 use super::source::{Registration, Source};
@@ -12,26 +12,28 @@ use crate::common::version::{Minor, is_older, too_old};
 use ichor_crds::{BootImage, Hardware, TalosClusterSpec};
 
 /// From this release on, Talos may not install itself unless the configuration names an installer.
-const WITHOUT_DEFAULT: Minor = Minor::new(1, 14);
+const FIRST_WITHOUT_DEFAULT_INSTALLER: Minor = Minor::new(1, 14);
 
 /// Returns the installer for a machine in maintenance mode, or `None` if the machine needs none.
 /// The error says why no installer can be chosen.
 ///
-/// `booted` is the Talos version that the machine has booted, which v1.9 does not report. `runs` is
-/// the version of the control planes. It takes precedence over `spec.talosVersion`, because editing
-/// the TalosCluster upgrades nothing.
+/// `booted` is the Talos version that the machine has booted, which v1.9 does not report.
+/// `control_plane_version` is the version of the control planes. It takes precedence over
+/// `spec.talosVersion`, because editing the TalosCluster upgrades nothing.
 pub fn first_installer(
     source: Option<&Source>,
     hardware: &Hardware,
     booted: &str,
     cluster: &TalosClusterSpec,
-    runs: Option<&str>,
+    control_plane_version: Option<&str>,
 ) -> Result<Option<String>, String> {
-    let image = image_to_install(hardware);
-    let supported = runs.filter(|version| too_old(version, cluster).is_none());
+    let image = booted_image_if_installing(hardware);
+    let supported = control_plane_version.filter(|version| too_old(version, cluster).is_none());
     let version = supported.unwrap_or(&cluster.talos_version);
     match (source, image) {
-        (Some(Source::Image(named)), _) => named_image(named, image, supported, version).map(Some),
+        (Some(Source::Image(named)), _) => {
+            adapt_named_installer(named, image, supported, version).map(Some)
+        }
         (Some(Source::Schematic(registration)), Some(image)) => {
             check_overlay(&registration.schematic, image)?;
             with_schematic(
@@ -42,7 +44,9 @@ pub fn first_installer(
             )
             .map(Some)
         }
-        (None, Some(image)) => as_booted(image, booted, cluster, runs),
+        (None, Some(image)) => {
+            installer_for_booted_image(image, booted, cluster, control_plane_version)
+        }
         (_, None) => Ok(None),
     }
 }
@@ -51,7 +55,7 @@ pub fn first_installer(
 /// would not boot, would get an unknown Talos version, or would lose the platform or the extensions
 /// that it has booted with.
 pub fn check_first(image: &str, hardware: &Hardware) -> Result<(), String> {
-    let Some(booted) = image_to_install(hardware) else {
+    let Some(booted) = booted_image_if_installing(hardware) else {
         return Ok(());
     };
     let installer = Installer::parse(image);
@@ -93,7 +97,8 @@ fn check_overlay(schematic: &Schematic, booted: &BootImage) -> Result<(), String
 /// Returns the schematic to register with the Image Factory before a machine gets its first
 /// configuration. Returns `None` if the factory has built the booted image from that schematic.
 pub fn schematic_to_register(source: Source, hardware: &Hardware) -> Option<Registration> {
-    let (Source::Schematic(registration), Some(booted)) = (source, image_to_install(hardware))
+    let (Source::Schematic(registration), Some(booted)) =
+        (source, booted_image_if_installing(hardware))
     else {
         return None;
     };
@@ -102,7 +107,7 @@ pub fn schematic_to_register(source: Source, hardware: &Hardware) -> Option<Regi
 
 /// Returns the image that a machine has booted, if the machine will run an installer. No installer
 /// runs if Talos is already on a disk, or if the machine is a container.
-fn image_to_install(hardware: &Hardware) -> Option<&BootImage> {
+fn booted_image_if_installing(hardware: &Hardware) -> Option<&BootImage> {
     let is_installed = hardware.disks.iter().any(|disk| disk.system == Some(true));
     if is_installed {
         return None;
@@ -114,16 +119,16 @@ fn image_to_install(hardware: &Hardware) -> Option<&BootImage> {
 }
 
 /// Adapts the installer that a spec names to the version of the control planes and the platform of
-/// the machine. If the version of the control planes (`runs`) is unknown, an installer with a tag
-/// keeps that tag.
-fn named_image(
+/// the machine. If the version of the control planes (`control_plane_version`) is unknown, an
+/// installer with a tag keeps that tag.
+fn adapt_named_installer(
     named: &str,
     booted: Option<&BootImage>,
-    runs: Option<&str>,
+    control_plane_version: Option<&str>,
     version: &str,
 ) -> Result<String, String> {
     let installer = Installer::parse(named);
-    let image = if installer.is_untagged() || runs.is_some() {
+    let image = if installer.is_untagged() || control_plane_version.is_some() {
         installer
             .at_version(version)
             .unwrap_or_else(|_| named.to_owned())
@@ -143,7 +148,7 @@ fn named_image(
         // The stock installer is the default of talosctl, so it is probably not a deliberate
         // choice. Prefer the image that the user has built and booted.
         Origin::Stock if changes_platform || running_schematic(booted) != Some(EMPTY_SCHEMATIC) => {
-            same_image(booted, None, version)
+            installer_like_running(booted, None, version)
         }
         _ if changes_platform => on_platform(&image, booted, version)
             .ok_or_else(|| format!("{image} is for another platform than the machine has booted")),
@@ -152,27 +157,30 @@ fn named_image(
 }
 
 /// Returns the installer for the image that a machine has booted, or `None` if the default
-/// installer of Talos is enough. If the control planes run a newer version (`runs`), the installer
-/// has that version.
-fn as_booted(
+/// installer of Talos is enough. If the control planes run a newer version
+/// (`control_plane_version`), the installer has that version.
+fn installer_for_booted_image(
     image: &BootImage,
     booted: &str,
     cluster: &TalosClusterSpec,
-    runs: Option<&str>,
+    control_plane_version: Option<&str>,
 ) -> Result<Option<String>, String> {
-    if let Some(newer) = runs.filter(|runs| is_older(booted, runs)) {
-        return same_image(image, None, newer).map(Some);
+    if let Some(newer) = control_plane_version
+        .filter(|control_plane_version| is_older(booted, control_plane_version))
+    {
+        return installer_like_running(image, None, newer).map(Some);
     }
     let version = if Minor::of(booted).is_some() {
         booted
     } else {
         cluster.talos_version.as_str()
     };
-    let has_default = Minor::of(version).is_some_and(|release| release < WITHOUT_DEFAULT);
+    let has_default =
+        Minor::of(version).is_some_and(|release| release < FIRST_WITHOUT_DEFAULT_INSTALLER);
     let is_stock =
         image.schematic.is_none() && image.secure_boot != Some(true) && image.extensions.is_empty();
     if has_default && is_stock {
         return Ok(None);
     }
-    same_image(image, None, version).map(Some)
+    installer_like_running(image, None, version).map(Some)
 }

@@ -12,7 +12,7 @@ pub const PUBLIC_FACTORY: &str = "factory.talos.dev";
 pub(super) const METAL: &str = "metal";
 /// The first release whose installers are built for one platform. Earlier installers keep the
 /// platform of the machine.
-const BY_PLATFORM: Minor = Minor::new(1, 10);
+const FIRST_WITH_PLATFORM_INSTALLERS: Minor = Minor::new(1, 10);
 
 /// The name of an installer image, in its parts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -180,7 +180,7 @@ fn is_prerelease(suffix: &str) -> bool {
 }
 
 fn fits_any_platform(version: &str) -> bool {
-    Minor::of(version).is_some_and(|release| release < BY_PLATFORM)
+    Minor::of(version).is_some_and(|release| release < FIRST_WITH_PLATFORM_INSTALLERS)
 }
 
 /// Returns the ID of the schematic that a machine runs. An image without a schematic and without
@@ -193,44 +193,44 @@ pub fn running_schematic(image: &BootImage) -> Option<&str> {
 /// Returns the installer for `version` with the schematic, the platform and the Secure Boot variant
 /// that a machine runs. Without a `registry`, the installer comes from the factory that built the
 /// running image.
-pub fn same_image(
-    runs: &BootImage,
+pub fn installer_like_running(
+    running: &BootImage,
     registry: Option<&str>,
     version: &str,
 ) -> Result<String, String> {
-    let schematic = match &runs.schematic {
+    let schematic = match &running.schematic {
         Some(schematic) => schematic.as_str(),
-        None if runs.secure_boot == Some(true) => {
+        None if running.secure_boot == Some(true) => {
             return Err("it uses Secure Boot, but its image is not from an Image Factory, so its signing keys are not known".to_owned());
         }
-        None if !runs.extensions.is_empty() => {
+        None if !running.extensions.is_empty() => {
             return Err(format!(
                 "its image is not from an Image Factory, and a default installer would drop its extensions ({})",
-                listed(&runs.extensions)
+                listed(&running.extensions)
             ));
         }
         None => EMPTY_SCHEMATIC,
     };
-    let factory = runs.factory.as_deref().unwrap_or(PUBLIC_FACTORY);
+    let factory = running.factory.as_deref().unwrap_or(PUBLIC_FACTORY);
     if ![factory, schematic].into_iter().all(is_part_of_name) {
         return Err(INVALID_NAME.to_owned());
     }
-    with_schematic(runs, registry.unwrap_or(factory), schematic, version)
+    with_schematic(running, registry.unwrap_or(factory), schematic, version)
 }
 
 /// Returns the installer of a schematic for the platform and the Secure Boot variant of a machine.
 pub(super) fn with_schematic(
-    runs: &BootImage,
+    running: &BootImage,
     registry: &str,
     schematic: &str,
     version: &str,
 ) -> Result<String, String> {
-    let variant = match runs.secure_boot {
+    let variant = match running.secure_boot {
         Some(true) => "-secureboot",
         Some(false) => "",
         None => return Err("it does not report whether it uses Secure Boot".to_owned()),
     };
-    let platform = match &runs.platform {
+    let platform = match &running.platform {
         _ if fits_any_platform(version) => String::new(),
         Some(platform) => format!("{}-", platform.to_lowercase()),
         None => return Err("it does not report its platform".to_owned()),
@@ -254,7 +254,7 @@ fn is_part_of_name(text: &str) -> bool {
 
 /// Returns the same Image Factory installer for the platform of the machine. Returns `None` if the
 /// image is not from a factory, is pinned by a digest, or the name cannot be built.
-pub(super) fn on_platform(image: &str, runs: &BootImage, version: &str) -> Option<String> {
+pub(super) fn on_platform(image: &str, running: &BootImage, version: &str) -> Option<String> {
     let installer = Installer::parse(image);
     let Origin::Factory {
         registry,
@@ -269,7 +269,7 @@ pub(super) fn on_platform(image: &str, runs: &BootImage, version: &str) -> Optio
         return None;
     }
     let variant = BootImage {
-        platform: runs.platform.clone(),
+        platform: running.platform.clone(),
         secure_boot: Some(is_signed),
         ..BootImage::default()
     };
@@ -280,10 +280,10 @@ pub(super) fn on_platform(image: &str, runs: &BootImage, version: &str) -> Optio
 /// current platform.
 pub(super) fn other_platform<'a>(
     image: &'a str,
-    runs: &BootImage,
+    running: &BootImage,
     version: &str,
 ) -> Option<&'a str> {
-    let own = runs
+    let own = running
         .platform
         .as_deref()
         .filter(|platform| *platform != "container")?;
@@ -294,8 +294,8 @@ pub(super) fn other_platform<'a>(
 
 /// Refuses an unsigned installer for a machine with Secure Boot. The machine would not boot, and
 /// Talos could not fall back either, because the installer replaces the boot loader.
-pub(super) fn check_signed(image: &str, runs: &BootImage) -> Result<(), String> {
-    if runs.secure_boot == Some(true) && Installer::parse(image).is_unsigned() {
+pub(super) fn check_signed(image: &str, running: &BootImage) -> Result<(), String> {
+    if running.secure_boot == Some(true) && Installer::parse(image).is_unsigned() {
         return Err(format!(
             "the machine uses Secure Boot, and would not boot {image}. Use an image whose name has installer-secureboot"
         ));

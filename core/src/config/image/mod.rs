@@ -18,10 +18,10 @@ mod tests;
 mod upgrade;
 
 pub use first::{check_first, first_installer, schematic_to_register};
-pub use installer::{Installer, Origin, PUBLIC_FACTORY, running_schematic, same_image};
+pub use installer::{Installer, Origin, PUBLIC_FACTORY, installer_like_running, running_schematic};
 pub use patched::has_other_schematic;
 pub use record::{is_complete, update_record};
 pub use schematic::{EMPTY_SCHEMATIC, Schematic};
 pub use shared::shared_schematic;
 pub use source::{Registration, Source, factory_url};
-pub use upgrade::{Choice, Exchange, Upgrade, running_arguments};
+pub use upgrade::{Choice, ImageChange, Upgrade, running_arguments};

@@ -1,7 +1,7 @@
 //! Maintains `status.imageRecord` of a machine. The record lets an upgrade tell whether the image
 //! in the specs was edited, and so is a request [keep-what-runs].
 
-use super::installed::new_installation;
+use super::installed::unrecorded_installer;
 use super::source::Source;
 use super::upgrade::{Upgrade, running_arguments};
 use crate::MachineExt as _;
@@ -12,9 +12,10 @@ use ichor_crds::{BootImage, ImageRecord, TalosClusterSpec, TalosMachine};
 /// Updates `status.imageRecord` after the machine was read. `install` comes from the configuration
 /// that the machine runs.
 ///
-/// A new record counts the image in the specs as settled, because Ichor cannot know whether the
-/// specs were written for this machine. If the specs name another image later, that is a request
-/// until the machine runs the new image.
+/// The field `settled` has the image of the specs that does not count as a request. It starts as
+/// the image that the specs name, because Ichor cannot know whether the specs were written for this
+/// machine. If the specs name another image later, that is a request until the machine runs the new
+/// image, which then becomes `settled`.
 pub fn update_record(
     machine: &mut TalosMachine,
     cluster: &TalosClusterSpec,
@@ -28,6 +29,7 @@ pub fn update_record(
         ignores.then_some(true)
     });
     // The kernel arguments of the running schematic that `machine.install.extraKernelArgs` repeats.
+    // The numbers here and below limit the size of the status.
     let repeated = machine
         .running_image()
         .map(running_arguments)
@@ -41,7 +43,7 @@ pub fn update_record(
     record.extra_kernel_arguments = install.has_kernel_args.then_some(repeated);
     record.configured = install.image.as_deref().and_then(|image| field(image, 512));
     record.ignores_kernel_arguments = ignores_arguments;
-    if let Some(image) = new_installation(machine, cluster).map(str::to_owned) {
+    if let Some(image) = unrecorded_installer(machine, cluster).map(str::to_owned) {
         let schematic = machine
             .running_image()
             .and_then(|running| running.schematic.clone());

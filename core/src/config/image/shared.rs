@@ -65,6 +65,8 @@ mod tests {
         let gpu = || json!({"schematic": "ab", "definition": GPU});
         let both = Ok("i915, iscsi-tools, kernel argument quiet");
         let none = Value::Null;
+        // The spec of the cluster, the images that two machines run, `spec.install` of the second
+        // machine, and the expected parts after adding iscsi-tools.
         #[rustfmt::skip]
         let cases = [
             (json!({}), [json!({}), json!({"schematic": EMPTY_SCHEMATIC})], &none, Ok("iscsi-tools")),

@@ -1,10 +1,13 @@
 //! Chooses the installer image for a Talos upgrade. A machine keeps its extensions, overlay, kernel
 //! arguments and platform, unless the user has requested another image [keep-what-runs].
+//!
+//! An installer is the stock installer (`siderolabs/installer`), an image from an Image Factory, or
+//! a private image, whose content Ichor cannot know. See [`Origin`].
 
 use super::installed::installed_from;
 use super::installer::{
-    Installer, Origin, PUBLIC_FACTORY, check_signed, on_platform, other_platform,
-    running_schematic, same_image, with_schematic,
+    Installer, Origin, PUBLIC_FACTORY, check_signed, installer_like_running, on_platform,
+    other_platform, running_schematic, with_schematic,
 };
 use super::schematic::{EMPTY_SCHEMATIC, Schematic};
 use super::source::{Registration, Source};
@@ -13,7 +16,7 @@ use crate::common::version::Minor;
 use ichor_crds::{BootImage, TalosClusterSpec, TalosMachine};
 
 /// The first Talos release for which no stock installer is published.
-const WITHOUT_STOCK: Minor = Minor::new(1, 14);
+const FIRST_WITHOUT_STOCK_INSTALLER: Minor = Minor::new(1, 14);
 
 /// The Talos upgrade of one machine: the target version, and the inputs for choosing the installer.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -54,7 +57,7 @@ pub struct Choice {
 
 /// The content of the image that a machine runs, and of the different image that it will get.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Exchange {
+pub struct ImageChange {
     /// The content of the running image; `None` if unknown.
     pub old: Option<Schematic>,
     /// The content of the new image; `None` if unknown.
@@ -63,7 +66,7 @@ pub struct Exchange {
 
 impl Upgrade {
     /// Advice for a machine that boots with GRUB and ignores the kernel arguments of its image.
-    pub const FOR_GRUB: &str = "Repeat them in machine.install.extraKernelArgs with a patch. From Talos v1.12, you can instead remove that field, and \
+    pub const GRUB_ARGUMENTS_ADVICE: &str = "Repeat them in machine.install.extraKernelArgs with a patch. From Talos v1.12, you can instead remove that field, and \
                                 set machine.install.grubUseUKICmdline to true";
 
     /// Describes the upgrade of a machine to `version`. `image` is the installer that the operation
@@ -81,8 +84,8 @@ impl Upgrade {
             (Some(Source::Image(image)), Request::Operation)
         } else {
             let source = Source::of(&machine.spec, cluster)?;
-            let request = match source.as_ref().zip(record) {
-                Some((source, record)) if source.differs_from(&record.settled) => {
+            let request = match (&source, record) {
+                (Some(source), Some(record)) if source.differs_from(&record.settled) => {
                     Request::Edit(record.settled.clone())
                 }
                 _ => Request::None,
@@ -103,22 +106,22 @@ impl Upgrade {
         self.request != Request::None
     }
 
-    /// Chooses the installer for a machine that runs the image `runs`. The error says why no
+    /// Chooses the installer for a machine that runs the image `running`. The error says why no
     /// installer can be chosen.
     ///
     /// Usually this is the installer that the operation or the specs name. The machine keeps what
     /// it runs if they name none, or if the named installer would remove something and was not
     /// requested.
-    pub fn choose(&self, runs: &BootImage) -> Result<Choice, String> {
-        let Some(named) = self.source_installer(runs)? else {
-            let image = self.installer_for_running_image(runs)?;
+    pub fn choose(&self, running: &BootImage) -> Result<Choice, String> {
+        let Some(named) = self.source_installer(running)? else {
+            let image = self.installer_for_running_image(running)?;
             return Ok(Choice { image, kept: None });
         };
         if !self.is_requested()
-            && let Some(loss) = self.loss(&named, runs)
+            && let Some(loss) = self.possible_loss(&named, running)
         {
             return Ok(Choice {
-                image: self.installer_for_running_image(runs)?,
+                image: self.installer_for_running_image(running)?,
                 kept: Some(loss),
             });
         }
@@ -126,17 +129,17 @@ impl Upgrade {
             Request::Operation => named,
             _ => Installer::parse(&named).at_version(&self.version)?,
         };
-        check_signed(&image, runs)?;
-        self.keep_platform(image, runs)
+        check_signed(&image, running)?;
+        self.keep_platform(image, running)
     }
 
     /// Whether a machine needs no upgrade: it runs the target version, with the schematic and the
     /// platform that the upgrade would install.
-    pub fn is_reached(&self, version: &str, runs: &BootImage) -> bool {
+    pub fn is_reached(&self, version: &str, running: &BootImage) -> bool {
         // If no installer can be chosen and no image was requested, only the version counts. A
         // machine that has the version needs no installer.
-        let has_image = match self.choose(runs) {
-            Ok(choice) => self.is_installed(&choice.image, runs),
+        let has_image = match self.choose(running) {
+            Ok(choice) => self.is_installed(&choice.image, running),
             Err(_) => !self.is_requested(),
         };
         version == self.version && has_image
@@ -144,43 +147,43 @@ impl Upgrade {
 
     /// Whether a machine runs the schematic and the platform of the installer `image`. A private
     /// image always counts as installed, because its content is unknown.
-    fn is_installed(&self, image: &str, runs: &BootImage) -> bool {
+    fn is_installed(&self, image: &str, running: &BootImage) -> bool {
         let schematic = Installer::parse(image).schematic();
         // A machine that was installed from this very image has the platform that the image gives
         // it, even if the name of the image suggests another platform.
         let was_installed_from_image = self.installed.as_deref() == Some(image);
-        schematic.is_none_or(|schematic| Some(schematic) == running_schematic(runs))
-            && (was_installed_from_image || other_platform(image, runs, &self.version).is_none())
+        schematic.is_none_or(|schematic| Some(schematic) == running_schematic(running))
+            && (was_installed_from_image || other_platform(image, running, &self.version).is_none())
     }
 
     /// Returns the schematic to register with the Image Factory before the machine pulls `image`.
-    pub fn registration(&self, image: &str, runs: &BootImage) -> Option<&Registration> {
+    pub fn registration(&self, image: &str, running: &BootImage) -> Option<&Registration> {
         let registration = self.schematic_of(image)?;
-        (!registration.has_built(runs)).then_some(registration)
+        (!registration.has_built(running)).then_some(registration)
     }
 
     /// Returns the schematic in the specs, if the upgrade installs it on a machine that runs the
-    /// image `runs`.
-    pub fn schematic_for(&self, runs: &BootImage) -> Option<&Registration> {
-        self.schematic_of(&self.choose(runs).ok()?.image)
+    /// image `running`.
+    pub fn schematic_for(&self, running: &BootImage) -> Option<&Registration> {
+        self.schematic_of(&self.choose(running).ok()?.image)
     }
 
     /// Compares an installer with what a machine runs; `None` if only the version may differ.
-    pub fn exchange(&self, image: &str, runs: &BootImage) -> Option<Exchange> {
+    pub fn image_change(&self, image: &str, running: &BootImage) -> Option<ImageChange> {
         let is_same = match Installer::parse(image).schematic() {
-            Some(wanted) => Some(wanted) == running_schematic(runs),
-            None => self.is_same_private(image, runs),
+            Some(wanted) => Some(wanted) == running_schematic(running),
+            None => self.runs_private_image(image, running),
         };
-        (!is_same).then(|| Exchange {
-            old: running_content(runs),
+        (!is_same).then(|| ImageChange {
+            old: running_content(running),
             new: self.content_of(image),
         })
     }
 
     /// Returns the kernel arguments that an installer adds, as far as they are known.
-    pub fn kernel_arguments(&self, image: &str, runs: &BootImage) -> Vec<String> {
-        let exchange = self.exchange(image, runs);
-        let content = exchange.map_or_else(|| running_content(runs), |exchange| exchange.new);
+    pub fn kernel_arguments(&self, image: &str, running: &BootImage) -> Vec<String> {
+        let change = self.image_change(image, running);
+        let content = change.map_or_else(|| running_content(running), |change| change.new);
         content
             .iter()
             .flat_map(Schematic::added_arguments)
@@ -189,34 +192,40 @@ impl Upgrade {
 
     /// Returns the extensions and other parts that a machine gains with an installer. Returns
     /// `None` if only the version changes, or if the content of either image is unknown.
-    pub fn gains(&self, image: &str, runs: &BootImage) -> Option<Vec<String>> {
-        let exchange = self.exchange(image, runs)?;
-        Some(exchange.new?.beyond(&exchange.old?))
+    pub fn gains(&self, image: &str, running: &BootImage) -> Option<Vec<String>> {
+        let change = self.image_change(image, running)?;
+        Some(change.new?.parts_missing_from(&change.old?))
     }
 
     /// Describes what a machine gains (`+`) and loses (`-`) with an installer, as far as that is
     /// known.
-    pub fn changes(&self, image: &str, runs: &BootImage) -> Vec<String> {
-        let mut changes = match self.exchange(image, runs) {
+    pub fn changes(&self, image: &str, running: &BootImage) -> Vec<String> {
+        let mut changes = match self.image_change(image, running) {
             None => Vec::new(),
-            Some(Exchange {
+            Some(ImageChange {
                 old: Some(old),
                 new: Some(new),
             }) => {
-                let added = new.beyond(&old).into_iter().map(|part| format!("+{part}"));
-                let lost = old.beyond(&new).into_iter().map(|part| format!("-{part}"));
+                let added = new
+                    .parts_missing_from(&old)
+                    .into_iter()
+                    .map(|part| format!("+{part}"));
+                let lost = old
+                    .parts_missing_from(&new)
+                    .into_iter()
+                    .map(|part| format!("-{part}"));
                 added.chain(lost).collect()
             }
-            Some(Exchange { old, .. }) => {
+            Some(ImageChange { old, .. }) => {
                 let parts =
-                    old.map_or_else(|| runs.extensions.clone(), |schematic| schematic.parts());
+                    old.map_or_else(|| running.extensions.clone(), |schematic| schematic.parts());
                 vec![match parts.as_slice() {
                     [] => "another image".to_owned(),
                     parts => format!("another image, which may lack {}", listed(parts)),
                 }]
             }
         };
-        let platform = other_platform(image, runs, &self.version);
+        let platform = other_platform(image, running, &self.version);
         changes.extend(platform.map(|platform| format!("platform {platform}")));
         changes
     }
@@ -224,15 +233,15 @@ impl Upgrade {
     /// Describes how the running image differs from the image in the specs, and how to install the
     /// latter. If the specs name no image, compares with the installer in the configuration.
     /// Returns `None` if there is no difference.
-    pub fn difference(&self, runs: &BootImage) -> Option<String> {
+    pub fn difference(&self, running: &BootImage) -> Option<String> {
         let Some(source) = &self.source else {
-            return self.difference_from_patch(runs);
+            return self.difference_from_patch(running);
         };
-        if self.runs_source(runs) {
+        if self.runs_source(running) {
             return None;
         }
         let named = source.identity();
-        Some(match self.choose(runs) {
+        Some(match self.choose(running) {
             Ok(Choice {
                 kept: Some(why), ..
             }) => format!(
@@ -246,7 +255,7 @@ impl Upgrade {
                     "the machine does not run {named} (its next upgrade to another version installs it)"
                 )
             }
-            Ok(choice) => match self.gains(&choice.image, runs).as_deref() {
+            Ok(choice) => match self.gains(&choice.image, running).as_deref() {
                 None | Some([]) => {
                     format!("the machine does not run {named}, which an upgrade of Talos installs")
                 }
@@ -259,7 +268,7 @@ impl Upgrade {
         })
     }
 
-    fn difference_from_patch(&self, runs: &BootImage) -> Option<String> {
+    fn difference_from_patch(&self, running: &BootImage) -> Option<String> {
         let configured = Installer::parse(self.configured.as_deref()?);
         let schematic = configured
             .schematic()
@@ -268,9 +277,9 @@ impl Upgrade {
         // difference is expected, so it is not reported.
         let installed = self.installed.as_deref().map(Installer::parse);
         let is_explained = installed
-            .is_some_and(|installer| installer.schematic() == running_schematic(runs))
+            .is_some_and(|installer| installer.schematic() == running_schematic(running))
             && configured.own_registry().is_none();
-        (Some(schematic) != running_schematic(runs) && !is_explained).then(|| {
+        (Some(schematic) != running_schematic(running) && !is_explained).then(|| {
             format!(
                 "its configuration names {}, but upgrades keep the schematic that the machine runs. To install that image, name it in spec.installImage",
                 configured.repository
@@ -279,17 +288,17 @@ impl Upgrade {
     }
 
     /// Whether a machine runs the image of the specs, apart from the version.
-    pub(super) fn runs_source(&self, runs: &BootImage) -> bool {
-        match self.source_installer(runs) {
+    pub(super) fn runs_source(&self, running: &BootImage) -> bool {
+        match self.source_installer(running) {
             Ok(None) => true,
             Ok(Some(named)) if Installer::parse(&named).origin() == Origin::Private => {
-                self.is_same_private(&named, runs)
+                self.runs_private_image(&named, running)
             }
-            Ok(Some(named)) if check_signed(&named, runs).is_err() => false,
+            Ok(Some(named)) if check_signed(&named, running).is_err() => false,
             Ok(Some(named)) => {
-                self.keep_platform(named, runs)
-                    .is_ok_and(|choice| self.is_installed(&choice.image, runs))
-                    && self.private_image(runs).is_none()
+                self.keep_platform(named, running)
+                    .is_ok_and(|choice| self.is_installed(&choice.image, running))
+                    && self.running_private_image(running).is_none()
             }
             Err(_) => false,
         }
@@ -297,47 +306,49 @@ impl Upgrade {
 
     /// Returns the installer that the operation or the specs name. Its tag may still be an earlier
     /// version.
-    fn source_installer(&self, runs: &BootImage) -> Result<Option<String>, String> {
+    fn source_installer(&self, running: &BootImage) -> Result<Option<String>, String> {
         match &self.source {
             None => Ok(None),
             Some(Source::Image(image)) => Ok(Some(image.clone())),
             Some(Source::Schematic(registration)) => {
                 let image = with_schematic(
-                    runs,
+                    running,
                     registration.registry(),
                     &registration.schematic.id(),
                     &self.version,
                 );
-                image.map(Some).map_err(|why| cannot_choose(&why))
+                image.map(Some).map_err(|why| no_installer_message(&why))
             }
         }
     }
 
     /// Describes what a machine may lose with an installer; `None` if it loses nothing.
-    fn loss(&self, image: &str, runs: &BootImage) -> Option<String> {
+    fn possible_loss(&self, image: &str, running: &BootImage) -> Option<String> {
         let installer = Installer::parse(image);
         let name = installer.repository;
-        let is_unsigned = check_signed(image, runs).is_err();
-        if is_unsigned || (runs.secure_boot == Some(true) && self.may_change_keys(image, runs)) {
+        let is_unsigned = check_signed(image, running).is_err();
+        if is_unsigned
+            || (running.secure_boot == Some(true) && self.may_change_signing_key(image, running))
+        {
             return Some(format!("{name} may not start with Secure Boot"));
         }
-        let platform = other_platform(image, runs, &self.version);
-        if platform.is_some() && on_platform(image, runs, &self.version).is_none() {
+        let platform = other_platform(image, running, &self.version);
+        if platform.is_some() && on_platform(image, running, &self.version).is_none() {
             return Some(format!("{name} is for another platform"));
         }
-        if installer.origin() == Origin::Private && self.is_same_private(image, runs) {
+        if installer.origin() == Origin::Private && self.runs_private_image(image, running) {
             return None;
         }
-        if let Some(private) = self.private_image(runs) {
+        if let Some(private) = self.running_private_image(running) {
             let private = Installer::parse(private).repository;
             return Some(format!("{name} would replace {private}"));
         }
-        if installer.schematic().is_some() && installer.schematic() == running_schematic(runs) {
+        if installer.schematic().is_some() && installer.schematic() == running_schematic(running) {
             return None;
         }
-        match (running_content(runs), self.content_of(image)) {
+        match (running_content(running), self.content_of(image)) {
             (Some(old), Some(new)) => {
-                let lost = old.beyond(&new);
+                let lost = old.parts_missing_from(&new);
                 (!lost.is_empty()).then(|| format!("{name} lacks {}", listed(&lost)))
             }
             (Some(old), None) if old.parts().is_empty() => None,
@@ -348,33 +359,33 @@ impl Upgrade {
     /// Whether `image` may be signed with another Secure Boot key than the running image. Each
     /// factory signs with its own key. The key of a private image is unknown, so such an image is
     /// safe only if the machine already runs it.
-    fn may_change_keys(&self, image: &str, runs: &BootImage) -> bool {
+    fn may_change_signing_key(&self, image: &str, running: &BootImage) -> bool {
         match Installer::parse(image).origin() {
             Origin::Factory { registry, .. } => {
                 // Only the public factory and the factory in the specs are known to be factories.
                 // Any other registry may be a mirror of the factory that built the running image.
                 let is_factory = registry == PUBLIC_FACTORY || self.schematic_of(image).is_some();
-                is_factory && registry != runs.factory.as_deref().unwrap_or(PUBLIC_FACTORY)
+                is_factory && registry != running.factory.as_deref().unwrap_or(PUBLIC_FACTORY)
             }
-            Origin::Stock | Origin::Private => !self.is_same_private(image, runs),
+            Origin::Stock | Origin::Private => !self.runs_private_image(image, running),
         }
     }
 
-    /// Whether a machine runs the private image `image`, in any version. Without a record of its
-    /// installation, the installer in its configuration decides, but only if the running image is
-    /// not from a factory.
-    fn is_same_private(&self, image: &str, runs: &BootImage) -> bool {
+    /// Whether a machine runs the private image `image`, in any version. If Ichor does not know
+    /// which installer it last installed, the installer in the machine's configuration decides, but
+    /// only if the running image is not from a factory.
+    fn runs_private_image(&self, image: &str, running: &BootImage) -> bool {
         let repository = Installer::parse(image).repository;
         let is_same = |other: &String| Installer::parse(other).repository == repository;
         match &self.installed {
             Some(installed) => is_same(installed),
-            None => runs.schematic.is_none() && self.configured.as_ref().is_none_or(is_same),
+            None => running.schematic.is_none() && self.configured.as_ref().is_none_or(is_same),
         }
     }
 
     /// Returns the private image that a machine runs, if its name is known.
-    fn private_image(&self, runs: &BootImage) -> Option<&str> {
-        let configured = if runs.schematic.is_none() {
+    fn running_private_image(&self, running: &BootImage) -> Option<&str> {
+        let configured = if running.schematic.is_none() {
             self.configured.as_deref()
         } else {
             None
@@ -386,8 +397,8 @@ impl Upgrade {
     }
 
     /// Returns an installer for the target version that has everything that the machine runs now.
-    fn installer_for_running_image(&self, runs: &BootImage) -> Result<String, String> {
-        if let Some(private) = self.private_image(runs) {
+    fn installer_for_running_image(&self, running: &BootImage) -> Result<String, String> {
+        if let Some(private) = self.running_private_image(running) {
             // Only the configuration names this image. A patch may have put it there, and an image
             // in a patch is not a request, so the user must name the image in the spec.
             if self.installed.is_none() {
@@ -397,31 +408,33 @@ impl Upgrade {
             }
             return Installer::parse(private).at_version(&self.version);
         }
-        if let Some(mirror) = self.stock_mirror(runs) {
+        if let Some(mirror) = self.stock_mirror(running) {
             return Ok(mirror);
         }
-        same_image(runs, self.registry(runs), &self.version).map_err(|why| cannot_choose(&why))
+        installer_like_running(running, self.registry(running), &self.version)
+            .map_err(|why| no_installer_message(&why))
     }
 
     /// Returns the stock installer from the mirror that the configuration names, if the target
     /// version has a stock installer and the machine loses nothing with it.
-    fn stock_mirror(&self, runs: &BootImage) -> Option<String> {
+    fn stock_mirror(&self, running: &BootImage) -> Option<String> {
         let configured = Installer::parse(self.configured.as_deref()?);
         let is_mirror =
             configured.origin() == Origin::Stock && !configured.name.starts_with("ghcr.io/");
-        let exists = Minor::of(&self.version).is_some_and(|release| release < WITHOUT_STOCK);
+        let exists =
+            Minor::of(&self.version).is_some_and(|release| release < FIRST_WITHOUT_STOCK_INSTALLER);
         let image = configured.at_version(&self.version).ok()?;
-        (is_mirror && exists && self.loss(&image, runs).is_none()).then_some(image)
+        (is_mirror && exists && self.possible_loss(&image, running).is_none()).then_some(image)
     }
 
     /// Returns the mirror or self-hosted factory from which to pull the schematic that a machine
     /// runs. The last installation takes precedence, then the source, then the configuration.
-    fn registry(&self, runs: &BootImage) -> Option<&str> {
+    fn registry(&self, running: &BootImage) -> Option<&str> {
         let installed = self
             .installed
             .as_deref()
             .map(Installer::parse)
-            .filter(|installer| installer.schematic() == running_schematic(runs));
+            .filter(|installer| installer.schematic() == running_schematic(running));
         let named = match &self.source {
             Some(Source::Image(image)) => Some(Installer::parse(image)),
             _ => None,
@@ -435,8 +448,8 @@ impl Upgrade {
 
     /// Changes an installer to the platform of the machine, unless the user has requested another
     /// platform.
-    fn keep_platform(&self, image: String, runs: &BootImage) -> Result<Choice, String> {
-        let Some(platform) = other_platform(&image, runs, &self.version) else {
+    fn keep_platform(&self, image: String, running: &BootImage) -> Result<Choice, String> {
+        let Some(platform) = other_platform(&image, running, &self.version) else {
             return Ok(Choice { image, kept: None });
         };
         // The older name `installer` means metal without saying so. Naming such an image is
@@ -445,18 +458,18 @@ impl Upgrade {
             Installer::parse(&image).origin(),
             Origin::Factory { platform: None, .. }
         );
-        let is_asked = match &self.request {
+        let is_platform_requested = match &self.request {
             Request::None => false,
             Request::Edit(before) => {
                 Installer::parse(before).platform(&self.version) != Some(platform)
             }
             Request::Operation => true,
         };
-        if is_asked && !is_implied {
+        if is_platform_requested && !is_implied {
             return Ok(Choice { image, kept: None });
         }
-        let own = runs.platform.as_deref().unwrap_or_default();
-        match on_platform(&image, runs, &self.version) {
+        let own = running.platform.as_deref().unwrap_or_default();
+        match on_platform(&image, running, &self.version) {
             Some(image) => Ok(Choice { image, kept: None }),
             None => Err(format!(
                 "{image} would change the platform of the machine from {own} to {platform}. Use an image whose name has {own}-installer"
@@ -484,22 +497,22 @@ impl Upgrade {
 }
 
 /// Returns the kernel arguments in the schematic that a machine runs, as far as that is known.
-pub fn running_arguments(runs: &BootImage) -> Vec<String> {
-    running_content(runs)
+pub fn running_arguments(running: &BootImage) -> Vec<String> {
+    running_content(running)
         .iter()
         .flat_map(Schematic::added_arguments)
         .collect()
 }
 
 /// Returns the content of the image that a machine runs, if that is known.
-fn running_content(runs: &BootImage) -> Option<Schematic> {
-    if running_schematic(runs) == Some(EMPTY_SCHEMATIC) {
+fn running_content(running: &BootImage) -> Option<Schematic> {
+    if running_schematic(running) == Some(EMPTY_SCHEMATIC) {
         return Some(Schematic::default());
     }
-    Schematic::parse(runs.definition.as_deref()?).ok()
+    Schematic::parse(running.definition.as_deref()?).ok()
 }
 
-fn cannot_choose(why: &str) -> String {
+fn no_installer_message(why: &str) -> String {
     format!(
         "Ichor cannot choose an installer, because {why}. Set spec.install.image of the TalosMachine"
     )

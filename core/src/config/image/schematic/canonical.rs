@@ -12,7 +12,7 @@ use std::sync::LazyLock;
 const INDENT: usize = 4;
 
 /// Texts that YAML would read as another type without quotes: null, booleans, numbers and dates.
-static OTHER_TYPE: LazyLock<Option<Regex>> = LazyLock::new(|| {
+static NON_STRING_PATTERN: LazyLock<Option<Regex>> = LazyLock::new(|| {
     Regex::new(concat!(
         r"^(|~|null|Null|NULL|true|True|TRUE|false|False|FALSE|y|Y|yes|Yes|YES|n|N|no|No|NO|on|On|ON|off|Off|OFF",
         r"|[-+]?(0x[0-9a-fA-F_]+|0o[0-7_]+|0b[01_]+|\.(inf|Inf|INF))|\.(nan|NaN|NAN)",
@@ -105,7 +105,7 @@ fn write_map(out: &mut String, fields: &[(String, Node)], indent: usize) {
     let margin = " ".repeat(indent);
     let inner = indent + INDENT;
     for (key, node) in fields {
-        let _ = write!(out, "{margin}{}:", string(key, inner));
+        let _ = write!(out, "{margin}{}:", string_scalar(key, inner));
         match node {
             Node::Map(fields) if fields.is_empty() => out.push_str(" {}\n"),
             Node::Map(fields) => {
@@ -127,25 +127,25 @@ fn write_map(out: &mut String, fields: &[(String, Node)], indent: usize) {
 
 fn scalar(value: &Value, indent: usize) -> String {
     match value {
-        Value::String(text) => string(text, indent),
+        Value::String(text) => string_scalar(text, indent),
         other => other.to_string(),
     }
 }
 
 /// Formats a string as a YAML scalar: double-quoted, as a literal block, single-quoted or plain.
-fn string(text: &str, indent: usize) -> String {
+fn string_scalar(text: &str, indent: usize) -> String {
     let has_control = text
         .chars()
         .any(|character| character.is_control() && character != '\n');
     let has_space_at_line_end =
         text.contains('\n') && (text.contains(" \n") || text.ends_with(' '));
-    let is_other_type = OTHER_TYPE
+    let looks_like_non_string = NON_STRING_PATTERN
         .as_ref()
         .is_some_and(|pattern| pattern.is_match(text));
-    if has_control || has_space_at_line_end || is_other_type {
+    if has_control || has_space_at_line_end || looks_like_non_string {
         Value::from(text).to_string()
     } else if text.contains('\n') {
-        literal(text, indent)
+        literal_block(text, indent)
     } else if needs_quotes(text) {
         format!("'{}'", text.replace('\'', "''"))
     } else {
@@ -154,7 +154,7 @@ fn string(text: &str, indent: usize) -> String {
 }
 
 /// Formats a text of several lines as a literal block (`|`).
-fn literal(text: &str, indent: usize) -> String {
+fn literal_block(text: &str, indent: usize) -> String {
     let (chomping, body) = match text.strip_suffix('\n') {
         None => ("-", text),
         Some(body) if body.is_empty() || body.ends_with('\n') => ("+", body),

@@ -249,7 +249,7 @@ impl Schematic {
     }
 
     /// Returns the [`Self::parts`] of this schematic that `other` lacks.
-    pub(super) fn beyond(&self, other: &Self) -> Vec<String> {
+    pub(super) fn parts_missing_from(&self, other: &Self) -> Vec<String> {
         let mut own = self.parts();
         let others = other.parts();
         own.retain(|part| !others.contains(part));
