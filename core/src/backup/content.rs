@@ -1,5 +1,8 @@
 //! Checks a snapshot while it is streamed. A snapshot is an etcd database, followed by the SHA-256
 //! of that database.
+//!
+//! Ichor stores a JSON file next to each snapshot, the [`Record`], with the hash, the cluster ID
+//! and the encryption keys that the snapshot must have.
 
 use super::record::Record;
 use crate::config::encryption::COMPLETE_BUNDLE;
@@ -8,6 +11,8 @@ use sha2::{Digest as _, Sha256};
 
 /// Length of the SHA-256 at the end of a snapshot, in bytes.
 const HASH_LENGTH: usize = 32;
+/// The size of every page of an etcd database is a multiple of this number of bytes.
+const PAGE_ALIGNMENT: u64 = 512;
 /// The magic number in the first page of every etcd database.
 const MAGIC: &[u8] = &[0xED, 0xDA, 0x0C, 0xED];
 /// The position of [`MAGIC`] in the database.
@@ -15,9 +20,9 @@ const MAGIC_OFFSET: usize = 16;
 /// The key under which every API server publishes the CA of its cluster.
 const CA_KEY: &[u8] = b"/registry/configmaps/kube-system/extension-apiserver-authentication";
 /// Number of bytes from the start of [`CA_KEY`] that are searched for the certificate.
-const VALUE_MAX: usize = 16 << 10;
+const CA_SEARCH_LENGTH: usize = 16 << 10;
 /// The bytes between the revision of an etcd entry and the length of its key.
-const AFTER_REVISION: &[u8] = b"_\0\0\0\0\0\0\0\0\n";
+const REVISION_SUFFIX: &[u8] = b"_\0\0\0\0\0\0\0\0\n";
 /// Length of the revision of an etcd entry, which is a big-endian `i64`.
 const REVISION_LENGTH: usize = 8;
 
@@ -103,7 +108,7 @@ pub struct Content {
     pub revision: Option<i64>,
     /// Whether the snapshot contains the Kubernetes CA of the [`Owner`]; `None` if it has no
     /// readable CA, or if the checker was given no owner.
-    has_ca: Option<bool>,
+    has_owner_ca: Option<bool>,
 }
 
 /// Reads a snapshot part by part.
@@ -112,7 +117,7 @@ pub struct Checker {
     /// For each CA of the owner, a line of its PEM text that no other certificate has.
     ca_lines: Vec<String>,
     /// The bytes that were not hashed and searched yet.
-    rest: Vec<u8>,
+    buffer: Vec<u8>,
     hasher: Sha256,
     /// Whether the snapshot has [`MAGIC`]; `None` until enough bytes have been read.
     is_database: Option<bool>,
@@ -138,27 +143,27 @@ impl Checker {
 
     /// Adds the next part of the snapshot.
     pub fn update(&mut self, part: &[u8]) {
-        self.rest.extend_from_slice(part);
+        self.buffer.extend_from_slice(part);
         self.content.size += part.len() as u64;
         // Keep the last bytes back. An entry may continue in the next part, and the SHA-256 at the
         // end must not be hashed.
-        if self.rest.len() >= 2 * VALUE_MAX {
-            self.consume(self.rest.len() - VALUE_MAX);
+        if self.buffer.len() >= 2 * CA_SEARCH_LENGTH {
+            self.consume(self.buffer.len() - CA_SEARCH_LENGTH);
         }
     }
 
     /// Checks the format, the length and the SHA-256 after the last part.
     pub fn finish(mut self) -> Result<Content, Defect> {
-        self.consume(self.rest.len().saturating_sub(HASH_LENGTH));
+        self.consume(self.buffer.len().saturating_sub(HASH_LENGTH));
         if self.is_database == Some(false) {
             return Err(Defect::NoSnapshot);
         }
         // A database consists of whole pages, so only the SHA-256 may be left over.
-        if self.is_database.is_none() || self.content.size % 512 != HASH_LENGTH as u64 {
+        if self.is_database.is_none() || self.content.size % PAGE_ALIGNMENT != HASH_LENGTH as u64 {
             return Err(Defect::Truncated(self.content.size));
         }
         let hash = self.hasher.finalize();
-        if hash[..] != self.rest {
+        if hash[..] != self.buffer {
             return Err(Defect::Corrupted);
         }
         Ok(Content {
@@ -167,43 +172,44 @@ impl Checker {
         })
     }
 
-    /// Hashes and drops the first `length` bytes of `rest`, after reading the entries that begin in
-    /// them.
+    /// Hashes and drops the first `length` bytes of `buffer`, after reading the entries that begin
+    /// in them.
     fn consume(&mut self, length: usize) {
-        let rest = &self.rest;
-        let magic = rest.get(MAGIC_OFFSET..MAGIC_OFFSET + MAGIC.len());
+        let buffer = &self.buffer;
+        let magic = buffer.get(MAGIC_OFFSET..MAGIC_OFFSET + MAGIC.len());
         self.is_database = self.is_database.or(magic.map(|bytes| bytes == MAGIC));
         if !self.ca_lines.is_empty() {
             for at in Finder::new(CA_KEY)
-                .find_iter(rest)
+                .find_iter(buffer)
                 .take_while(|at| *at < length)
             {
-                let value = &rest[at..rest.len().min(at + VALUE_MAX)];
+                let value = &buffer[at..buffer.len().min(at + CA_SEARCH_LENGTH)];
                 let has = |text: &str| memmem::find(value, text.as_bytes()).is_some();
-                let has_ca = has("-----BEGIN CERTIFICATE-----")
+                let has_owner_ca = has("-----BEGIN CERTIFICATE-----")
                     .then(|| self.ca_lines.iter().any(|line| has(line)));
                 // One match is enough: `None` < `Some(false)` < `Some(true)`.
-                self.content.has_ca = self.content.has_ca.max(has_ca);
+                self.content.has_owner_ca = self.content.has_owner_ca.max(has_owner_ca);
             }
         }
         // The search skips the length of a revision, so `at` is the start of the revision.
         let revisions = memmem::find_iter(
-            rest.get(REVISION_LENGTH..).unwrap_or_default(),
-            AFTER_REVISION,
+            buffer.get(REVISION_LENGTH..).unwrap_or_default(),
+            REVISION_SUFFIX,
         )
         .take_while(|at| *at < length)
         .filter_map(|at| {
             // The length of the key takes one or two bytes, and the key begins with a slash.
-            let key_start = rest
-                .get(at + REVISION_LENGTH + AFTER_REVISION.len()..)?
+            let key_start = buffer
+                .get(at + REVISION_LENGTH + REVISION_SUFFIX.len()..)?
                 .get(1..3)?;
-            let revision = i64::from_be_bytes(*rest[at..].first_chunk()?);
+            let revision = i64::from_be_bytes(*buffer[at..].first_chunk()?);
+            // The pattern may also occur by chance. A real revision is far below 2^48.
             let is_plausible = key_start.contains(&b'/') && revision >> 48 == 0;
             is_plausible.then_some(revision)
         });
         self.content.revision = self.content.revision.max(revisions.max());
-        self.hasher.update(&rest[..length]);
-        self.rest.drain(..length);
+        self.hasher.update(&buffer[..length]);
+        self.buffer.drain(..length);
     }
 }
 
@@ -217,9 +223,9 @@ impl Content {
         let Some(owner) = owner else {
             return Ok(());
         };
-        let is_own =
+        let names_owner =
             record.map(|record| record.snapshot.cluster_id.as_ref() == Some(&owner.cluster_id));
-        match (self.has_ca, is_own) {
+        match (self.has_owner_ca, names_owner) {
             // If the record names this cluster, another CA is fine: the CA may have been rotated
             // since the snapshot.
             (Some(false), None) | (_, Some(false)) => Err(Defect::Foreign),

@@ -1,8 +1,8 @@
 //! Names the files of a snapshot, finds snapshots in a folder, and applies the retention.
 //!
 //! A snapshot has up to three files: the snapshot itself, the objects of its cluster (only if the
-//! backup is encrypted), and its record. The record is written last, so it shows that the snapshot
-//! is complete.
+//! backup is encrypted), and its record, a JSON file that describes the snapshot. The record is
+//! written last, so it shows that the snapshot is complete.
 
 use crate::common::text::listed;
 use crate::common::time::{elapsed, parse_duration};
@@ -58,8 +58,9 @@ fn stem(snapshot: &str) -> &str {
         .map_or(snapshot, |(stem, _)| stem)
 }
 
-/// Parses a name that [`name`] has built into the name of the backup and the time of the snapshot.
-fn origin(name: &str) -> Option<(&str, Timestamp)> {
+/// Extracts the name of the backup and the time of the snapshot from a file name. Returns `None`
+/// unless the file name has the form that [`name`] builds.
+fn parse_name(name: &str) -> Option<(&str, Timestamp)> {
     let (backup, time) = stem(name).rsplit_once('-')?;
     let time = DateTime::strptime(TIME_FORMAT, time)
         .ok()?
@@ -70,7 +71,7 @@ fn origin(name: &str) -> Option<(&str, Timestamp)> {
 
 /// Whether the backup with this name has taken a snapshot. Several backups may share a folder.
 pub fn is_taken_by(snapshot: &str, backup: &str) -> bool {
-    origin(snapshot).is_some_and(|(taken_by, _)| taken_by == format!("{backup:.NAME_MAX$}"))
+    parse_name(snapshot).is_some_and(|(taken_by, _)| taken_by == format!("{backup:.NAME_MAX$}"))
 }
 
 /// Whether `given` is the name of this snapshot, with or without its extensions.
@@ -94,11 +95,11 @@ pub fn find_file<'a>(names: &'a [String], given: &str) -> Option<&'a str> {
 /// Fails if the backup that took `newest` has taken a later snapshot of which only the record is
 /// left. A restore must not fall back to older data unnoticed. `names` are all files of the folder.
 pub fn check_none_skipped(names: &[String], newest: &str) -> Result<(), String> {
-    let Some((backup, time)) = origin(newest) else {
+    let Some((backup, time)) = parse_name(newest) else {
         return Ok(());
     };
     let is_later = |stem: &&str| {
-        origin(stem).is_some_and(|(taken_by, taken_at)| taken_by == backup && taken_at > time)
+        parse_name(stem).is_some_and(|(taken_by, taken_at)| taken_by == backup && taken_at > time)
     };
     let latest_record = names
         .iter()
@@ -120,53 +121,54 @@ impl File {
         let recorded = self
             .record
             .as_ref()
-            .and_then(|record| Some(record.taken_at.as_ref()?.0));
+            .and_then(|record| record.taken_at.as_ref())
+            .map(|time| time.0);
         recorded
-            .or_else(|| Some(origin(&self.name)?.1))
+            .or_else(|| parse_name(&self.name).map(|(_, time)| time))
             .unwrap_or(self.stored_at)
     }
 }
 
 /// Returns the name of the newest snapshot, or an error if a person has to choose one. `files` is
 /// sorted with the newest first. If `backup` is given, only its snapshots count.
-pub fn newest<'a>(files: &'a [File], backup: Option<&str>) -> Result<&'a str, String> {
+pub fn choose_newest<'a>(files: &'a [File], backup: Option<&str>) -> Result<&'a str, String> {
     let is_own = |file: &&File| backup.is_none_or(|name| is_taken_by(&file.name, name));
     let mut seen_clusters = HashSet::new();
-    let newest_of_each_cluster: Vec<_> = files
-        .iter()
-        .filter(is_own)
-        .filter(|file| {
-            file.record
-                .as_ref()
-                .is_some_and(|record| seen_clusters.insert(&record.cluster_id))
-        })
-        .map(|file| file.name.clone())
-        .collect();
-    match (files.iter().find(is_own), newest_of_each_cluster.as_slice()) {
-        (None, _) => {
-            Err("none of the snapshots is of this backup; choose one with --snapshot".to_owned())
+    let mut newest_of_each_cluster = Vec::new();
+    for file in files.iter().filter(is_own) {
+        if let Some(record) = &file.record
+            && seen_clusters.insert(&record.cluster_id)
+        {
+            newest_of_each_cluster.push(file.name.clone());
         }
-        (_, [_, _, ..]) => Err(format!(
+    }
+    let Some(newest) = files.iter().find(is_own) else {
+        return Err(
+            "none of the snapshots is of this backup; choose one with --snapshot".to_owned(),
+        );
+    };
+    // Ichor has named this snapshot, but has not written its record.
+    let may_be_unfinished = newest.record.is_none() && parse_name(&newest.name).is_some();
+    match newest_of_each_cluster.as_slice() {
+        [_, _, ..] => Err(format!(
             "the snapshots are of several clusters; choose one with --snapshot. The newest of each: {}",
             listed(&newest_of_each_cluster)
         )),
-        (Some(first), [older]) if first.record.is_none() && origin(&first.name).is_some() => {
-            Err(format!(
-                "{} has no record, so it may be unfinished. Choose it with --snapshot, or else {older}",
-                first.name
-            ))
-        }
-        (Some(first), _) => Ok(&first.name),
+        [older] if may_be_unfinished => Err(format!(
+            "{} has no record, so it may be unfinished. Choose it with --snapshot, or else {older}",
+            newest.name
+        )),
+        _ => Ok(&newest.name),
     }
 }
 
 /// Returns the name of the record of a snapshot.
-pub fn record_of(snapshot: &str) -> String {
+pub fn record_file_name(snapshot: &str) -> String {
     format!("{}.json", stem(snapshot))
 }
 
 /// Returns the name of the file with the objects of a snapshot.
-pub fn objects_of(snapshot: &str) -> String {
+pub fn objects_file_name(snapshot: &str) -> String {
     format!("{}.objects.json.age", stem(snapshot))
 }
 
@@ -179,8 +181,10 @@ pub fn expired<'a>(
     files: &'a [File],
     newest: &Snapshot,
 ) -> Vec<&'a File> {
-    let new = files.iter().find(|file| file.name == newest.name);
-    let Some((retention, new)) = backup.spec.retention.as_ref().zip(new) else {
+    let Some(retention) = &backup.spec.retention else {
+        return Vec::new();
+    };
+    let Some(newest_file) = files.iter().find(|file| file.name == newest.name) else {
         return Vec::new();
     };
     let name = backup.name_any();
@@ -191,19 +195,23 @@ pub fn expired<'a>(
     let mut older: Vec<_> = files
         .iter()
         .filter(is_own)
-        .filter(|file| file.name != new.name)
+        .filter(|file| file.name != newest_file.name)
         .collect();
     older.sort_by_key(|file| std::cmp::Reverse((file.stored_at, &file.name)));
     let count = retention
         .count
         .and_then(|count| usize::try_from(count).ok());
-    let is_old = |file: &&File| match &retention.max_age {
-        Some(age) => {
-            parse_duration(age).is_ok_and(|age| elapsed(file.stored_at, new.stored_at) > age)
-        }
+    let may_be_deleted = |file: &&File| match &retention.max_age {
+        Some(age) => parse_duration(age)
+            .is_ok_and(|age| elapsed(file.stored_at, newest_file.stored_at) > age),
+        // Without `maxAge`, only `count` limits the snapshots. Without both, nothing expires.
         None => count.is_some(),
     };
     // The new snapshot is one of those that `count` keeps.
     let always_kept = count.unwrap_or(1).saturating_sub(1);
-    older.into_iter().skip(always_kept).filter(is_old).collect()
+    older
+        .into_iter()
+        .skip(always_kept)
+        .filter(may_be_deleted)
+        .collect()
 }

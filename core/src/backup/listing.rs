@@ -1,8 +1,8 @@
 //! Copies the listing of a store into the status of its backup, and notices when the newest
 //! snapshot has vanished [the-store-is-the-truth].
 //!
-//! Older snapshots may vanish without a warning, because a lifecycle rule of the bucket may delete
-//! them.
+//! The store is the bucket or volume with the snapshots. Only the loss of the newest snapshot is
+//! reported, because a lifecycle rule of the bucket may delete older snapshots on purpose.
 
 use super::files::{File, is_named, is_taken_by};
 use super::schedule::is_suspended;
@@ -17,7 +17,7 @@ use std::time::Duration;
 
 /// Minimum time for which a vanished snapshot is reported. The snapshot is replaced within seconds,
 /// so nobody would see a warning that ended with the replacement.
-const WARNING_TIME: Duration = Duration::from_hours(24);
+const MIN_WARNING_TIME: Duration = Duration::from_hours(24);
 
 /// The content of a store.
 #[derive(Clone, Copy, Debug)]
@@ -31,9 +31,9 @@ pub struct Listing<'a> {
 }
 
 /// Writes the snapshots of a backup into its status, and updates the condition `SnapshotMissing`. A
-/// snapshot belongs to the backup if it has a record with the name of the backup and the ID of its
-/// cluster.
-pub fn note_listing(
+/// snapshot belongs to the backup if its [`File::record`] has the backup's name and the ID of the
+/// backup's cluster.
+pub fn apply_listing(
     status: &mut TalosEtcdBackupStatus,
     backup: &TalosEtcdBackup,
     listing: Listing<'_>,
@@ -53,18 +53,19 @@ pub fn note_listing(
         .take(SNAPSHOTS_MAX)
         .cloned()
         .collect();
-    let before = std::mem::replace(&mut status.snapshots, listed);
-    if before.first() != status.snapshots.first() {
+    let previous = std::mem::replace(&mut status.snapshots, listed);
+    // `lastSuccessfulTime` belongs to the newest snapshot. `status::report` sets the time again.
+    if previous.first() != status.snapshots.first() {
         status.last_successful_time = None;
     }
 
     let last_location = status.location.replace(listing.location.to_owned());
-    let has_moved = last_location.is_some_and(|location| location != listing.location);
-    let vanished = if has_moved {
+    let has_new_destination = last_location.is_some_and(|location| location != listing.location);
+    let vanished = if has_new_destination {
         // A new destination is not expected to have the snapshots of the old destination.
         None
     } else {
-        let previous_newest = before.iter().find(is_own);
+        let previous_newest = previous.iter().find(is_own);
         previous_newest.filter(|old| {
             status
                 .snapshots
@@ -72,10 +73,12 @@ pub fn note_listing(
                 .all(|snapshot| snapshot.name != old.name)
         })
     };
-    let is_warning_old = missing_condition(status)
-        .is_some_and(|missing| elapsed(missing.last_transition_time.0, now) > WARNING_TIME);
-    // A new loss also removes the old condition, so that it gets its own transition time.
-    if has_moved || vanished.is_some() || (is_warning_old && !lacks_newest(status)) {
+    let is_warning_old = snapshot_missing_condition(status)
+        .is_some_and(|missing| elapsed(missing.last_transition_time.0, now) > MIN_WARNING_TIME);
+    let has_warning_expired = is_warning_old && !is_loss_unreplaced(status);
+    // After a new loss, the condition is removed here and set again below. Its
+    // `lastTransitionTime` is then the time at which the new loss was noticed.
+    if has_new_destination || vanished.is_some() || has_warning_expired {
         status
             .conditions
             .retain(|condition| condition.type_ != SNAPSHOT_MISSING);
@@ -97,13 +100,13 @@ pub fn note_listing(
     }
 }
 
-/// Whether a snapshot is due because the newest one has vanished.
+/// Whether a snapshot is due because the newest snapshot has vanished.
 pub fn needs_replacement(backup: &TalosEtcdBackup, status: &TalosEtcdBackupStatus) -> bool {
-    lacks_newest(status) && !is_suspended(backup)
+    is_loss_unreplaced(status) && !is_suspended(backup)
 }
 
 /// Returns the snapshot in the status that a restore uses: the `named` snapshot, or else the
-/// newest. If the newest has vanished, this fails instead of choosing an older snapshot.
+/// newest. Fails if the newest snapshot has vanished, instead of choosing an older snapshot.
 pub fn select_snapshot<'a>(
     backup: &'a TalosEtcdBackup,
     named: Option<&str>,
@@ -117,8 +120,8 @@ pub fn select_snapshot<'a>(
             .iter()
             .find(|snapshot| is_named(&snapshot.name, given)));
     }
-    match (missing_condition(status), status.snapshots.first()) {
-        (Some(missing), older) if lacks_newest(status) => {
+    match (snapshot_missing_condition(status), status.snapshots.first()) {
+        (Some(missing), older) if is_loss_unreplaced(status) => {
             let choice = older
                 .map(|snapshot| format!(". To use an older one: --snapshot {}", snapshot.name));
             Err(format!("{}{}", missing.message, choice.unwrap_or_default()))
@@ -127,7 +130,7 @@ pub fn select_snapshot<'a>(
     }
 }
 
-fn missing_condition(status: &TalosEtcdBackupStatus) -> Option<&Condition> {
+fn snapshot_missing_condition(status: &TalosEtcdBackupStatus) -> Option<&Condition> {
     status
         .conditions
         .iter()
@@ -135,12 +138,12 @@ fn missing_condition(status: &TalosEtcdBackupStatus) -> Option<&Condition> {
 }
 
 /// Whether the newest snapshot has vanished, and none was taken since.
-fn lacks_newest(status: &TalosEtcdBackupStatus) -> bool {
+fn is_loss_unreplaced(status: &TalosEtcdBackupStatus) -> bool {
     let newest = status
         .snapshots
         .first()
         .and_then(|snapshot| snapshot.taken_at.as_ref());
-    missing_condition(status).is_some_and(|missing| {
+    snapshot_missing_condition(status).is_some_and(|missing| {
         let noticed = missing.last_transition_time.0;
         // The API server stores times in whole seconds, so compare them at that precision.
         newest.is_none_or(|taken| taken.0.as_second() < noticed.as_second())

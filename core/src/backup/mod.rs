@@ -2,7 +2,7 @@
 //!
 //! - `schedule` decides when a snapshot is due.
 //! - `content` checks that a snapshot is intact and belongs to its cluster.
-//! - `record` describes a snapshot in a file beside it.
+//! - `record` defines the JSON file that is stored with each snapshot, and describes it.
 //! - `files` names the files of a snapshot, and applies the retention.
 //! - `place` says where a backup stores its files.
 //! - `listing` and `status` build the status of a TalosEtcdBackup.
@@ -22,11 +22,11 @@ pub mod wiped;
 
 pub use content::{Checker, Content, Defect, Owner};
 pub use files::{
-    File, check_none_skipped, expired, find_file, is_named, is_snapshot, is_taken_by, name, newest,
-    objects_of, record_of,
+    File, check_none_skipped, choose_newest, expired, find_file, is_named, is_snapshot,
+    is_taken_by, name, objects_file_name, record_file_name,
 };
-pub use listing::{Listing, needs_replacement, note_listing, select_snapshot};
+pub use listing::{Listing, apply_listing, needs_replacement, select_snapshot};
 pub use place::{is_inside, prefix};
 pub use record::{KEYS_NOT_RUNNING, KEYS_UNCHECKED, Record, RecordedKeys};
-pub use schedule::{Before, afterwards, before, due, is_requested};
+pub use schedule::{SnapshotNeed, due, is_requested, snapshot_before_end, snapshot_before_start};
 pub use status::{Problem, SNAPSHOTS_MAX, notices, report};

@@ -1,4 +1,5 @@
-//! The record of a snapshot: a JSON file beside it that names its cluster and its encryption keys.
+//! Defines the record of a snapshot: a JSON file that is stored next to the snapshot, and names the
+//! snapshot's cluster and encryption keys.
 
 use crate::config::encryption::{KEYS, RESOURCES, covers, words};
 use ichor_crds::{Snapshot, TalosMachine};
@@ -85,11 +86,10 @@ impl RecordedKeys {
     /// tokens, although the snapshot had other issuers. This happens if the secrets bundle lacks
     /// them.
     pub fn loses_issuers(&self, new: &Config) -> bool {
-        self.issuers
-            .as_ref()
-            .zip(Issuers::of(new))
-            .is_some_and(|(recorded, issuers)| {
-                issuers.are_default() && issuers.digest() != *recorded
-            })
+        let Some(recorded) = &self.issuers else {
+            return false;
+        };
+        Issuers::of(new)
+            .is_some_and(|issuers| issuers.are_default() && issuers.digest() != *recorded)
     }
 }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 /// Name of the Lease that tells a new leader that etcd was restored. The Lease has a holder in each
 /// snapshot that Ichor takes of its own cluster, and also gets a holder after each restore.
-pub const MARK: &str = "ichor-restored";
+pub const MARK_LEASE: &str = "ichor-restored";
 
 /// Returns a status that pauses an unfinished operation, which may have been completed or deleted
 /// after the snapshot. Returns `None` for a finished operation.
@@ -42,8 +42,10 @@ pub fn reclaim(request: &MachineReclaim, now: Timestamp) -> Option<MachineReclai
     (!is_final).then(|| Draft::of(request, now).ended(&ending).finish())
 }
 
-/// Returns a status without what an approved machine ran at the time of the snapshot. The machine
-/// then gets no change until it matches its objects, or a person accepts the difference.
+/// Returns a status that keeps only the address, Node name, installation and hardware of an
+/// approved machine. Ichor thus forgets which configuration the machine ran at the time of the
+/// snapshot. The machine then gets no change until it matches its objects, or a person accepts the
+/// difference.
 pub fn machine(machine: &TalosMachine) -> Option<TalosMachineStatus> {
     if !machine.is_approved() {
         return None;
@@ -74,13 +76,13 @@ pub const NEWER_CAS_KEY: &str = "record";
 /// Tells the controller that CAs were rotated after the restored snapshot was taken.
 ///
 /// The command line cannot put this into the status of the cluster, because only the controller
-/// writes statuses. It stores the record in a Secret with the keys of the CAs, which only
-/// administrators can write.
+/// writes statuses. So the command line stores a `NewerCas` in a Secret with the keys of the CAs,
+/// which only administrators can write.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NewerCas {
     /// The UID of the TalosCluster.
     pub uid: String,
-    /// The CAs in the restored status. The record is ignored if the status has other CAs.
+    /// The CAs in the restored status. If the status has other CAs, nothing is written.
     pub restored: RotatedCas,
     /// The CAs to write into the status.
     pub current: RotatedCas,
@@ -92,7 +94,7 @@ pub fn newer_cas_secret(cluster: &str) -> String {
 }
 
 impl NewerCas {
-    /// Returns the status of the restored cluster with the current CAs; `None` if the record is for
+    /// Returns the status of the restored cluster with the current CAs; `None` if `self` is for
     /// another cluster, or for another status.
     pub fn status(self, cluster: &TalosCluster) -> Option<TalosClusterStatus> {
         let applies =

@@ -14,12 +14,13 @@ use k8s_openapi::jiff::{Timestamp, tz::TimeZone};
 use kube::ResourceExt as _;
 use std::time::Duration;
 
-/// Maximum age of a snapshot that an upgrade relies on. It is also how far `lastScheduleTime` may
-/// be in the future.
-const RECENT: Duration = Duration::from_mins(10);
+/// Maximum age of a snapshot that an upgrade relies on.
+const SNAPSHOT_AGE_MAX: Duration = Duration::from_mins(10);
+/// How far `lastScheduleTime` may be in the future before it counts as wrong.
+const CLOCK_SKEW_MAX: Duration = Duration::from_mins(10);
 
 /// Returns the first scheduled time after `time`; `None` if the schedule is not valid.
-pub(super) fn after(backup: &TalosEtcdBackup, time: Timestamp) -> Option<Timestamp> {
+pub(super) fn next_scheduled(backup: &TalosEtcdBackup, time: Timestamp) -> Option<Timestamp> {
     let schedule = Schedule::parse(&backup.spec.schedule)?;
     let zone = TimeZone::get(backup.spec.time_zone.as_deref().unwrap_or("UTC")).ok()?;
     let time = Timestamp::from_second(time.as_second())
@@ -31,8 +32,8 @@ pub(super) fn after(backup: &TalosEtcdBackup, time: Timestamp) -> Option<Timesta
 /// Returns when a backup becomes stale if its newest snapshot is from `last`. That is after twice
 /// the interval of the schedule, but not before two scheduled times have passed.
 pub(super) fn stale_at(backup: &TalosEtcdBackup, last: Timestamp) -> Option<Timestamp> {
-    let first = after(backup, last)?;
-    let second = after(backup, first)?;
+    let first = next_scheduled(backup, last)?;
+    let second = next_scheduled(backup, first)?;
     let after_two_intervals = last.checked_add(second.duration_since(first) * 2).ok()?;
     Some(after_two_intervals.max(second))
 }
@@ -50,7 +51,7 @@ pub(super) fn is_suspended(backup: &TalosEtcdBackup) -> bool {
 }
 
 /// Returns the condition `Ready` unless it is true.
-fn unready(backup: &TalosEtcdBackup) -> Option<&Condition> {
+fn unready_condition(backup: &TalosEtcdBackup) -> Option<&Condition> {
     backup
         .status
         .iter()
@@ -71,15 +72,15 @@ pub fn due(backup: &TalosEtcdBackup, now: Timestamp) -> Option<SnapshotCause> {
         .or(backup.metadata.creation_timestamp.as_ref())
         .map_or(now, |time| time.0);
     // A time in the future comes from a wrong clock. Waiting for it would stop all snapshots.
-    let is_in_future = elapsed(now, last) > RECENT;
-    let is_time = is_in_future || after(backup, last).is_some_and(|next| next <= now);
-    let has_failed = unready(backup).is_some_and(|ready| ready.reason == SNAPSHOT_FAILED);
-    ((is_time || has_failed) && !is_suspended(backup)).then_some(SnapshotCause::Schedule)
+    let is_in_future = elapsed(now, last) > CLOCK_SKEW_MAX;
+    let is_scheduled = is_in_future || next_scheduled(backup, last).is_some_and(|next| next <= now);
+    let has_failed = unready_condition(backup).is_some_and(|ready| ready.reason == SNAPSHOT_FAILED);
+    ((is_scheduled || has_failed) && !is_suspended(backup)).then_some(SnapshotCause::Schedule)
 }
 
-/// What an operation does about a snapshot before it goes on.
+/// Whether an operation still needs a snapshot before it can continue.
 #[derive(Debug, PartialEq)]
-pub enum Before<'a> {
+pub enum SnapshotNeed<'a> {
     /// The operation needs no snapshot.
     Nothing,
     /// The backup has a suitable snapshot with this name. An upgrade records it in its status,
@@ -92,15 +93,15 @@ pub enum Before<'a> {
 /// Decides whether an operation needs a snapshot before it changes its first machine. A recent
 /// snapshot from any backup of its cluster is enough. `absent` names the snapshots that were not
 /// found in their stores.
-pub fn before<'a>(
+pub fn snapshot_before_start<'a>(
     operation: &TalosOperation,
     backups: &[&'a TalosEtcdBackup],
     absent: &[&str],
     now: Timestamp,
-) -> Before<'a> {
+) -> SnapshotNeed<'a> {
     let spec = &operation.spec;
     let Some(status) = &operation.status else {
-        return Before::Nothing;
+        return SnapshotNeed::Nothing;
     };
     let needs_snapshot = match Kind::of(spec).snapshot {
         SnapshotTime::Never => false,
@@ -114,40 +115,38 @@ pub fn before<'a>(
         )
     };
     let active = active_backups(&spec.cluster_ref.name, backups);
-    if !needs_snapshot
-        || active.is_empty()
-        || status.snapshot.is_some()
-        || !status
-            .machines
-            .iter()
-            .all(|entry| is_untouched(entry.phase))
-    {
-        return Before::Nothing;
+    let has_snapshot = status.snapshot.is_some();
+    let has_begun = status
+        .machines
+        .iter()
+        .any(|entry| !is_untouched(entry.phase));
+    if !needs_snapshot || active.is_empty() || has_snapshot || has_begun {
+        return SnapshotNeed::Nothing;
     }
     let taken = active.iter().find_map(|backup| {
         let status = backup.status.as_ref()?;
-        let is_recent = elapsed(status.last_successful_time.as_ref()?.0, now) < RECENT;
+        let is_recent = elapsed(status.last_successful_time.as_ref()?.0, now) < SNAPSHOT_AGE_MAX;
         let name = status.snapshots.first()?.name.as_str();
-        (is_recent && !absent.contains(&name)).then_some(Before::Taken(backup, name))
+        (is_recent && !absent.contains(&name)).then_some(SnapshotNeed::Taken(backup, name))
     });
     taken.unwrap_or_else(|| request_snapshot(active))
 }
 
 /// Decides whether an operation must wait for a snapshot before it ends. Only a snapshot that was
 /// begun at `since` or later counts.
-pub fn afterwards<'a>(
+pub fn snapshot_before_end<'a>(
     cluster: &str,
     backups: &[&'a TalosEtcdBackup],
     since: Timestamp,
-) -> Before<'a> {
+) -> SnapshotNeed<'a> {
     let active = active_backups(cluster, backups);
     let taken = active.iter().find_map(|backup| {
         let newest = backup.status.as_ref()?.snapshots.first()?;
-        (newest.taken_at.as_ref()?.0 >= since).then_some(Before::Taken(backup, &newest.name))
+        (newest.taken_at.as_ref()?.0 >= since).then_some(SnapshotNeed::Taken(backup, &newest.name))
     });
     match taken {
         Some(taken) => taken,
-        None if active.is_empty() => Before::Nothing,
+        None if active.is_empty() => SnapshotNeed::Nothing,
         None => request_snapshot(active),
     }
 }
@@ -162,10 +161,10 @@ fn active_backups<'a>(cluster: &str, backups: &[&'a TalosEtcdBackup]) -> Vec<&'a
 }
 
 /// Waits for a snapshot, and requests one from each backup that has none requested or running.
-fn request_snapshot(active: Vec<&TalosEtcdBackup>) -> Before<'_> {
+fn request_snapshot(active: Vec<&TalosEtcdBackup>) -> SnapshotNeed<'_> {
     let failure = active
         .iter()
-        .find_map(|backup| Some((backup.name_any(), &unready(backup)?.message)));
+        .find_map(|backup| Some((backup.name_any(), &unready_condition(backup)?.message)));
     let message = match failure {
         Some((name, why)) => format!(
             "the operation waits for a snapshot of etcd. To continue without one, set spec.suspend of TalosEtcdBackup {name}, which fails: {why}"
@@ -179,7 +178,7 @@ fn request_snapshot(active: Vec<&TalosEtcdBackup>) -> Before<'_> {
                 .as_ref()
                 .is_none_or(|status| status.active.is_none())
     };
-    Before::Request(
+    SnapshotNeed::Request(
         active.into_iter().filter(is_idle).collect(),
         Wait::new(AWAITING_SNAPSHOT, message),
     )

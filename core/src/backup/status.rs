@@ -1,6 +1,6 @@
 //! Builds the status of a TalosEtcdBackup.
 
-use super::schedule::{after, is_suspended, stale_at};
+use super::schedule::{is_suspended, next_scheduled, stale_at};
 use crate::common::text::{LINE_MAX, shorten};
 use crate::common::time::elapsed;
 use crate::{Next, Notice};
@@ -52,6 +52,7 @@ pub fn report(
 ) -> Next {
     let generation = backup.metadata.generation;
     status.observed_generation = generation;
+    // The status lists the PVCs that a restore would lose only for the newest snapshot.
     for older in status.snapshots.iter_mut().skip(1) {
         older.lost_in_restore = None;
     }
@@ -68,15 +69,15 @@ pub fn report(
     let next = if is_suspended(backup) {
         None
     } else {
-        after(backup, now)
+        next_scheduled(backup, now)
     };
     status.next_schedule_time = next.map(Time);
-    let last = status
+    let last_success = status
         .last_successful_time
         .as_ref()
         .or(backup.metadata.creation_timestamp.as_ref());
-    let stale_at = match last {
-        Some(last) if next.is_some() => stale_at(backup, last.0),
+    let stale_at = match last_success {
+        Some(last_success) if next.is_some() => stale_at(backup, last_success.0),
         Some(_) | None => None,
     };
 
@@ -105,11 +106,11 @@ pub fn report(
     }
     let is_stale = stale_at.is_some_and(|at| at <= now);
     match (is_stale, &status.last_successful_time) {
-        (true, Some(last)) => set(
+        (true, Some(last_success)) => set(
             STALE,
             true,
             STALE,
-            &format!("the newest snapshot is from {:.0}", last.0),
+            &format!("the newest snapshot is from {:.0}", last_success.0),
         ),
         (true, None) => set(STALE, true, STALE, "the destination has no snapshot"),
         (false, _) => set(STALE, false, normal_reason, text),
@@ -121,7 +122,7 @@ pub fn report(
     let Some(next) = next else {
         return Next::OnEvent;
     };
-    let soonest = stale_at
+    let until_next_deadline = stale_at
         .filter(|at| *at > now)
         .into_iter()
         .chain([next])
@@ -129,11 +130,12 @@ pub fn report(
         .min()
         .unwrap_or(LISTING_INTERVAL);
     let longest_wait = match problem {
+        // Reading all of etcd is costly, so such an attempt is repeated less often.
         Some(problem) if problem.has_read_etcd => recheck * 10,
         Some(problem) if problem.reason != reason::RETENTION_FAILED => recheck,
         Some(_) | None => LISTING_INTERVAL,
     };
-    Next::After(soonest.min(longest_wait))
+    Next::After(until_next_deadline.min(longest_wait))
 }
 
 /// Returns the reason and the message for the conditions of a backup that has no problem.

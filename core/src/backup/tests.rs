@@ -430,15 +430,15 @@ fn an_upgrade_waits_for_one_recent_snapshot_before_its_first_change() {
         let name = kind.replace("rollingReboot", "reboot");
         let operation = json!({"metadata": {}, "spec": {"clusterRef": {"name": "prod"}, "kind": name, kind: {"version": "v1.0.0"}}, "status": status});
         let backup = backup(&spec, &of_backup);
-        let got = match before(
+        let got = match snapshot_before_start(
             &serde_json::from_value(operation).expect("an operation"),
             &[&backup],
             &["deleted"],
             at("03-05T12:00"),
         ) {
-            Before::Nothing => "nothing".to_owned(),
-            Before::Taken(_, name) => name.to_owned(),
-            Before::Request(backups, _) => format!("request {}", backups.len()),
+            SnapshotNeed::Nothing => "nothing".to_owned(),
+            SnapshotNeed::Taken(_, name) => name.to_owned(),
+            SnapshotNeed::Request(backups, _) => format!("request {}", backups.len()),
         };
         assert_eq!(got, want, "{kind} {status} {spec}");
     }
@@ -486,7 +486,7 @@ fn the_newest_snapshot_is_chosen_only_without_doubt() {
         (vec![file("a-b", 2, Some("y")), file("a", 1, Some("x"))], Some("a"), "a-20260301T01"),
         (vec![file("b", 2, Some("y"))], Some("a"), "! none of the snapshots"),
     ] {
-        let got = newest(&files, named).map_or_else(|why| format!("! {why}"), str::to_owned);
+        let got = choose_newest(&files, named).map_or_else(|why| format!("! {why}"), str::to_owned);
         assert!(got.starts_with(want), "{got}");
     }
 }
@@ -518,7 +518,7 @@ fn listed(mut backup: TalosEtcdBackup, location: &str, names: &str, now: &str) -
         cluster_id: None,
     };
     let mut status = backup.status.clone().unwrap_or_default();
-    note_listing(&mut status, &backup, listing, at(now));
+    apply_listing(&mut status, &backup, listing, at(now));
     report(&mut status, &backup, (None, false), RECHECK, at(now));
     backup.status = Some(status);
     backup

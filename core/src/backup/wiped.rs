@@ -1,7 +1,7 @@
-//! Reports that a restore has wiped etcd, and has not started it again.
+//! Reports that a restore has wiped etcd, and has not started etcd again.
 //!
-//! The TalosCluster keeps this in its own status, because the operation of the restore can be
-//! deleted [restore-outlives-deletion].
+//! The TalosCluster has its own condition `EtcdWiped` for this, because the TalosOperation of the
+//! restore can be deleted [restore-outlives-deletion].
 
 pub use crate::cluster::deleted_restore;
 
@@ -72,19 +72,19 @@ pub fn report(
     control_planes: &[&TalosMachine],
     now: Timestamp,
 ) {
-    let since = wiped_condition(status).map(|wiped| wiped.last_transition_time.0);
+    let wiped_at = wiped_condition(status).map(|wiped| wiped.last_transition_time.0);
     let wiping = operations
         .iter()
         .find(|operation| EtcdState::after(operation) == EtcdState::Wiped && !is_over(operation));
-    let is_back = |since| {
+    let is_etcd_back = |wiped_at| {
         operations
             .iter()
-            .any(|operation| has_restored(operation, since))
+            .any(|operation| has_restored(operation, wiped_at))
             || control_planes
                 .iter()
-                .any(|machine| runs_again(machine, since, now))
+                .any(|machine| runs_again(machine, wiped_at, now))
     };
-    let (reason, text) = match (wiping, since) {
+    let (reason, text) = match (wiping, wiped_at) {
         (Some(restore), _) => (
             reason::RESTORING,
             format!(
@@ -92,7 +92,7 @@ pub fn report(
                 restore.name_any()
             ),
         ),
-        (None, Some(since)) if !is_back(since) => (
+        (None, Some(wiped_at)) if !is_etcd_back(wiped_at) => (
             reason::RESTORE_DELETED,
             format!(
                 "etcd was wiped by a restore that was deleted; restore again: ichor backup restore BACKUP{}",
@@ -125,28 +125,28 @@ fn wiped_condition(status: &TalosClusterStatus) -> Option<&Condition> {
 }
 
 /// Whether an operation has started etcd from a snapshot. A restore that was completed before the
-/// wipe at `since` does not count.
-fn has_restored(operation: &TalosOperation, since: Timestamp) -> bool {
+/// wipe at `wiped_at` does not count.
+fn has_restored(operation: &TalosOperation, wiped_at: Timestamp) -> bool {
     let completed_at = operation
         .status
         .as_ref()
         .and_then(|status| status.completed_at.as_ref());
     EtcdState::after(operation) == EtcdState::Restored
-        && completed_at.is_none_or(|time| time.0 >= since)
+        && completed_at.is_none_or(|time| time.0 >= wiped_at)
 }
 
-/// Whether a control plane runs again after the wipe at `since`, for example because somebody has
-/// restored etcd with talosctl.
+/// Whether a control plane runs again after the wipe at `wiped_at`, for example because somebody
+/// has restored etcd with talosctl.
 ///
-/// The status of the machine may still be from before the wipe. So it counts only if `Ready` has
-/// changed since then, or if enough time has passed for a refresh.
-fn runs_again(machine: &TalosMachine, since: Timestamp, now: Timestamp) -> bool {
+/// The status of the machine may still be from before the wipe. So the status counts only if
+/// `Ready` has changed since then, or if enough time has passed for a refresh.
+fn runs_again(machine: &TalosMachine, wiped_at: Timestamp, now: Timestamp) -> bool {
     let has_changed = machine
         .conditions()
         .iter()
-        .any(|condition| condition.type_ == READY && condition.last_transition_time.0 > since);
+        .any(|condition| condition.type_ == READY && condition.last_transition_time.0 > wiped_at);
     (is_ready(machine) && has_changed)
-        || (is_running(machine) && elapsed(since, now) > STATUS_REFRESH_TIME)
+        || (is_running(machine) && elapsed(wiped_at, now) > STATUS_REFRESH_TIME)
 }
 
 #[cfg(test)]
@@ -192,6 +192,8 @@ mod tests {
         report(&mut wiped, &cluster, &[&wiping], &[], at(100));
 
         let completed = |second| Some(restore(json!({"stage": "network", "phase": "Completed", "completedAt": at(second)})));
+        // Columns: the case, the operation, since when the control plane is ready, the current
+        // time, and the expected reason of `EtcdWiped`.
         for (what, operation, ready_since, now, want) in [
             ("it still exists", Some(wiping), None, 200, Some(reason::RESTORING)),
             ("it was deleted", None, None, 9000, Some(reason::RESTORE_DELETED)),
